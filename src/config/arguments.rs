@@ -150,10 +150,19 @@ pub(crate) struct NodeArguments {
     /// PEM file of the gateway's private key
     #[arg(long, env = "ROOMRAFT_GATEWAY_TLS_KEY", value_name = "FILE")]
     pub(crate) gateway_tls_key: Option<PathBuf>,
-    /// File with the key of the players' login: a public key as PEM, or a secret for HS256. Players then call Authenticate
-    /// with a token (JWT) that is signed with it; its `sub` is the player's id [default: everybody comes in]
+    /// File with the key of the players' login: a public key or certificate (PEM, DER, base64, JWK), a key set (JWKS), or a
+    /// secret for HS256. Players then call Authenticate with a token (JWT) that is signed with it; its `sub` is the player's
+    /// id [default: everybody comes in]
     #[arg(long, env = "ROOMRAFT_JWT_KEY", value_name = "FILE")]
     pub(crate) jwt_key: Option<PathBuf>,
+    /// Accept only tokens whose `aud` is one of these; required with a key set [default: any]
+    #[arg(long, env = "ROOMRAFT_JWT_AUDIENCE", value_name = "NAME,…", value_delimiter = ',')]
+    #[serde(deserialize_with = "one_or_many")]
+    pub(crate) jwt_audience: Option<Vec<String>>,
+    /// Accept only tokens whose `iss` is exactly one of these [default: any]
+    #[arg(long, env = "ROOMRAFT_JWT_ISSUER", value_name = "NAME,…", value_delimiter = ',')]
+    #[serde(deserialize_with = "one_or_many")]
+    pub(crate) jwt_issuer: Option<Vec<String>>,
     /// Proxies that may name a player's address, in X-Forwarded-For or by the PROXY protocol: addresses or ranges
     /// [default: none]
     #[arg(long, env = "ROOMRAFT_TRUSTED_PROXIES", value_name = "CIDR,…", value_delimiter = ',')]

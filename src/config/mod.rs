@@ -5,6 +5,7 @@
 
 mod arguments;
 mod error;
+mod login;
 mod manager;
 mod redis;
 mod secret;
@@ -177,7 +178,7 @@ impl NodeConfig {
             ops_token: ops_token(),
             backend_key: secret::backend_key(),
             secret_file,
-            login: given.jwt_key.as_deref().map(login).transpose()?,
+            login: login::login(given)?,
         })
     }
 }
@@ -189,14 +190,6 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<Vec<u8>> {
     let given = merge(&NodeArguments::default(), Path::new("node.toml"), std::str::from_utf8(bytes).ok()?).ok()?;
     let backend = Some("memory".to_owned());
     NodeConfig::checked(&NodeArguments { adapter: backend, ..given }, 1).ok().and(None)
-}
-
-fn login(key: &Path) -> Result<SignedTokens, ConfigError> {
-    let refuse = |problem: String| {
-        ConfigError::flag("jwt-key", format!("{}: {problem}", key.display()), "name a file with the key of your login")
-    };
-    let text = std::fs::read_to_string(key).map_err(|error| refuse(format!("cannot be read ({error})")))?;
-    SignedTokens::new(&text).map_err(|error| refuse(error.to_string()))
 }
 
 fn merged(flags: NodeArguments) -> Result<NodeArguments, ConfigError> {

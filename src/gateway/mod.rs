@@ -42,6 +42,7 @@ pub(crate) mod decoders;
 mod descriptors;
 mod entering;
 mod listener;
+mod login_key;
 mod proxy_header;
 mod reader;
 mod returning;

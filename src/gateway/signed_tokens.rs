@@ -3,18 +3,14 @@
 use std::fmt;
 
 use async_trait::async_trait;
-use jsonwebtoken::{
-    Algorithm::{self, ES256, ES384, EdDSA, HS256, PS256, PS384, PS512, RS256, RS384, RS512},
-    DecodingKey, Validation, decode,
-    errors::ErrorKind,
-};
+use jsonwebtoken::{Validation, decode, decode_header, errors::ErrorKind};
 use serde_json::Value;
 
-use super::{AuthError, Authenticator, User};
+use super::{
+    AuthError, Authenticator, User,
+    login_key::{Key, KeyFile},
+};
 use crate::model::PlayerId;
-
-/// The shortest secret for HS256: as long as its hash (RFC 7518, 3.2).
-const SECRET_BYTES_MIN: usize = 32;
 
 /// Lets players in who show a token that was signed with the key of the game's accounts, in the call `Authenticate`.
 ///
@@ -22,8 +18,10 @@ const SECRET_BYTES_MIN: usize = 32;
 /// so when the token ends. What else the token says comes back in the answer to `Authenticate`.
 #[derive(Clone)]
 pub struct SignedTokens {
-    key: DecodingKey,
-    accepted: Validation,
+    keys: Vec<Key>,
+    audiences: Vec<String>,
+    issuers: Vec<String>,
+    key_warning: Option<&'static str>,
 }
 
 /// Why a key cannot be used.
@@ -32,47 +30,83 @@ pub struct SignedTokens {
 pub struct InvalidKey(String);
 
 impl SignedTokens {
-    /// With a public key as PEM (RSA, ECDSA with P-256 or P-384, Ed25519), or with a secret for HS256 of 32 bytes or more.
+    /// Accepts tokens for any audience. `key` is a public key or certificate (RSA, ECDSA with P-256 or P-384, Ed25519) as
+    /// PEM, base64 or JWK, or a secret for HS256 of 32 bytes or more.
+    ///
+    /// The raw numbers of a key, such as the 32 bytes of Ed25519, cannot be told from a secret: convert them to PEM.
     ///
     /// # Errors
-    /// [`InvalidKey`] for anything else.
+    /// [`InvalidKey`] for a key that is private, damaged or unsupported, a short secret, or a key set.
     pub fn new(key: &str) -> Result<Self, InvalidKey> {
-        let key = key.trim();
-        let refuse = |problem: &str| Err(InvalidKey(problem.to_owned()));
-        if key.contains("PRIVATE KEY") {
-            return refuse("it is a private key: give the public one, and keep this where tokens are signed");
-        }
-        if !key.starts_with("-----BEGIN") {
-            if key.len() < SECRET_BYTES_MIN {
-                return refuse("a secret for HS256 must have 32 bytes or more");
-            }
-            return Ok(Self::accepting(DecodingKey::from_secret(key.as_bytes()), &[HS256]));
-        }
-        let pem = key.as_bytes();
-        if let Ok(key) = DecodingKey::from_rsa_pem(pem) {
-            Ok(Self::accepting(key, &[RS256, RS384, RS512, PS256, PS384, PS512]))
-        } else if let Ok(key) = DecodingKey::from_ec_pem(pem) {
-            Ok(Self::accepting(key, &[ES256, ES384]))
-        } else if let Ok(key) = DecodingKey::from_ed_pem(pem) {
-            Ok(Self::accepting(key, &[EdDSA]))
-        } else {
-            refuse("it is no public key of RSA, ECDSA or Ed25519")
-        }
+        Self::for_audiences(key, None::<String>)
     }
 
-    fn accepting(key: DecodingKey, algorithms: &[Algorithm]) -> Self {
+    /// Accepts only tokens whose `aud` is one of `audiences`, unless there are none. `key` is as for [`new`](Self::new), or
+    /// DER, or a key set (JWKS), from which a token's `kid` chooses the key.
+    ///
+    /// # Errors
+    /// [`InvalidKey`] for a key that cannot be used, or a key set without an audience.
+    pub fn for_audiences(
+        key: impl AsRef<[u8]>,
+        audiences: impl IntoIterator<Item = impl Into<String>>,
+    ) -> Result<Self, InvalidKey> {
+        let file = KeyFile::parse(key.as_ref()).map_err(InvalidKey)?;
+        let audiences: Vec<String> = audiences.into_iter().map(Into::into).collect();
+        if file.is_set && audiences.is_empty() {
+            let problem = "a key set needs an audience, or tokens for other applications of the provider would be accepted: \
+                           set --jwt-audience (in Rust, use SignedTokens::for_audiences)";
+            return Err(InvalidKey(problem.to_owned()));
+        }
+        Ok(Self { keys: file.keys, audiences, issuers: Vec::new(), key_warning: file.warning })
+    }
+
+    /// Accepts only tokens whose `iss` is exactly one of `issuers`, unless there are none.
+    #[must_use]
+    pub fn issued_by(self, issuers: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        Self { issuers: issuers.into_iter().map(Into::into).collect(), ..self }
+    }
+
+    /// What works but may not be intended, as lines for the log. A node logs them when it starts.
+    pub fn warnings(&self) -> impl Iterator<Item = &str> {
+        let unchecked =
+            "tokens for any audience are accepted: set --jwt-audience if the key signs for other applications";
+        self.key_warning.into_iter().chain(self.audiences.is_empty().then_some(unchecked))
+    }
+
+    fn validation(&self, key: &Key) -> Validation {
         let mut accepted = Validation::default();
-        accepted.algorithms = algorithms.to_vec();
-        accepted.set_required_spec_claims(&["exp", "sub"]);
+        accepted.algorithms.clone_from(&key.algorithms);
         accepted.validate_nbf = true;
-        // The key belongs to this game alone, so that its tokens are meant for it.
-        accepted.validate_aud = false;
-        Self { key, accepted }
+        accepted.validate_aud = !self.audiences.is_empty();
+        // The library compares a claim only if the token has it.
+        let mut required = vec!["exp", "sub"];
+        if !self.audiences.is_empty() {
+            accepted.set_audience(&self.audiences);
+            required.push("aud");
+        }
+        if !self.issuers.is_empty() {
+            accepted.set_issuer(&self.issuers);
+            required.push("iss");
+        }
+        accepted.set_required_spec_claims(&required);
+        accepted
+    }
+
+    fn verified_claims(&self, token: &str) -> Result<Value, String> {
+        let key_id = decode_header(token).map_err(|error| problem(error.kind()))?.kid;
+        let mut refusal = "the token's kid names no key of this game's key set".to_owned();
+        for key in self.keys.iter().filter(|key| key.id.is_none() || key_id.is_none() || key.id == key_id) {
+            match decode(token, &key.verifier, &self.validation(key)).map_err(jsonwebtoken::errors::Error::into_kind) {
+                Ok(verified) => return Ok(verified.claims),
+                Err(kind @ (ErrorKind::InvalidSignature | ErrorKind::InvalidAlgorithm)) => refusal = problem(&kind),
+                Err(kind) => return Err(problem(&kind)),
+            }
+        }
+        Err(refusal)
     }
 
     fn user(&self, token: &str) -> Result<User, AuthError> {
-        let read = decode::<Value>(token, &self.key, &self.accepted);
-        let claims = read.map_err(|error| AuthError(problem(error.kind())))?.claims;
+        let claims = self.verified_claims(token).map_err(AuthError)?;
         // The library passes over a time that is no number.
         if !(claims["nbf"].is_null() || claims["nbf"].is_number()) {
             return Err(AuthError("the token's nbf is no time".to_owned()));
@@ -87,6 +121,8 @@ fn problem(kind: &ErrorKind) -> String {
     match kind {
         ErrorKind::ExpiredSignature => "the token has ended: get a new one".to_owned(),
         ErrorKind::ImmatureSignature => "the token is not valid yet".to_owned(),
+        ErrorKind::InvalidAudience => "the token's aud is not this game's audience".to_owned(),
+        ErrorKind::InvalidIssuer => "the token's iss is not this game's issuer".to_owned(),
         ErrorKind::MissingRequiredClaim(name) => format!("the token has no {name}"),
         ErrorKind::InvalidSignature | ErrorKind::InvalidAlgorithm => {
             "the token is not signed with this game's key".to_owned()
@@ -104,13 +140,20 @@ impl Authenticator for SignedTokens {
 
 impl fmt::Debug for SignedTokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SignedTokens").field("algorithms", &self.accepted.algorithms).finish_non_exhaustive()
+        f.debug_struct("SignedTokens")
+            .field("audiences", &self.audiences)
+            .field("issuers", &self.issuers)
+            .finish_non_exhaustive()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use jsonwebtoken::{EncodingKey, Header, encode, get_current_timestamp};
+    use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+    use jsonwebtoken::{
+        Algorithm::{ES256, ES384, EdDSA, HS256},
+        EncodingKey, Header, encode, get_current_timestamp,
+    };
     use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ED25519};
     use serde_json::json;
 
@@ -155,6 +198,43 @@ mod tests {
             let refused = tokens.user(&token).expect_err(&token);
             assert!(refused.0.contains(reason), "{token}: {refused}");
         }
+    }
+
+    #[test]
+    fn audience_and_issuer_must_be_present_and_match_once_they_are_set() {
+        let tokens = SignedTokens::for_audiences(SECRET, ["game"]).expect("a key").issued_by(["accounts"]);
+        let good =
+            json!({ "sub": "ada", "exp": get_current_timestamp() + 60, "aud": ["shop", "game"], "iss": "accounts" });
+        assert!(tokens.user(&signed(&good)).is_ok());
+        for claim in ["aud", "iss"] {
+            for wrong in [json!("other"), json!([]), Value::Null] {
+                let mut claims = good.clone();
+                claims[claim] = wrong;
+                assert!(tokens.user(&signed(&claims)).unwrap_err().0.contains(claim), "{claims}");
+            }
+        }
+        assert_eq!(tokens.warnings().count(), 0);
+        assert_eq!(SignedTokens::new(SECRET).expect("a key").warnings().count(), 1);
+    }
+
+    #[test]
+    fn a_key_set_needs_an_audience_and_the_kid_chooses_the_key() {
+        let [old, new] = [(); 2].map(|()| KeyPair::generate().expect("a key"));
+        let jwk = |kid, pair: &KeyPair| {
+            let [x, y] = [1..33, 33..65].map(|part| URL_SAFE_NO_PAD.encode(&pair.public_key_raw()[part]));
+            json!({ "kty": "EC", "crv": "P-256", "kid": kid, "x": x, "y": y })
+        };
+        let set = json!({ "keys": [jwk("old", &old), jwk("new", &new)] }).to_string();
+        assert!(SignedTokens::new(&set).unwrap_err().0.contains("--jwt-audience"));
+        let tokens = SignedTokens::for_audiences(set, ["game"]).expect("a key set");
+        let login = |kid: Option<&str>, pair: &KeyPair| {
+            let header = Header { kid: kid.map(str::to_owned), ..Header::new(ES256) };
+            let claims = json!({ "sub": "ada", "exp": get_current_timestamp() + 60, "aud": "game" });
+            tokens.user(&encode(&header, &claims, &EncodingKey::from_ec_der(&pair.serialize_der())).expect("a token"))
+        };
+        assert!(login(Some("old"), &old).is_ok() && login(Some("new"), &new).is_ok() && login(None, &new).is_ok());
+        assert!(login(Some("old"), &new).unwrap_err().0.contains("not signed"));
+        assert!(login(Some("next"), &new).unwrap_err().0.contains("kid"));
     }
 
     #[test]

@@ -202,6 +202,9 @@ async fn server(config: &NodeConfig, setup: Setup, adapter: Arc<dyn DistributedA
         builder = builder.relay(relay.clone());
     }
     if let Some(login) = &config.login {
+        for warning in login.warnings() {
+            tracing::warn!("{warning}");
+        }
         builder = builder.authentication(login.clone());
     }
     let builder = setup.build.into_iter().fold(builder, |builder, change| change(builder));

@@ -1,0 +1,63 @@
+//! Finds encoded keys in text as editors, shells and env files leave it.
+
+use base64::{
+    Engine,
+    alphabet::STANDARD,
+    engine::{GeneralPurpose, general_purpose::NO_PAD},
+};
+
+const BASE64: GeneralPurpose = GeneralPurpose::new(&STANDARD, NO_PAD.with_decode_allow_trailing_bits(true));
+
+/// Drops byte order marks and zero bytes. Keys are ASCII, so this reads UTF-16 too.
+pub(super) fn normalize(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).replace(['\0', '\u{feff}', '\u{200b}', char::REPLACEMENT_CHARACTER], "")
+}
+
+pub(super) fn without_comments(text: &str) -> String {
+    // A line of base64 may begin with two slashes.
+    let is_comment = |line: &str| ["#", ";", "// ", "//--"].iter().any(|mark| line.trim_start().starts_with(mark));
+    text.split_inclusive(['\n', '\r']).filter(|line| !is_comment(line)).collect()
+}
+
+/// Undoes the escapes of JSON strings and env files.
+pub(super) fn unescape(text: &str) -> String {
+    text.replace("\\n", "\n").replace("\\r", "\n").replace('\\', "")
+}
+
+/// The content of the first PEM block, whatever became of its line breaks.
+pub(super) fn first_pem_block(text: &str) -> Option<Vec<u8>> {
+    let (_label, rest) = text.split_once("-----BEGIN")?.1.split_once("-----")?;
+    let is_header = |line: &str| line.contains(':');
+    let body = rest.split_once("-----END")?.0.lines().filter(|line| !is_header(line));
+    base64(&body.flat_map(str::chars).filter(|c| is_base64(*c)).collect::<String>())
+}
+
+/// Every run of base64 or hexadecimal digits, decoded. A run may span lines.
+pub(super) fn encoded_values(text: &str) -> Vec<Vec<u8>> {
+    let joined: String = text.split_whitespace().collect();
+    let runs = [joined.as_str(), text].into_iter().flat_map(|text| text.split(|c| !is_base64(c)));
+    runs.flat_map(|run| [base64(run), hex(run)]).flatten().collect()
+}
+
+/// All digits of the text, decoded at each alignment: parts of a damaged key show up in one of the results.
+pub(super) fn encoded_fragments(text: &str) -> Vec<Vec<u8>> {
+    let aligned = |digits: String, group: usize| {
+        (0..group).filter_map(move |skip| digits.get(skip..).map(|rest| rest[..rest.len() / group * group].to_owned()))
+    };
+    let as_base64 = aligned(text.matches(is_base64).collect(), 4).filter_map(|digits| base64(&digits));
+    let as_hex = aligned(text.replace("0x", "").chars().filter(char::is_ascii_hexdigit).collect(), 2);
+    as_base64.chain(as_hex.filter_map(|digits| hex(&digits))).collect()
+}
+
+/// Decodes either alphabet, with or without padding.
+pub(super) fn base64(text: &str) -> Option<Vec<u8>> {
+    BASE64.decode(text.trim_end_matches('=').replace('-', "+").replace('_', "/")).ok()
+}
+
+fn hex(text: &str) -> Option<Vec<u8>> {
+    (0..text.len()).step_by(2).map(|start| u8::from_str_radix(text.get(start..start + 2)?, 16).ok()).collect()
+}
+
+fn is_base64(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '+' | '/' | '-' | '_')
+}
