@@ -9,8 +9,11 @@ use std::{
 use clap::Args;
 use serde_json::Value;
 
-use super::Failure;
-use crate::config::{host_port, is_from_command_line, ops_token, secret};
+use super::{Failure, output};
+use crate::{
+    config::{host_port, is_from_command_line, ops_token, secret},
+    quic::ClusterSecret,
+};
 
 /// The timeout of a query.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -95,6 +98,9 @@ pub(super) fn operators_token(secret_file: Option<&Path>) -> Result<String, Fail
         return Ok(token);
     }
     let secret = secret(secret_file).map_err(|error| Failure::Configuration(error.to_string()))?;
+    if let Some(flaw) = secret.as_ref().and_then(ClusterSecret::flaw) {
+        output::error(&format!("warning: {flaw}: the token may only fit nodes that were given exactly this text"));
+    }
     secret.map(|secret| secret.ops_token()).ok_or_else(|| {
         let fix = "give --secret-file the file of the cluster secret, or set ROOMRAFT_SECRET or ROOMRAFT_OPS_TOKEN";
         Failure::Configuration(format!("changes need the operators' token: {fix}"))

@@ -79,6 +79,10 @@ pub(crate) struct NodeArguments {
     /// File with the cluster secret, 16 bytes or more; `ROOMRAFT_SECRET` may hold the secret itself instead
     #[arg(long, env = "ROOMRAFT_SECRET_FILE", value_name = "FILE")]
     pub(crate) secret_file: Option<PathBuf>,
+    /// Accept a secret with a comment, quotes, a variable name or a byte order mark in it, exactly as it is written; for new
+    /// nodes of a cluster that already runs with such a secret [default: false]
+    #[arg(long, env = "ROOMRAFT_SECRET_VERBATIM", value_name = "BOOL")]
+    pub(crate) secret_verbatim: Option<bool>,
     /// PEM file of the certificate authority, instead of a secret
     #[arg(long, env = "ROOMRAFT_CA", value_name = "FILE")]
     pub(crate) ca: Option<PathBuf>,

@@ -65,6 +65,8 @@ pub(crate) struct NodeConfig {
     pub(crate) backend_key: Option<String>,
     /// The file of the cluster secret, if it is in one.
     secret_file: Option<(PathBuf, ChangingFiles)>,
+    /// Whether the operator accepts a secret that looks like a mistake.
+    pub(crate) secret_verbatim: bool,
     /// The players' login, unless the game has one of its own.
     pub(crate) login: Option<SignedTokens>,
 }
@@ -134,11 +136,15 @@ impl NodeConfig {
 
     /// The file of the cluster secret, and the secret that all parts of the node share.
     pub(crate) fn secret_file(&self) -> Option<(PathBuf, ChangingFiles, ClusterSecret)> {
-        match (&self.secret_file, &self.relay.as_ref()?.security) {
-            (Some((path, changes)), ClusterSecurity::Secret(secret)) => {
-                Some((path.clone(), changes.clone(), secret.clone()))
-            }
-            _ => None,
+        let (path, changes) = self.secret_file.clone()?;
+        Some((path, changes, self.secret()?.clone()))
+    }
+
+    /// The cluster secret, if the node uses one.
+    pub(crate) fn secret(&self) -> Option<&ClusterSecret> {
+        match &self.relay.as_ref()?.security {
+            ClusterSecurity::Secret(secret) => Some(secret),
+            ClusterSecurity::Pem { .. } => None,
         }
     }
 
@@ -178,6 +184,7 @@ impl NodeConfig {
             ops_token: ops_token(),
             backend_key: secret::backend_key(),
             secret_file,
+            secret_verbatim: given.secret_verbatim.unwrap_or(false),
             login: login::login(given)?,
         })
     }

@@ -2,10 +2,10 @@
 //!
 //! The cluster secret is never taken from the command line and never written to a log.
 
-use std::path::Path;
+use std::{io::ErrorKind, path::Path};
 
 use super::ConfigError;
-use crate::quic::ClusterSecret;
+use crate::quic::{ClusterSecret, SecretError};
 
 /// The variable that may hold the secret itself.
 const SECRET_VARIABLE: &str = "ROOMRAFT_SECRET";
@@ -21,17 +21,25 @@ const REDIS_PASSWORD_VARIABLE: &str = "ROOMRAFT_REDIS_PASSWORD";
 
 /// The secret from the file, else from the environment, else `None`.
 pub(crate) fn secret(file: Option<&Path>) -> Result<Option<ClusterSecret>, ConfigError> {
-    match (file, variable(SECRET_VARIABLE)) {
-        (Some(path), _) => match ClusterSecret::read(path) {
-            Ok(secret) => Ok(Some(secret)),
-            Err(error) => Err(ConfigError::new(&format!("--secret-file: {error}"))),
-        },
-        (None, Some(text)) => match ClusterSecret::parse(&text) {
-            Ok(secret) => Ok(Some(secret)),
-            Err(error) => Err(ConfigError::new(&format!("{SECRET_VARIABLE}: {error}"))),
-        },
-        (None, None) => Ok(None),
-    }
+    let (source, text) = match (file, variable(SECRET_VARIABLE)) {
+        (Some(path), _) => ("--secret-file", secret_text(path)?),
+        (None, Some(text)) => (SECRET_VARIABLE, text),
+        (None, None) => return Ok(None),
+    };
+    ClusterSecret::parse(&text).map(Some).map_err(|error| match ClusterSecret::flaw_in(&text) {
+        Some(flaw) => ConfigError::new(&format!("{source}: {flaw}: give nothing but the secret")),
+        None => ConfigError::new(&format!("{source}: {error}")),
+    })
+}
+
+fn secret_text(path: &Path) -> Result<String, ConfigError> {
+    ClusterSecret::read_text(path).map_err(|error| match error {
+        SecretError::Unreadable { path, source } if source.kind() == ErrorKind::InvalidData => {
+            let problem = format!("{path} is binary or UTF-16 (as PowerShell's > writes it)");
+            ConfigError::flag("secret-file", problem, "save the secret as UTF-8 text without a byte order mark")
+        }
+        error => ConfigError::new(&format!("--secret-file: {error}")),
+    })
 }
 
 /// Whether there is a secret. It is not read: a file may be a pipe, which can be read once.

@@ -9,14 +9,14 @@ use std::{
     path::Path,
 };
 
-use super::NodeFault;
+use super::{NodeFault, secret_check::CLEAN_MARK};
 use crate::{
     model::NodeId,
     private_files::{close_to_others, create_file, create_folder},
 };
 
 /// The file's name in the data folder.
-const FILE: &str = "redis-node-id";
+pub(super) const FILE: &str = "redis-node-id";
 
 /// A node's id, and the lock on its folder against a second process.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ impl Identity {
             }
             Err(TryLockError::Error(error)) => return Err(unusable(error)),
         }
-        if let Err(error) = close_to_others(folder, &["lock", FILE]) {
+        if let Err(error) = close_to_others(folder, &["lock", FILE, CLEAN_MARK]) {
             tracing::warn!(folder = %folder.display(), %error, "other users may read this node's id: chmod it");
         }
         let path = folder.join(FILE);

@@ -17,6 +17,7 @@ mod game;
 mod identity;
 mod logs;
 mod renewal;
+mod secret_check;
 mod signal;
 mod view;
 
@@ -75,6 +76,7 @@ impl fmt::Display for Ready {
 async fn run(config: NodeConfig, setup: Setup, ready: impl FnOnce(&Ready)) -> Result<(), NodeFault> {
     let _crash_points = crash_point::arm();
     raise_limit();
+    secret_check::check(&config).await?;
     let node = Node::build(&config, setup).await?;
     let outcome = tokio::select! {
         outcome = node.serve(&config, ready) => outcome,
@@ -129,7 +131,8 @@ impl Node {
         let token = (!tokens.is_empty()).then(|| OpsToken::any_of(&tokens));
         let renewal = config.secret_file().map(|(path, changes, secret)| {
             let token = token.clone().filter(|_| config.ops_token.is_none());
-            AbortOnDropHandle::new(tokio::spawn(SecretFile { path, changes, secret, token }.follow()))
+            let file = SecretFile { path, changes, secret, token, verbatim: config.secret_verbatim };
+            AbortOnDropHandle::new(tokio::spawn(file.follow()))
         });
         let state = OpsState {
             manager: server.manager().clone(),
@@ -147,6 +150,7 @@ impl Node {
     /// Serves players; returns only if something fails.
     async fn serve(&self, config: &NodeConfig, ready: impl FnOnce(&Ready)) -> Result<(), NodeFault> {
         self.start().await?;
+        secret_check::remember(config);
         ready(&Ready {
             server_id: config.manager.server_id.clone(),
             gateway: self.server.address(),

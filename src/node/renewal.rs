@@ -1,8 +1,8 @@
 //! Takes up a changed cluster secret while the node runs. Certificates in PEM files are followed by those who use them.
 
-use std::path::PathBuf;
+use std::{error::Error, path::PathBuf};
 
-use crate::{changing_files::ChangingFiles, ops::OpsToken, quic::ClusterSecret, threads};
+use crate::{changing_files::ChangingFiles, config, ops::OpsToken, quic::ClusterSecret, threads};
 
 /// The file of the cluster secret, and who must hear of a change.
 pub(super) struct SecretFile {
@@ -11,6 +11,8 @@ pub(super) struct SecretFile {
     pub(super) secret: ClusterSecret,
     /// The operators' token, if it follows from the secret.
     pub(super) token: Option<OpsToken>,
+    /// Whether a new line is accepted even if it looks like a mistake.
+    pub(super) verbatim: bool,
 }
 
 impl SecretFile {
@@ -18,10 +20,8 @@ impl SecretFile {
     pub(super) async fn follow(mut self) {
         loop {
             self.changes.changed().await;
-            let path = self.path.clone();
-            // Stretching a secret takes a tenth of a second of the processor.
-            match threads::blocking(move || ClusterSecret::read(&path)).await {
-                Ok(Ok(new)) => {
+            match self.read().await {
+                Ok(new) => {
                     let tokens = new.accepted_ops_tokens();
                     self.secret.replace(&new);
                     tracing::info!(accepted = tokens.len(), "the cluster secret has changed");
@@ -29,11 +29,18 @@ impl SecretFile {
                         token.replace(&tokens);
                     }
                 }
-                Ok(Err(error)) => {
-                    tracing::warn!(%error, "the changed cluster secret cannot be used: the former one stays");
-                }
-                Err(error) => tracing::warn!(%error, "the changed cluster secret was not read"),
+                Err(error) => tracing::warn!(%error, "the changed cluster secret cannot be used: the former one stays"),
             }
+        }
+    }
+
+    async fn read(&self) -> Result<ClusterSecret, Box<dyn Error + Send + Sync>> {
+        let path = self.path.clone();
+        // Stretching a secret takes a tenth of a second of the processor.
+        let new = threads::blocking(move || config::secret(Some(&path))).await??.ok_or("there is no secret")?;
+        match new.flaw_added_to(&self.secret) {
+            Some(flaw) if !self.verbatim => Err(flaw.into()),
+            _ => Ok(new),
         }
     }
 }

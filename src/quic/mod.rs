@@ -15,6 +15,7 @@ mod hello;
 mod name;
 mod peer;
 mod secret;
+mod secret_flaw;
 mod tls;
 
 pub use endpoint::{Endpoint, EndpointError, LinkLimits, StreamHandler};

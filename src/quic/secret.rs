@@ -8,6 +8,8 @@ use hkdf::Hkdf;
 use sha2::Sha256;
 use tokio::sync::watch;
 
+use super::secret_flaw::{SecretFlaw, checked_lines};
+
 /// The shortest secret in bytes.
 const SECRET_BYTES_MIN: usize = 16;
 
@@ -59,6 +61,8 @@ pub enum SecretError {
 #[derive(Clone)]
 pub struct ClusterSecret {
     keys: Arc<watch::Sender<Keys>>,
+    /// Of the two lines that this value was parsed from.
+    flaws: Arc<[Option<SecretFlaw>; 2]>,
 }
 
 /// Two stretched secrets.
@@ -77,16 +81,23 @@ impl fmt::Debug for ClusterSecret {
 impl ClusterSecret {
     /// Reads one or two lines: the secret, and an older one that is still accepted. Takes about a tenth of a second.
     ///
+    /// Only white space around a line is ignored. A comment, quotes or a byte order mark count as secret, and are logged as
+    /// a warning.
+    ///
     /// # Errors
     /// [`SecretError`] if a line is too short or there are more than two.
     pub fn parse(text: &str) -> Result<Self, SecretError> {
-        let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-        let (present, older) = (lines.next().unwrap_or_default(), lines.next());
+        let mut lines = checked_lines(text);
+        let ((present, flaw), (older, older_flaw)) = (lines.next().unwrap_or_default(), lines.next().unzip());
         if lines.next().is_some() {
             return Err(SecretError::TooMany);
         }
         let keys = Keys { present: stretch(present)?, older: older.map(stretch).transpose()? };
-        Ok(Self { keys: Arc::new(watch::Sender::new(keys)) })
+        let secret = Self { keys: Arc::new(watch::Sender::new(keys)), flaws: Arc::new([flaw, older_flaw.flatten()]) };
+        if let Some(flaw) = secret.flaw() {
+            tracing::warn!("{flaw}");
+        }
+        Ok(secret)
     }
 
     /// Reads a secret file.
@@ -94,12 +105,34 @@ impl ClusterSecret {
     /// # Errors
     /// [`SecretError`] if it cannot be read, or holds no secret.
     pub fn read(path: &Path) -> Result<Self, SecretError> {
+        Self::parse(&Self::read_text(path)?)
+    }
+
+    pub(crate) fn read_text(path: &Path) -> Result<String, SecretError> {
         let name = path.display().to_string();
         let unreadable = |source| SecretError::Unreadable { path: name.clone(), source };
         if std::fs::metadata(path).map_err(unreadable)?.len() > FILE_BYTES_MAX {
             return Err(SecretError::TooLong(name));
         }
-        Self::parse(&std::fs::read_to_string(path).map_err(unreadable)?)
+        std::fs::read_to_string(path).map_err(unreadable)
+    }
+
+    /// The first flaw of the text that it was parsed from.
+    pub(crate) fn flaw(&self) -> Option<SecretFlaw> {
+        self.flaws.iter().find_map(|flaw| *flaw)
+    }
+
+    /// The first flaw in a line that `current` does not accept already.
+    #[cfg(feature = "cli")]
+    pub(crate) fn flaw_added_to(&self, current: &Self) -> Option<SecretFlaw> {
+        let (keys, accepted) = (*self.keys.borrow(), *current.keys.borrow());
+        keys.all().zip(*self.flaws).find_map(|(key, flaw)| flaw.filter(|_| accepted.all().all(|known| known != key)))
+    }
+
+    /// The first flaw of a text, which may explain why it does not parse.
+    #[cfg(feature = "cli")]
+    pub(crate) fn flaw_in(text: &str) -> Option<SecretFlaw> {
+        checked_lines(text).find_map(|(_, flaw)| flaw)
     }
 
     /// A new secret as text: 256 random bits.

@@ -32,6 +32,8 @@ mod locks;
 mod options;
 mod ownership;
 mod pending;
+#[cfg(feature = "cli")]
+mod presence;
 mod reads;
 mod records;
 mod rooms;
@@ -49,9 +51,12 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 pub use self::options::{RedisOptions, RedisTls};
-#[cfg(feature = "cli")]
-pub(crate) use self::options::{name_problem, urls_problem};
 use self::{arguments::arguments, bus::Bus, core::Core, eviction::warn_of_eviction, link::Link};
+#[cfg(feature = "cli")]
+pub(crate) use self::{
+    options::{name_problem, urls_problem},
+    presence::registry_exists,
+};
 use crate::{
     adapter::{
         AdapterError, AdapterResult, Consistency, DistributedAdapter, EventFilter, EventHub, EventStream, HeldLock,

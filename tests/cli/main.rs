@@ -11,3 +11,4 @@ mod loadtest;
 mod memory_node;
 mod operators;
 mod raft_node;
+mod secrets;

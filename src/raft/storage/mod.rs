@@ -46,9 +46,10 @@ use super::types::TypeConfig;
 use crate::{adapter::EventHub, private_files::close_to_others, threads};
 
 /// What a data folder holds.
-const OWN_FILES: [&str; 9] = [
+const OWN_FILES: [&str; 10] = [
     "lock",
     "identity.json",
+    "secret-checked",
     "identity.tmp",
     "binding.json",
     "binding.json.new",

@@ -1,0 +1,71 @@
+//! Decides whether a node starts with a secret that has a comment, quotes or the like in it.
+//!
+//! A cluster that already runs with such a secret keeps it, since its certificates and its operators' token derive from it.
+//! Every other node refuses it. So one file never gives two different secrets.
+
+use std::path::Path;
+
+use super::{NodeFault, RETRY_PAUSE, identity};
+use crate::{
+    config::{Backend, ConfigError, NodeConfig},
+    private_files::create_file,
+    quic::ClusterSecret,
+    redis::{RedisOptions, registry_exists},
+};
+
+/// An empty file in the data folder: the node has served with a clean secret, so a flaw is a new mistake.
+pub(super) const CLEAN_MARK: &str = "secret-checked";
+
+const STEPS: &str = "To change it, finish each step on all nodes before the next: (1) keep the first line unchanged and make \
+                     the output of `roomraft cert secret` the second line, (2) swap the two lines, (3) delete the old line. \
+                     The commands are in examples/deploy/emergencies.md";
+
+/// Refuses a flawed secret, or warns of it. Must run before anything is written to the data folder or to Redis.
+pub(super) async fn check(config: &NodeConfig) -> Result<(), NodeFault> {
+    let Some(flaw) = config.secret().and_then(ClusterSecret::flaw) else { return Ok(()) };
+    if config.secret_verbatim || may_be_in_use(&config.backend).await? {
+        tracing::warn!("{flaw}. It is used as it is, since the cluster may depend on it. {STEPS}");
+        return Ok(());
+    }
+    let fix = "put nothing but the secret into --secret-file or ROOMRAFT_SECRET. To join a cluster that already runs with \
+               exactly this text, set --secret-verbatim true";
+    Err(ConfigError::new(&format!("{flaw}: {fix}")).into())
+}
+
+/// Leaves the [`CLEAN_MARK`] if the secret is clean. Blocks briefly.
+pub(super) fn remember(config: &NodeConfig) {
+    if config.secret().is_some_and(|secret| secret.flaw().is_none())
+        && let Some(folder) = data_dir(&config.backend)
+        && let Err(error) = create_file(&folder.join(CLEAN_MARK))
+    {
+        tracing::warn!(%error, "cannot create {CLEAN_MARK} in the data folder");
+    }
+}
+
+async fn may_be_in_use(backend: &Backend) -> Result<bool, NodeFault> {
+    let has = |file| data_dir(backend).is_some_and(|folder| folder.join(file).exists());
+    Ok(match backend {
+        _ if has(CLEAN_MARK) => false,
+        // Servers on Redis often get an empty folder at each start.
+        Backend::Redis(options, _) => has(identity::FILE) || fleet_exists(options).await?,
+        Backend::Raft(_) | Backend::Memory(_) => has("identity.json"),
+    })
+}
+
+async fn fleet_exists(options: &RedisOptions) -> Result<bool, NodeFault> {
+    loop {
+        match registry_exists(options).await {
+            Err(error) if error.is_temporary() => tracing::warn!(%error, "waiting for Redis"),
+            answer => return answer.map_err(|error| NodeFault::Backend(error.to_string())),
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
+fn data_dir(backend: &Backend) -> Option<&Path> {
+    match backend {
+        Backend::Raft(config) => Some(&config.data_dir),
+        Backend::Redis(_, folder) => Some(folder),
+        Backend::Memory(_) => None,
+    }
+}

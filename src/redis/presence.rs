@@ -1,0 +1,12 @@
+//! Tells whether Redis holds a registry, without creating one as `connect` does.
+
+use redis::Value;
+
+use super::{RedisOptions, keys::servers_base, link::Link};
+use crate::adapter::AdapterResult;
+
+/// Whether an adapter has ever connected with this prefix.
+pub(crate) async fn registry_exists(options: &RedisOptions) -> AdapterResult<bool> {
+    let key = format!("{}shards_per_type", servers_base(&options.prefix));
+    Ok(Link::open(options).await?.query(redis::cmd("GET").arg(key)).await? != Value::Nil)
+}

@@ -1,0 +1,90 @@
+//! A cluster secret with a comment above it: new nodes refuse it, running clusters keep it.
+
+use std::{fs, path::Path};
+
+use crate::support::{
+    command::{Ended, run_in},
+    process::Node,
+    redis::RedisServer,
+    wait::until,
+};
+
+const COMMENT: &str = "# cluster secret of production";
+const SECRET: &str = "a-secret-of-this-test-alone";
+
+fn write(folder: &Path, lines: &[&str]) {
+    fs::write(folder.join("secret"), lines.join("\n")).expect("a secret file");
+}
+
+fn node(folder: &Path, server_id: &str) -> Node {
+    Node::new(folder, server_id).with(&["--secret-file", &folder.join("secret").display().to_string()])
+}
+
+async fn started(mut node: Node) -> Node {
+    node.start();
+    logged(&node, "ready server=").await;
+    node.ready().await;
+    node
+}
+
+async fn logged(node: &Node, text: &str) {
+    until(text, async || if node.log().contains(text) { Ok(()) } else { Err(node.log()) }).await;
+}
+
+async fn assert_refuses(node: &mut Node) {
+    node.start();
+    assert_eq!(node.exit().await.code(), Some(2));
+    let log = node.log();
+    assert!(log.lines().last().is_some_and(|line| line.contains("line 1 of the cluster secret is a comment")));
+    assert!(!log.contains(COMMENT) && !log.contains(SECRET));
+}
+
+fn backup(folder: &Path, node: &Node) -> Ended {
+    run_in(folder, &["backup", "--output", "backup", "--secret-file", "secret", "--ops", &node.ops])
+}
+
+#[tokio::test]
+async fn a_comment_never_becomes_the_secret_of_a_new_cluster() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let folder = folder.path();
+    let mut node = node(folder, "s1");
+    for comment in [COMMENT, COMMENT, "# short"] {
+        write(folder, &[comment, SECRET]);
+        assert_refuses(&mut node).await;
+    }
+
+    write(folder, &[SECRET]);
+    let mut node = started(node).await;
+    write(folder, &[COMMENT, SECRET]);
+    logged(&node, "the former one stays").await;
+    let refused = backup(folder, &node).stderr;
+    assert!(refused.contains("is a comment") && refused.contains("401"), "{refused}");
+    node.kill();
+    assert_refuses(&mut node).await;
+}
+
+#[tokio::test]
+async fn a_cluster_that_runs_with_a_comment_keeps_it_and_can_change_it() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let folder = folder.path();
+    write(folder, &[COMMENT, SECRET]);
+    started(node(folder, "s1").with(&["--secret-verbatim", "true"])).await.kill();
+    let node = started(node(folder, "s1")).await;
+    assert_eq!(node.log().matches("swap the two lines").count(), 2, "one warning at each start");
+    assert_eq!(backup(folder, &node).code, Some(0));
+    write(folder, &[SECRET, COMMENT]);
+    logged(&node, "the cluster secret has changed").await;
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn on_redis_a_node_with_an_empty_folder_keeps_the_comment_only_in_an_existing_fleet() {
+    let (folder, redis) = (tempfile::tempdir().expect("a folder"), RedisServer::start(&[]));
+    write(folder.path(), &[COMMENT, SECRET]);
+    let node = |server_id| node(folder.path(), server_id).with(&["--redis-url", &redis.url()]);
+    for _ in 0..2 {
+        assert_refuses(&mut node("s1")).await;
+    }
+    let _first = started(node("s1").with(&["--secret-verbatim", "true"])).await;
+    assert!(started(node("s2")).await.log().contains("swap the two lines"));
+}
