@@ -9,12 +9,16 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::{AdapterError, AdapterResult, Consistency, DistributedAdapter};
 use crate::{
+    crash_point::crash_point,
     model::{
-        NewRoom, NewServer, RoomId, RoomQuery, RoomRegistration, RoomState, RoomType, RoomTypeSpec, RoomUpdate,
-        ServerEpoch, ServerId,
+        NewRoom, NewServer, RoomClaim, RoomId, RoomQuery, RoomRegistration, RoomSnapshot, RoomState, RoomType,
+        RoomTypeSpec, RoomUpdate, ServerEpoch, ServerId, ServerRegistration,
     },
     registry::Rejection,
 };
+
+/// How many rooms a carrier may own at a time.
+const CARRIER_CAPACITY: u32 = 1_000_000;
 
 /// What [`carry_over`] did.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -32,16 +36,20 @@ pub struct CarriedOver {
 /// Drain every server of the old backend first, and stop them for good afterwards: otherwise a room
 /// could run on both backends at once. A call that failed may be repeated.
 ///
+/// From Raft to Redis, `roomraft move-to-redis` does this without a program of your own.
+///
 /// # Errors
 /// Those of the backends. Rooms that were copied before the error stay copied.
 pub async fn carry_over(from: &dyn DistributedAdapter, to: &dyn DistributedAdapter) -> AdapterResult<CarriedOver> {
     let rooms = from.rooms(&RoomQuery::default(), Consistency::Linearizable).await?;
     let parked: Vec<RoomRegistration> = rooms.into_iter().filter(|room| room.state == RoomState::Parked).collect();
-    let carrier = Carrier::register(to, parked.len()).await?;
+    let carrier = Carrier::register(to, &format!("carrier-{:016x}", rand::random::<u64>()), []).await?;
     let mut done = CarriedOver::default();
     let copying = async {
         for room in &parked {
-            let is_new = carrier.carry(from, room).await?;
+            let snapshot = from.load_snapshot(&room.room_id).await?;
+            let snapshot = snapshot.ok_or_else(|| Rejection::SnapshotMissing(room.room_id.clone()))?;
+            let is_new = carrier.carry(room, &snapshot).await?;
             if is_new { &mut done.carried } else { &mut done.present }.push(room.room_id.clone());
         }
         Ok(())
@@ -50,12 +58,12 @@ pub async fn carry_over(from: &dyn DistributedAdapter, to: &dyn DistributedAdapt
         copied = copying => copied,
         Err(error) = carrier.stay_alive() => Err(error),
     }?;
-    to.unregister_server(&carrier.server).await?;
+    carrier.unregister().await?;
     Ok(done)
 }
 
 /// A temporary server in the new backend. It runs no rooms, but owns each one while that is copied.
-struct Carrier<'a> {
+pub(crate) struct Carrier<'a> {
     to: &'a dyn DistributedAdapter,
     server: ServerEpoch,
     /// How the servers of each room type set up its rooms.
@@ -63,20 +71,22 @@ struct Carrier<'a> {
 }
 
 impl<'a> Carrier<'a> {
-    async fn register(to: &'a dyn DistributedAdapter, rooms: usize) -> AdapterResult<Self> {
+    /// The `old_servers` describe the room types that no server of the new backend serves yet.
+    pub(crate) async fn register(
+        to: &'a dyn DistributedAdapter,
+        server_id: &str,
+        old_servers: impl IntoIterator<Item = ServerRegistration>,
+    ) -> AdapterResult<Self> {
         let servers = to.servers(Consistency::Linearizable).await?;
-        let specs = servers.into_iter().flat_map(|server| server.room_types).collect();
-        let server_id = ServerId::new(format!("carrier-{:016x}", rand::random::<u64>()))?;
-        let server = NewServer {
-            capacity: u32::try_from(rooms).unwrap_or(u32::MAX).max(1),
-            ..NewServer::new(server_id.clone(), "none", 1)
-        };
+        let specs = old_servers.into_iter().chain(servers).flat_map(|server| server.room_types).collect();
+        let server_id = ServerId::new(server_id)?;
+        let server = NewServer { capacity: CARRIER_CAPACITY, ..NewServer::new(server_id.clone(), "none", 1) };
         let epoch = to.register_server(server).await?;
         Ok(Self { to, server: ServerEpoch { server_id, epoch }, specs })
     }
 
     /// Renews the carrier's lease; returns only on an error.
-    async fn stay_alive(&self) -> AdapterResult<()> {
+    pub(crate) async fn stay_alive(&self) -> AdapterResult<()> {
         let mut turns = interval(self.to.lease().renewal.max(Duration::from_millis(1)));
         turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -85,39 +95,48 @@ impl<'a> Carrier<'a> {
         }
     }
 
+    pub(crate) async fn unregister(&self) -> AdapterResult<()> {
+        self.to.unregister_server(&self.server).await
+    }
+
     /// Copies a room; `false` if it had been copied before.
-    async fn carry(&self, from: &dyn DistributedAdapter, room: &RoomRegistration) -> AdapterResult<bool> {
-        let room_id = &room.room_id;
-        let snapshot = from.load_snapshot(room_id).await?;
-        let snapshot = snapshot.ok_or_else(|| Rejection::SnapshotMissing(room_id.clone()))?;
+    pub(crate) async fn carry(&self, room: &RoomRegistration, snapshot: &RoomSnapshot) -> AdapterResult<bool> {
+        match self.to.room(&room.room_id, Consistency::Linearizable).await? {
+            Some(present) if present.snapshot_version.is_some() => return Ok(false),
+            Some(present) if present.server_id.is_none() => self.remove_unfinished(&present).await?,
+            _ => {}
+        }
+        let copy = self.to.register_room(&self.server, self.new_room(room)).await?.room_epoch();
+        crash_point("carry_over::registered").await;
+        // The snapshot comes last: with it the room is complete, even if it is orphaned instead of parked.
+        if room.is_locked {
+            self.to.update_room(&copy, RoomUpdate { is_locked: Some(true), ..RoomUpdate::default() }).await?;
+        }
+        self.to.save_snapshot(copy.epoch, snapshot).await?;
+        crash_point("carry_over::saved").await;
+        self.to.update_room(&copy, RoomUpdate { state: Some(RoomState::Parked), ..RoomUpdate::default() }).await?;
+        Ok(true)
+    }
+
+    /// Removes a room that an interrupted carrier left without a snapshot.
+    async fn remove_unfinished(&self, room: &RoomRegistration) -> AdapterResult<()> {
+        match self.to.claim_room(RoomClaim { claimant: self.server.clone(), room: room.room_epoch() }).await {
+            Ok(claimed) => self.to.unregister_room(&claimed.room_epoch(), "its copy was interrupted").await,
+            Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn new_room(&self, room: &RoomRegistration) -> NewRoom {
         let spec = RoomTypeSpec {
             max_players: room.max_players,
             metadata: room.metadata.clone(),
             ..self.specs.get(&room.room_type).cloned().unwrap_or_default()
         };
-        let new = NewRoom {
-            room_id: Some(room_id.clone()),
+        NewRoom {
+            room_id: Some(room.room_id.clone()),
             state: RoomState::Live,
             ..NewRoom::new(room.room_type.clone(), spec)
-        };
-        let registered = match self.to.register_room(&self.server, new).await {
-            Ok(registered) => registered,
-            Err(AdapterError::Rejected(refusal @ Rejection::RoomExists(_))) => {
-                let present = self.to.room(room_id, Consistency::Linearizable).await?;
-                // A room without a snapshot was left by a call that failed halfway. It is disposed of after the lease
-                // of that call's carrier has ended.
-                let is_whole = present.is_some_and(|present| present.snapshot_version.is_some());
-                return if is_whole { Ok(false) } else { Err(refusal.into()) };
-            }
-            Err(error) => return Err(error),
-        };
-        self.to.save_snapshot(registered.epoch, &snapshot).await?;
-        let update = RoomUpdate {
-            is_locked: room.is_locked.then_some(true),
-            state: Some(RoomState::Parked),
-            ..RoomUpdate::default()
-        };
-        self.to.update_room(&registered.room_epoch(), update).await?;
-        Ok(true)
+        }
     }
 }

@@ -19,6 +19,8 @@ use async_trait::async_trait;
 pub use backend::{RegistryBackend, SnapshotTerms};
 #[cfg(feature = "redis")]
 pub(crate) use backend::{decode_snapshot, encode_snapshot};
+#[cfg(feature = "cli")]
+pub(crate) use carry_over::Carrier;
 pub use carry_over::{CarriedOver, carry_over};
 pub use error::AdapterError;
 pub use events::{EVENT_BYTES_KEPT, EVENTS_KEPT, EventFilter, EventHub, EventItem, EventStream};

@@ -8,6 +8,7 @@ mod cert;
 mod demo;
 mod drain;
 mod loadtest;
+mod move_to_redis;
 mod node;
 mod orders;
 mod output;
@@ -67,6 +68,7 @@ enum Action {
     Backup(backup::Arguments),
     Restore(restore::Arguments),
     Recover(recover::Arguments),
+    MoveToRedis(move_to_redis::Arguments),
     Loadtest(loadtest::Arguments),
     /// Make secrets, and show the operators' token
     Cert(cert::Arguments),
@@ -131,6 +133,7 @@ fn act(action: Action) -> Result<(), Failure> {
         Action::Backup(arguments) => backup::run(&arguments),
         Action::Restore(arguments) => restore::run(&arguments),
         Action::Recover(arguments) => recover::run(&arguments),
+        Action::MoveToRedis(arguments) => move_to_redis::run(&arguments),
         Action::Loadtest(arguments) => loadtest::run(&arguments),
         Action::Cert(arguments) => cert::run(&arguments),
     }

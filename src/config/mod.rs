@@ -8,6 +8,7 @@ mod error;
 mod login;
 mod manager;
 mod redis;
+mod redis_arguments;
 mod secret;
 mod values;
 
@@ -22,6 +23,7 @@ use std::{
 pub(crate) use self::{
     arguments::NodeArguments,
     error::{ConfigError, clap_line, one_line},
+    redis_arguments::RedisArguments,
     secret::{is_from_command_line, ops_token, secret},
     values::{RelaySpec, host_port},
 };

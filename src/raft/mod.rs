@@ -37,6 +37,8 @@ pub use config::{RaftConfig, RaftConfigError, RaftTiming, SnapshotLimits};
 pub use member::status::{MemberStatus, RaftRole, RaftStatus};
 #[cfg(feature = "cli")]
 pub(crate) use membership::no_quorum_without;
+#[cfg(feature = "cli")]
+pub(crate) use recovery::reader::{backup_registry, send_backup_snapshots};
 pub use recovery::{Contents, RecoveryError, RecoveryPlan, check_backup, recover, recovery_plan, restore_backup};
 
 /// The parts, for the tests of storage and consensus. They may change with any release.

@@ -9,6 +9,7 @@ mod demo;
 mod garbage;
 mod loadtest;
 mod memory_node;
+mod move_to_redis;
 mod operators;
 mod raft_node;
 mod secrets;

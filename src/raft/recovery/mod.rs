@@ -13,6 +13,8 @@
 mod alone;
 mod backup;
 mod found;
+#[cfg(feature = "cli")]
+pub(super) mod reader;
 
 use std::{io, path::PathBuf};
 

@@ -1,0 +1,176 @@
+//! `roomraft move-to-redis`: copies the rooms of a drained Raft cluster to Redis.
+//!
+//! The rooms are read from a backup, so the command never becomes a member of the cluster and cannot change it.
+
+mod report;
+mod transfer;
+
+use std::{collections::BTreeSet, fmt::Display, fs::File, path::PathBuf};
+
+use clap::Args;
+use futures_util::{StreamExt, stream};
+use tokio::sync::mpsc;
+
+use self::{
+    report::{Fate, Report},
+    transfer::Transfer,
+};
+use super::{Failure, output, query::ChangeRequest};
+use crate::{
+    adapter::{AdapterError, Carrier, Consistency, DistributedAdapter, MemoryAdapter},
+    config::RedisArguments,
+    crash_point,
+    model::{NodeId, RoomQuery, RoomRegistration, ServerId, ServerStatus},
+    raft::{backup_registry, send_backup_snapshots},
+    redis::{RedisAdapter, RedisOptions, registry_exists},
+    registry::Registry,
+};
+
+/// Every run registers as the same server and node, which fences an earlier run without waiting for its lease.
+const CARRIER_SERVER: &str = "roomraft-move-to-redis";
+const CARRIER_NODE: NodeId = NodeId(1);
+/// How many rooms are copied at a time.
+const ROOMS_IN_FLIGHT: usize = 16;
+
+/// Copy the rooms of a drained Raft cluster to Redis; safe to repeat
+///
+/// Run `roomraft drain` on every server first. Rooms keep their ids, state and metadata, and players join them again by id.
+/// The Raft cluster is not changed, and no saved room in Redis is overwritten.
+#[derive(Debug, Args)]
+pub(super) struct Arguments {
+    /// Show what would be copied and what is in the way, and copy nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Read a backup of the drained cluster instead of asking the node at --ops
+    #[arg(long, value_name = "FILE")]
+    input: Option<PathBuf>,
+    #[command(flatten)]
+    request: ChangeRequest,
+    #[command(flatten)]
+    redis: RedisArguments,
+}
+
+pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
+    let _crash_points = crash_point::arm();
+    let options = arguments.redis.options().map_err(|error| Failure::Configuration(error.to_string()))?;
+    let options = RedisOptions { node_id: CARRIER_NODE, ..options };
+    let backup = open_backup(arguments)?;
+    let source = backup_registry(&backup).map_err(unreadable)?;
+    if !arguments.dry_run {
+        require_drained(&source)?;
+    }
+    let report = super::runtime()?.block_on(copy(backup, &source, &options, arguments.dry_run))?;
+    report.print(arguments.request.query.json);
+    require_drained(&source)?;
+    report.conclude()
+}
+
+fn open_backup(arguments: &Arguments) -> Result<File, Failure> {
+    if let Some(path) = &arguments.input {
+        return File::open(path)
+            .map_err(|error| Failure::Fault(format!("--input: cannot open {} ({error})", path.display())));
+    }
+    // A file without a name leaves no players' data behind when the command is killed.
+    let mut file = tempfile::tempfile().map_err(|error| {
+        Failure::Fault(format!("cannot create a temporary file ({error}): set TMPDIR, or use --input"))
+    })?;
+    arguments.request.fetch("/admin/backup", &mut file)?;
+    Ok(file)
+}
+
+/// A server that is online could claim a parked room, which would then run on both backends.
+fn require_drained(source: &Registry) -> Result<(), Failure> {
+    let online = source.servers().filter(|server| server.status == ServerStatus::Online);
+    let owners = source.rooms(&RoomQuery::default()).into_iter().filter_map(|room| room.server_id);
+    let active: BTreeSet<_> = online.map(|server| server.server_id.clone()).chain(owners).collect();
+    if active.is_empty() {
+        return Ok(());
+    }
+    let names = active.iter().map(ServerId::as_str).collect::<Vec<_>>().join(", ");
+    Err(Failure::Fault(format!(
+        "the Raft cluster is not drained, so rooms could run on both backends: first run `roomraft drain` on {names}"
+    )))
+}
+
+async fn copy(backup: File, source: &Registry, options: &RedisOptions, dry_run: bool) -> Result<Report, Failure> {
+    let target = connect(options, dry_run).await.map_err(redis_failure)?;
+    let rooms = source.rooms(&RoomQuery::default());
+    warn_of_unserved_types(&*target, &rooms, options).await.map_err(redis_failure)?;
+    let mut report = Report::new(rooms.len(), dry_run);
+    for room in rooms.iter().filter(|room| source.snapshot_meta(&room.room_id).is_none()) {
+        report.add(room.room_id.clone(), Fate::Unsaved);
+    }
+    let transfer = Transfer { source, target: &*target, carrier: None, bytes_max: options.snapshots.bytes_max };
+    if dry_run {
+        copy_snapshots(backup, transfer, &mut report).await?;
+        return Ok(report);
+    }
+    let carrier =
+        Carrier::register(&*target, CARRIER_SERVER, source.servers().cloned()).await.map_err(redis_failure)?;
+    tokio::select! {
+        copied = copy_snapshots(backup, Transfer { carrier: Some(&carrier), ..transfer }, &mut report) => copied,
+        Err(error) = carrier.stay_alive() => Err(interrupted(&error)),
+    }?;
+    carrier.unregister().await.map_err(|error| interrupted(&error))?;
+    Ok(report)
+}
+
+async fn connect(options: &RedisOptions, dry_run: bool) -> Result<Box<dyn DistributedAdapter>, AdapterError> {
+    // Connecting creates the registry and fixes its number of shards, which a dry run must not do.
+    let target: Box<dyn DistributedAdapter> = if dry_run && !registry_exists(options).await? {
+        Box::new(MemoryAdapter::default())
+    } else {
+        Box::new(RedisAdapter::new(options.clone()))
+    };
+    target.connect().await?;
+    Ok(target)
+}
+
+/// A mistyped prefix or database would otherwise go unnoticed until the rooms expire.
+async fn warn_of_unserved_types(
+    target: &dyn DistributedAdapter,
+    rooms: &[RoomRegistration],
+    options: &RedisOptions,
+) -> Result<(), AdapterError> {
+    let servers = target.servers(Consistency::Linearizable).await?;
+    let mut types: BTreeSet<_> = rooms.iter().map(|room| room.room_type.defined()).collect();
+    types.retain(|room_type| !servers.iter().any(|server| server.room_types.contains_key(room_type)));
+    let (prefix, ttl) = (&options.prefix, options.snapshots.ttl);
+    let limit = if ttl.is_zero() { String::new() } else { format!(" for {}", indicatif::HumanDuration(ttl)) };
+    for room_type in types {
+        output::error(&format!(
+            "warning: no server on this Redis with the prefix {prefix:?} serves the room type {room_type} yet: its rooms are \
+             kept parked{limit}"
+        ));
+    }
+    Ok(())
+}
+
+async fn copy_snapshots(backup: File, transfer: Transfer<'_>, report: &mut Report) -> Result<(), Failure> {
+    let (sender, mut snapshots) = mpsc::channel(ROOMS_IN_FLIGHT);
+    let reader = tokio::task::spawn_blocking(move || send_backup_snapshots(&backup, &sender));
+    let mut fates = stream::poll_fn(|context| snapshots.poll_recv(context))
+        .map(async |(room_id, bytes)| (transfer.room(&room_id, &bytes).await, room_id))
+        .buffer_unordered(ROOMS_IN_FLIGHT);
+    while let Some((fate, room_id)) = fates.next().await {
+        report.add(room_id, fate.map_err(|error| interrupted(&error))?);
+    }
+    reader.await.map_err(unreadable)?.map_err(unreadable)
+}
+
+fn unreadable(error: impl Display) -> Failure {
+    Failure::Fault(format!("cannot read the backup: {error}"))
+}
+
+fn redis_failure(error: impl Display) -> Failure {
+    Failure::Fault(format!("Redis: {error}"))
+}
+
+fn interrupted(error: &AdapterError) -> Failure {
+    Failure::Fault(match error {
+        AdapterError::Fenced { .. } => {
+            "another run has taken over, or this one stalled: run it again to check".to_owned()
+        }
+        error => format!("Redis: {error}. Rooms that were copied stay there: run it again to continue"),
+    })
+}

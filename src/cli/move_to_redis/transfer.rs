@@ -1,0 +1,76 @@
+//! Decides what happens to one room, and copies it.
+//!
+//! Once a room is in Redis, servers change it and may dispose of it. So each copy leaves two receipts, as locks that are never
+//! released: `begun` tells the copy from another room with the same id, and `done` keeps a room that has ended from
+//! coming back when the command is repeated.
+
+use std::time::Duration;
+
+use super::report::Fate;
+use crate::{
+    adapter::{AdapterError, AdapterResult, Carrier, Consistency, DistributedAdapter, decode_snapshot},
+    model::{RoomId, RoomRegistration, RoomSnapshot},
+    registry::{Registry, Rejection},
+};
+
+const RECEIPT_TTL: Duration = Duration::from_hours(30 * 24);
+
+#[derive(Clone, Copy)]
+pub(super) struct Transfer<'a> {
+    pub(super) source: &'a Registry,
+    pub(super) target: &'a dyn DistributedAdapter,
+    /// `None` in a dry run.
+    pub(super) carrier: Option<&'a Carrier<'a>>,
+    /// The largest snapshot that the target accepts.
+    pub(super) bytes_max: usize,
+}
+
+impl Transfer<'_> {
+    /// A problem of this room alone is a [`Fate::Failed`]; an error ends the run.
+    pub(super) async fn room(&self, room_id: &RoomId, snapshot: &[u8]) -> AdapterResult<Fate> {
+        let room = self.source.room(room_id).ok_or_else(|| Rejection::RoomUnknown(room_id.clone()))?;
+        if snapshot.len() > self.bytes_max {
+            let bytes = snapshot.len();
+            return Ok(Fate::Failed(format!("its snapshot has {bytes} bytes: raise --room-snapshot-bytes-max")));
+        }
+        match async { self.copy(room, &decode_snapshot(room_id, snapshot)?).await }.await {
+            Err(
+                error @ (AdapterError::Damaged(_)
+                | AdapterError::TooLarge { .. }
+                | AdapterError::Rejected(Rejection::Invalid(_) | Rejection::RoomExists(_))),
+            ) => Ok(Fate::Failed(error.to_string())),
+            outcome => outcome,
+        }
+    }
+
+    async fn copy(&self, room: &RoomRegistration, snapshot: &RoomSnapshot) -> AdapterResult<Fate> {
+        let room_id = &room.room_id;
+        let [begun, done] = ["begun", "done"]
+            .map(|step| format!("move-to-redis:{step}:{}:{}:{room_id}", room.created_at, snapshot.version));
+        let present = self.target.room(room_id, Consistency::Linearizable).await?;
+        if self.has(&done).await? {
+            return Ok(if present.is_some() { Fate::Present } else { Fate::Ended });
+        }
+        if present.is_some()
+            && !self.has(&begun).await?
+            && self.target.load_snapshot(room_id).await?.as_ref() != Some(snapshot)
+        {
+            let problem =
+                "Redis has another room, or another version, with this id: `roomraft dispose` it there to replace it";
+            return Ok(Fate::Failed(problem.to_owned()));
+        }
+        let is_saved = present.is_some_and(|present| present.snapshot_version.is_some());
+        if let Some(carrier) = self.carrier {
+            if !is_saved {
+                self.target.acquire_lock(&begun, RECEIPT_TTL).await?;
+                carrier.carry(room, snapshot).await?;
+            }
+            self.target.acquire_lock(&done, RECEIPT_TTL).await?;
+        }
+        Ok(if is_saved { Fate::Present } else { Fate::Copied })
+    }
+
+    async fn has(&self, receipt: &str) -> AdapterResult<bool> {
+        Ok(self.target.lock_holder(receipt, Consistency::Linearizable).await?.is_some())
+    }
+}

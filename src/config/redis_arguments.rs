@@ -1,0 +1,59 @@
+//! The flags of `node` that are about Redis, for other commands that connect to it.
+
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+
+use super::{ConfigError, NodeArguments, merged, redis::redis};
+use crate::redis::RedisOptions;
+
+/// The flags that [`redis`] reads besides `--redis-…`, and the file that may hold them all.
+const OTHER_FLAGS: [&str; 5] = ["server_ttl_ms", "room_ttl_ms", "snapshot_ttl_ms", "room_snapshot_bytes_max", "config"];
+
+/// Takes names, variables and help from [`NodeArguments`], so that a node's settings work unchanged.
+#[derive(Debug)]
+pub(crate) struct RedisArguments(Box<NodeArguments>);
+
+impl RedisArguments {
+    pub(crate) fn options(&self) -> Result<RedisOptions, ConfigError> {
+        redis(&merged(NodeArguments::clone(&self.0))?)
+    }
+}
+
+impl Args for RedisArguments {
+    fn augment_args(command: Command) -> Command {
+        let node = NodeArguments::augment_args(Command::new("node"));
+        let is_wanted = |id: &str| id.starts_with("redis_") || OTHER_FLAGS.contains(&id);
+        let flags = node.get_arguments().filter(|flag| is_wanted(flag.get_id().as_str()));
+        command.args(flags.map(|flag| flag.clone().help_heading("Redis (use the settings of the new servers)")))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for RedisArguments {
+    fn from_arg_matches(given: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(Self(Box::new(NodeArguments {
+            redis_url: given.get_many("redis_url").map(|urls| urls.cloned().collect()),
+            redis_user: given.get_one("redis_user").cloned(),
+            redis_password_file: given.get_one("redis_password_file").cloned(),
+            redis_ca: given.get_one("redis_ca").cloned(),
+            redis_cert: given.get_one("redis_cert").cloned(),
+            redis_key: given.get_one("redis_key").cloned(),
+            redis_prefix: given.get_one("redis_prefix").cloned(),
+            redis_channel: given.get_one("redis_channel").cloned(),
+            config: given.get_one("config").cloned(),
+            redis_shards: given.get_one("redis_shards").copied(),
+            redis_call_max_ms: given.get_one("redis_call_max_ms").copied(),
+            server_ttl_ms: given.get_one("server_ttl_ms").copied(),
+            room_ttl_ms: given.get_one("room_ttl_ms").copied(),
+            snapshot_ttl_ms: given.get_one("snapshot_ttl_ms").copied(),
+            room_snapshot_bytes_max: given.get_one("room_snapshot_bytes_max").copied(),
+            ..NodeArguments::default()
+        })))
+    }
+
+    fn update_from_arg_matches(&mut self, given: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(given).map(|new| *self = new)
+    }
+}

@@ -1,0 +1,139 @@
+//! Rooms move from a Raft node to Redis by one command.
+
+use std::process::{Command, Stdio};
+
+use roomraft::{adapter::Consistency, model::RoomRegistration, prelude::*};
+
+use crate::support::{
+    command::{ended, roomraft},
+    player::Player,
+    process::{Cluster, Node},
+    redis::RedisServer,
+    wait::until,
+};
+
+const ROOM: [&str; 2] = ["--room", "world=relay,auto_dispose=false"];
+
+/// A Raft node with a public and a private room, each with its own id as its state, and an empty Redis.
+struct Move {
+    raft: Cluster,
+    redis: RedisServer,
+    rooms: Vec<String>,
+}
+
+impl Move {
+    async fn new() -> Self {
+        let (raft, mut rooms) = (Cluster::started(1, &[ROOM, ["--bootstrap-expect", "1"]].concat()).await, Vec::new());
+        for private in [false, true] {
+            let (mut player, room_id) = join(raft.any(), json!({ "roomType": "world", "private": private })).await;
+            set_name(&mut player, &room_id).await;
+            rooms.push(room_id);
+        }
+        Self { raft, redis: RedisServer::start(&[]), rooms }
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let (mut command, folder) = (roomraft(), self.raft.folder.path());
+        command.args(line.split(' ')).current_dir(folder).env("ROOMRAFT_SECRET_FILE", "secret");
+        command.env("ROOMRAFT_OPS", &self.raft.nodes[0].ops).env("ROOMRAFT_REDIS_URL", self.redis.url());
+        command
+    }
+
+    #[track_caller]
+    fn expect(&self, line: &str, code: i32, text: &str) {
+        let ended = ended(self.command(line).output().expect("the binary starts"));
+        let printed = ended.stdout + &ended.stderr;
+        assert!(ended.code == Some(code) && printed.contains(text), "{line}: {:?}: {printed}", ended.code);
+    }
+
+    /// Starts a server on Redis, and checks that players find their state there.
+    async fn rejoin(&self) -> Node {
+        let mut node = Node::new(self.raft.folder.path(), "r1").with(&ROOM).with(&["--redis-url", &self.redis.url()]);
+        node.start();
+        node.ready().await;
+        for room_id in &self.rooms {
+            let (mut player, _) = join(&node, json!({ "roomId": room_id })).await;
+            assert_eq!(player.heard("$state").await.expect("the state"), json!({ "name": room_id }));
+        }
+        node
+    }
+
+    async fn adapter(&self) -> RedisAdapter {
+        let adapter = RedisAdapter::new(RedisOptions::new([self.redis.url()]));
+        adapter.connect().await.expect("Redis answers");
+        adapter
+    }
+}
+
+async fn join(node: &Node, input: Value) -> (Player, String) {
+    let (player, seat) =
+        Box::pin(until("a seat", async || Player::connect(&node.gateway).await?.join_with(input.clone()).await)).await;
+    (player, seat.room_id)
+}
+
+async fn set_name(player: &mut Player, name: &str) {
+    player.say("$set", json!({ "key": "name", "value": name })).await.expect("sent");
+    while player.heard("$state").await.expect("the state")["name"] != name {}
+}
+
+async fn record(adapter: &RedisAdapter, room_id: &str) -> Option<RoomRegistration> {
+    adapter.room(&RoomId::new(room_id).expect("an id"), Consistency::Linearizable).await.expect("Redis answers")
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn players_find_their_state_on_redis_and_a_repeat_brings_no_room_back() {
+    let game = Move::new().await;
+    game.expect("move-to-redis", 1, "`roomraft drain` on s1");
+    game.expect("drain", 0, "2 parked");
+    game.expect("move-to-redis --dry-run", 0, "2 rooms would be copied");
+    game.expect("move-to-redis --dry-run --room-snapshot-bytes-max 9", 1, "raise --room-snapshot-bytes-max");
+    assert_eq!(game.redis.cli(&["DBSIZE"]).trim(), "0");
+
+    game.expect("move-to-redis", 0, "2 rooms copied");
+    game.rejoin().await.kill();
+    let adapter = game.adapter().await;
+    let room = record(&adapter, &game.rooms[0]).await.expect("it was copied");
+    adapter.unregister_room(&room.room_epoch(), "the match is over").await.expect("disposed of");
+    game.expect("move-to-redis", 0, "0 rooms copied, 1 already in Redis, 1 copied earlier");
+    assert_eq!(record(&adapter, &game.rooms[0]).await, None);
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn a_move_that_is_killed_between_its_steps_can_be_repeated_at_once() {
+    let mut game = Move::new().await;
+    game.expect(&format!("lock {}", game.rooms[1]), 0, "");
+    game.expect("drain", 0, "2 parked");
+    game.expect("backup --output backup", 0, "2 rooms");
+    game.raft.nodes[0].kill();
+    let adapter = game.adapter().await;
+    for (point, is_saved) in [("registered", false), ("saved", true)] {
+        let mut command = tokio::process::Command::from(game.command("move-to-redis --input backup"));
+        command.env("FAILPOINTS", format!("carry_over::{point}=pause")).stderr(Stdio::null()).kill_on_drop(true);
+        let mut paused = command.spawn().expect("the binary starts");
+        for room_id in &game.rooms {
+            let is_there = |room: &RoomRegistration| room.snapshot_version.is_some() == is_saved;
+            until(point, async || record(&adapter, room_id).await.filter(is_there).ok_or("not yet")).await;
+        }
+        paused.kill().await.expect("kill -9");
+    }
+    game.expect("move-to-redis --input backup", 0, "2 already in Redis");
+    assert!(record(&adapter, &game.rooms.remove(1)).await.is_some_and(|room| room.is_locked));
+    game.rejoin().await;
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn a_room_that_went_on_under_raft_is_reported_and_not_overwritten() {
+    let mut game = Move::new().await;
+    game.expect("drain", 0, "2 parked");
+    game.expect("move-to-redis", 0, "no server on this Redis");
+    game.raft.nodes[0].kill();
+    game.raft.start().await;
+    let (mut player, room_id) = join(game.raft.any(), json!({ "roomId": game.rooms[0] })).await;
+    set_name(&mut player, "changed").await;
+    game.expect("drain", 0, "parked");
+    game.expect("move-to-redis", 1, &format!("{room_id}: Redis has another room, or another version"));
+    game.rejoin().await;
+}
