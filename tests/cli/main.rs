@@ -6,6 +6,7 @@ mod support;
 
 mod configuration;
 mod demo;
+mod embedding;
 mod garbage;
 mod loadtest;
 mod memory_node;

@@ -1,0 +1,21 @@
+//! The example that embeds the room manager runs to its end on both of its backends.
+
+use serde_json::json;
+
+use crate::support::redis::RedisServer;
+
+#[expect(dead_code, reason = "an example has a main function")]
+#[path = "../../examples/embed.rs"]
+mod example;
+
+#[tokio::test]
+async fn an_embedded_room_outlives_its_servers_in_memory() {
+    assert_eq!(example::run(None).await.expect("every step works"), json!({ "count": 2 }));
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn an_embedded_room_outlives_its_servers_on_redis() {
+    let redis = RedisServer::start(&[]);
+    assert_eq!(example::run(Some(&redis.url())).await.expect("every step works"), json!({ "count": 2 }));
+}
