@@ -16,6 +16,7 @@
 //! gateway  ops          | players' WebSockets · health, status and metrics for operators
 //! relay                 | carries packets between players' gateways and the servers of their rooms
 //! game                  | the Room trait that a game implements · who sees what of its state · rooms in tests
+//! contract              | the test suite that every backend passes
 //! room                  | the hooks of a room · one task for each room · players · the room manager
 //! raft     redis        | the backends for several servers
 //! adapter  client       | what a backend does, and the one in memory · the Rust game client
@@ -70,6 +71,7 @@
 //! # Features
 //! `raft`, `redis`, `gateway` (with the listener for operators), `client` and `cli`, all on by default: whoever embeds
 //! the crate leaves out what it does not use. With none of them there are rooms on the memory backend.
+//! `contract`, off by default, adds the test suite for authors of their own adapter.
 
 pub mod adapter;
 #[cfg(feature = "quic")]
@@ -82,6 +84,8 @@ pub mod clock;
 pub mod codec;
 #[cfg(feature = "cli")]
 mod config;
+#[cfg(feature = "contract")]
+pub mod contract;
 mod crash_point;
 #[cfg(any(feature = "quic", feature = "client", feature = "redis"))]
 mod cryptography;

@@ -1,7 +1,7 @@
 //! The interface to a backend: one trait, several implementations.
 //!
-//! [`DistributedAdapter`] states what a backend does; the contract suite under
-//! `tests/adapter_contract` tests every implementation. Rooms, gateway and operations use only
+//! [`DistributedAdapter`] states what a backend does; the contract suite (module and
+//! feature `contract`) tests every implementation. Rooms, gateway and operations use only
 //! the trait and do not know which backend they run on.
 
 mod backend;

@@ -1,7 +1,6 @@
 //! A backend as the tests use it: its handles, and servers that live or crash.
 
 use std::{
-    any::Any,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -10,7 +9,13 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use roomraft::{
+use serde_json::json;
+
+use super::{
+    Backend,
+    wait::{DEADLINE, until},
+};
+use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, EventItem, EventStream},
     model::{
         DistributedEvent, Metadata, NewRoom, NewServer, NodeId, PlayerId, RoomEpoch, RoomId, RoomRegistration,
@@ -19,32 +24,15 @@ use roomraft::{
     },
     registry::Rejection,
 };
-use serde_json::json;
-
-use crate::wait::{DEADLINE, until};
 
 /// One handle of a backend.
-pub type Handle = Arc<dyn DistributedAdapter>;
+pub(super) type Handle = Arc<dyn DistributedAdapter>;
 
 /// The token that a player of these tests has.
-pub const TOKEN: TokenHash = TokenHash([7; 32]);
-
-/// What a backend gives to the suite.
-pub struct Backend {
-    /// Connected handles of one registry; calls are spread over them.
-    pub handles: Vec<Handle>,
-    /// One more handle, not connected yet.
-    pub spare: Handle,
-    /// Into how many parts a room type is divided; within one, finding a room and
-    /// making one is one step, and older rooms come first.
-    pub parts: usize,
-    /// Whatever must live as long, such as folders and processes.
-    #[expect(dead_code, reason = "it is dropped with the backend, and never read")]
-    pub keep: Box<dyn Any + Send + Sync>,
-}
+pub(super) const TOKEN: TokenHash = TokenHash([7; 32]);
 
 /// A running backend.
-pub struct Cluster {
+pub(super) struct Cluster {
     backend: Backend,
     next: AtomicUsize,
     /// Tells the names of one run from those of another.
@@ -52,31 +40,34 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    pub fn new(backend: Backend) -> Self {
-        assert!(!backend.handles.is_empty(), "a backend has at least one handle");
+    pub(super) async fn connect(backend: Backend) -> Self {
+        // Together, since the nodes of a new cluster wait for each other.
+        for connected in join_all(backend.handles.iter().map(|handle| handle.connect())).await {
+            connected.expect("every handle connects");
+        }
         Self { backend, next: AtomicUsize::new(0), run: rand::random() }
     }
 
     /// The handles in turn, so that what follows one another is seldom on one handle.
-    pub fn any(&self) -> &Handle {
+    pub(super) fn any(&self) -> &Handle {
         let turn = self.next.fetch_add(1, Ordering::Relaxed);
         &self.backend.handles[turn % self.backend.handles.len()]
     }
 
-    pub fn handles(&self) -> &[Handle] {
+    pub(super) fn handles(&self) -> &[Handle] {
         &self.backend.handles
     }
 
-    pub fn parts(&self) -> usize {
-        self.backend.parts
+    pub(super) fn shards(&self) -> usize {
+        self.backend.shards
     }
 
-    pub fn spare(&self) -> &Handle {
+    pub(super) fn spare(&self) -> &Handle {
         &self.backend.spare
     }
 
     /// Stops every handle, so that nothing writes to a folder that is being removed.
-    pub async fn stop(self) {
+    pub(super) async fn stop(&self) {
         let all = self.backend.handles.iter().chain([&self.backend.spare]);
         for stopped in join_all(all.map(|handle| handle.disconnect())).await {
             stopped.unwrap();
@@ -84,21 +75,21 @@ impl Cluster {
     }
 
     /// A name that no other test uses.
-    pub fn name(&self, stem: &str) -> String {
+    pub(super) fn name(&self, stem: &str) -> String {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         format!("{stem}-{:08x}-{number}", self.run)
     }
 
-    pub fn room_type(&self) -> RoomType {
+    pub(super) fn room_type(&self) -> RoomType {
         RoomType::new(self.name("type")).unwrap()
     }
 
     /// A server on the next handle that serves one type, with rooms of two seats, and lives until it is dropped.
-    pub async fn server(&self, room_type: &RoomType, capacity: u32) -> Server {
+    pub(super) async fn server(&self, room_type: &RoomType, capacity: u32) -> Server {
         self.server_with(room_type, capacity, |_| {}).await
     }
 
-    pub async fn server_with(
+    pub(super) async fn server_with(
         &self,
         room_type: &RoomType,
         capacity: u32,
@@ -118,21 +109,21 @@ impl Cluster {
         Server::start(Arc::clone(self.any()), server).await
     }
 
-    pub async fn room(&self, room_id: &RoomId) -> Option<RoomRegistration> {
+    pub(super) async fn room(&self, room_id: &RoomId) -> Option<RoomRegistration> {
         self.any().room(room_id, Consistency::Linearizable).await.unwrap()
     }
 
     /// The room, which must be there.
-    pub async fn present(&self, room: &RoomRegistration) -> RoomRegistration {
+    pub(super) async fn present(&self, room: &RoomRegistration) -> RoomRegistration {
         self.room(&room.room_id).await.expect("the room is registered")
     }
 }
 
 /// A server whose heartbeats go on until it crashes or is dropped.
-pub struct Server {
-    pub handle: Handle,
-    pub registered: NewServer,
-    pub epoch: ServerEpoch,
+pub(super) struct Server {
+    pub(super) handle: Handle,
+    pub(super) registered: NewServer,
+    pub(super) epoch: ServerEpoch,
     heartbeats: Heartbeats,
 }
 
@@ -145,7 +136,7 @@ impl Drop for Heartbeats {
 }
 
 impl Server {
-    pub async fn start(handle: Handle, server: NewServer) -> Self {
+    pub(super) async fn start(handle: Handle, server: NewServer) -> Self {
         let epoch = handle.register_server(server.clone()).await.unwrap();
         let epoch = ServerEpoch { server_id: server.server_id.clone(), epoch };
         let (renewing, renewed) = (Arc::clone(&handle), epoch.clone());
@@ -159,12 +150,12 @@ impl Server {
         Self { handle, registered: server, epoch, heartbeats: Heartbeats(heartbeats) }
     }
 
-    pub fn id(&self) -> &ServerId {
+    pub(super) fn id(&self) -> &ServerId {
         &self.epoch.server_id
     }
 
     /// Stops the heartbeats, and returns once the cluster has noticed.
-    pub async fn crash(&self) {
+    pub(super) async fn crash(&self) {
         self.heartbeats.0.abort();
         until("a crashed server goes offline", async || {
             let server = self.handle.server(self.id()).await.map_err(|error| error.to_string())?;
@@ -176,19 +167,19 @@ impl Server {
         .await;
     }
 
-    pub async fn room(&self, room_type: &RoomType) -> RoomRegistration {
+    pub(super) async fn room(&self, room_type: &RoomType) -> RoomRegistration {
         self.room_with(room_type, |_| {}).await
     }
 
     /// A live room of two seats with the changes wanted.
-    pub async fn room_with(&self, room_type: &RoomType, change: impl FnOnce(&mut NewRoom)) -> RoomRegistration {
+    pub(super) async fn room_with(&self, room_type: &RoomType, change: impl FnOnce(&mut NewRoom)) -> RoomRegistration {
         let mut room = new_room(room_type);
         change(&mut room);
         self.handle.register_room(&self.epoch, room).await.unwrap()
     }
 
     /// A request for a seat by a new player who is connected to this server.
-    pub fn request(&self, target: SeatTarget) -> SeatRequest {
+    pub(super) fn request(&self, target: SeatTarget) -> SeatRequest {
         let seat_id = SeatId::random();
         SeatRequest {
             seat_id,
@@ -201,12 +192,12 @@ impl Server {
         }
     }
 
-    pub async fn join(&self, target: SeatTarget) -> AdapterResult<SeatGrant> {
+    pub(super) async fn join(&self, target: SeatTarget) -> AdapterResult<SeatGrant> {
         self.handle.reserve_seat(self.request(target)).await
     }
 }
 
-pub fn new_room(room_type: &RoomType) -> NewRoom {
+pub(super) fn new_room(room_type: &RoomType) -> NewRoom {
     NewRoom {
         state: RoomState::Live,
         ..NewRoom::new(room_type.clone(), RoomTypeSpec { max_players: 2, ..RoomTypeSpec::default() })
@@ -214,7 +205,7 @@ pub fn new_room(room_type: &RoomType) -> NewRoom {
 }
 
 /// Any room of a type, or a new one on one of these servers.
-pub fn any_room(room_type: &RoomType, candidates: &[&Server]) -> SeatTarget {
+pub(super) fn any_room(room_type: &RoomType, candidates: &[&Server]) -> SeatTarget {
     SeatTarget::Type {
         room_type: room_type.clone(),
         metadata: Metadata::default(),
@@ -223,11 +214,11 @@ pub fn any_room(room_type: &RoomType, candidates: &[&Server]) -> SeatTarget {
     }
 }
 
-pub fn by_id(room: &RoomRegistration) -> SeatTarget {
+pub(super) fn by_id(room: &RoomRegistration) -> SeatTarget {
     SeatTarget::Room(room.room_id.clone())
 }
 
-pub fn snapshot(room: &RoomRegistration, version: u64) -> RoomSnapshot {
+pub(super) fn snapshot(room: &RoomRegistration, version: u64) -> RoomSnapshot {
     RoomSnapshot {
         room_id: room.room_id.clone(),
         room_type: room.room_type.clone(),
@@ -241,7 +232,7 @@ pub fn snapshot(room: &RoomRegistration, version: u64) -> RoomSnapshot {
 
 /// The rejection that a call ended in.
 #[track_caller]
-pub fn rejection<T: std::fmt::Debug>(result: AdapterResult<T>) -> Rejection {
+pub(super) fn rejection<T: std::fmt::Debug>(result: AdapterResult<T>) -> Rejection {
     match result {
         Err(AdapterError::Rejected(rejection)) => rejection,
         other => panic!("not rejected: {other:?}"),
@@ -249,12 +240,15 @@ pub fn rejection<T: std::fmt::Debug>(result: AdapterResult<T>) -> Rejection {
 }
 
 /// Whether a call was fenced.
-pub fn is_fenced<T>(result: &AdapterResult<T>) -> bool {
+pub(super) fn is_fenced<T>(result: &AdapterResult<T>) -> bool {
     matches!(result, Err(AdapterError::Fenced { .. }))
 }
 
 /// The next event that passes the test; others are skipped.
-pub async fn next_event(stream: &mut EventStream, wanted: impl Fn(&DistributedEvent) -> bool) -> Arc<DistributedEvent> {
+pub(super) async fn next_event(
+    stream: &mut EventStream,
+    wanted: impl Fn(&DistributedEvent) -> bool,
+) -> Arc<DistributedEvent> {
     let search = async {
         loop {
             match stream.next().await {
@@ -268,11 +262,11 @@ pub async fn next_event(stream: &mut EventStream, wanted: impl Fn(&DistributedEv
 }
 
 /// The next event that concerns a room.
-pub async fn next_of_room(stream: &mut EventStream, room: &RoomEpoch) -> Arc<DistributedEvent> {
+pub(super) async fn next_of_room(stream: &mut EventStream, room: &RoomEpoch) -> Arc<DistributedEvent> {
     next_event(stream, |event| event.room_id.as_ref() == Some(&room.room_id)).await
 }
 
 /// A duration in milliseconds.
-pub fn ms(milliseconds: u64) -> Duration {
+pub(super) fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }

@@ -1,15 +1,15 @@
 //! Events and messages.
 
-use roomraft::{
+use serde_json::json;
+
+use super::cluster::{Cluster, by_id, next_event, next_of_room, rejection};
+use crate::{
     adapter::{EventFilter, EventItem},
     model::{DistributedEvent, EventKind, EventPayload, RoomId, RoomUpdate, SeatRelease},
     registry::Rejection,
 };
-use serde_json::json;
 
-use crate::cluster::{Cluster, by_id, next_event, next_of_room, rejection};
-
-pub async fn registry_events_come_once_and_in_order_on_every_handle(cluster: &Cluster) {
+pub(super) async fn registry_events_come_once_and_in_order_on_every_handle(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let mut streams = Vec::new();
@@ -42,7 +42,7 @@ pub async fn registry_events_come_once_and_in_order_on_every_handle(cluster: &Cl
     }
 }
 
-pub async fn a_filter_passes_one_kind(cluster: &Cluster) {
+pub(super) async fn a_filter_passes_one_kind(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let mut stream = cluster.any().subscribe(EventFilter::from_pattern("room:disposed"), None).await.unwrap();
@@ -51,7 +51,7 @@ pub async fn a_filter_passes_one_kind(cluster: &Cluster) {
     assert_eq!(next_of_room(&mut stream, &room.room_epoch()).await.kind, EventKind::RoomDisposed);
 }
 
-pub async fn a_subscription_resumes_after_a_revision(cluster: &Cluster) {
+pub(super) async fn a_subscription_resumes_after_a_revision(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let handle = cluster.any();
@@ -68,7 +68,7 @@ pub async fn a_subscription_resumes_after_a_revision(cluster: &Cluster) {
     assert_eq!(next_event(&mut resumed, created).await.room_id.as_ref(), Some(&second.room_id));
 }
 
-pub async fn what_is_published_reaches_every_handle_in_order(cluster: &Cluster) {
+pub(super) async fn what_is_published_reaches_every_handle_in_order(cluster: &Cluster) {
     let kind = EventKind::from_name(&cluster.name("chat"));
     let mut streams = Vec::new();
     for handle in cluster.handles() {
@@ -95,7 +95,7 @@ pub async fn what_is_published_reaches_every_handle_in_order(cluster: &Cluster) 
     }
 }
 
-pub async fn a_message_to_a_room_reaches_its_owner_in_order(cluster: &Cluster) {
+pub(super) async fn a_message_to_a_room_reaches_its_owner_in_order(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room(&room_type).await;
@@ -122,7 +122,7 @@ pub async fn a_message_to_a_room_reaches_its_owner_in_order(cluster: &Cluster) {
     );
 }
 
-pub async fn a_message_to_no_room_is_refused(cluster: &Cluster) {
+pub(super) async fn a_message_to_no_room_is_refused(cluster: &Cluster) {
     let nowhere = RoomId::new(cluster.name("room")).unwrap();
     let refused = rejection(cluster.any().send_to_room(&nowhere, "move", json!(1), None).await);
     assert_eq!(refused, Rejection::RoomUnknown(nowhere));

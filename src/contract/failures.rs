@@ -1,11 +1,10 @@
 //! Rooms that no server could restore, and players who reserve and never come.
 
-use roomraft::{
+use super::cluster::{Cluster, Server, rejection, snapshot};
+use crate::{
     model::{OrphanClaim, RoomRegistration, RoomState, RoomType, RoomUpdate, SeatTarget},
     registry::Rejection,
 };
-
-use crate::cluster::{Cluster, Server, rejection, snapshot};
 
 async fn claim_orphans(claimant: &Server, room_type: &RoomType) -> Vec<RoomRegistration> {
     let claim = OrphanClaim { claimant: claimant.epoch.clone(), room_types: vec![room_type.clone()], limit: 100 };
@@ -23,7 +22,7 @@ async fn failed(cluster: &Cluster, room_type: &RoomType) -> (RoomRegistration, S
     (room, new)
 }
 
-pub async fn a_room_that_cannot_be_restored_is_kept_with_the_reason(cluster: &Cluster) {
+pub(super) async fn a_room_that_cannot_be_restored_is_kept_with_the_reason(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (room, tried) = failed(cluster, &room_type).await;
     let kept = cluster.present(&room).await;
@@ -37,7 +36,7 @@ pub async fn a_room_that_cannot_be_restored_is_kept_with_the_reason(cluster: &Cl
     assert_eq!(cluster.present(&room).await.failure, None);
 }
 
-pub async fn an_operator_lets_a_failed_room_be_tried_again(cluster: &Cluster) {
+pub(super) async fn an_operator_lets_a_failed_room_be_tried_again(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (room, tried) = failed(cluster, &room_type).await;
     assert_eq!(claim_orphans(&tried, &room_type).await, []);
@@ -45,7 +44,7 @@ pub async fn an_operator_lets_a_failed_room_be_tried_again(cluster: &Cluster) {
     assert_eq!(claim_orphans(&tried, &room_type).await.len(), 1);
 }
 
-pub async fn a_room_that_is_given_up_while_it_runs_waits_for_a_newer_release(cluster: &Cluster) {
+pub(super) async fn a_room_that_is_given_up_while_it_runs_waits_for_a_newer_release(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let of_release = async |release: u64| {
         cluster
@@ -60,7 +59,7 @@ pub async fn a_room_that_is_given_up_while_it_runs_waits_for_a_newer_release(clu
     assert_eq!(claim_orphans(&of_release(8).await, &room_type).await.len(), 1);
 }
 
-pub async fn one_address_holds_a_limited_number_of_reservations(cluster: &Cluster) {
+pub(super) async fn one_address_holds_a_limited_number_of_reservations(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (near, far) = (cluster.server(&room_type, 1).await, cluster.server(&room_type, 1).await);
     let room = far.room_with(&room_type, |room| room.spec.max_players = 100).await;

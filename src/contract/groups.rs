@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
-use roomraft::{
+use serde_json::Value;
+
+use super::cluster::Cluster;
+use crate::{
     model::{Metadata, PlayerId, RoomId, RoomType, SeatId},
     room::{
         Connection, DistributedRoomManager, GroupRequest, GroupSeats, JoinError, JoinOutcome, JoinRequest, JoinTarget,
         JoinedRoom, ManagerOptions, RelayRoom, RoomConfig, SendQueue,
     },
 };
-use serde_json::Value;
-
-use crate::cluster::Cluster;
 
 /// Two servers on handles of their own that serve one type, with four seats in each room.
 struct Pair {
@@ -82,7 +82,7 @@ fn players<const N: usize>(cluster: &Cluster) -> Vec<PlayerId> {
     (0..N).map(|_| PlayerId::new(cluster.name("player")).unwrap()).collect()
 }
 
-pub async fn a_group_gets_all_its_seats_in_one_room_or_none(cluster: &Cluster) {
+pub(super) async fn a_group_gets_all_its_seats_in_one_room_or_none(cluster: &Cluster) {
     let mut pair = Pair::start(cluster).await;
     let groups: Vec<GroupRequest> =
         (0..6).map(|_| GroupRequest::new(pair.room_type.clone(), players::<3>(cluster))).collect();
@@ -96,7 +96,7 @@ pub async fn a_group_gets_all_its_seats_in_one_room_or_none(cluster: &Cluster) {
             let joined = pair.take(token).await;
             assert_eq!((&joined.player_id, &joined.room_id), (player, &seats.room_id));
         }
-        let room = cluster.any().room(&seats.room_id, roomraft::adapter::Consistency::Linearizable).await.unwrap();
+        let room = cluster.any().room(&seats.room_id, crate::adapter::Consistency::Linearizable).await.unwrap();
         assert_eq!(room.expect("it is registered").player_count, 3);
     }
     let too_many = GroupRequest::new(pair.room_type.clone(), players::<5>(cluster));
@@ -104,7 +104,7 @@ pub async fn a_group_gets_all_its_seats_in_one_room_or_none(cluster: &Cluster) {
     pair.stop().await;
 }
 
-pub async fn a_private_room_is_found_only_by_its_id(cluster: &Cluster) {
+pub(super) async fn a_private_room_is_found_only_by_its_id(cluster: &Cluster) {
     let mut pair = Pair::start(cluster).await;
     let [ada, ben, cyd]: [PlayerId; 3] = players::<3>(cluster).try_into().unwrap();
     let (options, metadata) = (Value::Null, Metadata::default());

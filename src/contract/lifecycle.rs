@@ -1,13 +1,12 @@
 //! Connecting and disconnecting.
 
-use roomraft::{
-    adapter::{AdapterError, Consistency, EventFilter},
-    model::{RoomId, RoomQuery},
-};
-
-use crate::{
+use super::{
     cluster::{Cluster, Handle, ms},
     wait::until,
+};
+use crate::{
+    adapter::{AdapterError, Consistency, EventFilter},
+    model::{RoomId, RoomQuery},
 };
 
 async fn every_call_is_refused(handle: &Handle) {
@@ -28,12 +27,12 @@ async fn every_call_is_refused(handle: &Handle) {
     assert!(AdapterError::Disconnected.to_string().contains("connect()"));
 }
 
-pub async fn calls_before_connect_say_so(cluster: &Cluster) {
+pub(super) async fn calls_before_connect_say_so(cluster: &Cluster) {
     assert!(!cluster.spare().is_connected());
     every_call_is_refused(cluster.spare()).await;
 }
 
-pub async fn connecting_and_disconnecting_twice_is_harmless(cluster: &Cluster) {
+pub(super) async fn connecting_and_disconnecting_twice_is_harmless(cluster: &Cluster) {
     let handle = cluster.any();
     handle.connect().await.unwrap();
     assert!(handle.is_connected());
@@ -47,10 +46,10 @@ pub async fn connecting_and_disconnecting_twice_is_harmless(cluster: &Cluster) {
     assert!(!cluster.spare().is_connected());
 }
 
-pub async fn disconnecting_ends_subscriptions_and_calls(cluster: &Cluster) {
+pub(super) async fn disconnecting_ends_subscriptions_and_calls(cluster: &Cluster) {
     cluster.spare().connect().await.unwrap();
     let mut events = cluster.spare().subscribe(EventFilter::from_pattern("no:such:kind"), None).await.unwrap();
     cluster.spare().disconnect().await.unwrap();
-    assert_eq!(tokio::time::timeout(crate::wait::DEADLINE, events.next()).await, Ok(None));
+    assert_eq!(tokio::time::timeout(super::wait::DEADLINE, events.next()).await, Ok(None));
     every_call_is_refused(cluster.spare()).await;
 }

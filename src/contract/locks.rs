@@ -3,12 +3,12 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use futures_util::future::join_all;
-use roomraft::{adapter::Consistency, model::LockToken, registry::Rejection};
 
-use crate::{
+use super::{
     cluster::{Cluster, ms, rejection},
     wait::until,
 };
+use crate::{adapter::Consistency, model::LockToken, registry::Rejection};
 
 /// Far longer than any test.
 const LONG: std::time::Duration = std::time::Duration::from_mins(10);
@@ -22,7 +22,7 @@ async fn until_free(cluster: &Cluster, key: &str) -> LockToken {
         .await
 }
 
-pub async fn a_lock_has_one_holder(cluster: &Cluster) {
+pub(super) async fn a_lock_has_one_holder(cluster: &Cluster) {
     let (key, other) = (cluster.name("lock"), cluster.name("lock"));
     take(cluster, &key, LONG).await;
     for handle in cluster.handles() {
@@ -31,7 +31,7 @@ pub async fn a_lock_has_one_holder(cluster: &Cluster) {
     take(cluster, &other, LONG).await;
 }
 
-pub async fn a_released_lock_is_free(cluster: &Cluster) {
+pub(super) async fn a_released_lock_is_free(cluster: &Cluster) {
     let key = cluster.name("lock");
     let token = take(cluster, &key, LONG).await;
     assert!(cluster.any().release_lock(&key, token).await.unwrap());
@@ -39,7 +39,7 @@ pub async fn a_released_lock_is_free(cluster: &Cluster) {
     assert!(take(cluster, &key, LONG).await > token, "tokens only grow");
 }
 
-pub async fn everybody_sees_who_has_a_lock_and_for_how_long(cluster: &Cluster) {
+pub(super) async fn everybody_sees_who_has_a_lock_and_for_how_long(cluster: &Cluster) {
     let key = cluster.name("lock");
     let holder = async || cluster.any().lock_holder(&key, Consistency::Linearizable).await.unwrap();
     assert_eq!(holder().await, None);
@@ -51,7 +51,7 @@ pub async fn everybody_sees_who_has_a_lock_and_for_how_long(cluster: &Cluster) {
     assert_eq!(holder().await, None);
 }
 
-pub async fn an_extended_lock_is_held_longer(cluster: &Cluster) {
+pub(super) async fn an_extended_lock_is_held_longer(cluster: &Cluster) {
     let (key, probe) = (cluster.name("lock"), cluster.name("lock"));
     let token = take(cluster, &key, ms(2000)).await;
     assert!(cluster.any().extend_lock(&key, token, LONG).await.unwrap());
@@ -62,7 +62,7 @@ pub async fn an_extended_lock_is_held_longer(cluster: &Cluster) {
     assert!(!cluster.any().extend_lock(&key, LockToken(token.0 + 1), LONG).await.unwrap());
 }
 
-pub async fn a_lock_freed_by_a_holder_whose_lease_had_ended(cluster: &Cluster) {
+pub(super) async fn a_lock_freed_by_a_holder_whose_lease_had_ended(cluster: &Cluster) {
     let key = cluster.name("lock");
     let late = take(cluster, &key, ms(200)).await;
     let present = until_free(cluster, &key).await;
@@ -72,7 +72,7 @@ pub async fn a_lock_freed_by_a_holder_whose_lease_had_ended(cluster: &Cluster) {
     assert_eq!(cluster.any().acquire_lock(&key, LONG).await.unwrap(), None, "the present holder keeps it");
 }
 
-pub async fn of_fifty_contenders_one_gets_the_lock(cluster: &Cluster) {
+pub(super) async fn of_fifty_contenders_one_gets_the_lock(cluster: &Cluster) {
     let key: Arc<str> = cluster.name("lock").into();
     let mut tokens = BTreeSet::new();
     for _ in 0..3 {
@@ -88,7 +88,7 @@ pub async fn of_fifty_contenders_one_gets_the_lock(cluster: &Cluster) {
     }
 }
 
-pub async fn lock_keys_and_times_are_checked(cluster: &Cluster) {
+pub(super) async fn lock_keys_and_times_are_checked(cluster: &Cluster) {
     let long = "x".repeat(513);
     for (key, ttl) in [("", LONG), (long.as_str(), LONG), ("key", ms(0))] {
         let refused = rejection(cluster.any().acquire_lock(key, ttl).await);

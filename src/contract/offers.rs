@@ -1,6 +1,7 @@
 //! A room goes from one living server to another.
 
-use roomraft::{
+use super::cluster::{Cluster, Server, TOKEN, by_id, is_fenced, next_of_room, rejection, snapshot};
+use crate::{
     adapter::{Consistency, EventFilter},
     model::{
         EventKind, MigrationStage, RoomClaim, RoomEpoch, RoomOffer, RoomRegistration, RoomState, RoomUpdate,
@@ -8,8 +9,6 @@ use roomraft::{
     },
     registry::Rejection,
 };
-
-use crate::cluster::{Cluster, Server, TOKEN, by_id, is_fenced, next_of_room, rejection, snapshot};
 
 fn offer(room: RoomEpoch, target: &Server) -> RoomOffer {
     RoomOffer { room, target: target.id().clone(), version: 1, ttl_ms: 60_000 }
@@ -28,7 +27,7 @@ async fn two_servers(cluster: &Cluster) -> (Server, Server, RoomRegistration) {
     (source, target, room)
 }
 
-pub async fn an_offered_room_goes_to_its_target_with_its_players(cluster: &Cluster) {
+pub(super) async fn an_offered_room_goes_to_its_target_with_its_players(cluster: &Cluster) {
     let (source, target, room) = two_servers(cluster).await;
     let grant = source.join(by_id(&room)).await.unwrap();
     let mut events = cluster.any().subscribe(EventFilter::Kind(EventKind::RoomUpdated), None).await.unwrap();
@@ -49,7 +48,7 @@ pub async fn an_offered_room_goes_to_its_target_with_its_players(cluster: &Clust
     assert_eq!((back.seat.state, back.seat.player_id), (SeatState::Joined, grant.seat.player_id));
 }
 
-pub async fn an_owner_takes_its_offer_back_by_claiming(cluster: &Cluster) {
+pub(super) async fn an_owner_takes_its_offer_back_by_claiming(cluster: &Cluster) {
     let (source, target, room) = two_servers(cluster).await;
     source.handle.offer_room(offer(room.room_epoch(), &target)).await.unwrap();
     let kept = source.handle.claim_room(claim(&source, &room.room_epoch())).await.unwrap();
@@ -59,7 +58,7 @@ pub async fn an_owner_takes_its_offer_back_by_claiming(cluster: &Cluster) {
     assert!(is_fenced(&source.handle.offer_room(offer(room.room_epoch(), &target)).await), "its old epoch is over");
 }
 
-pub async fn source_and_target_claim_at_once_and_one_wins(cluster: &Cluster) {
+pub(super) async fn source_and_target_claim_at_once_and_one_wins(cluster: &Cluster) {
     for _ in 0..8 {
         let (source, target, room) = two_servers(cluster).await;
         source.handle.offer_room(offer(room.room_epoch(), &target)).await.unwrap();
@@ -73,7 +72,7 @@ pub async fn source_and_target_claim_at_once_and_one_wins(cluster: &Cluster) {
     }
 }
 
-pub async fn an_offer_ends_with_its_target(cluster: &Cluster) {
+pub(super) async fn an_offer_ends_with_its_target(cluster: &Cluster) {
     let (source, target, room) = two_servers(cluster).await;
     source.handle.offer_room(offer(room.room_epoch(), &target)).await.unwrap();
     target.crash().await;
@@ -82,7 +81,7 @@ pub async fn an_offer_ends_with_its_target(cluster: &Cluster) {
     assert_eq!(present.epoch, room.epoch, "nothing else has changed");
 }
 
-pub async fn a_room_that_cannot_be_restored_goes_back(cluster: &Cluster) {
+pub(super) async fn a_room_that_cannot_be_restored_goes_back(cluster: &Cluster) {
     let (source, target, room) = two_servers(cluster).await;
     source.handle.offer_room(offer(room.room_epoch(), &target)).await.unwrap();
     let moved = target.handle.claim_room(claim(&target, &room.room_epoch())).await.unwrap();

@@ -1,6 +1,7 @@
 //! Ownership is lost, claimed and fenced.
 
-use roomraft::{
+use super::cluster::{Cluster, Server, TOKEN, by_id, is_fenced, next_event, rejection, snapshot};
+use crate::{
     adapter::EventFilter,
     model::{
         EventKind, EventPayload, OrphanClaim, RoomClaim, RoomRegistration, RoomState, RoomType, RoomUpdate,
@@ -8,8 +9,6 @@ use roomraft::{
     },
     registry::Rejection,
 };
-
-use crate::cluster::{Cluster, Server, TOKEN, by_id, is_fenced, next_event, rejection, snapshot};
 
 fn claim(claimant: &Server, room: &RoomRegistration) -> RoomClaim {
     RoomClaim { claimant: claimant.epoch.clone(), room: room.room_epoch() }
@@ -20,7 +19,7 @@ async fn claim_orphans(claimant: &Server, room_type: &RoomType) -> Vec<RoomRegis
     claimant.handle.claim_orphans(claim).await.unwrap()
 }
 
-pub async fn a_claim_is_compare_and_set(cluster: &Cluster) {
+pub(super) async fn a_claim_is_compare_and_set(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (old, new) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
     let late = cluster.server(&room_type, 7).await;
@@ -40,7 +39,7 @@ pub async fn a_claim_is_compare_and_set(cluster: &Cluster) {
     assert_eq!(event.payload, expected);
 }
 
-pub async fn an_owner_renews_its_ownership(cluster: &Cluster) {
+pub(super) async fn an_owner_renews_its_ownership(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let owner = cluster.server(&room_type, 1).await;
     let room = owner.room(&room_type).await;
@@ -50,7 +49,7 @@ pub async fn an_owner_renews_its_ownership(cluster: &Cluster) {
     owner.handle.update_room(&renewed.room_epoch(), RoomUpdate::default()).await.unwrap();
 }
 
-pub async fn a_live_rooms_owner_keeps_it(cluster: &Cluster) {
+pub(super) async fn a_live_rooms_owner_keeps_it(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
     let room = owner.room(&room_type).await;
@@ -62,7 +61,7 @@ pub async fn a_live_rooms_owner_keeps_it(cluster: &Cluster) {
     assert_eq!(cluster.present(&room).await, room);
 }
 
-pub async fn an_orphan_without_a_snapshot_is_disposed_of(cluster: &Cluster) {
+pub(super) async fn an_orphan_without_a_snapshot_is_disposed_of(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (old, new) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
     let room = old.room(&room_type).await;
@@ -74,7 +73,7 @@ pub async fn an_orphan_without_a_snapshot_is_disposed_of(cluster: &Cluster) {
     assert_eq!(cluster.room(&room.room_id).await, None);
 }
 
-pub async fn an_orphan_that_never_lived_is_created_elsewhere(cluster: &Cluster) {
+pub(super) async fn an_orphan_that_never_lived_is_created_elsewhere(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (old, new) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
     let room = old
@@ -94,7 +93,7 @@ pub async fn an_orphan_that_never_lived_is_created_elsewhere(cluster: &Cluster) 
     assert_eq!((seen.state, seen.options.as_str()), (RoomState::Live, ""));
 }
 
-pub async fn the_old_owner_that_comes_back_is_fenced(cluster: &Cluster) {
+pub(super) async fn the_old_owner_that_comes_back_is_fenced(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (old, new) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
     let room = old.room(&room_type).await;
@@ -112,7 +111,7 @@ pub async fn the_old_owner_that_comes_back_is_fenced(cluster: &Cluster) {
     assert_eq!(cluster.present(&room).await.server_id.as_ref(), Some(new.id()));
 }
 
-pub async fn players_of_a_lost_server_keep_their_seats(cluster: &Cluster) {
+pub(super) async fn players_of_a_lost_server_keep_their_seats(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (old, new) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
     let patient = old.room_with(&room_type, |room| room.spec.reconnect_grace_ms = 600_000).await;
@@ -133,7 +132,7 @@ pub async fn players_of_a_lost_server_keep_their_seats(cluster: &Cluster) {
     }
 }
 
-pub async fn a_parked_room_is_claimed_on_demand(cluster: &Cluster) {
+pub(super) async fn a_parked_room_is_claimed_on_demand(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (old, new) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
     let room = old.room(&room_type).await;

@@ -3,12 +3,12 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use futures_util::future::join_all;
-use roomraft::model::{OrphanClaim, RoomId, RoomRegistration, RoomType, ServerId};
 
-use crate::{
+use super::{
     cluster::{Cluster, Server, snapshot},
     wait::until,
 };
+use crate::model::{OrphanClaim, RoomId, RoomRegistration, RoomType, ServerId};
 
 /// Rooms with snapshots whose server has crashed.
 async fn orphans(cluster: &Cluster, room_type: &RoomType, count: u32) -> Vec<RoomRegistration> {
@@ -38,7 +38,7 @@ fn owners(claimed: impl IntoIterator<Item = RoomRegistration>) -> BTreeMap<RoomI
     owners
 }
 
-pub async fn owner_is_checked_again_when_claiming(cluster: &Cluster) {
+pub(super) async fn owner_is_checked_again_when_claiming(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let mut survivors = Vec::new();
     for _ in 0..4 {
@@ -63,7 +63,7 @@ pub async fn owner_is_checked_again_when_claiming(cluster: &Cluster) {
     }
 }
 
-pub async fn orphans_are_shared_out(cluster: &Cluster) {
+pub(super) async fn orphans_are_shared_out(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (a, b) = (cluster.server(&room_type, 40).await, cluster.server(&room_type, 40).await);
     let rooms = orphans(cluster, &room_type, 12).await;
@@ -78,7 +78,7 @@ pub async fn orphans_are_shared_out(cluster: &Cluster) {
     assert_eq!(owners(claimed).len(), rooms.len());
 }
 
-pub async fn a_claim_stays_within_capacity(cluster: &Cluster) {
+pub(super) async fn a_claim_stays_within_capacity(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let small = cluster.server(&room_type, 3).await;
     let rooms = orphans(cluster, &room_type, 5).await;

@@ -1,11 +1,10 @@
 //! Finding rooms.
 
-use roomraft::{
+use super::cluster::{Cluster, by_id};
+use crate::{
     adapter::Consistency,
     model::{Metadata, RoomQuery, RoomRegistration, RoomUpdate},
 };
-
-use crate::cluster::{Cluster, by_id};
 
 async fn found(cluster: &Cluster, query: RoomQuery) -> Vec<RoomRegistration> {
     cluster.any().rooms(&query, Consistency::Linearizable).await.unwrap()
@@ -15,7 +14,7 @@ fn ids(rooms: &[RoomRegistration]) -> Vec<String> {
     rooms.iter().map(|room| room.room_id.to_string()).collect()
 }
 
-pub async fn every_part_of_a_query_must_hold(cluster: &Cluster) {
+pub(super) async fn every_part_of_a_query_must_hold(cluster: &Cluster) {
     let (room_type, other_type) = (cluster.room_type(), cluster.room_type());
     let server = cluster.server(&room_type, 9).await;
     let desert: Metadata = [("map", "desert")].into_iter().collect();
@@ -42,7 +41,7 @@ pub async fn every_part_of_a_query_must_hold(cluster: &Cluster) {
     }
 }
 
-pub async fn query_by_server_does_not_ignore_the_server(cluster: &Cluster) {
+pub(super) async fn query_by_server_does_not_ignore_the_server(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (a, b) = (cluster.server(&room_type, 9).await, cluster.server(&room_type, 9).await);
     let (of_a, of_b) = (a.room(&room_type).await, b.room(&room_type).await);
@@ -55,7 +54,7 @@ pub async fn query_by_server_does_not_ignore_the_server(cluster: &Cluster) {
     assert!(found(cluster, nobody).await.is_empty());
 }
 
-pub async fn pages_of_a_query_are_oldest_first(cluster: &Cluster) {
+pub(super) async fn pages_of_a_query_are_oldest_first(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 9).await;
     let mut rooms = Vec::new();
@@ -71,7 +70,7 @@ pub async fn pages_of_a_query_are_oldest_first(cluster: &Cluster) {
     assert!(found(cluster, page(0, 0)).await.is_empty());
 }
 
-pub async fn the_oldest_open_room_is_found(cluster: &Cluster) {
+pub(super) async fn the_oldest_open_room_is_found(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (a, b) = (cluster.server(&room_type, 9).await, cluster.server(&room_type, 9).await);
     let rooms = [a.room(&room_type).await, b.room(&room_type).await, a.room(&room_type).await];
@@ -86,7 +85,7 @@ pub async fn the_oldest_open_room_is_found(cluster: &Cluster) {
     assert_eq!(cluster.any().find_available_room(&room_type).await.unwrap(), None);
 }
 
-pub async fn closed_rooms_are_not_found(cluster: &Cluster) {
+pub(super) async fn closed_rooms_are_not_found(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 9).await;
     let room = server.room(&room_type).await;

@@ -1,14 +1,13 @@
 //! Rooms are registered, changed and unregistered by their owners.
 
-use roomraft::{
+use super::cluster::{Cluster, by_id, is_fenced, new_room, rejection, snapshot};
+use crate::{
     adapter::Consistency,
     model::{Metadata, RoomEpoch, RoomId, RoomState, RoomUpdate},
     registry::Rejection,
 };
 
-use crate::cluster::{Cluster, by_id, is_fenced, new_room, rejection, snapshot};
-
-pub async fn a_room_is_seen_on_every_handle_until_it_is_unregistered(cluster: &Cluster) {
+pub(super) async fn a_room_is_seen_on_every_handle_until_it_is_unregistered(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room(&room_type).await;
@@ -27,17 +26,17 @@ pub async fn a_room_is_seen_on_every_handle_until_it_is_unregistered(cluster: &C
     }
 }
 
-pub async fn a_rooms_name_is_never_given_twice(cluster: &Cluster) {
+pub(super) async fn a_rooms_name_is_never_given_twice(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room_id = RoomId::new(cluster.name("room")).unwrap();
-    let named = || roomraft::model::NewRoom { room_id: Some(room_id.clone()), ..new_room(&room_type) };
+    let named = || crate::model::NewRoom { room_id: Some(room_id.clone()), ..new_room(&room_type) };
     server.handle.register_room(&server.epoch, named()).await.unwrap();
     let again = rejection(server.handle.register_room(&server.epoch, named()).await);
     assert_eq!(again, Rejection::RoomExists(room_id));
 }
 
-pub async fn room_ids_never_collide(cluster: &Cluster) {
+pub(super) async fn room_ids_never_collide(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let mut calls = Vec::new();
     for _ in 0..4 {
@@ -55,11 +54,11 @@ pub async fn room_ids_never_collide(cluster: &Cluster) {
     assert_eq!(ids.len(), 40);
 }
 
-fn room_type_of(server: &crate::cluster::Server) -> roomraft::model::RoomType {
+fn room_type_of(server: &super::cluster::Server) -> crate::model::RoomType {
     server.registered.room_types.keys().next().expect("it serves a type").clone()
 }
 
-pub async fn lock_and_metadata_reach_every_handle(cluster: &Cluster) {
+pub(super) async fn lock_and_metadata_reach_every_handle(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room(&room_type).await;
@@ -73,7 +72,7 @@ pub async fn lock_and_metadata_reach_every_handle(cluster: &Cluster) {
     }
 }
 
-pub async fn seats_are_never_cut_below_those_taken(cluster: &Cluster) {
+pub(super) async fn seats_are_never_cut_below_those_taken(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room(&room_type).await;
@@ -89,7 +88,7 @@ pub async fn seats_are_never_cut_below_those_taken(cluster: &Cluster) {
     assert!(cluster.present(&room).await.has_space());
 }
 
-pub async fn a_server_at_its_capacity_gets_no_room(cluster: &Cluster) {
+pub(super) async fn a_server_at_its_capacity_gets_no_room(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 1).await;
     let room = server.room(&room_type).await;
@@ -99,7 +98,7 @@ pub async fn a_server_at_its_capacity_gets_no_room(cluster: &Cluster) {
     server.room(&room_type).await;
 }
 
-pub async fn a_room_of_another_owner_is_fenced(cluster: &Cluster) {
+pub(super) async fn a_room_of_another_owner_is_fenced(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room(&room_type).await;
@@ -110,7 +109,7 @@ pub async fn a_room_of_another_owner_is_fenced(cluster: &Cluster) {
     assert_eq!(cluster.present(&room).await, room);
 }
 
-pub async fn what_is_above_a_limit_is_refused_by_name(cluster: &Cluster) {
+pub(super) async fn what_is_above_a_limit_is_refused_by_name(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let long = "x".repeat(17 * 1024);
@@ -129,7 +128,7 @@ pub async fn what_is_above_a_limit_is_refused_by_name(cluster: &Cluster) {
     assert!(server.handle.rooms_by_server(server.id()).await.unwrap().is_empty());
 }
 
-pub async fn an_owner_parks_a_room_only_with_a_snapshot(cluster: &Cluster) {
+pub(super) async fn an_owner_parks_a_room_only_with_a_snapshot(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room(&room_type).await;

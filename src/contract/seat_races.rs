@@ -3,13 +3,13 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use futures_util::future::join_all;
-use roomraft::{
+
+use super::cluster::{Cluster, Server, any_room, by_id, rejection};
+use crate::{
     adapter::AdapterResult,
     model::{RoomType, SeatGrant},
     registry::Rejection,
 };
-
-use crate::cluster::{Cluster, Server, any_room, by_id, rejection};
 
 /// One server per handle.
 async fn servers(cluster: &Cluster, room_type: &RoomType, capacity: u32, seats: u32) -> Vec<Server> {
@@ -29,7 +29,7 @@ async fn servers(cluster: &Cluster, room_type: &RoomType, capacity: u32, seats: 
 async fn join_at_once(
     servers: &[Server],
     count: usize,
-    target: impl Fn() -> roomraft::model::SeatTarget,
+    target: impl Fn() -> crate::model::SeatTarget,
 ) -> Vec<AdapterResult<SeatGrant>> {
     let joins = (0..count).map(|turn| {
         let server = &servers[turn % servers.len()];
@@ -43,7 +43,7 @@ fn rooms_of(joins: &[AdapterResult<SeatGrant>]) -> BTreeSet<String> {
     joins.iter().flatten().map(|grant| grant.room.room_id.to_string()).collect()
 }
 
-pub async fn one_free_seat_fifty_joins(cluster: &Cluster) {
+pub(super) async fn one_free_seat_fifty_joins(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let servers = servers(cluster, &room_type, 1, 2).await;
     let room = servers[0].room_with(&room_type, |room| room.spec.max_players = 1).await;
@@ -56,7 +56,7 @@ pub async fn one_free_seat_fifty_joins(cluster: &Cluster) {
     assert_eq!(cluster.present(&room).await.seat_count, 1);
 }
 
-pub async fn finding_and_creating_are_one_step(cluster: &Cluster) {
+pub(super) async fn finding_and_creating_are_one_step(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let servers = servers(cluster, &room_type, 10, 50).await;
     let candidates: Vec<&Server> = servers.iter().collect();
@@ -64,10 +64,10 @@ pub async fn finding_and_creating_are_one_step(cluster: &Cluster) {
     assert_eq!(joins.iter().flatten().count(), 30);
     let rooms = rooms_of(&joins).len();
     assert_eq!(joins.iter().flatten().filter(|grant| grant.created).count(), rooms);
-    assert!((1..=cluster.parts()).contains(&rooms), "one room is made, however many ask at once, not {rooms}");
+    assert!((1..=cluster.shards()).contains(&rooms), "one room is made, however many ask at once, not {rooms}");
 }
 
-pub async fn a_room_is_never_overfull(cluster: &Cluster) {
+pub(super) async fn a_room_is_never_overfull(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let servers = servers(cluster, &room_type, 1, 2).await;
     let room = servers[0].room_with(&room_type, |room| room.spec.max_players = 10).await;
@@ -79,26 +79,26 @@ pub async fn a_room_is_never_overfull(cluster: &Cluster) {
     assert_eq!(players.len(), 10);
 }
 
-pub async fn a_full_room_is_followed_by_one_new_room(cluster: &Cluster) {
+pub(super) async fn a_full_room_is_followed_by_one_new_room(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let servers = servers(cluster, &room_type, 10, 4).await;
     let candidates: Vec<&Server> = servers[..1].iter().collect();
     let joins = join_at_once(&servers, 20, || any_room(&room_type, &candidates)).await;
     assert_eq!(joins.iter().flatten().count(), 20);
     let rooms = rooms_of(&joins).len();
-    assert!((5..5 + cluster.parts()).contains(&rooms), "twenty players fill five rooms of four, not {rooms}");
+    assert!((5..5 + cluster.shards()).contains(&rooms), "twenty players fill five rooms of four, not {rooms}");
     let (mut seats, mut full) = (0, 0);
     for room in cluster.any().rooms_by_server(servers[0].id()).await.unwrap() {
         seats += room.seat_count;
         full += usize::from(!room.has_space());
     }
     assert_eq!(seats, 20);
-    assert!(rooms - full <= cluster.parts(), "{full} of {rooms} rooms are full");
+    assert!(rooms - full <= cluster.shards(), "{full} of {rooms} rooms are full");
 }
 
-pub async fn a_burst_of_new_rooms_stays_within_capacity(cluster: &Cluster) {
+pub(super) async fn a_burst_of_new_rooms_stays_within_capacity(cluster: &Cluster) {
     let types = [cluster.room_type(), cluster.room_type()];
-    let serve_both = |server: &mut roomraft::model::NewServer| {
+    let serve_both = |server: &mut crate::model::NewServer| {
         let mut spec = server.room_types[&types[0]].clone();
         spec.max_players = 1;
         server.room_types = types.iter().map(|room_type| (room_type.clone(), spec.clone())).collect();

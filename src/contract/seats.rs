@@ -1,16 +1,15 @@
 //! Seats are reserved, confirmed, kept and freed.
 
-use roomraft::{
+use super::{
+    cluster::{Cluster, Server, TOKEN, any_room, by_id, rejection},
+    wait::until,
+};
+use crate::{
     adapter::{AdapterError, Consistency},
     model::{
         Metadata, RoomState, RoomUpdate, SeatConfirmation, SeatGrant, SeatRelease, SeatState, SeatTarget, TokenHash,
     },
     registry::Rejection,
-};
-
-use crate::{
-    cluster::{Cluster, Server, TOKEN, any_room, by_id, rejection},
-    wait::until,
 };
 
 fn confirmation(grant: &SeatGrant, token: TokenHash) -> SeatConfirmation {
@@ -27,7 +26,7 @@ async fn counts(cluster: &Cluster, grant: &SeatGrant) -> (u32, u32) {
     (room.seat_count, room.player_count)
 }
 
-pub async fn a_seat_on_the_callers_server_is_joined_at_once(cluster: &Cluster) {
+pub(super) async fn a_seat_on_the_callers_server_is_joined_at_once(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let grant = server.join(any_room(&room_type, &[&server])).await.unwrap();
@@ -40,7 +39,7 @@ pub async fn a_seat_on_the_callers_server_is_joined_at_once(cluster: &Cluster) {
     assert_eq!(second.room.room_id, grant.room.room_id);
 }
 
-pub async fn a_seat_elsewhere_is_held_until_confirmed(cluster: &Cluster) {
+pub(super) async fn a_seat_elsewhere_is_held_until_confirmed(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 0).await);
     let grant = other.join(any_room(&room_type, &[&other, &owner])).await.unwrap();
@@ -52,7 +51,7 @@ pub async fn a_seat_elsewhere_is_held_until_confirmed(cluster: &Cluster) {
     assert_eq!(counts(cluster, &grant).await, (1, 1));
 }
 
-pub async fn the_players_of_a_room_are_those_who_have_come(cluster: &Cluster) {
+pub(super) async fn the_players_of_a_room_are_those_who_have_come(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 0).await);
     let room = owner.room(&room_type).await;
@@ -66,15 +65,15 @@ pub async fn the_players_of_a_room_are_those_who_have_come(cluster: &Cluster) {
     assert_eq!(players().await, [here.seat.player_id]);
     owner.handle.confirm_seat(confirmation(&coming, TOKEN)).await.unwrap();
     assert_eq!(players().await.len(), 2);
-    let nowhere = roomraft::model::RoomId::new(cluster.name("no-room")).unwrap();
+    let nowhere = crate::model::RoomId::new(cluster.name("no-room")).unwrap();
     assert_eq!(owner.handle.players(&nowhere).await.unwrap(), []);
 }
 
-pub async fn a_held_seat_falls_free_and_is_not_confirmed_late(cluster: &Cluster) {
+pub(super) async fn a_held_seat_falls_free_and_is_not_confirmed_late(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
     let room = owner.room(&room_type).await;
-    let request = roomraft::model::SeatRequest { hold_ms: 200, ..other.request(by_id(&room)) };
+    let request = crate::model::SeatRequest { hold_ms: 200, ..other.request(by_id(&room)) };
     let grant = other.handle.reserve_seat(request).await.unwrap();
     until("the held seat falls free", async || match counts(cluster, &grant).await {
         (0, 0) => Ok(()),
@@ -85,7 +84,7 @@ pub async fn a_held_seat_falls_free_and_is_not_confirmed_late(cluster: &Cluster)
     assert_eq!(late, Rejection::SeatUnknown(room.room_id));
 }
 
-pub async fn a_repeated_request_gets_the_same_seat(cluster: &Cluster) {
+pub(super) async fn a_repeated_request_gets_the_same_seat(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let request = server.request(any_room(&room_type, &[&server]));
@@ -98,7 +97,7 @@ pub async fn a_repeated_request_gets_the_same_seat(cluster: &Cluster) {
     assert_eq!(cluster.any().rooms_by_server(server.id()).await.unwrap().len(), 1);
 }
 
-pub async fn a_consumed_reservation_is_counted_once(cluster: &Cluster) {
+pub(super) async fn a_consumed_reservation_is_counted_once(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
     let room = owner.room(&room_type).await;
@@ -111,7 +110,7 @@ pub async fn a_consumed_reservation_is_counted_once(cluster: &Cluster) {
     assert_eq!(rejection(owner.join(by_id(&room)).await), Rejection::RoomFull(room.room_id));
 }
 
-pub async fn a_count_never_goes_below_zero(cluster: &Cluster) {
+pub(super) async fn a_count_never_goes_below_zero(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
     let grant = owner.join(any_room(&room_type, &[&owner])).await.unwrap();
@@ -126,7 +125,7 @@ pub async fn a_count_never_goes_below_zero(cluster: &Cluster) {
     assert_eq!((server.player_count, server.seat_count), (0, 0));
 }
 
-pub async fn an_away_seat_waits_for_its_player(cluster: &Cluster) {
+pub(super) async fn an_away_seat_waits_for_its_player(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let owner = cluster.server(&room_type, 7).await;
     let grant = owner.join(any_room(&room_type, &[&owner])).await.unwrap();
@@ -144,7 +143,7 @@ pub async fn an_away_seat_waits_for_its_player(cluster: &Cluster) {
     .await;
 }
 
-pub async fn a_failed_create_leaves_nothing_behind(cluster: &Cluster) {
+pub(super) async fn a_failed_create_leaves_nothing_behind(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 0).await);
     let grant = other.join(any_room(&room_type, &[&owner])).await.unwrap();
@@ -157,7 +156,7 @@ pub async fn a_failed_create_leaves_nothing_behind(cluster: &Cluster) {
     assert_ne!(next.room.room_id, grant.room.room_id);
 }
 
-pub async fn wanted_metadata_is_met_or_given(cluster: &Cluster) {
+pub(super) async fn wanted_metadata_is_met_or_given(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     server.room(&room_type).await;
@@ -175,7 +174,7 @@ pub async fn wanted_metadata_is_met_or_given(cluster: &Cluster) {
     assert_eq!(second.room.room_id, first.room.room_id);
 }
 
-pub async fn metadata_that_cannot_be_read_again_harms_nobody(cluster: &Cluster) {
+pub(super) async fn metadata_that_cannot_be_read_again_harms_nobody(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let nested = (0..200).fold(serde_json::Value::Null, |inner, _| vec![inner].into());
@@ -195,7 +194,7 @@ pub async fn metadata_that_cannot_be_read_again_harms_nobody(cluster: &Cluster) 
     }
 }
 
-pub async fn joining_by_id_says_why_not(cluster: &Cluster) {
+pub(super) async fn joining_by_id_says_why_not(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room_with(&room_type, |room| room.spec.max_players = 1).await;
@@ -210,15 +209,15 @@ pub async fn joining_by_id_says_why_not(cluster: &Cluster) {
     let nobody = rejection(server.join(any_room(&cluster.room_type(), &[&server])).await);
     assert!(matches!(nobody, Rejection::NoCapacity(_)), "{nobody:?}");
     let unknown = Server::request(&server, by_id(&locked));
-    let hasty = roomraft::model::SeatRequest { hold_ms: 0, ..unknown };
+    let hasty = crate::model::SeatRequest { hold_ms: 0, ..unknown };
     assert!(matches!(rejection(server.handle.reserve_seat(hasty).await), Rejection::Invalid(_)));
 }
 
-pub async fn a_lost_reservation_is_taken_up_by_its_origin(cluster: &Cluster) {
+pub(super) async fn a_lost_reservation_is_taken_up_by_its_origin(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (a, b) = (cluster.server(&room_type, 0).await, cluster.server(&room_type, 1).await);
     let from =
-        |server: &Server, target, address_hash| roomraft::model::SeatRequest { address_hash, ..server.request(target) };
+        |server: &Server, target, address_hash| crate::model::SeatRequest { address_hash, ..server.request(target) };
     let address_hash = (rand::random::<u64>() | 1) << 1;
     let redirected = a.handle.reserve_seat(from(&a, any_room(&room_type, &[&b]), address_hash)).await.unwrap();
     b.join(by_id(&redirected.room)).await.unwrap();
@@ -231,7 +230,7 @@ pub async fn a_lost_reservation_is_taken_up_by_its_origin(cluster: &Cluster) {
     assert_eq!(counts(cluster, &adopted).await, (2, 2));
 }
 
-pub async fn the_nearest_room_is_joined_or_made(cluster: &Cluster) {
+pub(super) async fn the_nearest_room_is_joined_or_made(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (near, next, far) =
         (cluster.server(&room_type, 1).await, cluster.server(&room_type, 1).await, cluster.server(&room_type, 7).await);
@@ -259,7 +258,7 @@ pub async fn the_nearest_room_is_joined_or_made(cluster: &Cluster) {
     assert_eq!((fifth.created, &fifth.room.room_id), (false, &distant.room_id));
 }
 
-pub async fn a_tier_prefers_the_callers_own_rooms(cluster: &Cluster) {
+pub(super) async fn a_tier_prefers_the_callers_own_rooms(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (a, b) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
     let (older, own) = (a.room(&room_type).await, b.room(&room_type).await);
@@ -272,7 +271,7 @@ pub async fn a_tier_prefers_the_callers_own_rooms(cluster: &Cluster) {
     assert_eq!(b.handle.reserve_seat(target(&b)).await.unwrap().room.room_id, own.room_id);
     // Age counts within a part of the type.
     let taken = c.handle.reserve_seat(target(&c)).await.unwrap().room.room_id;
-    assert!(taken == older.room_id || (cluster.parts() > 1 && taken == own.room_id), "{taken}");
+    assert!(taken == older.room_id || (cluster.shards() > 1 && taken == own.room_id), "{taken}");
     let nobody = SeatTarget::Nearest {
         room_type: cluster.room_type(),
         metadata: Metadata::default(),

@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use roomraft::{
+use super::cluster::{Cluster, Server, any_room, by_id, is_fenced, next_event, rejection};
+use crate::{
     adapter::{Consistency, EventFilter},
     model::{EventKind, EventPayload, Metadata, RoomState, ServerStatus, ServerUpdate},
     registry::Rejection,
     room::{DistributedRoomManager, ManagerOptions},
 };
 
-use crate::cluster::{Cluster, Server, any_room, by_id, is_fenced, next_event, rejection};
-
-pub async fn a_server_is_seen_on_every_handle_until_it_is_unregistered(cluster: &Cluster) {
+pub(super) async fn a_server_is_seen_on_every_handle_until_it_is_unregistered(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server =
         cluster.server_with(&room_type, 7, |server| server.metadata = [("zone", "eu")].into_iter().collect()).await;
@@ -31,7 +30,7 @@ pub async fn a_server_is_seen_on_every_handle_until_it_is_unregistered(cluster: 
     }
 }
 
-pub async fn an_update_is_seen_on_every_handle(cluster: &Cluster) {
+pub(super) async fn an_update_is_seen_on_every_handle(cluster: &Cluster) {
     let server = cluster.server(&cluster.room_type(), 7).await;
     let metadata: Metadata = [("zone", "us")].into_iter().collect();
     let update = ServerUpdate { capacity: Some(9), metadata: Some(metadata.clone()), ..ServerUpdate::default() };
@@ -42,7 +41,7 @@ pub async fn an_update_is_seen_on_every_handle(cluster: &Cluster) {
     }
 }
 
-pub async fn a_draining_server_gets_no_new_room(cluster: &Cluster) {
+pub(super) async fn a_draining_server_gets_no_new_room(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room(&room_type).await;
@@ -58,7 +57,7 @@ pub async fn a_draining_server_gets_no_new_room(cluster: &Cluster) {
     assert_eq!(cluster.present(&room).await.server_id.as_ref(), Some(server.id()));
 }
 
-pub async fn an_older_registration_is_fenced(cluster: &Cluster) {
+pub(super) async fn an_older_registration_is_fenced(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let older = cluster.server(&room_type, 7).await;
     let newer = Server::start(older.handle.clone(), older.registered.clone()).await;
@@ -70,7 +69,7 @@ pub async fn an_older_registration_is_fenced(cluster: &Cluster) {
     newer.handle.heartbeat(&newer.epoch).await.unwrap();
 }
 
-pub async fn heartbeats_keep_a_server_online(cluster: &Cluster) {
+pub(super) async fn heartbeats_keep_a_server_online(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (living, dying) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
     // A whole lease passes, as another server's end shows.
@@ -79,7 +78,7 @@ pub async fn heartbeats_keep_a_server_online(cluster: &Cluster) {
     assert_eq!((seen.status, seen.epoch), (ServerStatus::Online, living.epoch.epoch));
 }
 
-pub async fn a_crash_is_detected_and_announced_once(cluster: &Cluster) {
+pub(super) async fn a_crash_is_detected_and_announced_once(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room(&room_type).await;
@@ -108,7 +107,7 @@ pub async fn a_crash_is_detected_and_announced_once(cluster: &Cluster) {
     assert_eq!(offline, 1);
 }
 
-pub async fn a_late_heartbeat_leaves_no_half_record(cluster: &Cluster) {
+pub(super) async fn a_late_heartbeat_leaves_no_half_record(cluster: &Cluster) {
     let server = cluster.server(&cluster.room_type(), 7).await;
     server.crash().await;
     let late = rejection(server.handle.heartbeat(&server.epoch).await);
@@ -120,7 +119,7 @@ pub async fn a_late_heartbeat_leaves_no_half_record(cluster: &Cluster) {
     again.handle.heartbeat(&again.epoch).await.unwrap();
 }
 
-pub async fn unregistering_a_server_disposes_of_its_rooms(cluster: &Cluster) {
+pub(super) async fn unregistering_a_server_disposes_of_its_rooms(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room(&room_type).await;
@@ -131,7 +130,7 @@ pub async fn unregistering_a_server_disposes_of_its_rooms(cluster: &Cluster) {
     assert_eq!(cluster.room(&room.room_id).await, None);
 }
 
-pub async fn a_server_that_registers_again_gives_its_rooms_up(cluster: &Cluster) {
+pub(super) async fn a_server_that_registers_again_gives_its_rooms_up(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let older = cluster.server(&room_type, 7).await;
     let room = older.room(&room_type).await;
@@ -142,7 +141,7 @@ pub async fn a_server_that_registers_again_gives_its_rooms_up(cluster: &Cluster)
     assert_eq!((seen.room_count, seen.status), (0, ServerStatus::Online));
 }
 
-pub async fn counts_follow_the_seats(cluster: &Cluster) {
+pub(super) async fn counts_follow_the_seats(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
     let room = owner.room(&room_type).await;
@@ -159,7 +158,7 @@ pub async fn counts_follow_the_seats(cluster: &Cluster) {
 }
 
 /// Where players go is decided by a local read. Without their own server in it, the first ones would be sent away.
-pub async fn a_server_that_lets_players_in_knows_itself(cluster: &Cluster) {
+pub(super) async fn a_server_that_lets_players_in_knows_itself(cluster: &Cluster) {
     for handle in cluster.handles() {
         // A backend may keep this list for a while.
         handle.servers(Consistency::Local).await.unwrap();

@@ -1,14 +1,13 @@
 //! Saved states of rooms.
 
-use roomraft::{
+use super::cluster::{Cluster, is_fenced, rejection, snapshot};
+use crate::{
     adapter::AdapterError,
     model::{Epoch, RoomClaim, RoomSnapshot},
     registry::Rejection,
 };
 
-use crate::cluster::{Cluster, is_fenced, rejection, snapshot};
-
-pub async fn the_last_snapshot_is_loaded_on_every_handle(cluster: &Cluster) {
+pub(super) async fn the_last_snapshot_is_loaded_on_every_handle(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room(&room_type).await;
@@ -22,7 +21,7 @@ pub async fn the_last_snapshot_is_loaded_on_every_handle(cluster: &Cluster) {
     assert_eq!(cluster.present(&room).await.snapshot_version, Some(2));
 }
 
-pub async fn an_older_snapshot_is_refused(cluster: &Cluster) {
+pub(super) async fn an_older_snapshot_is_refused(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room(&room_type).await;
@@ -34,7 +33,7 @@ pub async fn an_older_snapshot_is_refused(cluster: &Cluster) {
     assert_eq!(cluster.any().load_snapshot(&room.room_id).await.unwrap(), Some(snapshot(&room, 5)));
 }
 
-pub async fn a_deleted_snapshot_is_gone(cluster: &Cluster) {
+pub(super) async fn a_deleted_snapshot_is_gone(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room(&room_type).await;
@@ -46,7 +45,7 @@ pub async fn a_deleted_snapshot_is_gone(cluster: &Cluster) {
     assert_eq!(cluster.present(&room).await.snapshot_version, None);
 }
 
-pub async fn a_snapshot_above_the_limit_is_refused(cluster: &Cluster) {
+pub(super) async fn a_snapshot_above_the_limit_is_refused(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room(&room_type).await;
@@ -64,7 +63,7 @@ pub async fn a_snapshot_above_the_limit_is_refused(cluster: &Cluster) {
     assert_eq!(cluster.any().load_snapshot(&room.room_id).await.unwrap(), Some(largest));
 }
 
-pub async fn an_old_owner_cannot_write_a_snapshot(cluster: &Cluster) {
+pub(super) async fn an_old_owner_cannot_write_a_snapshot(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (old, new) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
     let room = old.room(&room_type).await;
@@ -79,7 +78,7 @@ pub async fn an_old_owner_cannot_write_a_snapshot(cluster: &Cluster) {
     assert_eq!(cluster.any().load_snapshot(&room.room_id).await.unwrap(), Some(snapshot(&room, 2)));
 }
 
-pub async fn a_snapshot_goes_with_its_room(cluster: &Cluster) {
+pub(super) async fn a_snapshot_goes_with_its_room(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room(&room_type).await;
@@ -88,7 +87,7 @@ pub async fn a_snapshot_goes_with_its_room(cluster: &Cluster) {
     assert_eq!(cluster.any().load_snapshot(&room.room_id).await.unwrap(), None);
 }
 
-pub async fn a_snapshot_outlives_its_owner(cluster: &Cluster) {
+pub(super) async fn a_snapshot_outlives_its_owner(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let server = cluster.server(&room_type, 7).await;
     let room = server.room(&room_type).await;

@@ -1,21 +1,27 @@
 //! The backend in memory, as three handles.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use roomraft::adapter::{DistributedAdapter, MemoryAdapter, MemoryOptions};
-
-use crate::cluster::{Backend, Cluster};
+use roomraft::{
+    adapter::{MemoryAdapter, MemoryOptions},
+    clock::Clock,
+    contract::{self, Backend},
+};
 
 /// Three handles of one registry, with leases short enough to wait for.
-pub async fn start() -> Cluster {
-    let options = MemoryOptions { server_ttl: Duration::from_secs(2), ..MemoryOptions::default() };
-    let first = MemoryAdapter::new(options);
-    let others = [first.sibling(), first.sibling()];
-    let spare = first.sibling();
-    let handles: Vec<Arc<dyn DistributedAdapter>> =
-        std::iter::once(first).chain(others).map(|handle| Arc::new(handle) as _).collect();
-    for handle in &handles {
-        handle.connect().await.unwrap();
-    }
-    Cluster::new(Backend { handles, spare: Arc::new(spare), parts: 1, keep: Box::new(()) })
+pub async fn start() -> Backend {
+    backend(MemoryOptions::default())
+}
+
+fn backend(options: MemoryOptions) -> Backend {
+    let spare = MemoryAdapter::new(MemoryOptions { server_ttl: Duration::from_secs(2), ..options });
+    Backend::new([spare.sibling(), spare.sibling(), spare.sibling()], spare)
+}
+
+#[tokio::test(start_paused = true)]
+#[should_panic(expected = "failed:\nsnapshots::a_snapshot_above_the_limit_is_refused")]
+async fn the_suite_names_the_case_that_an_adapter_fails() {
+    let mut options = MemoryOptions { clock: Clock::runtime(), ..MemoryOptions::default() };
+    options.snapshots.bytes_max = usize::MAX;
+    contract::run(async || backend(options.clone())).await;
 }

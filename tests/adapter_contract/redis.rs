@@ -1,33 +1,33 @@
 //! The Redis backend: servers of the test's own, and a Redis Cluster of six processes.
 
-use std::{any::Any, sync::Arc, time::Duration};
+use std::time::Duration;
 
-use roomraft::redis::{RedisAdapter, RedisOptions};
-
-use crate::{
-    cluster::{Backend, Cluster, Handle},
-    redis_server::{RedisCluster, RedisServer},
+use roomraft::{
+    contract::Backend,
+    redis::{RedisAdapter, RedisOptions},
 };
 
+use crate::redis_server::{RedisCluster, RedisServer};
+
 /// Three handles of a registry in one Redis server.
-pub async fn start_one() -> Cluster {
+pub async fn start_one() -> Backend {
     let server = RedisServer::start(&[]);
-    handles(&[server.url()], 1, Box::new(server)).await
+    handles(&[server.url()], 1).keep(server)
 }
 
 /// The same with three shards for each room type, over which the servers of a test are spread.
-pub async fn start_three_shards() -> Cluster {
+pub async fn start_three_shards() -> Backend {
     let server = RedisServer::start(&[]);
-    handles(&[server.url()], 3, Box::new(server)).await
+    handles(&[server.url()], 3).keep(server)
 }
 
 /// Three handles of a registry in a Redis Cluster.
-pub async fn start_cluster() -> Cluster {
+pub async fn start_cluster() -> Backend {
     let cluster = RedisCluster::start();
-    handles(&cluster.urls(), 1, Box::new(cluster)).await
+    handles(&cluster.urls(), 1).keep(cluster)
 }
 
-async fn handles(urls: &[String], shards: u32, keep: Box<dyn Any + Send + Sync>) -> Cluster {
+fn handles(urls: &[String], shards: u32) -> Backend {
     let handle = || {
         // Short enough to wait for, long enough for a loaded machine.
         let options = RedisOptions {
@@ -36,12 +36,7 @@ async fn handles(urls: &[String], shards: u32, keep: Box<dyn Any + Send + Sync>)
             shards,
             ..RedisOptions::new(urls)
         };
-        Arc::new(RedisAdapter::new(options)) as Handle
+        RedisAdapter::new(options)
     };
-    let handles = vec![handle(), handle(), handle()];
-    for handle in &handles {
-        handle.connect().await.unwrap();
-    }
-    let parts = usize::try_from(shards).unwrap();
-    Cluster::new(Backend { handles, spare: handle(), parts, keep })
+    Backend::new([handle(), handle(), handle()], handle()).shards(usize::try_from(shards).unwrap())
 }
