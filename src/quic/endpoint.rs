@@ -3,6 +3,7 @@
 use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use futures_util::{StreamExt, stream::FuturesUnordered};
 use quinn::{
     AsyncUdpSocket, ConnectionId, ConnectionIdGenerator, EndpointConfig, IdleTimeout, MtuDiscoveryConfig, RecvStream,
     Runtime, SendStream, TransportConfig, VarInt,
@@ -25,6 +26,8 @@ use crate::codec;
 /// The round-trip time that is assumed until one is measured. It is that of a local network, so that a first packet
 /// to a node that is just starting is soon sent again.
 const ROUND_TRIP_GUESS: Duration = Duration::from_millis(30);
+/// How long an attempt to connect runs before another is started beside it.
+const NEXT_ATTEMPT_AFTER: Duration = Duration::from_millis(400);
 /// The largest UDP payload that is accepted and tried, in bytes: a jumbo frame of 9,000 bytes less the headers of IPv6
 /// and UDP. Cloud networks and loopback carry such frames; on other networks the search for the largest payload ends
 /// lower (RFC 8899). Large packets save time, since a packet costs nearly the same whatever its size.
@@ -191,16 +194,26 @@ impl Endpoint {
     }
 
     async fn dial_in_time(&self, address: &str, name: &Name) -> Result<(quinn::Connection, Hello), QuicError> {
-        let ours = self.inner.local_addr().map_err(|error| unreachable(address, &error))?;
-        let socket = name.address(address, ours.is_ipv4()).await.map_err(|error| unreachable(address, &error))?;
-        let connecting = self.inner.connect_with(self.certificates.client(), socket, COMMON_NAME);
-        let connecting = connecting.map_err(|error| unreachable(address, &error))?;
-        let connection = connecting.await.map_err(|error| connection_error(address, &error))?;
+        let connection = self.connect(address, name).await?;
         let answer = self.exchange(&connection).await.map_err(|error| refine(address, &connection, error))?;
         let hello = answer.map_err(|refusal| refused(address, refusal))?;
         let checked = self.identity.check(&hello, &peer_names(&connection));
         checked.map_err(|refusal| refused(address, refusal))?;
         Ok((connection, hello))
+    }
+
+    /// QUIC retransmits less and less often, so a single attempt would be slow to reach a node that has just restarted.
+    async fn connect(&self, address: &str, name: &Name) -> Result<quinn::Connection, QuicError> {
+        let ours = self.inner.local_addr().map_err(|error| unreachable(address, &error))?;
+        let mut attempts = FuturesUnordered::new();
+        loop {
+            let socket = name.address(address, ours.is_ipv4()).await.map_err(|error| unreachable(address, &error))?;
+            let connecting = self.inner.connect_with(self.certificates.client(), socket, COMMON_NAME);
+            attempts.push(connecting.map_err(|error| unreachable(address, &error))?);
+            if let Ok(Some(outcome)) = timeout(NEXT_ATTEMPT_AFTER, attempts.next()).await {
+                return outcome.map_err(|error| connection_error(address, &error));
+            }
+        }
     }
 
     async fn exchange(&self, connection: &quinn::Connection) -> Result<Result<Hello, Refusal>, QuicError> {

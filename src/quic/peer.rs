@@ -30,7 +30,7 @@ struct Shared {
     address: String,
     name: Name,
     /// Held while dialling, so that there is only one dial at a time.
-    dialling: tokio::sync::Mutex<()>,
+    dialling: Arc<tokio::sync::Mutex<()>>,
     link: Arc<Link>,
 }
 
@@ -57,7 +57,7 @@ impl fmt::Debug for Peer {
 impl Peer {
     /// The node at `address`, `host:port`; it is dialled at its first use.
     pub fn new(endpoint: Endpoint, address: impl Into<String>) -> Self {
-        let (dialling, link) = (tokio::sync::Mutex::default(), Arc::default());
+        let (dialling, link) = (Arc::default(), Arc::default());
         endpoint.certificates().include(&link);
         let (address, name) = (address.into(), Name::default());
         Self { shared: Arc::new(Shared { endpoint, address, name, dialling, link }) }
@@ -116,7 +116,7 @@ impl Peer {
         if let Some(link) = self.live() {
             return Ok(link);
         }
-        let _dialling = self.shared.dialling.lock().await;
+        let dialling = Arc::clone(&self.shared.dialling).lock_owned().await;
         if let Some(link) = self.live() {
             return Ok(link);
         }
@@ -125,6 +125,17 @@ impl Peer {
         {
             return Err(error.clone());
         }
+        // A handshake takes several round trips, so it must outlive a caller whose timeout allows for one.
+        let peer = self.clone();
+        let dialled = tokio::spawn(async move {
+            let _dialling = dialling;
+            peer.dial().await
+        });
+        dialled.await.map_err(|error| self.lost(&error))?
+    }
+
+    async fn dial(&self) -> Result<(Connection, Hello), QuicError> {
+        let began = Instant::now();
         let revocations = self.shared.endpoint.certificates().revocations();
         let dialled = self.shared.endpoint.dial(&self.shared.address, &self.shared.name).await;
         let mut state = self.shared.link.state.lock();
@@ -139,6 +150,7 @@ impl Peer {
             }
             Err(error) => {
                 let wait = RETRY_MAX.min(RETRY_MIN * 2_u32.saturating_pow(state.failures.min(10)));
+                let wait = wait.saturating_sub(began.elapsed()).max(RETRY_MIN);
                 // Nodes that lost the same peer should not all dial it at the same moment.
                 let jitter = wait.mul_f64(rand::random::<f64>() / 4.0);
                 state.failures = state.failures.saturating_add(1);
