@@ -211,7 +211,7 @@ pub(crate) struct NodeArguments {
     #[arg(long, env = "ROOMRAFT_PING_INTERVAL_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) ping_interval_ms: Option<i64>,
     /// A server's lease on the raft backend, renewed six times in this time; that of the node that leads holds for all
-    /// [default: 1200]
+    /// [default: 1200, plus 8 round trips between distant nodes]
     #[arg(long, env = "ROOMRAFT_LEASE_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) lease_ms: Option<i64>,
     /// The most voters of the cluster, an odd number; further nodes are learners [default: 5]
@@ -226,10 +226,10 @@ pub(crate) struct NodeArguments {
     /// Time between the heartbeats of the Raft leader [default: 100]
     #[arg(long, env = "ROOMRAFT_RAFT_HEARTBEAT_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) raft_heartbeat_ms: Option<i64>,
-    /// The shortest wait before an election [default: 200]
+    /// The shortest wait before an election [default: 200, plus the round trip between distant voters]
     #[arg(long, env = "ROOMRAFT_ELECTION_MIN_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) election_min_ms: Option<i64>,
-    /// The longest wait before an election [default: 250]
+    /// The longest wait before an election [default: 250, plus the round trip between distant voters]
     #[arg(long, env = "ROOMRAFT_ELECTION_MAX_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) election_max_ms: Option<i64>,
     /// How long a peer may take to answer [default: 2000]

@@ -37,7 +37,7 @@ use crate::{
     gateway::{GatewayConfig, GatewayTls, SignedTokens},
     model::{RoomType, ServerId},
     quic::{ClusterSecret, ClusterSecurity},
-    raft::{RaftConfig, RaftTiming, SnapshotLimits},
+    raft::{FixedTimeouts, RaftConfig, RaftTiming, SnapshotLimits},
     redis::RedisOptions,
     relay::RelayOptions,
     room::ManagerOptions,
@@ -83,7 +83,7 @@ pub(crate) struct TlsFiles {
 /// Where the registry is kept.
 #[derive(Debug, Clone)]
 pub(crate) enum Backend {
-    Raft(Box<RaftConfig>),
+    Raft(Box<RaftConfig>, FixedTimeouts),
     Memory(MemoryOptions),
     /// With the folder that holds the node's id.
     Redis(Box<RedisOptions>, PathBuf),
@@ -128,7 +128,7 @@ impl NodeConfig {
     pub(crate) fn operators_tokens(&self) -> Vec<String> {
         match (&self.ops_token, &self.backend) {
             (Some(token), _) => vec![token.clone()],
-            (None, Backend::Raft(config)) => match &config.security {
+            (None, Backend::Raft(config, _)) => match &config.security {
                 ClusterSecurity::Secret(secret) => secret.accepted_ops_tokens(),
                 ClusterSecurity::Pem { .. } => Vec::new(),
             },
@@ -162,7 +162,7 @@ impl NodeConfig {
         let relay = relay(given, &backend)?;
         if given.player_data_bytes_max.is_none() {
             let snapshot = match &backend {
-                Backend::Raft(config) => config.snapshots.room_bytes_max,
+                Backend::Raft(config, _) => config.snapshots.room_bytes_max,
                 Backend::Memory(_) | Backend::Redis(..) => SnapshotLimits::default().room_bytes_max,
             };
             let seats = rooms.values().map(|spec| spec.max_players).fold(seats, u32::max);
@@ -298,7 +298,7 @@ fn gateway(given: &NodeArguments) -> Result<GatewayConfig, ConfigError> {
 fn relay(given: &NodeArguments, backend: &Backend) -> Result<Option<RelayOptions>, ConfigError> {
     let security = match backend {
         Backend::Memory(_) => return Ok(None),
-        Backend::Raft(config) => config.security.clone(),
+        Backend::Raft(config, _) => config.security.clone(),
         Backend::Redis(..) => match secret(given.secret_file.as_deref())? {
             Some(secret) => ClusterSecurity::Secret(secret),
             None => return Ok(None),
@@ -349,7 +349,7 @@ fn split(given: Option<&[String]>, separator: char) -> Option<Vec<String>> {
 fn backend(given: &NodeArguments, server_id: &ServerId) -> Result<Backend, ConfigError> {
     let kinds = [("raft", Kind::Raft), ("memory", Kind::Memory), ("redis", Kind::Redis)];
     match choice("adapter", given.adapter.as_deref(), Kind::Raft, &kinds)? {
-        Kind::Raft => raft(given, server_id).map(|config| Backend::Raft(Box::new(config))),
+        Kind::Raft => raft(given, server_id).map(|config| Backend::Raft(Box::new(config), fixed_timeouts(given))),
         Kind::Memory => {
             let mut options = MemoryOptions::default();
             options.server_ttl = time("server-ttl-ms", given.server_ttl_ms, options.server_ttl, 100..=HOUR_MS)?;
@@ -386,6 +386,14 @@ fn raft(given: &NodeArguments, server_id: &ServerId) -> Result<RaftConfig, Confi
     // `RaftConfig` checks the narrower ranges, which depend on each other.
     config.validate().map_err(|error| ConfigError::new(&error))?;
     Ok(config)
+}
+
+fn fixed_timeouts(given: &NodeArguments) -> FixedTimeouts {
+    FixedTimeouts {
+        election_min: given.election_min_ms.is_some(),
+        election_max: given.election_max_ms.is_some(),
+        lease: given.lease_ms.is_some(),
+    }
 }
 
 fn raft_timing(given: &NodeArguments, timing: &mut RaftTiming) -> Result<(), ConfigError> {

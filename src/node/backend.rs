@@ -30,8 +30,9 @@ impl NodeBackend {
     pub(super) fn new(backend: &Backend) -> Result<Self, NodeFault> {
         Ok(match backend {
             Backend::Memory(options) => Self::Memory(Arc::new(MemoryAdapter::new(options.clone()))),
-            Backend::Raft(config) => {
-                Self::Raft(Arc::new(RaftAdapter::new(RaftOptions::new(RaftConfig::clone(config)))))
+            Backend::Raft(config, fixed) => {
+                let adapter = RaftAdapter::new(RaftOptions::new(RaftConfig::clone(config)));
+                Self::Raft(Arc::new(adapter.with_fixed_timeouts(*fixed)))
             }
             Backend::Redis(options, folder) => {
                 let identity = Identity::open(folder)?;

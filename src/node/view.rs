@@ -77,12 +77,16 @@ impl NodeView for RaftView {
     }
 
     async fn readiness(&self) -> Result<(), String> {
-        match self.adapter.status() {
+        let readiness = match self.adapter.status() {
             None => Err("this node has not started yet".to_owned()),
             Some(status) if status.cluster_id.is_none() => Err("this node waits for its cluster to form".to_owned()),
             Some(status) if !status.quorum => Err("this node has not heard from a quorum lately".to_owned()),
             Some(_) => serving(&self.manager),
-        }
+        };
+        readiness.map_err(|reason| match self.adapter.timing_warning() {
+            Some(warning) => format!("{reason}; {warning}"),
+            None => reason,
+        })
     }
 }
 

@@ -21,6 +21,7 @@ use super::{
     config::RaftConfig,
     member::{RaftNode, parts::RaftNodeError, status::RaftStatus},
     recovery,
+    timing::FixedTimeouts,
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, EventHub, Lease, RegistryBackend, SnapshotTerms},
@@ -57,6 +58,7 @@ impl RaftOptions {
 #[derive(Debug)]
 pub struct RaftAdapter {
     options: RaftOptions,
+    fixed: FixedTimeouts,
     hub: EventHub,
     front: RwLock<Option<RaftCalls>>,
     /// The node, from its start to its stop.
@@ -72,7 +74,19 @@ impl RaftAdapter {
     pub fn new(options: RaftOptions) -> Self {
         let (front, starting) = (RwLock::new(None), RwLock::new(None));
         let (node, changing) = (watch::Sender::new(None), Mutex::new(()));
-        Self { options, hub: EventHub::default(), front, node, changing, starting }
+        Self { options, fixed: FixedTimeouts::default(), hub: EventHub::default(), front, node, changing, starting }
+    }
+
+    /// Keeps these timeouts from adapting to the network, even at their default values.
+    #[cfg(feature = "cli")]
+    pub(crate) fn with_fixed_timeouts(self, fixed: FixedTimeouts) -> Self {
+        Self { fixed, ..self }
+    }
+
+    /// Names the settings that are too short for the network, if there are any.
+    #[cfg(feature = "cli")]
+    pub(crate) fn timing_warning(&self) -> Option<String> {
+        self.running()?.timing().warning()
     }
 
     /// The cluster as this node sees it; `None` unless the handle is connected or connects.
@@ -131,9 +145,9 @@ impl RaftAdapter {
 
     async fn start(&self, cancel: &CancellationToken) -> AdapterResult<RaftCalls> {
         let RaftOptions { node: config, call_max, clock, .. } = self.options.clone();
-        let (lease, heartbeat, answer_max) = (config.lease, config.timing.heartbeat, config.timing.request);
-        let times = CallTimeouts { lease, heartbeat, answer_max, call_max };
-        let node = RaftNode::start(config, self.hub.clone()).await.map_err(|error| start_error(&error))?;
+        let times = CallTimeouts { answer_max: config.timing.request, call_max };
+        let node = RaftNode::start_with(config, self.fixed, self.hub.clone()).await;
+        let node = node.map_err(|error| start_error(&error))?;
         self.node.send_replace(Some(node.clone()));
         let front = RaftCalls::start(node.clone(), self.hub.clone(), clock, times).await;
         let joined = cancel.run_until_cancelled(node.joined()).await;
@@ -207,7 +221,7 @@ impl RegistryBackend for RaftAdapter {
     }
 
     fn lease_terms(&self) -> Lease {
-        lease_of(self.options.node.lease)
+        lease_of(self.running().map_or(self.options.node.lease, |node| node.timing().current().lease))
     }
 
     fn snapshot_terms(&self) -> SnapshotTerms {
@@ -291,7 +305,7 @@ impl RegistryBackend for RaftAdapter {
 
     async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
         match self.front()?.heartbeat(server).await? {
-            Renewal::Granted(length) => Ok(length.map_or_else(|| self.lease_terms(), lease_of)),
+            Renewal::Granted(length) => Ok(lease_of(length.unwrap_or(self.options.node.lease))),
             Renewal::Over(Reply::Fenced { present }) => Err(AdapterError::Fenced { present }),
             Renewal::Over(Reply::Rejected(rejection)) => Err(rejection.into()),
             Renewal::Over(other) => {

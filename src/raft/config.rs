@@ -7,6 +7,8 @@ use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 use super::machine::Machine;
 use crate::{model::ServerId, quic::ClusterSecurity};
 
+pub(super) const DEFAULT_LEASE: Duration = Duration::from_millis(1200);
+
 /// The settings of one node of the cluster.
 #[derive(Debug, Clone)]
 pub struct RaftConfig {
@@ -28,6 +30,7 @@ pub struct RaftConfig {
     /// The timeouts and intervals of Raft.
     pub timing: RaftTiming,
     /// The lease of a server: 500 ms to 5 minutes, at least 4 × `heartbeat` and 2 × `election_max`. Default 1,200 ms.
+    /// The default grows by eight round trips to the farthest member if that is over 25 ms away; any other value is fixed.
     /// What the leader is set to holds for the whole cluster, so it may be changed while nodes restart one by one.
     pub lease: Duration,
     /// The maximum number of voters: odd, from 1 to 9. Further nodes are learners. Default 5.
@@ -44,15 +47,19 @@ pub struct RaftConfig {
     pub machine: Option<Arc<dyn Machine>>,
 }
 
-/// The timeouts and intervals of Raft. The defaults suit a local network. While a disk takes longer than three quarters
-/// of `election_min` to make a vote durable, elections wait for the disks instead, and take seconds.
+/// The timeouts and intervals of Raft. The defaults work with round trips of up to 300 ms: where the farthest voter is over
+/// 25 ms away, `election_min` and `election_max` each grow by that round trip. A value other than the default is fixed.
+///
+/// While a disk takes longer than three quarters of `election_min` to make a vote durable, elections wait for the disks
+/// instead, and take seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RaftTiming {
     /// Time between a leader's heartbeats: 10 ms to 5 s. Default 100 ms.
     pub heartbeat: Duration,
     /// The shortest wait before an election, longer than `heartbeat`. Default 200 ms.
     pub election_min: Duration,
-    /// The longest wait before an election, at least 20 ms longer; also openraft's leader lease. Default 250 ms.
+    /// The longest wait before an election, at least 20 ms longer; also how long a voter refuses candidates after it
+    /// has heard a leader. Default 250 ms.
     pub election_max: Duration,
     /// How long a peer may take for the next part of a Raft snapshot, and to install it: 5 s to 1 h. Default 60 s.
     pub install_snapshot: Duration,
@@ -169,7 +176,7 @@ impl RaftConfig {
             data_dir,
             security,
             timing: RaftTiming::default(),
-            lease: Duration::from_millis(1200),
+            lease: DEFAULT_LEASE,
             voters_max: 5,
             voter_silence_max: Duration::from_secs(30),
             member_silence_max: Duration::from_hours(24),

@@ -7,6 +7,8 @@
 //! | what the cluster is as a backend | `adapter` |
 //! | how a call gets to the leader, and what the leader does with it: propose, read, renew a lease | `calls` |
 //! | one running member: its thread, its tasks, its status | `member` |
+//! | how a leader keeps and confirms its leadership | `heartbeats` |
+//! | how timeouts adapt to the network's latency | `timing` |
 //! | who belongs to the cluster: forming it, joining, voters and learners, leaving | `membership` |
 //! | how members talk: connections, messages, replication | `peers` |
 //! | what is on disk: log, state, snapshots | `storage` |
@@ -24,12 +26,14 @@ mod calls;
 mod config;
 #[cfg(feature = "internals")]
 mod decoders;
+mod heartbeats;
 mod machine;
 mod member;
 mod membership;
 mod peers;
 mod recovery;
 mod storage;
+mod timing;
 mod types;
 
 pub use adapter::{RaftAdapter, RaftOptions};
@@ -40,6 +44,8 @@ pub(crate) use membership::no_quorum_without;
 #[cfg(feature = "cli")]
 pub(crate) use recovery::reader::{backup_registry, send_backup_snapshots};
 pub use recovery::{Contents, RecoveryError, RecoveryPlan, check_backup, recover, recovery_plan, restore_backup};
+#[cfg(feature = "cli")]
+pub(crate) use timing::FixedTimeouts;
 
 /// The parts, for the tests of storage and consensus. They may change with any release.
 #[cfg(feature = "internals")]

@@ -3,7 +3,7 @@
 //! An entry holds a [`Batch`] of the registry's commands, and applying it returns a [`Reply`] to each. The membership
 //! has each member's random number, its address and the name of its server, so every node knows where its peers are.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +12,14 @@ use crate::registry::Reply;
 
 /// The number of a Raft member, as openraft needs it; elsewhere it is a [`crate::model::NodeId`].
 pub(in crate::raft) type NodeNumber = u64;
+
+/// The sets of voters: two while the membership changes, otherwise one.
+pub(in crate::raft) type Voters = Vec<BTreeSet<NodeNumber>>;
+
+/// Whether the nodes are a majority of each set.
+pub(in crate::raft) fn is_quorum(nodes: &BTreeSet<NodeNumber>, voters: &Voters) -> bool {
+    voters.iter().all(|set| set.intersection(nodes).count() * 2 > set.len())
+}
 
 /// One member of the cluster, as the membership stores it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

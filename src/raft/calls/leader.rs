@@ -3,20 +3,17 @@
 use std::time::Duration;
 
 use openraft::{
-    Instant as _, RaftMetrics, ReadPolicy,
-    async_runtime::WatchReceiver,
-    errors::{ClientWriteError, LinearizableReadError},
-    impls::ProgressResponder,
+    RaftMetrics, async_runtime::WatchReceiver, errors::ClientWriteError, impls::ProgressResponder,
     vote::leader_id_adv::LeaderId,
 };
 use parking_lot::Mutex;
-use tokio::time::timeout;
 
-use super::{cluster_clock::ClusterClock, rounds::Rounds};
+use super::cluster_clock::ClusterClock;
 use crate::{
     clock::Clock,
     raft::{
         batch::{Batch, Proposal},
+        heartbeats::{Heartbeats, Urgency},
         peers::messages::ApplicationRefusal,
         storage::{RaftHandle, state::shared_registry::SharedRegistry},
         types::{LogId, TypeConfig},
@@ -24,8 +21,6 @@ use crate::{
     registry::{Operation, Registry, Reply},
 };
 
-/// How long one round of confirming leadership may take.
-const CONFIRM_MAX: Duration = Duration::from_secs(1);
 /// How long a new command waits for a new leader to apply the entries of former terms.
 const TAKE_OVER_MAX: Duration = Duration::from_millis(500);
 
@@ -38,22 +33,17 @@ pub(in crate::raft) struct Leader {
     clock: Mutex<ClusterClock>,
     /// Cluster time as this node sees it while another one may lead.
     seen: Mutex<ClusterClock>,
-    confirmations: Rounds<LogId>,
-    /// How long a quorum may be silent before new commands are refused.
-    quorum_silence: Duration,
+    heartbeats: Heartbeats,
 }
 
 impl Leader {
-    /// Must be called on the Raft runtime.
     pub(in crate::raft) fn new(
         raft: RaftHandle,
         registry: SharedRegistry,
         source: Clock,
-        quorum_silence: Duration,
+        heartbeats: Heartbeats,
     ) -> Self {
-        let confirming = raft.clone();
-        let confirmations = Rounds::start(move || confirm(confirming.clone()));
-        Self { raft, registry, source, clock: Mutex::default(), seen: Mutex::default(), confirmations, quorum_silence }
+        Self { raft, registry, source, clock: Mutex::default(), seen: Mutex::default(), heartbeats }
     }
 
     /// The current term, if this node leads and has applied an entry of its own, and so all entries of former terms.
@@ -128,19 +118,13 @@ impl Leader {
     /// Whether a quorum has been silent for too long. A command proposed then would only wait in the log, once more for
     /// each retry, and its outcome would be unknown.
     fn is_cut_off(&self) -> bool {
-        self.last_answer().is_some_and(|ago| ago > self.quorum_silence) && self.has_other_voters()
+        self.heartbeats.has_quorum() == Some(false)
     }
 
-    /// How long ago this leader sent what a quorum has last answered; `None` before the first answer. Nothing is
+    /// How long ago a quorum last answered this leader; `None` before the first answer. Nothing is
     /// silent where no other node votes.
     pub(in crate::raft) fn quorum_silence(&self) -> Option<Duration> {
-        if self.has_other_voters() { self.last_answer() } else { Some(Duration::ZERO) }
-    }
-
-    fn last_answer(&self) -> Option<Duration> {
-        let metrics = self.raft.data_metrics();
-        let acked = metrics.borrow_watched().last_quorum_acked;
-        acked.map(|acked| acked.elapsed())
+        if self.has_other_voters() { self.heartbeats.quorum_silence() } else { Some(Duration::ZERO) }
     }
 
     fn has_other_voters(&self) -> bool {
@@ -170,20 +154,11 @@ impl Leader {
 
     /// Confirms with a quorum, after this call, that this node still leads. Everything that was committed before the
     /// call is applied once the returned log id is.
-    pub(in crate::raft) async fn confirm(&self) -> Result<LogId, ApplicationRefusal> {
+    pub(in crate::raft) async fn confirm(&self, urgency: Urgency) -> Result<LogId, ApplicationRefusal> {
         if !self.raft.is_leader() {
             return Err(ApplicationRefusal::NotLeader { leader: None });
         }
-        self.confirmations.join().await.map_err(ApplicationRefusal::NotReady)
+        let confirmed = self.heartbeats.confirm(urgency).await;
+        confirmed.ok_or_else(|| ApplicationRefusal::NotReady("no quorum answers".to_owned()))
     }
-}
-
-async fn confirm(raft: RaftHandle) -> Result<LogId, String> {
-    let confirmed = timeout(CONFIRM_MAX, raft.get_read_linearizer(ReadPolicy::ReadIndex)).await;
-    let linearizer = confirmed.map_err(|_| "no quorum answered in time".to_owned())?;
-    linearizer.map(|linearizer| *linearizer.read_log_id().log_id()).map_err(|error| match error.api_error() {
-        Some(LinearizableReadError::QuorumNotEnough(_)) => "no quorum answers".to_owned(),
-        Some(LinearizableReadError::ForwardToLeader(_)) => "it does not lead any more".to_owned(),
-        _ => error.to_string(),
-    })
 }

@@ -5,8 +5,8 @@
 //! starts every lease anew.
 //!
 //! The nodes of a cluster may be set to leases of different lengths, for example while they restart one by one with
-//! another setting. So the members agree in the log on the longest lease that is granted. A new leader waits for that
-//! long before it expires anybody: no server counts on more.
+//! another setting, and the length follows the network's latency. So the members agree in the log on the longest lease that
+//! is granted. A new leader waits for that long before it expires anybody: no server counts on more.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -15,13 +15,13 @@ use crate::{adapter::LeaseTable, model::ServerEpoch};
 /// The leases as one leader sees them.
 #[derive(Debug)]
 pub(in crate::raft) struct LeaseWatch {
-    /// What this node is set to.
+    /// The lease that this node wants to grant.
     length: Duration,
-    /// How long no quorum may answer before the leader counts as deaf.
-    silence_max: Duration,
+    /// Time between the leader's own heartbeats.
+    heartbeat: Duration,
     /// The term in which the leases were granted; none while this node does not lead.
     term: Option<u64>,
-    /// When it first looked in that term.
+    /// When it first looked in that term, or last changed the length.
     since: Duration,
     /// When a quorum had last answered, as the last look knew it; none after a look of a deaf leader.
     answered: Option<Duration>,
@@ -34,10 +34,26 @@ pub(in crate::raft) struct LeaseWatch {
 impl LeaseWatch {
     /// `heartbeat` is the time between the leader's own heartbeats: a quorum cannot answer more often.
     pub(in crate::raft) fn new(length: Duration, heartbeat: Duration) -> Self {
-        // Half of the lease at most: the rest is for the servers' next heartbeats.
-        let silence_max = (length / 4).max((heartbeat * 5 / 2).min(length / 2));
         let (table, ending) = (LeaseTable::new(length), BTreeSet::new());
-        Self { length, silence_max, term: None, since: Duration::ZERO, answered: None, table, ending }
+        Self { length, heartbeat, term: None, since: Duration::ZERO, answered: None, table, ending }
+    }
+
+    pub(in crate::raft) fn length(&self) -> Duration {
+        self.length
+    }
+
+    /// Changes the length; call it before a look. Within a term it waits until the members have agreed on the present one:
+    /// a proposal that is still under way could otherwise lower the limit below a lease that was granted meanwhile.
+    pub(in crate::raft) fn adapt(&mut self, term: u64, length: Duration, limit: Duration, now: Duration) {
+        if length != self.length && (self.term != Some(term) || limit == self.length) {
+            (self.length, self.since) = (length, now);
+        }
+    }
+
+    /// How long no quorum may answer before the leader counts as deaf.
+    fn silence_max(&self) -> Duration {
+        // Half of the lease at most: the rest is for the servers' next heartbeats.
+        (self.length / 4).max((self.heartbeat * 5 / 2).min(self.length / 2))
     }
 
     /// The lease that this leader grants under a limit.
@@ -87,10 +103,10 @@ impl LeaseWatch {
         }
         self.table.set_length(self.length.max(limit));
         let before = self.answered.take();
-        let answered = answered.filter(|answered| now.saturating_sub(*answered) <= self.silence_max);
+        let answered = answered.filter(|answered| now.saturating_sub(*answered) <= self.silence_max());
         let Some(answered) = answered else { return Vec::new() };
         // Until the members have agreed on a limit, no heartbeat is acknowledged.
-        if limit.is_zero() || before.is_none_or(|before| answered.saturating_sub(before) > self.silence_max) {
+        if limit.is_zero() || before.is_none_or(|before| answered.saturating_sub(before) > self.silence_max()) {
             self.table.renew_all(now);
         }
         self.answered = Some(answered);
@@ -221,6 +237,18 @@ mod tests {
         assert_eq!(watch.granted(at(500)), at(500));
         assert_eq!(watch.next_limit(at(500), at(10_000)), Some(at(LEASE)));
         assert_eq!(watch.granted(at(LEASE)), at(LEASE));
+    }
+
+    #[test]
+    fn a_lease_that_adapts_lowers_the_limit_only_after_the_longer_leases_have_ended() {
+        let mut watch = watch();
+        assert!(!look(&mut watch, 10_000, 0));
+        watch.adapt(1, at(3_000), at(LEASE), at(11_000));
+        assert_eq!([LEASE, 3_000].map(|limit| watch.granted(at(limit))), [at(LEASE), at(3_000)]);
+        watch.adapt(1, at(LEASE), at(3_000), at(20_000));
+        assert_eq!([22_999, 23_000].map(|now| watch.next_limit(at(3_000), at(now))), [None, Some(at(LEASE))]);
+        watch.adapt(1, at(3_000), at(3_000), at(23_001));
+        assert_eq!(watch.granted(at(3_000)), at(LEASE), "the lower limit may still be committed");
     }
 
     #[test]

@@ -23,8 +23,10 @@ use crate::{
     clock::{Clock, millis},
     model::{ServerEpoch, ServerId, ServerRegistration, ServerStatus},
     raft::{
+        heartbeats::Urgency,
         peers::messages::ApplicationRefusal,
         storage::{RaftHandle, state::shared_registry::SharedRegistry},
+        timing::Timing,
     },
     registry::{Format, Operation, Registry, Rejection, Reply},
 };
@@ -53,28 +55,27 @@ pub(in crate::raft) struct Leases {
     registry: SharedRegistry,
     leader: Arc<Leader>,
     clock: Clock,
-    length: Duration,
+    timing: Timing,
     watch: Mutex<LeaseWatch>,
 }
 
 impl Leases {
-    /// `length` is a server's lease, `heartbeat` the time between the leader's own heartbeats.
     pub(in crate::raft) fn new(
         raft: RaftHandle,
         registry: SharedRegistry,
         leader: Arc<Leader>,
         clock: Clock,
-        length: Duration,
-        heartbeat: Duration,
+        timing: Timing,
     ) -> Self {
-        let watch = Mutex::new(LeaseWatch::new(length, heartbeat));
-        Self { raft, registry, leader, clock, length, watch }
+        let timeouts = timing.current();
+        let watch = Mutex::new(LeaseWatch::new(timeouts.lease, timeouts.raft.heartbeat));
+        Self { raft, registry, leader, clock, timing, watch }
     }
 
     /// Renews the lease of a server.
     pub(in crate::raft) async fn heartbeat(&self, server: &ServerEpoch) -> Result<Renewal, ApplicationRefusal> {
         let (arrived, seen_ms) = (self.clock.boot(), self.clock.wall_ms());
-        let log_id = self.leader.confirm().await?;
+        let log_id = self.leader.confirm(Urgency::Soon).await?;
         self.wait_until_applied(log_id.index).await?;
         // Under the lock no expiry can be proposed between the check and the renewal.
         let mut watch = self.watch.lock();
@@ -139,8 +140,12 @@ impl Leases {
             let alive: BTreeSet<ServerEpoch> = alive.map(ServerRegistration::server_epoch).collect();
             (alive, registry.next_deadline().is_some_and(|deadline| deadline <= now_ms), lease_limit(registry))
         });
-        let reason = || format!("no heartbeat within its lease of {} ms", self.length.as_millis());
-        let ended = watch.look(term, boot, answered, limit.unwrap_or(self.length), alive).into_iter();
+        if let Some(limit) = limit {
+            watch.adapt(term, self.timing.current().lease, limit, boot);
+        }
+        let length = watch.length();
+        let reason = || format!("no heartbeat within its lease of {} ms", length.as_millis());
+        let ended = watch.look(term, boot, answered, limit.unwrap_or(length), alive).into_iter();
         let expired = ended.map(|server| Operation::ExpireServer { server, reason: reason() });
         let limit = limit.and_then(|limit| watch.next_limit(limit, boot));
         let limited = limit.map(|limit| Operation::LimitLeases { lease_ms: millis(limit) });

@@ -41,6 +41,7 @@ use self::{
     route::{COMMIT_MAX, Route},
 };
 use super::{
+    heartbeats::Urgency,
     member::{RaftNode, service::PeerHandler},
     peers::messages::{ApplicationRefusal, ApplicationRequest, ApplicationResponse, ReadIndex},
     storage::state::shared_registry::SharedRegistry,
@@ -57,6 +58,8 @@ use crate::{
 const SLOW_ELECTION_MAX: Duration = Duration::from_secs(30);
 /// The same with a fast disk.
 const FAST_ELECTION_MAX: Duration = Duration::from_secs(1);
+/// How many round trips are added to both: for a handshake, the election timeout and the election.
+const ELECTION_ROUND_TRIPS: u32 = 8;
 /// Time between two looks for a leader.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
@@ -69,10 +72,6 @@ const ASK_ALL_MAX: Duration = Duration::from_millis(500);
 /// The time limits of a [`RaftCalls`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::raft) struct CallTimeouts {
-    /// The lease of a server.
-    pub lease: Duration,
-    /// Time between the heartbeats of the Raft leader.
-    pub heartbeat: Duration,
     /// How long another node may take to answer one request.
     pub answer_max: Duration,
     /// The longest wait for the outcome of a call, retries included.
@@ -132,9 +131,8 @@ impl RaftCalls {
 
     fn start_here(node: RaftNode, hub: EventHub, clock: &Clock, times: CallTimeouts) -> Self {
         let (raft, registry) = (node.raft().clone(), node.registry().clone());
-        let leader = Arc::new(Leader::new(raft.clone(), registry.clone(), clock.clone(), node.quorum_silence()));
-        let CallTimeouts { lease, heartbeat, .. } = times;
-        let leases = Leases::new(raft, registry.clone(), Arc::clone(&leader), clock.clone(), lease, heartbeat);
+        let leader = Arc::new(Leader::new(raft.clone(), registry.clone(), clock.clone(), node.heartbeats().clone()));
+        let leases = Leases::new(raft, registry.clone(), Arc::clone(&leader), clock.clone(), node.timing().clone());
         let leases = Arc::new(leases);
         let handler = RequestHandler { leader: Arc::clone(&leader), leases: Arc::clone(&leases), hub: hub.clone() };
         node.serve(Arc::new(handler));
@@ -185,7 +183,7 @@ impl RaftCalls {
                     heard = Instant::now();
                 }
                 let patience = if node.has_slow_disk() { SLOW_ELECTION_MAX } else { FAST_ELECTION_MAX };
-                if heard.elapsed() >= patience {
+                if heard.elapsed() >= patience + node.timing().current().round_trip * ELECTION_ROUND_TRIPS {
                     return;
                 }
             }
@@ -247,11 +245,13 @@ impl RaftCalls {
             }
         });
         let (route, asked) = (Arc::clone(&self.shared.route), server.clone());
+        // One round trip to the leader, and one from there to a quorum.
+        let latency = self.node().timing().current().round_trip * 2;
         let any_voter = async {
-            sleep(ASK_ALL_AFTER).await;
+            sleep(ASK_ALL_AFTER + latency).await;
             self.retry(move || {
                 let (route, request) = (Arc::clone(&route), ApplicationRequest::Heartbeat(asked.clone()));
-                async move { Ok(route.at_any_voter(&request, ASK_ALL_MAX, renewal_of).await) }
+                async move { Ok(route.at_any_voter(&request, ASK_ALL_MAX + latency, renewal_of).await) }
             })
             .await
         };
@@ -387,7 +387,7 @@ impl PeerHandler for RequestHandler {
                 let silence = || Err(ApplicationRefusal::Unknown("no quorum answered".to_owned()));
                 to_response(proposed.unwrap_or_else(|_| silence()))
             }
-            ApplicationRequest::ReadIndex => match self.leader.confirm().await {
+            ApplicationRequest::ReadIndex => match self.leader.confirm(Urgency::Now).await {
                 Ok(log_id) => ApplicationResponse::ReadIndex(ReadIndex::new(log_id)),
                 Err(refusal) => ApplicationResponse::Refused(refusal),
             },

@@ -36,6 +36,8 @@ use crate::{
 
 /// The most frames in flight.
 const FRAMES_MAX: usize = 4;
+/// How many times as many frames of calls may be in flight between distant voters, where a frame mostly waits for the network.
+const REMOTE_FACTOR: usize = 8;
 /// The most commands in a frame: the registry cannot be read while they are applied.
 const FRAME_COMMANDS_MAX: usize = 256;
 /// A frame is full once it has this many bytes.
@@ -81,7 +83,7 @@ impl Proposer {
     pub(in crate::raft) fn start(id: ProposerId, route: Arc<Route>) -> Self {
         let (inbox, callers) = mpsc::channel(QUEUE_MAX);
         let numbers = Numbers { id, next: 1, unsettled: BTreeSet::new() };
-        let calls = Lane::new(FRAMES_MAX, FRAME_BYTES);
+        let calls = Lane { remote_factor: REMOTE_FACTOR, ..Lane::new(FRAMES_MAX, FRAME_BYTES) };
         let snapshots = Lane::new(SNAPSHOT_FRAMES_MAX, SNAPSHOT_FRAME_BYTES);
         let queue = Queue { route, numbers, calls, snapshots };
         tokio::spawn(queue.run(callers));
@@ -129,6 +131,7 @@ struct Lane {
     /// Each ends with the numbers of its commands.
     frames: JoinSet<Vec<u64>>,
     frames_max: usize,
+    remote_factor: usize,
     /// A frame is full once it has this many bytes.
     frame_bytes: usize,
 }
@@ -169,12 +172,20 @@ impl Queue {
 
 impl Lane {
     fn new(frames_max: usize, frame_bytes: usize) -> Self {
-        Self { waiting: VecDeque::new(), prune_at: PRUNE_FROM, frames: JoinSet::new(), frames_max, frame_bytes }
+        Self {
+            waiting: VecDeque::new(),
+            prune_at: PRUNE_FROM,
+            frames: JoinSet::new(),
+            frames_max,
+            remote_factor: 1,
+            frame_bytes,
+        }
     }
 
     /// Sends what waits, as far as there may be further frames.
     fn send(&mut self, numbers: &mut Numbers, route: &Arc<Route>) {
-        while self.frames.len() < self.frames_max {
+        let factor = if route.node.timing().current().round_trip.is_zero() { 1 } else { self.remote_factor };
+        while self.frames.len() < self.frames_max * factor {
             let frame = self.next_frame(numbers);
             if frame.is_empty() {
                 break;

@@ -12,6 +12,7 @@ use super::{rounds::Rounds, route::Route};
 use crate::{
     adapter::{AdapterError, AdapterResult},
     raft::{
+        heartbeats::Urgency,
         peers::messages::{ApplicationRequest, ApplicationResponse},
         types::LogId,
     },
@@ -63,7 +64,7 @@ impl Reads {
 
 async fn run_round(route: Arc<Route>) -> Result<LogId, String> {
     let answered = route.at_leader(
-        route.leader.confirm(),
+        route.leader.confirm(Urgency::Now),
         || ApplicationRequest::ReadIndex,
         route.answer_max,
         |response| match response {

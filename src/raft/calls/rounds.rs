@@ -1,10 +1,16 @@
 //! Shares one run of a request, a round, between many callers: those that ask while a round runs share the next one.
+//! That begins without waiting for a slow round to end, or a remote leader would cost each caller up to two rounds.
 //!
 //! The outcome of a round is valid only for callers that asked before it began.
 
 use std::{fmt, future::Future};
 
-use tokio::sync::{mpsc, oneshot};
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::timeout,
+};
+
+use crate::raft::timing::LOCAL_MAX;
 
 type Outcome<T> = Result<T, String>;
 
@@ -45,16 +51,22 @@ impl<T: Clone + Send + 'static> Rounds<T> {
     }
 }
 
-async fn run<T: Clone, F: Future<Output = Outcome<T>>>(
+async fn run<T: Clone + Send + 'static, F: Future<Output = Outcome<T>> + Send + 'static>(
     round: impl Fn() -> F,
     mut inbox: mpsc::UnboundedReceiver<oneshot::Sender<Outcome<T>>>,
 ) {
     let mut callers = Vec::new();
     while inbox.recv_many(&mut callers, usize::MAX).await > 0 {
-        let outcome = round().await;
-        for caller in callers.drain(..) {
-            // A caller that has given up needs no answer.
-            let _ = caller.send(outcome.clone());
+        let (outcome, callers) = (round(), std::mem::take(&mut callers));
+        let mut answered = Box::pin(async move {
+            let outcome = outcome.await;
+            for caller in callers {
+                // A caller that has given up needs no answer.
+                let _ = caller.send(outcome.clone());
+            }
+        });
+        if timeout(LOCAL_MAX, &mut answered).await.is_err() {
+            tokio::spawn(answered);
         }
     }
 }

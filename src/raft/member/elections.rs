@@ -1,9 +1,10 @@
-//! Elections while the disk is slow.
+//! Starts an election when no leader is heard.
 //!
-//! openraft holds the elections, and counts a vote only if it is on the voter's disk within `election_min`. Where the
-//! disk takes longer, nobody would ever be elected. So this node then turns openraft's timer off and asks for the votes
-//! itself, with time enough for the disks. Once it has them, openraft asks for the same votes again, and gets them at
-//! once, since they are on disk. Heartbeats do not wait for the disk: a leader's silence means as much as ever.
+//! This timer replaces openraft's, which cannot adapt to the network or the disk. A candidate first asks for pre-votes, so
+//! that a node that was cut off deposes no healthy leader. Then openraft holds the election.
+//!
+//! On a slow disk the candidate also collects the real votes itself, with time enough for the disks. openraft then asks for
+//! the same votes again, and gets them at once. Heartbeats do not wait for the disk: a leader's silence means as much as ever.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -18,6 +19,7 @@ use rand::Rng;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
+use super::voter::{VoteState, Voter};
 use crate::raft::{
     config::RaftTiming,
     peers::{
@@ -25,111 +27,107 @@ use crate::raft::{
         messages::{PeerRequest, PeerResponse},
     },
     storage::{RaftHandle, log::LogStore},
-    types::{LogId, NodeNumber, TypeConfig, Vote},
+    timing::{Timeouts, Timing},
+    types::{NodeNumber, TypeConfig, Vote, Voters, is_quorum},
 };
 
-/// Time between two looks.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// The longest time between two checks.
+const CHECK_EVERY: Duration = Duration::from_millis(200);
 /// How long a voter may take for an answer, beside what its disk needs.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// The longest wait after elections that failed, unless the disk needs more.
 const WAIT_MAX: Duration = Duration::from_secs(4);
 
-/// Holds this node's elections while its disk is slow.
+/// Starts this node's elections.
 #[derive(Debug)]
 pub(in crate::raft) struct Elections {
     pub(in crate::raft) raft: RaftHandle,
     pub(in crate::raft) links: Links,
     pub(in crate::raft) log: LogStore,
-    pub(in crate::raft) timing: RaftTiming,
+    pub(in crate::raft) timing: Timing,
+    pub(in crate::raft) voter: Voter,
 }
-
-/// What consensus knows at one moment.
-#[derive(Debug, Clone, Copy)]
-struct Sight {
-    vote: Vote,
-    last: Option<LogId>,
-    /// When it last heard a leader or a candidate.
-    heard: Option<Instant>,
-}
-
-/// The sets of voters: a leader needs a majority of each.
-type Voters = Vec<BTreeSet<NodeNumber>>;
 
 impl Elections {
-    /// Never ends.
+    /// Runs until consensus stops.
     pub(in crate::raft) async fn run(self) {
-        let own = *self.raft.node_id();
-        let (mut slow, mut failed, mut chance) = (false, 0, rand::rng().random());
-        let mut tried = Instant::now();
+        let own = BTreeSet::from([*self.raft.node_id()]);
+        let (mut was_slow, mut failed, mut chance) = (false, 0, rand::rng().random());
+        let (mut tried, mut pause) = (Instant::now(), Duration::ZERO);
         loop {
-            sleep(LOOK_EVERY).await;
-            let (flush, voters) = (self.log.flush_time(), self.voters());
-            // A single voter asks nobody: openraft elects it without a time limit.
-            let is_slow = is_slow(flush, &self.timing) && voters.iter().flatten().any(|node| *node != own);
-            if is_slow != slow {
-                slow = is_slow;
-                self.raft.runtime_config().elect(!slow);
-                let flush_ms = flush.as_millis();
-                if slow {
-                    warn!(flush_ms, "the disk of the data folder is slow: writes and elections take longer");
-                } else {
-                    info!(flush_ms, "the disk of the data folder is fast enough again");
-                }
-            }
-            if !slow || self.raft.is_leader() || !voters.iter().any(|set| set.contains(&own)) {
-                continue;
+            sleep(std::mem::replace(&mut pause, CHECK_EVERY)).await;
+            let (flush, timeouts) = (self.log.flush_time(), self.timing.current());
+            let slow = is_slow(flush, &timeouts.raft);
+            if std::mem::replace(&mut was_slow, slow) != slow {
+                report_disk(slow, flush);
             }
             // Consensus answers in turn: what came before the question counts, however late the answer is.
             let asked = Instant::now();
-            let Some(sight) = self.look().await else { continue };
-            let heard = sight.heard.map_or(tried, |heard| heard.max(tried));
-            if heard > tried && sight.vote.committed {
-                failed = 0;
-            }
-            let patience = patience(sight.vote.committed, &self.timing, flush, failed, chance);
-            if asked.saturating_duration_since(heard) < patience {
+            let Ok(state) = self.voter.state().await else { return };
+            let Some(voters) = self.electorate() else { continue };
+            if is_quorum(&own, &voters) {
+                self.elect_alone().await;
                 continue;
             }
-            let asks_openraft = self.campaign(&sight, &voters, flush).await;
-            debug!(failed, asks_openraft, ?sight, "tried to be elected on a slow disk");
-            (tried, failed, chance) = (Instant::now(), failed + 1, rand::rng().random());
+            let heard = state.heard.map_or(tried, |heard| heard.max(tried));
+            let had_leader = heard > tried && state.vote.committed;
+            if had_leader {
+                failed = 0;
+            }
+            let timeout = if slow {
+                patience(state.vote.committed, &timeouts.raft, flush, failed, chance)
+            } else {
+                election_timeout(had_leader, &timeouts.raft, chance)
+            };
+            pause = timeout.saturating_sub(asked.saturating_duration_since(heard)).min(CHECK_EVERY);
+            if pause.is_zero() {
+                let asks_openraft = self.campaign(&state, &voters, &timeouts, flush).await;
+                debug!(failed, asks_openraft, ?state, "tried to be elected");
+                tried = if slow { Instant::now() } else { asked };
+                (failed, chance) = (failed.saturating_add(1), rand::rng().random());
+            }
         }
     }
 
-    fn voters(&self) -> Voters {
-        self.raft.metrics().borrow_watched().membership_config.membership().get_joint_config().clone()
+    /// The voters, if this node may be a candidate. A voter may until its removal is committed.
+    fn electorate(&self) -> Option<Voters> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let mut voters = metrics.membership_config.voter_ids().chain(metrics.committed_membership_config.voter_ids());
+        let may_run = !metrics.state.is_leader() && voters.any(|voter| voter == metrics.id);
+        may_run.then(|| metrics.membership_config.get_joint_config().clone())
     }
 
-    async fn look(&self) -> Option<Sight> {
-        let seen = self.raft.with_raft_state(|state| Sight {
-            vote: *state.vote_ref(),
-            last: state.log_ids.last().copied(),
-            heard: state.vote_last_modified(),
-        });
-        seen.await.ok()
+    /// A single voter only waits for its own disk.
+    async fn elect_alone(&self) {
+        let is_candidate = self.raft.metrics().borrow_watched().state.is_candidate();
+        if !is_candidate {
+            // If consensus has stopped, the next check ends this task.
+            let _ = self.raft.trigger().elect(false).await;
+        }
     }
 
-    /// Gets a quorum's votes onto its disks, and then has openraft ask for them. Returns whether it came so far.
-    async fn campaign(&self, sight: &Sight, voters: &Voters, flush: Duration) -> bool {
-        let leader_id = LeaderId { term: sight.vote.leader_id.term + 1, node_id: *self.raft.node_id() };
-        let request = VoteRequest::<TypeConfig>::new(Vote { leader_id, committed: false }, sight.last);
+    /// Has openraft hold an election if a quorum would vote for this node. Returns whether it came so far.
+    async fn campaign(&self, state: &VoteState, voters: &Voters, timeouts: &Timeouts, flush: Duration) -> bool {
+        let leader_id = LeaderId { term: state.vote.leader_id.term + 1, node_id: *self.raft.node_id() };
+        let request = VoteRequest::<TypeConfig>::new(Vote { leader_id, committed: false }, state.last);
+        let slow = is_slow(flush, &timeouts.raft);
         // Another flush may run on the voter's disk when the request comes, and one more for another candidate.
-        let time = ANSWER_MAX + flush * 3;
-        // As openraft does: nobody's vote changes unless a quorum is without a leader.
-        for ask in [PeerRequest::PreVote(request.clone().into()), PeerRequest::Vote(request.into())] {
+        let time = timeouts.round_trip + if slow { ANSWER_MAX + flush * 3 } else { timeouts.raft.election_min };
+        let vote = slow.then(|| PeerRequest::Vote(request.clone().into()));
+        for ask in [PeerRequest::PreVote(request.into())].into_iter().chain(vote) {
             if let Err(highest) = self.ask_all(&ask, voters, time).await {
-                if highest > sight.vote.leader_id {
+                if highest > state.vote.leader_id {
                     // The next try must be for a later term than any that a voter knows.
                     let known = Vote { leader_id: highest, committed: false };
-                    let _ = self.raft.vote(VoteRequest::new(known, sight.last)).await;
+                    let _ = self.voter.vote(VoteRequest::new(known, state.last)).await;
                 }
                 return false;
             }
         }
-        // openraft asks for the term after the one that it knows: another candidate may have come in between.
-        let unchanged = self.look().await.is_some_and(|now| now.vote == sight.vote);
-        unchanged && self.raft.trigger().elect(false).await.is_ok()
+        // Another candidate may have come in between, or the leader may be back. Real votes have deposed it already.
+        let is_unchanged = |now: VoteState| now.vote == state.vote && (slow || now.heard == state.heard);
+        self.voter.state().await.is_ok_and(is_unchanged) && self.raft.trigger().elect(false).await.is_ok()
     }
 
     /// Asks all other voters until a quorum, this node included, has said yes. Otherwise the error is the highest vote
@@ -179,11 +177,22 @@ pub(in crate::raft) fn is_slow(flush: Duration, timing: &RaftTiming) -> bool {
     flush * 4 > timing.election_min * 3
 }
 
-fn is_quorum(granted: &BTreeSet<NodeNumber>, voters: &Voters) -> bool {
-    voters.iter().all(|set| set.intersection(granted).count() * 2 > set.len())
+fn report_disk(is_slow: bool, flush: Duration) {
+    let flush_ms = flush.as_millis();
+    if is_slow {
+        warn!(flush_ms, "the disk of the data folder is slow: writes and elections take longer");
+    } else {
+        info!(flush_ms, "the disk of the data folder is fast enough again");
+    }
 }
 
-/// How long a voter waits in silence before it asks for votes; `failed` counts the tries since it had a leader.
+/// How long a voter waits in silence before it asks for votes. The others refuse for `election_max` after a heartbeat.
+fn election_timeout(had_leader: bool, timing: &RaftTiming, chance: f64) -> Duration {
+    let random = timing.election_min + timing.election_max.saturating_sub(timing.election_min).mul_f64(chance);
+    if had_leader { timing.election_max + random } else { random }
+}
+
+/// The election timeout on a slow disk; `failed` counts the tries since the voter had a leader.
 /// `chance`, from 0 to 1, keeps two voters apart.
 fn patience(had_leader: bool, timing: &RaftTiming, flush: Duration, failed: u32, chance: f64) -> Duration {
     if had_leader && failed == 0 {
@@ -203,7 +212,7 @@ mod tests {
     const MS: fn(u64) -> Duration = Duration::from_millis;
 
     #[test]
-    fn a_fast_disk_leaves_the_elections_to_openraft() {
+    fn a_disk_is_slow_above_three_quarters_of_the_election_timeout() {
         let timing = RaftTiming::default();
         assert!(!is_slow(MS(0), &timing) && !is_slow(MS(150), &timing) && is_slow(MS(151), &timing));
     }

@@ -11,6 +11,7 @@ pub(in crate::raft) mod service;
 pub(in crate::raft) mod settings;
 pub(in crate::raft) mod snapshot_trigger;
 pub(in crate::raft) mod status;
+pub(in crate::raft) mod voter;
 
 use std::{collections::BTreeMap, fmt, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -29,11 +30,13 @@ use self::{
 };
 use super::{
     config::RaftConfig,
+    heartbeats::Heartbeats,
     peers::{
         links::LinkError,
         messages::{ApplicationRequest, ApplicationResponse, PeerRequest, PeerResponse},
     },
     storage::{RaftHandle, state::shared_registry::SharedRegistry},
+    timing::{FixedTimeouts, Timing},
     types::{Member, NodeNumber},
 };
 use crate::{adapter::EventHub, quic::ClusterId, registry::ProposerId, threads::OwnThread};
@@ -88,13 +91,23 @@ impl RaftNode {
     /// # Errors
     /// [`RaftNodeError`]; nothing is left running then.
     pub async fn start(config: RaftConfig, events: EventHub) -> Result<Self, RaftNodeError> {
+        Self::start_with(config, FixedTimeouts::default(), events).await
+    }
+
+    /// The same, with timeouts that are fixed even at their default values.
+    pub(in crate::raft) async fn start_with(
+        config: RaftConfig,
+        fixed: FixedTimeouts,
+        events: EventHub,
+    ) -> Result<Self, RaftNodeError> {
         config.validate()?;
+        let timing = Timing::new(&config, fixed);
         let (started, starting) = oneshot::channel();
         let (joined_sender, joined) = watch::channel(None);
         let (fatal_sender, fatal) = watch::channel(None);
         let stopping = CancellationToken::new();
         let signals = Signals { joined: joined_sender, fatal: fatal_sender, stopping: stopping.clone() };
-        let thread = OwnThread::start("raft", run::run(config, events, started, signals));
+        let thread = OwnThread::start("raft", run::run(config, timing, events, started, signals));
         let thread = thread.map_err(RaftNodeError::Thread)?;
         let parts = starting.await.map_err(|_| RaftNodeError::Raft("its thread ended".to_owned()))??;
         let thread = Mutex::new(Some(thread));
@@ -139,9 +152,10 @@ impl RaftNode {
         let parts = &self.shared.parts;
         let cluster_id = *self.shared.joined.borrow();
         let answered = parts.answered.lock().clone();
+        let quorum_answers = parts.heartbeats.quorum_silence().is_some_and(|silence| silence < self.quorum_silence());
         let metrics = parts.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let status = status::status(&metrics, cluster_id, &answered, parts.timing.quorum_silence());
+        let status = status::status(&metrics, cluster_id, &answered, quorum_answers);
         RaftStatus { busy: parts.runtime.metrics().worker_total_busy_duration(0), ..status }
     }
 
@@ -161,14 +175,22 @@ impl RaftNode {
     }
 
     /// How long a leader may get no answer from a quorum before it counts as cut off.
-    pub(in crate::raft) fn quorum_silence(&self) -> Duration {
-        self.shared.parts.timing.quorum_silence()
+    fn quorum_silence(&self) -> Duration {
+        self.timing().current().raft.quorum_silence()
+    }
+
+    pub(in crate::raft) fn timing(&self) -> &Timing {
+        &self.shared.parts.timing
+    }
+
+    pub(in crate::raft) fn heartbeats(&self) -> &Heartbeats {
+        &self.shared.parts.heartbeats
     }
 
     /// Whether the disk is so slow that an election takes seconds.
     pub(in crate::raft) fn has_slow_disk(&self) -> bool {
         let parts = &self.shared.parts;
-        elections::is_slow(parts.log.flush_time(), &parts.timing)
+        elections::is_slow(parts.log.flush_time(), &parts.timing.current().raft)
     }
 
     /// Whether a leader has sent something lately, however far this node is behind it.
@@ -176,7 +198,7 @@ impl RaftNode {
         let parts = &self.shared.parts;
         let heard =
             parts.raft.with_raft_state(|state| state.vote_last_modified().filter(|_| state.vote_ref().committed));
-        heard.await.ok().flatten().is_some_and(|heard| heard.elapsed() < parts.timing.quorum_silence())
+        heard.await.ok().flatten().is_some_and(|heard| heard.elapsed() < self.quorum_silence())
     }
 
     /// The address on which it listens for its peers.

@@ -14,10 +14,12 @@ use super::service::PeerHandler;
 use crate::{
     quic::{ClusterId, EndpointError},
     raft::{
-        config::{RaftConfigError, RaftTiming},
+        config::RaftConfigError,
+        heartbeats::Heartbeats,
         membership::departure::Departure,
         peers::links::Links,
         storage::{RaftHandle, error::StorageError, log::LogStore, state::shared_registry::SharedRegistry},
+        timing::Timing,
         types::NodeNumber,
     },
     registry::ProposerId,
@@ -73,7 +75,8 @@ pub(in crate::raft) struct Parts {
     pub(in crate::raft) handler: HandlerCell,
     pub(in crate::raft) answered: Arc<Mutex<BTreeMap<NodeNumber, u64>>>,
     pub(in crate::raft) address: SocketAddr,
-    pub(in crate::raft) timing: RaftTiming,
+    pub(in crate::raft) timing: Timing,
+    pub(in crate::raft) heartbeats: Heartbeats,
     pub(in crate::raft) log: LogStore,
     pub(in crate::raft) runtime: tokio::runtime::Handle,
 }

@@ -22,6 +22,7 @@ use super::{
     service::Service,
     settings::openraft_settings,
     snapshot_trigger::trigger_snapshots,
+    voter::Voter,
 };
 use crate::{
     adapter::EventHub,
@@ -29,10 +30,12 @@ use crate::{
     quic::{ClusterId, Endpoint, Identity},
     raft::{
         config::RaftConfig,
+        heartbeats::Heartbeats,
         membership::{
             Membership,
             bootstrap::{decide::Own, run::Bootstrapper},
-            departure::{Departure, hand_over},
+            departure::Departure,
+            leadership::Leadership,
             monitor::MemberMonitor,
             plan::VoterSettings,
         },
@@ -41,6 +44,7 @@ use crate::{
             RaftHandle, Storage,
             binding::{Binding, RecordFile},
         },
+        timing::Timing,
         types::{Member, NodeNumber},
     },
     threads,
@@ -52,11 +56,17 @@ const SHUTDOWN_MAX: Duration = Duration::from_secs(10);
 type Started = oneshot::Sender<Result<Parts, RaftNodeError>>;
 
 /// Runs a node until it is told to stop.
-pub(in crate::raft) async fn run(config: RaftConfig, events: EventHub, started: Started, signals: Signals) {
-    match Running::start(&config, events).await {
+pub(in crate::raft) async fn run(
+    config: RaftConfig,
+    timing: Timing,
+    events: EventHub,
+    started: Started,
+    signals: Signals,
+) {
+    match Running::start(&config, timing, events).await {
         // The caller that waits for `started` may have given up; then it needs no answer.
         Err(error) => drop(started.send(Err(error))),
-        Ok(running) => match started.send(Ok(running.parts(&config))) {
+        Ok(running) => match started.send(Ok(running.parts())) {
             Ok(()) => running.run_until_stopped(&config, signals).await,
             // The caller has given up, so there is no handle to stop this node.
             Err(_) => running.close().await,
@@ -103,6 +113,10 @@ struct Running {
     links: Links,
     raft: RaftHandle,
     membership: Membership,
+    leadership: Leadership,
+    timing: Timing,
+    heartbeats: Heartbeats,
+    tasks: JoinSet<()>,
     handler: HandlerCell,
     answered: Arc<Mutex<BTreeMap<u64, u64>>>,
     leaving: Arc<AtomicBool>,
@@ -110,7 +124,7 @@ struct Running {
 }
 
 impl Running {
-    async fn start(config: &RaftConfig, events: EventHub) -> Result<Self, RaftNodeError> {
+    async fn start(config: &RaftConfig, timing: Timing, events: EventHub) -> Result<Self, RaftNodeError> {
         let storage = Storage::open(&config.data_dir, events).await?;
         storage.log().run_on(config.machine.clone());
         let Bound { record, endpoint, own, address } = match Bound::new(config, storage.identity().node_id) {
@@ -124,7 +138,7 @@ impl Running {
             }
         };
         let links = Links::new(endpoint.clone(), Arc::clone(&record));
-        let factory = NetworkFactory::new(links.clone(), config.timing.install_snapshot);
+        let factory = NetworkFactory::new(links.clone(), timing.clone(), config.timing.install_snapshot);
         let settings = openraft_settings(config).validate();
         let settings = Arc::new(settings.map_err(|error| RaftNodeError::Raft(error.to_string()))?);
         let raft = Raft::new(own.node, settings, factory, storage.log(), storage.state_machine()).await;
@@ -135,21 +149,56 @@ impl Running {
             remove_after: config.member_silence_max,
         };
         let membership = Membership::new(raft.clone(), wishes);
-        let handler = HandlerCell::default();
-        endpoint.serve(Arc::new(Service {
-            own: own.clone(),
+        let (heartbeats, sender) = Heartbeats::new(raft.clone(), links.clone(), timing.clone());
+        let leadership = Leadership {
             raft: raft.clone(),
-            record: Arc::clone(&record),
             links: links.clone(),
-            snapshots: storage.snapshots().clone(),
-            membership: membership.clone(),
-            handler: Arc::clone(&handler),
-        }));
-        let (storage, answered, leaving) = (Arc::new(storage), Arc::default(), Arc::default());
-        Ok(Self { storage, endpoint, record, own, links, raft, membership, handler, answered, leaving, address })
+            heartbeats: heartbeats.clone(),
+            timing: timing.clone(),
+            log: storage.log(),
+        };
+        let (storage, tasks) = (Arc::new(storage), JoinSet::from_iter([sender]));
+        let (handler, answered, leaving) = Default::default();
+        let running = Self {
+            storage,
+            endpoint,
+            record,
+            own,
+            links,
+            raft,
+            membership,
+            leadership,
+            timing,
+            heartbeats,
+            tasks,
+            handler,
+            answered,
+            leaving,
+            address,
+        };
+        running.endpoint.serve(Arc::new(running.service()));
+        Ok(running)
     }
 
-    fn parts(&self, config: &RaftConfig) -> Parts {
+    fn service(&self) -> Service {
+        Service {
+            own: self.own.clone(),
+            raft: self.raft.clone(),
+            record: Arc::clone(&self.record),
+            links: self.links.clone(),
+            snapshots: self.storage.snapshots().clone(),
+            membership: self.membership.clone(),
+            leadership: self.leadership.clone(),
+            voter: self.voter(),
+            handler: Arc::clone(&self.handler),
+        }
+    }
+
+    fn voter(&self) -> Voter {
+        Voter { raft: self.raft.clone(), heartbeats: self.heartbeats.clone(), timing: self.timing.clone() }
+    }
+
+    fn parts(&self) -> Parts {
         Parts {
             raft: self.raft.clone(),
             registry: self.storage.registry().clone(),
@@ -159,26 +208,29 @@ impl Running {
                 raft: self.raft.clone(),
                 links: self.links.clone(),
                 membership: self.membership.clone(),
+                leadership: self.leadership.clone(),
                 record: Arc::clone(&self.record),
                 leaving: Arc::clone(&self.leaving),
             },
             handler: Arc::clone(&self.handler),
             answered: Arc::clone(&self.answered),
             address: self.address,
-            timing: config.timing,
+            timing: self.timing.clone(),
+            heartbeats: self.heartbeats.clone(),
             log: self.storage.log(),
             runtime: tokio::runtime::Handle::current(),
         }
     }
 
-    async fn run_until_stopped(self, config: &RaftConfig, signals: Signals) {
+    async fn run_until_stopped(mut self, config: &RaftConfig, signals: Signals) {
         let Signals { joined, fatal, stopping } = signals;
         let fatal = Arc::new(fatal);
         let others = config.other_peers(&self.own.member.addr);
-        let mut tasks = JoinSet::new();
+        let mut tasks = std::mem::take(&mut self.tasks);
+        tasks.spawn(self.leadership.clone().keep_near_majority());
         tasks.spawn(self.membership.clone().maintain());
         tasks.spawn(self.monitor(others.clone()).watch());
-        tasks.spawn(self.elections(config).run());
+        tasks.spawn(self.elections().run());
         let (raft, storage, links) = (self.raft.clone(), Arc::clone(&self.storage), self.links.clone());
         tasks.spawn(trigger_snapshots(raft, storage, links, config.snapshots.log_bytes));
         tasks.spawn(report_end(self.raft.clone(), Arc::clone(&self.storage), Arc::clone(&fatal), stopping.clone()));
@@ -196,7 +248,7 @@ impl Running {
                 stopping.cancelled().await;
             }
         }
-        hand_over(&self.raft).await;
+        self.leadership.hand_over().await;
         tasks.shutdown().await;
         self.close().await;
     }
@@ -210,13 +262,14 @@ impl Running {
             raft: self.raft.clone(),
             membership: self.membership.clone(),
             leaving: Arc::clone(&self.leaving),
+            timing: self.timing.clone(),
             applied: Arc::clone(&self.answered),
         }
     }
 
-    fn elections(&self, config: &RaftConfig) -> Elections {
+    fn elections(&self) -> Elections {
         let (raft, links, log) = (self.raft.clone(), self.links.clone(), self.storage.log());
-        Elections { raft, links, log, timing: config.timing }
+        Elections { raft, links, log, timing: self.timing.clone(), voter: self.voter() }
     }
 
     fn bootstrapper(&self, addresses: Vec<String>, config: &RaftConfig) -> Bootstrapper {

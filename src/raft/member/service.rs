@@ -16,12 +16,15 @@ use openraft::{
 use quinn::{RecvStream, SendStream};
 use tracing::{debug, warn};
 
+use super::voter::Voter;
 use crate::{
+    clock::millis,
     quic::{FRAME_BYTES_MAX, Hello, StreamHandler, read_frame},
     raft::{
         membership::{
             Membership,
             bootstrap::decide::{Own, answer_pledge},
+            leadership::Leadership,
         },
         peers::{
             links::{Links, read_message, write_message},
@@ -56,6 +59,8 @@ pub(in crate::raft) struct Service {
     pub(in crate::raft) links: Links,
     pub(in crate::raft) snapshots: SnapshotFolder,
     pub(in crate::raft) membership: Membership,
+    pub(in crate::raft) leadership: Leadership,
+    pub(in crate::raft) voter: Voter,
     pub(in crate::raft) handler: Arc<OnceLock<Arc<dyn PeerHandler>>>,
 }
 
@@ -126,7 +131,9 @@ impl Service {
         }
         write_message(&mut send, &self.hear(first).await).await.map_err(text)?;
         // After a heartbeat's first frame the leader does not wait for further answers.
-        let _ = self.replicate(send, requests).await;
+        if let Some(second) = requests.next().await {
+            let _ = self.replicate(send, stream::iter([second]).chain(requests)).await;
+        }
         Ok(())
     }
 
@@ -207,11 +214,11 @@ impl Service {
         let not_ready = |error: &dyn std::error::Error| StreamRefusal::NotReady(error.to_string());
         Ok(match request {
             PeerRequest::Vote(frame) => {
-                let voted = self.raft.vote(frame.into()).await;
+                let voted = self.voter.vote(frame.into()).await;
                 PeerResponse::Vote(voted.map_err(|error| not_ready(&error))?.into())
             }
             PeerRequest::PreVote(frame) => {
-                let voted = self.raft.pre_vote(frame.into()).await;
+                let voted = self.voter.pre_vote(frame.into()).await;
                 PeerResponse::Vote(voted.map_err(|error| not_ready(&error))?.into())
             }
             PeerRequest::TransferLeader(frame) => {
@@ -219,6 +226,7 @@ impl Service {
                 PeerResponse::TransferLeader(taken.map_err(|error| not_ready(&error))?.into())
             }
             PeerRequest::Status => PeerResponse::Status(self.presence(&from)),
+            PeerRequest::MajorityRoundTrip => PeerResponse::MajorityRoundTrip(self.leadership.offer().map(millis)),
             PeerRequest::Pledge(request) => PeerResponse::Pledge(self.pledge(request).await?),
             PeerRequest::Join(request) => {
                 self.note_address(&from, &request);

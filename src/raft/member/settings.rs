@@ -1,4 +1,7 @@
 //! Converts a node's settings to those of openraft.
+//!
+//! openraft cannot change its timeouts while it runs. So it gets values that suit the slowest network, and the timers that
+//! decide how fast a failover is are this crate's: `heartbeats`, `elections` and `voter`.
 
 use std::time::Duration;
 
@@ -6,21 +9,25 @@ use openraft::{Config, SnapshotPolicy};
 
 use crate::{clock::millis, raft::config::RaftConfig};
 
+/// Time between openraft's heartbeats, the only ones that learners get, and the timeout of each. A node expects to hear its
+/// leader once a second.
+const HEARTBEAT_MIN: Duration = Duration::from_millis(750);
+
 /// Settings for openraft. Its defaults are made for other uses; comments say why a value differs.
 pub(in crate::raft) fn openraft_settings(config: &RaftConfig) -> Config {
     let timing = &config.timing;
+    let heartbeat = timing.heartbeat.max(HEARTBEAT_MIN);
     Config {
         cluster_name: "roomraft".to_owned(),
-        heartbeat_interval: millis(timing.heartbeat),
-        election_timeout_min: millis(timing.election_min),
-        election_timeout_max: millis(timing.election_max),
+        heartbeat_interval: millis(heartbeat),
+        enable_elect: false,
+        // The timeout of a vote request.
+        election_timeout_min: millis(timing.election_min.max(heartbeat * 4)),
+        // How long a leader accepts writes after a quorum has answered one of openraft's heartbeats.
+        election_timeout_max: millis(timing.election_max.max(heartbeat * 8)),
         install_snapshot_timeout: millis(timing.install_snapshot),
-        // A node that was cut off must not make a healthy leader step down when it comes back.
-        enable_pre_vote: Some(true),
         // A leader that restarts fast would go on as if its leader lease had never ended.
         enable_leader_restore: Some(false),
-        // A leader that lost its quorum pauses its heartbeats, so that its followers can elect another.
-        quorum_loss_probe_interval: Some(millis((timing.election_max * 2).max(Duration::from_secs(1)))),
         // `snapshot_trigger` starts Raft snapshots: by bytes, not by entries.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: config.snapshots.entries_kept,

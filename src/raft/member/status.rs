@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use openraft::{Instant, RaftMetrics, ServerState};
+use openraft::{RaftMetrics, ServerState};
 
 use crate::{
     quic::ClusterId,
@@ -75,12 +75,12 @@ pub struct RaftStatus {
 }
 
 /// Combines openraft's metrics with `answered`: the members that answered lately, and the last index that each has
-/// applied. A leader without an answer from a quorum for `quorum_silence` has none.
+/// applied. `quorum_answers`: whether a quorum has lately answered this node's heartbeats.
 pub(in crate::raft) fn status(
     metrics: &RaftMetrics<TypeConfig>,
     cluster_id: Option<ClusterId>,
     answered: &BTreeMap<NodeNumber, u64>,
-    quorum_silence: Duration,
+    quorum_answers: bool,
 ) -> RaftStatus {
     let membership = &metrics.membership_config;
     let role = match metrics.state {
@@ -107,7 +107,7 @@ pub(in crate::raft) fn status(
     members.sort_by(|a, b| a.server_id.cmp(&b.server_id));
     let leader = metrics.current_leader;
     let quorum = if role == RaftRole::Leader {
-        voters.len() == 1 || metrics.last_quorum_acked.is_some_and(|acked| acked.elapsed() < quorum_silence)
+        voters.len() == 1 || quorum_answers
     } else {
         leader.is_some_and(|leader| answered.contains_key(&leader))
     };

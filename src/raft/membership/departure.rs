@@ -1,4 +1,4 @@
-//! Removes a node from its cluster at its own request, and hands over leadership.
+//! Removes a node from its cluster at its own request.
 
 use std::{
     sync::{
@@ -8,11 +8,10 @@ use std::{
     time::Duration,
 };
 
-use openraft::{Instant as _, async_runtime::WatchReceiver};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use super::Membership;
+use super::{Membership, leadership::Leadership};
 use crate::{
     raft::{
         peers::{
@@ -27,8 +26,6 @@ use crate::{
     threads,
 };
 
-/// How long a leader that stops or leaves waits for its successor.
-const HANDOVER_MAX: Duration = Duration::from_secs(1);
 /// How long a node tries to leave.
 const LEAVE_MAX: Duration = Duration::from_secs(10);
 /// How long the leader may take to answer; after that it is asked again.
@@ -42,6 +39,7 @@ pub(in crate::raft) struct Departure {
     pub(in crate::raft) raft: RaftHandle,
     pub(in crate::raft) links: Links,
     pub(in crate::raft) membership: Membership,
+    pub(in crate::raft) leadership: Leadership,
     pub(in crate::raft) record: Arc<RecordFile>,
     /// Set while the node leaves, so that it does not ask to join again.
     pub(in crate::raft) leaving: Arc<AtomicBool>,
@@ -58,7 +56,7 @@ impl Departure {
         };
         self.leaving.store(true, Ordering::SeqCst);
         // If a leader were removed, the others would have no leader until they elect one.
-        hand_over(&self.raft).await;
+        self.leadership.hand_over().await;
         if let Err(why) = self.request_removal().await {
             self.leaving.store(false, Ordering::SeqCst);
             return Err(why);
@@ -100,29 +98,6 @@ impl Departure {
                 }
             }
             other => Ok(other),
-        }
-    }
-}
-
-/// Hands over leadership to the voter that lags least, if this node leads and another voter answers.
-pub(in crate::raft) async fn hand_over(raft: &RaftHandle) {
-    let successor = {
-        let metrics = raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let voters: Vec<_> = metrics.membership_config.voter_ids().filter(|node| *node != metrics.id).collect();
-        let heard = |node: &u64| metrics.heartbeat.as_ref().and_then(|all| all.get(node).copied().flatten());
-        let lives = |node: &u64| heard(node).is_some_and(|heard| heard.elapsed() < HANDOVER_MAX / 2);
-        let matching = metrics.replication.iter().flatten().filter(|(node, _)| voters.contains(node) && lives(node));
-        matching.max_by_key(|(_, id)| id.map(|id| id.index)).map(|(node, _)| *node)
-    };
-    let Some(successor) = successor.filter(|_| raft.is_leader()) else { return };
-    let transferred = timeout(HANDOVER_MAX, raft.trigger().transfer_leader(successor)).await;
-    if matches!(transferred, Ok(Ok(()))) {
-        let own = *raft.node_id();
-        let wait = raft.wait(Some(HANDOVER_MAX));
-        let led = wait.metrics(|metrics| metrics.current_leader.is_some_and(|leader| leader != own), "another leads");
-        if led.await.is_err() {
-            warn!("leadership was not handed over in time: an election follows");
         }
     }
 }

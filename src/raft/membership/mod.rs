@@ -5,6 +5,7 @@
 
 pub(in crate::raft) mod bootstrap;
 pub(in crate::raft) mod departure;
+pub(in crate::raft) mod leadership;
 mod missing;
 pub(in crate::raft) mod monitor;
 pub(in crate::raft) mod plan;

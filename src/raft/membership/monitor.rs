@@ -1,4 +1,4 @@
-//! Asks the other members for their status: who answers, at which address, and how far it has applied the log.
+//! Asks the other members for their status: who answers, how fast, at which address, and how far it has applied the log.
 //!
 //! A node that restarts at another address is found by the nodes that list this address, or finds them itself. Its
 //! number shows that it is the same node. Its new address enters the membership as soon as there is a leader.
@@ -15,7 +15,7 @@ use std::{
 use futures_util::future::{join_all, select_ok};
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use super::{
@@ -24,13 +24,14 @@ use super::{
 };
 use crate::raft::{
     peers::{
-        links::Links,
+        links::{LinkError, Links},
         messages::{JoinRequest, PeerRequest, PeerResponse, Presence, Standing},
     },
     storage::{
         RaftHandle,
         binding::{Binding, RecordFile},
     },
+    timing::Timing,
     types::{Member, NodeNumber},
 };
 
@@ -51,6 +52,7 @@ pub(in crate::raft) struct MemberMonitor {
     pub(in crate::raft) record: Arc<RecordFile>,
     pub(in crate::raft) raft: RaftHandle,
     pub(in crate::raft) membership: Membership,
+    pub(in crate::raft) timing: Timing,
     /// Whether this node is about to leave its cluster.
     pub(in crate::raft) leaving: Arc<AtomicBool>,
     /// The members that answered in the last round, with the last log index that they applied.
@@ -115,7 +117,7 @@ impl MemberMonitor {
         addresses.sort_unstable();
         addresses.dedup();
         self.links.keep(|address| addresses.iter().any(|wanted| wanted == address));
-        let asked = addresses.iter().map(|address| self.links.ask(address, None, PeerRequest::Status, ANSWER_MAX));
+        let asked = addresses.iter().map(|address| self.ask_status(address));
         let answers = join_all(asked).await;
         let (mut applied, mut round) = (BTreeMap::new(), Round::default());
         for (address, answer) in addresses.iter().zip(answers) {
@@ -139,8 +141,21 @@ impl MemberMonitor {
                 self.links.found(presence.node, &listed.addr, presence.member.addr);
             }
         }
+        self.timing.latencies().prune(|node| applied.contains_key(&node), Instant::now());
+        let voters = self.raft.metrics().borrow_watched().membership_config.voter_ids().collect();
+        self.timing.adapt(&voters);
         *self.applied.lock() = applied;
         round
+    }
+
+    /// Asks for a node's status, and records the round trip.
+    async fn ask_status(&self, address: &str) -> Result<PeerResponse, LinkError> {
+        let sent = Instant::now();
+        let response = self.links.ask(address, None, PeerRequest::Status, ANSWER_MAX).await?;
+        if let PeerResponse::Status(presence) = &response {
+            self.timing.latencies().record(presence.node, sent.elapsed(), Instant::now());
+        }
+        Ok(response)
     }
 
     /// Asks to become a member again, if this node was removed while it was away. Does nothing if it is leaving.

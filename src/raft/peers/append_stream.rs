@@ -1,11 +1,13 @@
 //! Replicates the log to one follower: sends frames of entries in order on one stream, and reads the answers.
 //!
-//! Only one frame with entries is under way at a time; entries that are appended to the log meanwhile
+//! On a local network only one frame with entries is under way at a time; entries that are appended meanwhile
 //! go into the next one together. Sending many small frames at once would cost more processor time
 //! than it saves in waiting, since each answer waits for the follower's disk anyway. A frame without
 //! entries, which only says what is committed, needs no disk, and the next frame does not wait for
 //! its answer. If a frame gets no answer in time, the stream ends with an error: otherwise a partition
 //! would block it forever. Dropping the stream of answers stops the writer.
+//!
+//! Frames to a remote follower are pipelined, or each commit would wait up to one more round trip.
 
 use std::{
     sync::{
@@ -30,6 +32,11 @@ use super::{
     wire::{AppendAnswer, AppendFrame},
 };
 use crate::raft::types::TypeConfig;
+
+/// How long a frame to a remote follower waits for the answer to the one before it. Entries are batched meanwhile.
+const PIPELINE_DELAY: Duration = Duration::from_millis(5);
+/// The most unanswered frames to a remote follower.
+const PIPELINE_FRAMES: u64 = 64;
 
 type Item = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
@@ -75,12 +82,13 @@ pub(in crate::raft) fn replicate<S>(
     input: S,
     patience: Duration,
     links: Links,
+    is_remote: impl Fn() -> bool + Send + 'static,
 ) -> BoxStream<'static, Item>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
 {
     let written = Arc::new(Written::default());
-    let writer = tokio::spawn(write_all(send, input, Arc::clone(&written)));
+    let writer = tokio::spawn(write_all(send, input, Arc::clone(&written), is_remote));
     let answers = Answers { receive, writer, written, patience, links };
     Box::pin(stream::unfold(Some(answers), |answers| async move {
         let mut answers = answers?;
@@ -90,7 +98,7 @@ where
     }))
 }
 
-async fn write_all<S>(mut send: SendStream, mut input: S, written: Arc<Written>)
+async fn write_all<S>(mut send: SendStream, mut input: S, written: Arc<Written>, is_remote: impl Fn() -> bool)
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
 {
@@ -102,7 +110,10 @@ where
             // The reader notices the lost connection too, and reports it.
             return;
         }
-        if carries_entries {
+        if carries_entries && is_remote() {
+            let _ = timeout(PIPELINE_DELAY, written.wait_for_answers(frames)).await;
+            written.wait_for_answers(frames.saturating_sub(PIPELINE_FRAMES)).await;
+        } else if carries_entries {
             written.wait_for_answers(frames).await;
         }
     }

@@ -52,6 +52,8 @@ pub(in crate::raft) enum PeerRequest {
     /// Remove this node from the membership.
     Leave(NodeNumber),
     Application(ApplicationRequest),
+    /// Ask a voter for its round trip to a majority. Older releases refuse this and what follows as malformed.
+    MajorityRoundTrip,
 }
 
 /// The answer to a [`PeerRequest`].
@@ -63,6 +65,8 @@ pub(in crate::raft) enum PeerResponse {
     Pledge(PledgeAnswer),
     Membership(JoinAnswer),
     Application(ApplicationResponse),
+    /// In milliseconds; `None` if the voter should not lead.
+    MajorityRoundTrip(Option<u64>),
 }
 
 /// A request that is not part of consensus. The node's handler for such requests serves it.

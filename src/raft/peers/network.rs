@@ -18,14 +18,15 @@ use tracing::error;
 
 use super::{
     append_stream,
-    links::{LinkError, Links, read_message},
+    links::{LinkError, Links, read_message, write_message},
     messages::{Answer, PeerRequest, PeerResponse, StreamKind, StreamRefusal},
-    wire::{SnapshotFrame, WireVote},
+    wire::{AppendAnswer, AppendFrame, SnapshotFrame, WireVote},
 };
 use crate::{
     quic::write_frame,
     raft::{
         storage::snapshots::{Snapshot, read_snapshot, snapshot_file::SnapshotFile},
+        timing::Timing,
         types::{Member, NodeNumber, TypeConfig, Vote},
     },
     threads,
@@ -42,12 +43,13 @@ const REOPEN_PAUSE: Duration = Duration::from_millis(20);
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct NetworkFactory {
     links: Links,
+    timing: Timing,
     snapshot_time: Duration,
 }
 
 impl NetworkFactory {
-    pub(in crate::raft) fn new(links: Links, snapshot_time: Duration) -> Self {
-        Self { links, snapshot_time }
+    pub(in crate::raft) fn new(links: Links, timing: Timing, snapshot_time: Duration) -> Self {
+        Self { links, timing, snapshot_time }
     }
 }
 
@@ -55,8 +57,8 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
     type Network = NodeClient;
 
     async fn new_client(&mut self, target: NodeNumber, node: &Member) -> NodeClient {
-        let (links, address) = (self.links.clone(), node.addr.clone());
-        NodeClient { links, target, address, snapshot_time: self.snapshot_time, for_heartbeats: false }
+        let (links, timing, address) = (self.links.clone(), self.timing.clone(), node.addr.clone());
+        NodeClient { links, timing, target, address, snapshot_time: self.snapshot_time, for_heartbeats: false }
     }
 
     async fn new_heartbeat_client(&mut self, target: NodeNumber, node: &Member) -> NodeClient {
@@ -68,6 +70,7 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
 #[derive(Debug)]
 pub(in crate::raft) struct NodeClient {
     links: Links,
+    timing: Timing,
     target: NodeNumber,
     address: String,
     snapshot_time: Duration,
@@ -149,7 +152,8 @@ impl NetStreamAppend<TypeConfig> for NodeClient {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let links = self.links.clone();
+            let (links, timing, target) = (self.links.clone(), self.timing.clone(), self.target);
+            let is_remote = move || timing.is_remote(target);
             let opened = self.links.open(&self.address(), self.target, StreamKind::Append, option.hard_ttl()).await;
             let (send, receive) = match opened {
                 Ok(streams) => streams,
@@ -162,19 +166,37 @@ impl NetStreamAppend<TypeConfig> for NodeClient {
             if self.for_heartbeats {
                 // The first frame says nothing about the log, so its answer does not wait for the follower's disk. The
                 // second one tells a follower that was away what is committed; nobody needs its answer.
-                let input = input.flat_map(|request| stream::iter([greeting(&request), request]));
-                let answers = append_stream::replicate(send, receive, input, APPEND_PATIENCE, links);
+                let input = input.flat_map(|request| stream::iter([greeting(request.vote), request]));
+                let answers = append_stream::replicate(send, receive, input, APPEND_PATIENCE, links, is_remote);
                 return Ok(Box::pin(answers.take(1)) as BoxStream<'s, _>);
             }
-            let answers: BoxStream<'s, _> = append_stream::replicate(send, receive, input, APPEND_PATIENCE, links);
+            let answers: BoxStream<'s, _> =
+                append_stream::replicate(send, receive, input, APPEND_PATIENCE, links, is_remote);
             Ok(answers)
         })
     }
 }
 
+/// Sends one heartbeat. `None` if the node does not answer in time.
+pub(in crate::raft) async fn send_heartbeat(
+    links: &Links,
+    address: &str,
+    target: NodeNumber,
+    vote: Vote,
+    deadline: Duration,
+) -> Option<AppendAnswer> {
+    let exchange = async {
+        let (mut send, mut receive) = links.open(address, target, StreamKind::Append, deadline).await.ok()?;
+        write_message(&mut send, &AppendFrame::from(greeting(vote))).await.ok()?;
+        send.finish().ok()?;
+        read_message::<Answer<AppendAnswer>>(&mut receive).await.ok()??.ok()
+    };
+    timeout(deadline, exchange).await.ok()?
+}
+
 /// A heartbeat without a word about the log.
-fn greeting(heartbeat: &AppendEntriesRequest<TypeConfig>) -> AppendEntriesRequest<TypeConfig> {
-    AppendEntriesRequest { vote: heartbeat.vote, prev_log_id: None, entries: Vec::new(), leader_commit: None }
+fn greeting(vote: Vote) -> AppendEntriesRequest<TypeConfig> {
+    AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None }
 }
 
 impl NetSnapshot<TypeConfig> for NodeClient {

@@ -1,0 +1,85 @@
+//! The leader's heartbeats to the voters, which also confirm its leadership for reads and leases (`ReadIndex`).
+//!
+//! openraft sends each heartbeat to learners too, waits for the answer before the next, and allows that answer only one
+//! interval. So its own heartbeats run slowly, and these run beside them: to voters only, and overlapping, so that their
+//! rate does not depend on latency. A heartbeat is an empty append request, which every release answers.
+//!
+//! [`tracker`] counts the answers, [`sender`] does the I/O.
+
+mod sender;
+mod tracker;
+
+use std::{sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::{Instant, timeout},
+};
+
+use self::{sender::Sender, tracker::Tracker};
+use super::{
+    peers::links::Links,
+    storage::RaftHandle,
+    timing::{Timeouts, Timing},
+    types::{LogId, NodeNumber},
+};
+
+/// How soon a caller needs its round.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::raft) enum Urgency {
+    /// Within half a heartbeat interval, so that the rate of rounds does not grow with the number of callers.
+    Soon,
+    /// At once.
+    Now,
+}
+
+/// Gets the read index once a quorum has confirmed it, and is dropped otherwise.
+type Caller = oneshot::Sender<LogId>;
+/// `None` while this node does not lead.
+type SharedTracker = Arc<Mutex<Option<Tracker<(LogId, Vec<Caller>)>>>>;
+
+/// The handle of a node's heartbeats. Cheap to clone.
+#[derive(Debug, Clone)]
+pub(in crate::raft) struct Heartbeats {
+    callers: mpsc::UnboundedSender<(Urgency, Caller)>,
+    tracker: SharedTracker,
+    timing: Timing,
+}
+
+impl Heartbeats {
+    /// Returns the handle, and the task that sends heartbeats whenever this node leads.
+    pub(in crate::raft) fn new(raft: RaftHandle, links: Links, timing: Timing) -> (Self, impl Future<Output = ()>) {
+        let ((callers, inbox), tracker) = (mpsc::unbounded_channel(), SharedTracker::default());
+        let sender = Sender::new(raft, links, timing.clone(), Arc::clone(&tracker));
+        (Self { callers, tracker, timing }, sender.run(inbox))
+    }
+
+    /// Confirms with a quorum, after this call, that this node leads. Everything that was committed before the call is
+    /// applied once the returned log id is.
+    pub(in crate::raft) async fn confirm(&self, urgency: Urgency) -> Option<LogId> {
+        let (caller, confirmed) = oneshot::channel();
+        self.callers.send((urgency, caller)).ok()?;
+        timeout(round_timeout(&self.timing.current()), confirmed).await.ok()?.ok()
+    }
+
+    /// How long ago a quorum last answered; `None` before its first answer.
+    pub(in crate::raft) fn quorum_silence(&self) -> Option<Duration> {
+        Some(self.tracker.lock().as_ref()?.confirmed?.elapsed())
+    }
+
+    /// How long ago a voter last answered.
+    pub(in crate::raft) fn silence_of(&self, voter: NodeNumber) -> Option<Duration> {
+        Some(self.tracker.lock().as_ref()?.answered(voter)?.elapsed())
+    }
+
+    /// Whether this node sends heartbeats, and a quorum answers them in time. `None` if it sends none.
+    pub(in crate::raft) fn has_quorum(&self) -> Option<bool> {
+        let election_max = self.timing.current().raft.election_max;
+        Some(self.tracker.lock().as_ref()?.overdue(election_max, Instant::now()).is_none())
+    }
+}
+
+fn round_timeout(timeouts: &Timeouts) -> Duration {
+    timeouts.raft.quorum_silence() + timeouts.round_trip
+}

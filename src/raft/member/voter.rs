@@ -1,0 +1,70 @@
+//! Answers requests for votes.
+//!
+//! A voter that hears a leader refuses candidates, so that one node with a bad link cannot depose it. openraft applies this
+//! rule with a fixed timeout, which is set far too long for that (see [`settings`](super::settings)). It is applied here
+//! with the timeout in effect. openraft still decides and stores each real vote.
+
+use openraft::{
+    Instant as _, TokioInstant,
+    errors::{Fatal, RaftError},
+    raft::{VoteRequest, VoteResponse},
+};
+
+use crate::raft::{
+    heartbeats::Heartbeats,
+    storage::RaftHandle,
+    timing::Timing,
+    types::{LogId, TypeConfig, Vote},
+};
+
+type Voted = Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>>;
+
+/// This node as a voter. Cheap to clone.
+#[derive(Debug, Clone)]
+pub(in crate::raft) struct Voter {
+    pub(in crate::raft) raft: RaftHandle,
+    pub(in crate::raft) heartbeats: Heartbeats,
+    pub(in crate::raft) timing: Timing,
+}
+
+/// What consensus knows at one moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct VoteState {
+    pub(super) vote: Vote,
+    pub(super) last: Option<LogId>,
+    /// When it last heard a leader or a candidate.
+    pub(super) heard: Option<TokioInstant>,
+}
+
+impl Voter {
+    /// Whether this node would vote for the candidate. Changes nothing.
+    pub(super) async fn pre_vote(&self, request: VoteRequest<TypeConfig>) -> Voted {
+        let state = self.state().await?;
+        let granted = !self.has_leader(&state) && request.last_log_id >= state.last && request.vote >= state.vote;
+        Ok(VoteResponse::new(state.vote, state.last, granted))
+    }
+
+    pub(super) async fn vote(&self, request: VoteRequest<TypeConfig>) -> Voted {
+        let state = self.state().await?;
+        if self.has_leader(&state) && !request.leadership_transfer {
+            return Ok(VoteResponse::new(state.vote, state.last, false));
+        }
+        // The flag has one effect: openraft skips its own check for a live leader.
+        self.raft.vote(VoteRequest { leadership_transfer: true, ..request }).await
+    }
+
+    pub(super) async fn state(&self) -> Result<VoteState, Fatal<TypeConfig>> {
+        let state = self.raft.with_raft_state(|state| VoteState {
+            vote: *state.vote_ref(),
+            last: state.log_ids.last().copied(),
+            heard: state.vote_last_modified(),
+        });
+        state.await
+    }
+
+    fn has_leader(&self, state: &VoteState) -> bool {
+        let election_max = self.timing.current().raft.election_max;
+        let hears_one = state.vote.committed && state.heard.is_some_and(|heard| heard.elapsed() <= election_max);
+        hears_one || self.heartbeats.has_quorum() == Some(true)
+    }
+}

@@ -1,0 +1,127 @@
+//! Transfers leadership: to the voter that is nearest to a majority, and away from a node that stops or leaves.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use openraft::async_runtime::WatchReceiver;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{info, warn};
+
+use crate::raft::{
+    heartbeats::Heartbeats,
+    member::elections::is_slow,
+    peers::{
+        links::Links,
+        messages::{PeerRequest, PeerResponse},
+    },
+    storage::{RaftHandle, log::LogStore},
+    timing::{LOCAL_MAX, Timing},
+    types::NodeNumber,
+};
+
+/// How long a leader waits for its successor on a local network.
+const HANDOVER_MAX: Duration = Duration::from_secs(1);
+/// Time between two comparisons of the voters' latencies.
+const COMPARE_EVERY: Duration = Duration::from_secs(3);
+
+/// Transfers leadership if this node leads. Cheap to clone.
+#[derive(Clone)]
+pub(in crate::raft) struct Leadership {
+    pub(in crate::raft) raft: RaftHandle,
+    pub(in crate::raft) links: Links,
+    pub(in crate::raft) heartbeats: Heartbeats,
+    pub(in crate::raft) timing: Timing,
+    pub(in crate::raft) log: LogStore,
+}
+
+impl Leadership {
+    /// Hands over leadership to the voter that lags least, if another voter answers.
+    pub(in crate::raft) async fn hand_over(&self) {
+        if let Some((successor, _)) = self.successors().into_iter().max_by_key(|(_, matching)| *matching) {
+            self.transfer(successor).await;
+        }
+    }
+
+    /// Hands over leadership when two comparisons in a row find a voter that is much nearer to a majority. Never ends.
+    pub(in crate::raft) async fn keep_near_majority(self) {
+        // The end of the log at the first comparison: a successor must have reached it by the second.
+        let mut required = None;
+        loop {
+            sleep(COMPARE_EVERY).await;
+            match (self.nearer_voter(required).await, required.take()) {
+                (Some(successor), Some(_)) => {
+                    info!("transferring leadership to node {successor:016x}, which is nearer to a majority");
+                    self.transfer(successor).await;
+                }
+                (Some(_), None) => required = self.raft.metrics().borrow_watched().last_log_index,
+                (None, _) => {}
+            }
+        }
+    }
+
+    /// What this node offers as a leader: its round trip to a majority. `None` if that is unknown, or its disk is slow.
+    pub(in crate::raft) fn offer(&self) -> Option<Duration> {
+        self.majority_round_trip().filter(|_| !is_slow(self.log.flush_time(), &self.timing.current().raft))
+    }
+
+    fn majority_round_trip(&self) -> Option<Duration> {
+        let voters = self.raft.metrics().borrow_watched().membership_config.voter_ids().collect();
+        self.timing.latencies().to_majority(*self.raft.node_id(), &voters, Instant::now())
+    }
+
+    async fn nearer_voter(&self, required: Option<u64>) -> Option<NodeNumber> {
+        let own = self.majority_round_trip().filter(|own| *own > LOCAL_MAX)?;
+        let caught_up = self.successors().into_iter().filter(|(_, matching)| *matching >= required);
+        let offers = join_all(caught_up.map(|(node, _)| self.offer_of(node))).await;
+        let (offer, node) = offers.into_iter().flatten().min()?;
+        is_much_nearer(offer, own).then_some(node)
+    }
+
+    /// An older release refuses the request, and so is never chosen.
+    async fn offer_of(&self, node: NodeNumber) -> Option<(Duration, NodeNumber)> {
+        let (address, timeout) = (self.links.address_of(node, ""), self.timing.current().raft.request);
+        match self.links.ask(&address, Some(node), PeerRequest::MajorityRoundTrip, timeout).await {
+            Ok(PeerResponse::MajorityRoundTrip(Some(ms))) => Some((Duration::from_millis(ms), node)),
+            _ => None,
+        }
+    }
+
+    /// The other voters that answer this leader, each with the last index that it has.
+    fn successors(&self) -> Vec<(NodeNumber, Option<u64>)> {
+        let silence_max = self.timing.current().raft.quorum_silence() / 2;
+        let answers =
+            |node: &NodeNumber| self.heartbeats.silence_of(*node).is_some_and(|silence| silence < silence_max);
+        let metrics = self.raft.metrics().borrow_watched().clone();
+        let matching = |node| Some((node, metrics.replication.as_ref()?.get(&node)?.map(|id| id.index)));
+        metrics.membership_config.voter_ids().filter(answers).filter_map(matching).collect()
+    }
+
+    async fn transfer(&self, successor: NodeNumber) {
+        let (own, limit) = (*self.raft.node_id(), HANDOVER_MAX + self.timing.current().round_trip * 3);
+        if !matches!(timeout(limit, self.raft.trigger().transfer_leader(successor)).await, Ok(Ok(()))) {
+            return;
+        }
+        let wait = self.raft.wait(Some(limit));
+        let led = wait.metrics(|metrics| metrics.current_leader.is_some_and(|leader| leader != own), "another leads");
+        if led.await.is_err() {
+            warn!("leadership was not handed over in time: an election follows");
+        }
+    }
+}
+
+/// A transfer delays writes for some round trips, so a small gain is not worth one.
+fn is_much_nearer(offer: Duration, own: Duration) -> bool {
+    own.saturating_sub(offer) > LOCAL_MAX.max(own / 4)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leadership_moves_only_for_a_large_gain() {
+        let moves = |offer, own| is_much_nearer(Duration::from_millis(offer), Duration::from_millis(own));
+        assert!(moves(1, 40) && moves(80, 150));
+        assert!(!moves(10, 30) && !moves(240, 300) && !moves(300, 150));
+    }
+}

@@ -1,0 +1,100 @@
+//! The measured round trips to other nodes. Pure: the caller passes in the time.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use crate::raft::types::NodeNumber;
+
+/// A round trip is the minimum of this many samples: a handshake, a lost packet or a pause is not distance.
+const SAMPLES: usize = 3;
+/// A voter that has not answered for this long does not count towards a majority.
+const ALIVE_FOR: Duration = Duration::from_secs(3);
+/// How long the round trip to an unreachable node is kept. It must outlast the failover that follows.
+const KEEP_FOR: Duration = Duration::from_secs(30);
+
+/// The latest samples for each node, oldest first.
+#[derive(Debug, Default)]
+pub(in crate::raft) struct Latencies {
+    samples: BTreeMap<NodeNumber, VecDeque<(Instant, Duration)>>,
+}
+
+impl Latencies {
+    pub(in crate::raft) fn record(&mut self, node: NodeNumber, round_trip: Duration, now: Instant) {
+        let samples = self.samples.entry(node).or_default();
+        if samples.len() == SAMPLES {
+            samples.pop_front();
+        }
+        samples.push_back((now, round_trip));
+    }
+
+    /// Forgets the nodes that are unreachable and have no recent sample.
+    pub(in crate::raft) fn prune(&mut self, is_reachable: impl Fn(NodeNumber) -> bool, now: Instant) {
+        self.samples
+            .retain(|node, samples| is_reachable(*node) || samples.back().is_some_and(|(at, _)| now - *at < KEEP_FOR));
+    }
+
+    /// `None` until there are enough samples.
+    pub(in crate::raft) fn round_trip(&self, node: NodeNumber) -> Option<Duration> {
+        let samples = self.samples.get(&node).filter(|samples| samples.len() == SAMPLES)?;
+        samples.iter().map(|(_, round_trip)| *round_trip).min()
+    }
+
+    pub(super) fn longest(&self, counts: impl Fn(NodeNumber) -> bool) -> Duration {
+        let nodes = self.samples.keys().copied().filter(|node| counts(*node));
+        nodes.filter_map(|node| self.round_trip(node)).max().unwrap_or_default()
+    }
+
+    /// The round trip within which `own` reaches a majority of the voters: what a commit takes if it leads.
+    pub(in crate::raft) fn to_majority(
+        &self,
+        own: NodeNumber,
+        voters: &BTreeSet<NodeNumber>,
+        now: Instant,
+    ) -> Option<Duration> {
+        let round_trip = |node: &NodeNumber| {
+            if *node == own {
+                return Some(Duration::ZERO);
+            }
+            let (answered, _) = self.samples.get(node)?.back()?;
+            self.round_trip(*node).filter(|_| now - *answered < ALIVE_FOR)
+        };
+        let mut round_trips: Vec<_> = voters.iter().filter_map(round_trip).collect();
+        round_trips.sort_unstable();
+        round_trips.get(voters.len() / 2).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: fn(u64) -> Duration = Duration::from_millis;
+
+    #[test]
+    fn only_a_lasting_delay_counts_as_distance() {
+        let (mut latencies, now) = (Latencies::default(), Instant::now());
+        let seen = [450, 1, 800, 150, 160, 2].map(|sample| {
+            latencies.record(2, MS(sample), now);
+            latencies.round_trip(2)
+        });
+        assert_eq!(seen, [None, None, Some(MS(1)), Some(MS(1)), Some(MS(150)), Some(MS(2))]);
+    }
+
+    #[test]
+    fn a_silent_voter_is_no_part_of_a_majority_and_is_forgotten_later() {
+        let (mut latencies, now, voters) = (Latencies::default(), Instant::now(), [1, 2, 3].into());
+        for _ in 0..SAMPLES {
+            latencies.record(2, MS(1), now);
+            latencies.record(3, MS(200), now);
+        }
+        assert_eq!(latencies.to_majority(1, &voters, now), Some(MS(1)));
+        latencies.record(3, MS(200), now + ALIVE_FOR);
+        assert_eq!(latencies.to_majority(1, &voters, now + ALIVE_FOR), Some(MS(200)));
+        latencies.prune(|_| false, now + KEEP_FOR);
+        assert_eq!([2, 3].map(|node| latencies.round_trip(node)), [None, Some(MS(200))]);
+    }
+}
