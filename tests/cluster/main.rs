@@ -7,6 +7,7 @@ mod support;
 mod certificates;
 mod damage;
 mod death;
+mod distance;
 mod draining;
 mod fencing;
 mod formation;

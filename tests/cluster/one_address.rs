@@ -16,7 +16,7 @@ use crate::{
     },
 };
 
-async fn plain(address: &str) -> (Player, Place) {
+pub(crate) async fn plain(address: &str) -> (Player, Place) {
     let player = Player::connect(address).await.expect("connected");
     let (player, place) = player.join_with(json!({ "roomType": "arena" })).await.expect("a seat");
     assert_eq!(player.redirects, 0);
@@ -24,7 +24,7 @@ async fn plain(address: &str) -> (Player, Place) {
 }
 
 /// Waits until one hears what the other says. What was said to a server that died is not repeated.
-async fn hear_each_other(speaker: &mut Player, listener: &mut Player, word: usize) {
+pub(crate) async fn hear_each_other(speaker: &mut Player, listener: &mut Player, word: usize) {
     until("a word from one to the other", async || {
         speaker.say("word", json!(word)).await.map_err(|error| format!("{error:?}"))?;
         let heard = timeout(Duration::from_millis(100), listener.heard("word")).await;

@@ -1,4 +1,4 @@
-//! A network between nodes that can be cut: each node is dialled through a proxy of its own.
+//! A network between nodes that can be cut or slow: each node is dialled through a proxy of its own.
 //!
 //! A node sends from the socket that it listens on, so a proxy knows who a datagram comes from.
 #![allow(dead_code, reason = "each test binary uses its own part of this module")]
@@ -8,13 +8,17 @@ use std::{
     io,
     net::SocketAddr,
     sync::Arc,
+    time::Duration,
 };
 
 use parking_lot::Mutex;
-use tokio::{net::UdpSocket, task::JoinSet};
+use tokio::{net::UdpSocket, task::JoinSet, time::sleep};
 
 /// Larger than any datagram.
 const DATAGRAM_MAX: usize = 65_536;
+
+/// Where the proxies of a slow network listen. A node can advertise another host for its relay, but not another port.
+pub const FAR_HOST: &str = "127.0.0.2";
 
 /// The proxies of some nodes. They end when this is dropped.
 pub struct Network {
@@ -39,10 +43,22 @@ impl Network {
         for node in nodes {
             let socket = UdpSocket::bind("127.0.0.1:0").await.expect("a port");
             addresses.push(socket.local_addr().expect("an address"));
-            let proxy = Proxy { node: *node, socket: Arc::new(socket), cuts: Arc::clone(&network.cuts) };
+            let proxy =
+                Proxy { node: *node, socket: Arc::new(socket), cuts: Arc::clone(&network.cuts), delay: Duration::ZERO };
             network.proxies.spawn(proxy.run());
         }
         (network, addresses)
+    }
+
+    /// A proxy that adds this round trip for each of these addresses, on the same port of [`FAR_HOST`].
+    pub async fn slow(nodes: &[SocketAddr], round_trip: Duration) -> Self {
+        let mut network = Self { cuts: Arc::default(), proxies: JoinSet::new() };
+        for node in nodes {
+            let socket = Arc::new(UdpSocket::bind((FAR_HOST, node.port())).await.expect("a port"));
+            let proxy = Proxy { node: *node, socket, cuts: Arc::clone(&network.cuts), delay: round_trip / 2 };
+            network.proxies.spawn(proxy.run());
+        }
+        network
     }
 
     /// Lets nothing through any more between this node and all others.
@@ -80,6 +96,7 @@ struct Proxy {
     node: SocketAddr,
     socket: Arc<UdpSocket>,
     cuts: Arc<Mutex<Cuts>>,
+    delay: Duration,
 }
 
 impl Proxy {
@@ -100,8 +117,7 @@ impl Proxy {
                 senders.insert(sender, forward);
             }
             let Some(forward) = senders.get(&sender) else { continue };
-            // A datagram may be lost: that is what they are.
-            let _ = forward.send(&buffer[..length]).await;
+            self.send(forward, &buffer[..length], self.node).await;
         }
     }
 
@@ -117,9 +133,22 @@ impl Proxy {
             // A node that is not there answers with an error.
             let Ok(length) = forward.recv(&mut buffer).await else { continue };
             if self.passes(self.node, sender) {
-                let _ = self.socket.send_to(&buffer[..length], sender).await;
+                self.send(&self.socket, &buffer[..length], sender).await;
             }
         }
+    }
+
+    /// Errors are ignored: a datagram may be lost.
+    async fn send(&self, socket: &Arc<UdpSocket>, datagram: &[u8], to: SocketAddr) {
+        if self.delay.is_zero() {
+            let _ = socket.send_to(datagram, to).await;
+            return;
+        }
+        let (socket, datagram, delay) = (Arc::clone(socket), datagram.to_vec(), sleep(self.delay));
+        tokio::spawn(async move {
+            delay.await;
+            socket.send_to(&datagram, to).await
+        });
     }
 
     fn passes(&self, from: SocketAddr, to: SocketAddr) -> bool {

@@ -5,12 +5,18 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
+    time::Duration,
 };
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use super::{network::Network, ports::free_address, signals::send, wait::until};
+use super::{
+    network::{FAR_HOST, Network},
+    ports::free_address,
+    signals::send,
+    wait::until,
+};
 
 /// Where a test that serves in the place of the binary finds its arguments.
 pub const ARGUMENTS: &str = "ROOMRAFT_TEST_NODE";
@@ -239,6 +245,21 @@ impl Cluster {
         let peers: Vec<String> = proxies.iter().map(ToString::to_string).collect();
         let nodes = nodes.into_iter().zip(&peers).map(|(node, proxy)| node.with(&["--advertise", proxy])).collect();
         (Self::of(nodes, folder, &peers, arguments), network)
+    }
+
+    /// `count` nodes with this round trip between them, for their relays too; not started.
+    pub async fn far_apart(count: usize, round_trip: Duration, arguments: &[&str]) -> (Self, Network) {
+        let folder = tempfile::tempdir().expect("a throwaway folder");
+        let (mut nodes, mut peers, mut sockets) = (Vec::new(), Vec::new(), Vec::new());
+        for number in 1..=count {
+            let node = Node::new(folder.path(), &format!("s{number}"));
+            let (listen, relay): (SocketAddr, _) = (node.listen.parse().expect("an address"), free_address());
+            let proxy = format!("{FAR_HOST}:{}", listen.port());
+            nodes.push(node.with(&["--advertise", &proxy, "--relay", &relay.to_string()]));
+            peers.push(proxy);
+            sockets.extend([listen, relay]);
+        }
+        (Self::of(nodes, folder, &peers, arguments), Network::slow(&sockets, round_trip).await)
     }
 
     fn of(nodes: Vec<Node>, folder: tempfile::TempDir, peers: &[String], arguments: &[&str]) -> Self {

@@ -40,11 +40,12 @@ pub(crate) struct Outcome {
     pub(crate) broken: Option<String>,
 }
 
-struct Cluster {
-    world: Arc<World>,
-    network: Arc<Network>,
-    nodes: Vec<Node>,
+pub(crate) struct Cluster {
+    pub(crate) world: Arc<World>,
+    pub(crate) network: Arc<Network>,
+    pub(crate) nodes: Vec<Node>,
     players: Vec<Player>,
+    _folder: tempfile::TempDir,
 }
 
 /// Plays one seed. Of its faults only those pass that `chosen` accepts by their number.
@@ -53,27 +54,9 @@ pub(crate) fn run(seed: u64, chosen: impl Fn(usize) -> bool) -> Outcome {
     let nodes = if draws.random_bool(0.2) { 5 } else { 3 };
     let faults = plan::draw(&mut draws, nodes);
     let faults: Vec<_> = faults.into_iter().enumerate().filter(|(number, _)| chosen(*number)).collect();
-    let folder = folder().expect("a folder for the nodes' data");
-    let world = Arc::new(World::new(nodes));
-    let network = Arc::new(Network::new(Arc::clone(&world), dice(seed, "network")));
-    let common = Common {
-        world: Arc::clone(&world),
-        network: Arc::clone(&network),
-        secret: ClusterSecret::parse("the secret of simulated nodes").expect("long enough"),
-        nodes,
-        folder: folder.path().to_owned(),
-    };
-    let node = |number| Node::new(number, common.clone(), dice(seed, &format!("node {number}")));
-    let player = |number| Player::new(number, Arc::clone(&world), dice(seed, &format!("player {number}")));
-    let players = draws.random_range(2..12);
-    let mut cluster = Cluster {
-        network,
-        nodes: (0..nodes).map(node).collect(),
-        players: (0..players).map(player).collect(),
-        world: Arc::clone(&world),
-    };
-    let passed_ms = cluster.run(&faults);
-    Outcome { faults, nodes, passed_ms, trace: world.traced(), broken: world.broken() }
+    let mut cluster = Cluster::new(seed, nodes, draws.random_range(2..12));
+    cluster.run(&faults);
+    cluster.outcome(faults)
 }
 
 /// A folder in memory, if there is one: the nodes sync nothing in earnest.
@@ -82,37 +65,62 @@ fn folder() -> std::io::Result<tempfile::TempDir> {
 }
 
 impl Cluster {
-    /// Returns the time that has passed.
-    fn run(&mut self, faults: &[(usize, Fault)]) -> u64 {
+    pub(crate) fn new(seed: u64, nodes: usize, players: usize) -> Self {
+        let folder = folder().expect("a folder for the nodes' data");
+        let world = Arc::new(World::new(nodes));
+        let network = Arc::new(Network::new(Arc::clone(&world), dice(seed, "network")));
+        let common = Common {
+            world: Arc::clone(&world),
+            network: Arc::clone(&network),
+            secret: ClusterSecret::parse("the secret of simulated nodes").expect("long enough"),
+            nodes,
+            folder: folder.path().to_owned(),
+        };
+        let node = |number| Node::new(number, common.clone(), dice(seed, &format!("node {number}")));
+        let player = |number| Player::new(number, Arc::clone(&world), dice(seed, &format!("player {number}")));
+        let (nodes, players) = ((0..nodes).map(node).collect(), (0..players).map(player).collect());
+        Self { world, network, nodes, players, _folder: folder }
+    }
+
+    pub(crate) fn outcome(&self, faults: Vec<(usize, Fault)>) -> Outcome {
+        let world = &self.world;
+        Outcome {
+            faults,
+            nodes: self.nodes.len(),
+            passed_ms: world.now_ms(),
+            trace: world.traced(),
+            broken: world.broken(),
+        }
+    }
+
+    fn run(&mut self, faults: &[(usize, Fault)]) {
         let calm_ms = faults.iter().map(|(_, fault)| fault.to_ms).max().unwrap_or_default();
         for now_ms in 1.. {
-            self.world.set_now_ms(now_ms);
             for (_, fault) in faults {
                 if fault.from_ms == now_ms || fault.to_ms == now_ms {
                     fault.kind.switch(fault.from_ms == now_ms, &mut self.nodes);
                 }
             }
-            self.step(now_ms);
-            if now_ms % LOOK_EVERY_MS == 0 {
-                self.look();
-                if now_ms > calm_ms {
-                    match self.unfinished(calm_ms) {
-                        None => return now_ms,
-                        Some(what) if now_ms > calm_ms + RECOVERY_MS => {
-                            self.world.fail(&format!("{} s after the last fault {what}", RECOVERY_MS / 1_000));
-                        }
-                        Some(_) => {}
+            self.step();
+            if now_ms % LOOK_EVERY_MS == 0 && now_ms > calm_ms {
+                match self.unfinished(calm_ms) {
+                    None => return,
+                    Some(what) if now_ms > calm_ms + RECOVERY_MS => {
+                        self.world.fail(&format!("{} s after the last fault {what}", RECOVERY_MS / 1_000));
                     }
+                    Some(_) => {}
                 }
             }
             if self.world.broken().is_some() {
-                return now_ms;
+                return;
             }
         }
-        0
     }
 
-    fn step(&mut self, now_ms: u64) {
+    /// Lets one millisecond pass, and checks the rules.
+    pub(crate) fn step(&mut self) {
+        let now_ms = self.world.now_ms() + 1;
+        self.world.set_now_ms(now_ms);
         self.network.deliver(now_ms * 1_000);
         for node in &mut self.nodes {
             node.pass(now_ms);
@@ -125,6 +133,9 @@ impl Cluster {
             rules.leases.pass(now_ms - 1, now_ms, &situation);
             Ok(())
         });
+        if now_ms.is_multiple_of(LOOK_EVERY_MS) {
+            self.look();
+        }
     }
 
     fn situation(&self) -> Situation {
@@ -158,7 +169,7 @@ impl Cluster {
     }
 
     /// What does not work yet, or again.
-    fn unfinished(&self, calm_ms: u64) -> Option<String> {
+    pub(crate) fn unfinished(&self, calm_ms: u64) -> Option<String> {
         for node in &self.nodes {
             let name = node.number;
             let Some(server) = node.server() else { return Some(format!("s{name} does not run")) };

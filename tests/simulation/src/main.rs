@@ -9,6 +9,7 @@
 //! | to understand | read |
 //! |---|---|
 //! | which faults there are, and how they are drawn | `plan` |
+//! | scripted runs on wide-area networks | `layouts` |
 //! | what must always hold | `rules` |
 //! | a run from its beginning to its end | `cluster` |
 //! | how a node runs, is paused and crashes | `node`, `machine`, `network` |
@@ -23,6 +24,7 @@ mod campaign;
 mod chance;
 mod cluster;
 mod hall;
+mod layouts;
 mod lock_user;
 mod log;
 mod machine;
@@ -66,6 +68,9 @@ struct Run {
     /// Only these of its faults, by their numbers from 0. Without a number it has none.
     #[arg(long, num_args = 0..=1, value_delimiter = ',')]
     only: Option<Vec<usize>>,
+    /// Plays this wide-area layout instead of random faults.
+    #[arg(long, conflicts_with = "only")]
+    layout: Option<layouts::Layout>,
     /// Shows what the nodes log, from this level on: error, warn, info, debug or trace.
     #[arg(long)]
     log: Option<tracing::Level>,
@@ -82,7 +87,7 @@ fn main() -> ExitCode {
 
 /// Plays one seed on a new thread, which has taken no randomness yet.
 fn run(options: Run) -> bool {
-    let Run { seed, only, log } = options;
+    let Run { seed, only, layout, log } = options;
     if let Some(level) = log {
         log::show(level);
     }
@@ -95,7 +100,10 @@ fn run(options: Run) -> bool {
     }));
     let played = std::thread::spawn(move || {
         roomraft::raft::internals::do_everything_here();
-        cluster::run(seed, |number| only.as_ref().is_none_or(|only| only.contains(&number)))
+        match layout {
+            Some(layout) => layouts::run(seed, layout),
+            None => cluster::run(seed, |number| only.as_ref().is_none_or(|only| only.contains(&number))),
+        }
     });
     if log::wait_for(&played).is_err() {
         println!("seed {seed}: the nodes are busy without end, and time stands still");

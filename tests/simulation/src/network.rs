@@ -31,12 +31,14 @@ pub(crate) struct Link {
     pub(crate) doubled: f64,
     /// The longest delay in microseconds. It differs for each datagram, so they overtake each other.
     pub(crate) delay_us: u64,
+    /// A steady delay in microseconds, which is added to that.
+    pub(crate) latency_us: u64,
 }
 
 /// The shortest delay in microseconds.
 const DELAY_MIN_US: u64 = 100;
 /// A local network.
-pub(crate) const GOOD: Link = Link { cuts: 0, lost: 0.0, doubled: 0.0, delay_us: 900 };
+pub(crate) const GOOD: Link = Link { cuts: 0, lost: 0.0, doubled: 0.0, delay_us: 900, latency_us: 0 };
 
 #[derive(Debug)]
 struct Datagram {
@@ -135,7 +137,7 @@ impl Network {
         for _ in 0..copies {
             let delay_us = state.dice.random_range(DELAY_MIN_US..=link.delay_us.max(DELAY_MIN_US));
             state.sent += 1;
-            let key = (now_us + delay_us, state.sent);
+            let key = (now_us + link.latency_us + delay_us, state.sent);
             let datagram = Datagram { from, to, ecn: transmit.ecn, bytes: transmit.contents.to_vec() };
             state.travelling.insert(key, datagram);
         }

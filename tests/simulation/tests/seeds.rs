@@ -23,3 +23,33 @@ fn what_was_found_does_not_come_back() {
         assert!(played.success(), "a rule was broken with seed {seed}: see above");
     }
 }
+
+#[test]
+fn nodes_150_ms_apart_are_stable_and_fail_over_within_five_seconds() {
+    play_layout("continents");
+}
+
+#[test]
+fn nodes_300_ms_apart_need_no_settings() {
+    play_layout("antipodes");
+}
+
+#[test]
+fn leadership_moves_to_where_a_majority_is_near() {
+    play_layout("far-leader");
+}
+
+#[test]
+fn far_learners_keep_their_leases() {
+    play_layout("far-learners");
+}
+
+#[test]
+fn timeouts_follow_a_route_that_becomes_slow_and_fast_again() {
+    play_layout("slow-route");
+}
+
+fn play_layout(layout: &str) {
+    let played = Command::new(env!("CARGO_BIN_EXE_simulation")).args(["run", "1", "--layout", layout]).status();
+    assert!(played.is_ok_and(|status| status.success()), "a rule was broken: see above");
+}

@@ -1,0 +1,56 @@
+//! Three nodes that are 150 ms apart, both for consensus and for relayed players.
+
+use std::time::Duration;
+
+use serde_json::json;
+use tokio::task::block_in_place;
+
+use crate::{
+    one_address::{hear_each_other, plain},
+    relay::{comes_back, saved},
+    support::{
+        player::{Place, Player},
+        process::{Cluster, Node},
+        wait::until,
+    },
+};
+
+const ROUND_TRIP: Duration = Duration::from_millis(150);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn players_on_distant_nodes_play_on_after_the_leader_with_their_room_is_killed() {
+    let arguments = ["--room", "arena=relay", "--strategy", "latency", "--snapshot-interval-ms", "100"];
+    let (mut cluster, _network) = Cluster::far_apart(3, ROUND_TRIP, &arguments).await;
+    cluster.start().await;
+    let leader = cluster.leader().await;
+    let [dying, one, two] = [0, 1, 2].map(|offset| &cluster.nodes[(leader + offset) % 3]);
+    let mut host = plain(&dying.gateway).await;
+    assert_eq!(dying.rooms().await.expect("the rooms")[0]["serverId"], dying.server_id.as_str());
+    let (mut first, mut second) = (guest(one, &host.1).await, guest(two, &host.1).await);
+    hear_each_other(&mut first, &mut second, 0).await;
+    saved(dying, &mut host).await;
+
+    cluster.nodes[leader].kill();
+    hear_each_other(&mut second, &mut first, 1).await;
+    let mut returned = comes_back(&cluster.any().gateway, &host.1).await;
+    hear_each_other(&mut returned, &mut second, 2).await;
+}
+
+async fn guest(node: &Node, place: &Place) -> Player {
+    let player = Player::connect(&node.gateway).await.expect("connected");
+    player.join_with(json!({ "roomId": place.room_id })).await.expect("a seat").0
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lease_that_is_too_short_for_the_distance_is_named_in_the_log_and_by_readyz() {
+    const WARNING: &str = "--lease-ms 500 is too short for a round trip of ";
+    let (mut cluster, _network) = Cluster::far_apart(3, ROUND_TRIP, &["--lease-ms", "500"]).await;
+    cluster.nodes.iter_mut().for_each(Node::start);
+    let node = &cluster.nodes[cluster.follower().await];
+    until("the warning", async || {
+        let request = ureq::get(format!("http://{}/readyz", node.ops)).config().http_status_as_error(false).build();
+        let body = block_in_place(|| request.call()?.body_mut().read_to_string()).map_err(|error| error.to_string())?;
+        if body.contains(WARNING) && node.log().contains(WARNING) { Ok(()) } else { Err(body) }
+    })
+    .await;
+}
