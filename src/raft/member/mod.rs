@@ -159,7 +159,7 @@ impl RaftNode {
         RaftStatus { busy: parts.runtime.metrics().worker_total_busy_duration(0), ..status }
     }
 
-    /// The round-trip times to the other members with a connection, by the names of their servers.
+    /// The round-trip times to the other members that answer, by the names of their servers.
     pub fn round_trips(&self) -> BTreeMap<String, Duration> {
         let parts = &self.shared.parts;
         let members: Vec<(NodeNumber, Member)> = {
@@ -169,7 +169,9 @@ impl RaftNode {
         };
         let round_trip = |(node, member): (NodeNumber, Member)| {
             let address = parts.links.address_of(node, &member.addr);
-            Some((member.server_id, parts.links.round_trip(&address)?))
+            let measured = parts.timing.latencies().round_trip(node);
+            let measured = measured.filter(|_| parts.answered.lock().contains_key(&node));
+            Some((member.server_id, parts.links.round_trip(&address).or(measured)?))
         };
         members.into_iter().filter_map(round_trip).collect()
     }

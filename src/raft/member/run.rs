@@ -190,6 +190,7 @@ impl Running {
             membership: self.membership.clone(),
             leadership: self.leadership.clone(),
             voter: self.voter(),
+            answered: Arc::clone(&self.answered),
             handler: Arc::clone(&self.handler),
         }
     }

@@ -3,7 +3,10 @@
 //! A stream that is for another node, or from another cluster, is refused with the reason. Requests of consensus go to
 //! openraft, application requests go to a [`PeerHandler`].
 
-use std::sync::{Arc, OnceLock};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+};
 
 use async_trait::async_trait;
 use futures_util::{Stream, StreamExt, stream};
@@ -13,6 +16,7 @@ use openraft::{
     async_runtime::WatchReceiver,
     raft::{AppendEntriesRequest, AppendEntriesResponse},
 };
+use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream};
 use tracing::{debug, warn};
 
@@ -61,6 +65,7 @@ pub(in crate::raft) struct Service {
     pub(in crate::raft) membership: Membership,
     pub(in crate::raft) leadership: Leadership,
     pub(in crate::raft) voter: Voter,
+    pub(in crate::raft) answered: Arc<Mutex<BTreeMap<NodeNumber, u64>>>,
     pub(in crate::raft) handler: Arc<OnceLock<Arc<dyn PeerHandler>>>,
 }
 
@@ -227,6 +232,10 @@ impl Service {
             }
             PeerRequest::Status => PeerResponse::Status(self.presence(&from)),
             PeerRequest::MajorityRoundTrip => PeerResponse::MajorityRoundTrip(self.leadership.offer().map(millis)),
+            PeerRequest::MemberReport if self.raft.is_leader() => {
+                PeerResponse::MemberReport(self.answered.lock().clone().into_iter().collect())
+            }
+            PeerRequest::MemberReport => return Err(StreamRefusal::NotReady("it does not lead".to_owned())),
             PeerRequest::Pledge(request) => PeerResponse::Pledge(self.pledge(request).await?),
             PeerRequest::Join(request) => {
                 self.note_address(&from, &request);

@@ -9,6 +9,7 @@ pub(in crate::raft) mod leadership;
 mod missing;
 pub(in crate::raft) mod monitor;
 pub(in crate::raft) mod plan;
+mod polling;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -2,6 +2,8 @@
 //!
 //! A node that restarts at another address is found by the nodes that list this address, or finds them itself. Its
 //! number shows that it is the same node. Its new address enters the membership as soon as there is a leader.
+//!
+//! [`polling`](super::polling) decides who is asked; the leader reports on the rest.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,6 +23,7 @@ use tracing::{debug, info, warn};
 use super::{
     Membership,
     bootstrap::{decide::Own, run::ask_to_join},
+    polling::Polling,
 };
 use crate::raft::{
     peers::{
@@ -55,13 +58,15 @@ pub(in crate::raft) struct MemberMonitor {
     pub(in crate::raft) timing: Timing,
     /// Whether this node is about to leave its cluster.
     pub(in crate::raft) leaving: Arc<AtomicBool>,
-    /// The members that answered in the last round, with the last log index that they applied.
+    /// The members that answered this node or its leader in the last round, with the last log index that they applied.
     pub(in crate::raft) applied: Arc<Mutex<BTreeMap<NodeNumber, u64>>>,
 }
 
 /// What came out of one round.
 #[derive(Default)]
 struct Round {
+    /// The members that answered, with the last log index that they applied.
+    applied: BTreeMap<NodeNumber, u64>,
     /// The addresses at which other members answered.
     answered: Vec<String>,
     /// The address of a leader of this cluster for which this node is not a member.
@@ -72,18 +77,31 @@ impl MemberMonitor {
     /// Runs the rounds; never ends.
     pub(in crate::raft) async fn watch(self) {
         let mut refused = BTreeSet::new();
-        let mut all_answered = false;
+        let (mut all_answered, mut unreported_since) = (false, None);
         loop {
             let (members, leader) = self.members();
             self.links.list(&members);
+            let voters = self.raft.metrics().borrow_watched().membership_config.voter_ids().collect();
+            let unreported_for = unreported_since.as_ref().map(Instant::elapsed);
+            let polling = Polling { own: self.own.node, leader, voters, members: members.len(), unreported_for };
+            let polled = self.polled(&members, &polling);
             // A leader may be known and gone: after a restart it is the one that this node has voted for last.
-            let seeks = leader.is_none() || !all_answered;
-            let Round { answered, disowned_by } = self.round(&members, seeks, &mut refused).await;
-            match disowned_by {
+            let addresses = self.addresses_of(&polled, leader.is_none() || !all_answered);
+            let (round, report) = tokio::join!(self.round(&members, &addresses, &mut refused), self.report(&polling));
+            all_answered = leader.is_some() && polled.keys().all(|node| round.applied.contains_key(node));
+            let lacks_report = polling.wants_report() && report.is_none();
+            unreported_since = lacks_report.then(|| unreported_since.unwrap_or_else(Instant::now));
+            let mut applied = report.unwrap_or_else(|| self.applied.lock().clone());
+            applied
+                .retain(|node, _| *node != self.own.node && members.contains_key(node) && !polled.contains_key(node));
+            applied.extend(round.applied);
+            self.timing.latencies().prune(|node| applied.contains_key(&node), Instant::now());
+            self.timing.adapt(&polling.voters);
+            *self.applied.lock() = applied;
+            match round.disowned_by {
                 Some(address) => self.join_again(&address, &mut refused).await,
-                None => self.publish_address(&members, leader, &answered).await,
+                None => self.publish_address(&members, leader, &round.answered).await,
             }
-            all_answered = leader.is_some() && self.applied.lock().len() + 1 >= members.len();
             sleep(if all_answered { ASK_EVERY } else { ASK_AGAIN }).await;
         }
     }
@@ -95,17 +113,28 @@ impl MemberMonitor {
         (members.collect(), metrics.current_leader)
     }
 
-    /// Asks each other member once, and the configured peers too if it `seeks` members at other addresses. `refused` has the
-    /// addresses whose refusal is logged already: each is logged once.
-    async fn round(
-        &self,
-        members: &BTreeMap<NodeNumber, Member>,
-        seeks: bool,
-        refused: &mut BTreeSet<String>,
-    ) -> Round {
-        let others = members.iter().filter(|(node, _)| **node != self.own.node);
+    /// The members to ask in this round. Routing by latency needs a round trip to each member that answers.
+    fn polled(&self, members: &BTreeMap<NodeNumber, Member>, polling: &Polling) -> BTreeMap<NodeNumber, Member> {
+        let (answered, now) = (self.applied.lock().clone(), Instant::now());
+        let needs_sample = |node| answered.contains_key(&node) && self.timing.latencies().needs_sample(node, now);
+        let is_polled = |node| node != self.own.node && (polling.polls(node) || needs_sample(node));
+        members.iter().filter(|(node, _)| is_polled(**node)).map(|(node, member)| (*node, member.clone())).collect()
+    }
+
+    /// The members that answer the leader. A leader of an older release gives no report.
+    async fn report(&self, polling: &Polling) -> Option<BTreeMap<NodeNumber, u64>> {
+        let leader = polling.leader.filter(|_| polling.wants_report())?;
+        let address = self.links.address_of(leader, "");
+        match self.links.ask(&address, Some(leader), PeerRequest::MemberReport, ANSWER_MAX).await {
+            Ok(PeerResponse::MemberReport(report)) => Some(report.into_iter().collect()),
+            _ => None,
+        }
+    }
+
+    /// The members' addresses, and the configured peers too if this node `seeks` members at other addresses.
+    fn addresses_of(&self, members: &BTreeMap<NodeNumber, Member>, seeks: bool) -> Vec<String> {
         let mut addresses = Vec::new();
-        for (node, member) in others {
+        for (node, member) in members {
             addresses.push(self.links.address_of(*node, &member.addr));
             if seeks {
                 addresses.push(member.addr.clone());
@@ -116,10 +145,20 @@ impl MemberMonitor {
         }
         addresses.sort_unstable();
         addresses.dedup();
+        addresses
+    }
+
+    /// Asks each address once. `refused` has the addresses whose refusal is logged already: each is logged once.
+    async fn round(
+        &self,
+        members: &BTreeMap<NodeNumber, Member>,
+        addresses: &[String],
+        refused: &mut BTreeSet<String>,
+    ) -> Round {
         self.links.keep(|address| addresses.iter().any(|wanted| wanted == address));
         let asked = addresses.iter().map(|address| self.ask_status(address));
         let answers = join_all(asked).await;
-        let (mut applied, mut round) = (BTreeMap::new(), Round::default());
+        let mut round = Round::default();
         for (address, answer) in addresses.iter().zip(answers) {
             if let Err(error) = &answer
                 && error.is_refusal()
@@ -136,15 +175,11 @@ impl MemberMonitor {
                 // This node may have reached itself by another of its names.
                 let other = members.get(&presence.node).filter(|_| presence.node != self.own.node);
                 let Some(listed) = other else { continue };
-                applied.insert(presence.node, presence.applied);
+                round.applied.insert(presence.node, presence.applied);
                 round.answered.push(address.clone());
                 self.links.found(presence.node, &listed.addr, presence.member.addr);
             }
         }
-        self.timing.latencies().prune(|node| applied.contains_key(&node), Instant::now());
-        let voters = self.raft.metrics().borrow_watched().membership_config.voter_ids().collect();
-        self.timing.adapt(&voters);
-        *self.applied.lock() = applied;
         round
     }
 

@@ -12,7 +12,7 @@ use std::{
 use parking_lot::{Mutex, RwLock};
 use quinn::{RecvStream, SendStream};
 use serde::{Serialize, de::DeserializeOwned};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::messages::{Answer, PeerRequest, PeerResponse, StreamHead, StreamKind, StreamRefusal};
 use crate::{
@@ -23,6 +23,9 @@ use crate::{
         types::{Member, NodeNumber},
     },
 };
+
+/// How long a connection stays open after an application request.
+const IDLE_MAX: Duration = Duration::from_mins(1);
 
 /// The connections that this node has made, by address. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -36,6 +39,8 @@ struct Shared {
     endpoint: RwLock<Option<Endpoint>>,
     record: Arc<RecordFile>,
     peers: Mutex<BTreeMap<String, Peer>>,
+    /// When each address was last sent an application request.
+    used: Mutex<BTreeMap<String, Instant>>,
     places: Mutex<Places>,
     log_required: AtomicU64,
 }
@@ -97,6 +102,7 @@ impl Links {
                 endpoint: RwLock::new(Some(endpoint)),
                 record,
                 peers: Mutex::default(),
+                used: Mutex::default(),
                 places: Mutex::default(),
                 log_required: AtomicU64::default(),
             }),
@@ -131,9 +137,11 @@ impl Links {
         }
     }
 
-    /// Closes the connections to all addresses that are not `wanted`.
+    /// Closes the connections to all addresses that are neither `wanted` nor in use.
     pub(in crate::raft) fn keep(&self, wanted: impl Fn(&str) -> bool) {
-        self.shared.peers.lock().retain(|address, _| wanted(address));
+        let mut used = self.shared.used.lock();
+        used.retain(|_, at| at.elapsed() < IDLE_MAX);
+        self.shared.peers.lock().retain(|address, _| wanted(address) || used.contains_key(address));
     }
 
     /// The round-trip time to an address; `None` without a connection.
@@ -174,6 +182,9 @@ impl Links {
     ) -> Result<PeerResponse, LinkError> {
         let malformed =
             |error: CodecError| LinkError::Malformed { address: address.to_owned(), reason: error.to_string() };
+        if matches!(request, PeerRequest::Application(_)) {
+            self.shared.used.lock().insert(address.to_owned(), Instant::now());
+        }
         let head = codec::encode(&self.head(target, StreamKind::Request(request))).map_err(malformed)?;
         let answer = self.peer(address)?.request(head, deadline).await?;
         let answer: Answer<PeerResponse> = codec::decode(&answer).map_err(malformed)?;

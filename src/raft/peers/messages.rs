@@ -54,6 +54,8 @@ pub(in crate::raft) enum PeerRequest {
     Application(ApplicationRequest),
     /// Ask a voter for its round trip to a majority. Older releases refuse this and what follows as malformed.
     MajorityRoundTrip,
+    /// Ask the leader which members answer it.
+    MemberReport,
 }
 
 /// The answer to a [`PeerRequest`].
@@ -67,6 +69,8 @@ pub(in crate::raft) enum PeerResponse {
     Application(ApplicationResponse),
     /// In milliseconds; `None` if the voter should not lead.
     MajorityRoundTrip(Option<u64>),
+    /// Each member that answers, with the last log index that it has applied.
+    MemberReport(Vec<(NodeNumber, u64)>),
 }
 
 /// A request that is not part of consensus. The node's handler for such requests serves it.

@@ -15,6 +15,8 @@ const SAMPLES: usize = 3;
 const ALIVE_FOR: Duration = Duration::from_secs(3);
 /// How long the round trip to an unreachable node is kept. It must outlast the failover that follows.
 const KEEP_FOR: Duration = Duration::from_secs(30);
+/// How often a node that is not polled regularly is measured again.
+const MEASURE_EVERY: Duration = Duration::from_mins(10);
 
 /// The latest samples for each node, oldest first.
 #[derive(Debug, Default)]
@@ -41,6 +43,11 @@ impl Latencies {
     pub(in crate::raft) fn round_trip(&self, node: NodeNumber) -> Option<Duration> {
         let samples = self.samples.get(&node).filter(|samples| samples.len() == SAMPLES)?;
         samples.iter().map(|(_, round_trip)| *round_trip).min()
+    }
+
+    pub(in crate::raft) fn needs_sample(&self, node: NodeNumber, now: Instant) -> bool {
+        let oldest = self.samples.get(&node).filter(|samples| samples.len() == SAMPLES).and_then(VecDeque::front);
+        oldest.is_none_or(|(at, _)| now - *at >= MEASURE_EVERY)
     }
 
     pub(super) fn longest(&self, counts: impl Fn(NodeNumber) -> bool) -> Duration {
