@@ -6,7 +6,7 @@ use std::{
 };
 
 use metrics::counter;
-use quinn::{Connection, Incoming, ServerConfig, VarInt};
+use quinn::{Connection, ConnectionError, Incoming, ServerConfig, TransportErrorCode, VarInt};
 use tokio::{sync::watch, time::timeout};
 use tracing::{debug, warn};
 
@@ -70,16 +70,20 @@ async fn accept(
     let from = incoming.remote_address();
     let accepted = timeout(HANDSHAKE_MAX, async {
         let connecting = incoming.accept_with(config).map_err(|error| QuicError::malformed(&error))?;
-        let connection = connecting.await.map_err(|error| QuicError::malformed(&error))?;
+        let connection = match connecting.await {
+            Err(error) if is_abandoned(&error) => return Ok(None),
+            connected => connected.map_err(|error| QuicError::malformed(&error))?,
+        };
         let hello = exchange_hellos(&connection, identity).await?;
-        Ok::<_, QuicError>((connection, hello))
+        Ok::<_, QuicError>(Some((connection, hello)))
     });
     match accepted.await {
-        Ok(Ok((connection, Ok(hello)))) => {
+        Ok(Ok(None)) => debug!(%from, "the other side abandoned a handshake"),
+        Ok(Ok(Some((connection, Ok(hello))))) => {
             debug!(%from, server = %hello.server_id, "another node is connected");
             return Some((connection, hello));
         }
-        Ok(Ok((connection, Err(refusal)))) => {
+        Ok(Ok(Some((connection, Err(refusal))))) => {
             counter!("roomraft_peer_connections_refused_total").increment(1);
             if let Some(not_logged) = refusals.admit(Instant::now()) {
                 warn!(%from, %refusal, not_logged, "refused another node");
@@ -100,6 +104,11 @@ async fn accept(
         }
     }
     None
+}
+
+/// A node that dials drops its other attempts once one has succeeded.
+fn is_abandoned(error: &ConnectionError) -> bool {
+    matches!(error, ConnectionError::ConnectionClosed(close) if close.error_code == TransportErrorCode::APPLICATION_ERROR)
 }
 
 async fn serve(
