@@ -11,7 +11,11 @@ use tokio::{
 
 use super::{Caller, SharedTracker, Urgency, round_timeout, tracker::Tracker};
 use crate::raft::{
-    peers::{links::Links, network::send_heartbeat, wire::AppendAnswer},
+    peers::{
+        links::Links,
+        network::{append_once, greeting},
+        wire::AppendAnswer,
+    },
     storage::RaftHandle,
     timing::{LOCAL_MAX, Timing},
     types::{LogId, NodeNumber, StoredMembership, Vote},
@@ -111,7 +115,7 @@ impl Sender {
             let listed = membership.get_node(&node).map_or("", |member| &member.addr);
             let (address, links) = (self.links.address_of(node, listed), self.links.clone());
             self.in_flight.push(Box::pin(async move {
-                Outcome { node, round, answer: send_heartbeat(&links, &address, node, vote, timeout).await }
+                Outcome { node, round, answer: append_once(&links, &address, node, greeting(vote), timeout).await }
             }));
         }
         // A single voter is its own quorum.

@@ -4,6 +4,7 @@
 //! Other nodes' requests are served in [`member`](super::member), not here.
 
 pub(in crate::raft) mod append_stream;
+mod known_prefix;
 pub(in crate::raft) mod links;
 pub(in crate::raft) mod messages;
 pub(in crate::raft) mod network;

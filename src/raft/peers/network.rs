@@ -18,6 +18,7 @@ use tracing::error;
 
 use super::{
     append_stream,
+    known_prefix::KnownPrefix,
     links::{LinkError, Links, read_message, write_message},
     messages::{Answer, PeerRequest, PeerResponse, StreamKind, StreamRefusal},
     wire::{AppendAnswer, AppendFrame, SnapshotFrame, WireVote},
@@ -58,7 +59,15 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
 
     async fn new_client(&mut self, target: NodeNumber, node: &Member) -> NodeClient {
         let (links, timing, address) = (self.links.clone(), self.timing.clone(), node.addr.clone());
-        NodeClient { links, timing, target, address, snapshot_time: self.snapshot_time, for_heartbeats: false }
+        NodeClient {
+            links,
+            timing,
+            target,
+            address,
+            snapshot_time: self.snapshot_time,
+            for_heartbeats: false,
+            known: KnownPrefix::Unchecked,
+        }
     }
 
     async fn new_heartbeat_client(&mut self, target: NodeNumber, node: &Member) -> NodeClient {
@@ -75,6 +84,7 @@ pub(in crate::raft) struct NodeClient {
     address: String,
     snapshot_time: Duration,
     for_heartbeats: bool,
+    known: KnownPrefix,
 }
 
 type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
@@ -87,6 +97,16 @@ impl NodeClient {
     async fn ask(&self, request: PeerRequest, option: &RPCOption) -> RpcResult<PeerResponse> {
         let asked = self.links.ask(&self.address(), Some(self.target), request, option.hard_ttl()).await;
         asked.map_err(|error| rpc_error(&error))
+    }
+
+    async fn check_prefix(&mut self, request: &AppendEntriesRequest<TypeConfig>, option: &RPCOption) {
+        let Some(committed) = self.known.entry_to_check(request) else { return };
+        let check = AppendEntriesRequest { prev_log_id: Some(committed), ..greeting(request.vote) };
+        self.known = match append_once(&self.links, &self.address(), self.target, check, option.hard_ttl()).await {
+            Some(AppendAnswer::Matching(_)) => KnownPrefix::UpTo(committed),
+            Some(_) => KnownPrefix::Nothing,
+            None => KnownPrefix::Unchecked,
+        };
     }
 
     fn wrong_answer(&self) -> RPCError<TypeConfig> {
@@ -145,20 +165,30 @@ impl NetTransferLeader<TypeConfig> for NodeClient {
 impl NetStreamAppend<TypeConfig> for NodeClient {
     fn stream_append<'s, S>(
         &'s mut self,
-        input: S,
+        mut input: S,
         option: RPCOption,
     ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<TypeConfig>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
+            let mut first = None;
+            if !self.for_heartbeats && self.timing.is_remote(self.target) {
+                let Some(mut request) = input.next().await else { return Ok(stream::empty().boxed()) };
+                self.check_prefix(&request, &option).await;
+                if self.known.trim(&mut request) {
+                    return Ok(stream::iter([Ok(Ok(request.prev_log_id))]).boxed());
+                }
+                first = Some(request);
+            }
+            let input = stream::iter(first).chain(input);
             let (links, timing, target) = (self.links.clone(), self.timing.clone(), self.target);
             let is_remote = move || timing.is_remote(target);
             let opened = self.links.open(&self.address(), self.target, StreamKind::Append, option.hard_ttl()).await;
             let (send, receive) = match opened {
                 Ok(streams) => streams,
                 Err(error) => {
-                    // openraft's own backoff is in `input`, which was not read: without a pause it would retry at once.
+                    // openraft's own backoff is in `input`, which may be unread: without a pause it would retry at once.
                     sleep(REOPEN_PAUSE).await;
                     return Err(rpc_error(&error));
                 }
@@ -177,17 +207,17 @@ impl NetStreamAppend<TypeConfig> for NodeClient {
     }
 }
 
-/// Sends one heartbeat. `None` if the node does not answer in time.
-pub(in crate::raft) async fn send_heartbeat(
+/// Sends one append request on a stream of its own. `None` if the node does not answer in time.
+pub(in crate::raft) async fn append_once(
     links: &Links,
     address: &str,
     target: NodeNumber,
-    vote: Vote,
+    request: AppendEntriesRequest<TypeConfig>,
     deadline: Duration,
 ) -> Option<AppendAnswer> {
     let exchange = async {
         let (mut send, mut receive) = links.open(address, target, StreamKind::Append, deadline).await.ok()?;
-        write_message(&mut send, &AppendFrame::from(greeting(vote))).await.ok()?;
+        write_message(&mut send, &AppendFrame::from(request)).await.ok()?;
         send.finish().ok()?;
         read_message::<Answer<AppendAnswer>>(&mut receive).await.ok()??.ok()
     };
@@ -195,7 +225,7 @@ pub(in crate::raft) async fn send_heartbeat(
 }
 
 /// A heartbeat without a word about the log.
-fn greeting(vote: Vote) -> AppendEntriesRequest<TypeConfig> {
+pub(in crate::raft) fn greeting(vote: Vote) -> AppendEntriesRequest<TypeConfig> {
     AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None }
 }
 
