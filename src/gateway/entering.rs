@@ -144,20 +144,16 @@ impl Caller {
                 preferences: input.preferences.clone(),
                 watches: input.watch,
             };
-            let outcome = self.shared.manager.join(request).await;
-            if outcome.is_ok() {
-                self.visitor.client_hash = 0;
-            }
             let player_id = self.player_id.clone();
             let entry = |redirect: &Redirect| {
-                let room_id = redirect.room_id.clone();
+                let (room_id, player_id) = (redirect.room_id.clone(), player_id.clone());
                 if input.watch {
                     return Entry::Watch { room_id, player_id };
                 }
                 let (reservation, player_data) = (redirect.reservation, input.player_data.to_string());
                 Entry::Join { room_id, reservation, player_id, player_data, address_hash }
             };
-            arrival = self.arrive(outcome, entry, Some(&id)).await;
+            arrival = self.seek_seat(request, entry, &id).await;
             (target, reservation) = match &arrival {
                 Arrival::Elsewhere(redirect) => (JoinTarget::Room(redirect.room_id.clone()), redirect.reservation),
                 Arrival::Refused(JoinError::Refused { room_id, .. }) => {
@@ -174,6 +170,30 @@ impl Caller {
             histogram!("roomraft_gateway_join_seconds").record(began.elapsed());
         }
         self.answer(id, arrival);
+    }
+
+    /// One attempt to join: by the shortcut to a distant room if that works, otherwise through this server's manager.
+    async fn seek_seat(&mut self, request: JoinRequest, entry: impl Fn(&Redirect) -> Entry, id: &CallId) -> Arrival {
+        if self.connection.is_carried()
+            && !request.watches
+            && let Some(room) = self
+                .shared
+                .shortcut
+                .guess(&self.shared.manager, &request.target, &request.player_id, &request.preferences)
+                .await
+        {
+            match self.arrive(Ok(JoinOutcome::Redirect(room)), &entry, Some(id)).await {
+                arrival @ (Arrival::Seated
+                | Arrival::Refused(JoinError::Refused { .. })
+                | Arrival::Elsewhere(Redirect { reservation: Some(_), .. })) => return arrival,
+                _ => self.shared.shortcut.pause(),
+            }
+        }
+        let outcome = self.shared.manager.join(request).await;
+        if outcome.is_ok() {
+            self.visitor.client_hash = 0;
+        }
+        self.arrive(outcome, entry, Some(id)).await
     }
 
     /// Needs no login: the session token proves who the player is. If this connection already has a seat,

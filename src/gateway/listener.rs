@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     relay::Relay,
-    room::{Connection, ConnectionId, DistributedRoomManager, Outgoing},
+    room::{Connection, ConnectionId, DistributedRoomManager, Outgoing, Shortcut},
 };
 
 /// How long a drained gateway waits until its players are back in their rooms.
@@ -114,6 +114,7 @@ impl BoundGateway {
             tasks,
             endings,
             bound_here,
+            shortcut: Shortcut::default(),
             relay,
             messages: counter!("roomraft_gateway_messages_total"),
             routes,

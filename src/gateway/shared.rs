@@ -11,7 +11,7 @@ use tokio_util::task::TaskTracker;
 use super::{auth::Authenticator, config::GatewayConfig, crowd::Crowd};
 use crate::{
     relay::Relay,
-    room::{Connection, ConnectionId, DistributedRoomManager},
+    room::{Connection, ConnectionId, DistributedRoomManager, Shortcut},
 };
 
 /// The most connections that end at the same time.
@@ -66,6 +66,7 @@ pub(super) struct Shared {
     pub(super) endings: Semaphore,
     /// Players that must be brought back to their rooms if these leave this server, and those that are on their way.
     pub(super) bound_here: TaskTracker,
+    pub(super) shortcut: Shortcut,
     /// The way to rooms of other servers; `None`: players are redirected there.
     pub(super) relay: Option<Relay>,
     /// Counts what players send.

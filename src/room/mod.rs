@@ -65,6 +65,8 @@ pub use error::{JoinError, RoomError};
 pub use handle::RoomHandle;
 pub use handlers::MessageHandlers;
 pub use hooks::RoomHooks;
+#[cfg(feature = "gateway")]
+pub(crate) use manager::Shortcut;
 pub use manager::{DistributedRoomManager, ManagerOptions, OrderError, RoomOrder};
 #[cfg(feature = "gateway")]
 pub(crate) use message::joined_response;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use serde_json::json;
 use tokio::task::block_in_place;
 
@@ -53,4 +54,15 @@ async fn a_lease_that_is_too_short_for_the_distance_is_named_in_the_log_and_by_r
         if body.contains(WARNING) && node.log().contains(WARNING) { Ok(()) } else { Err(body) }
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn players_who_race_for_the_last_seat_of_a_distant_room_all_get_a_seat() {
+    let (mut cluster, _network) = Cluster::far_apart(3, ROUND_TRIP, &["--room", "arena=relay,max_players=2"]).await;
+    cluster.start().await;
+    let (_host, place) = plain(&cluster.any().gateway).await;
+    let owner = cluster.any().rooms().await.expect("the rooms")[0]["serverId"].clone();
+    let others = cluster.nodes.iter().filter(|node| owner != node.server_id.as_str());
+    let players = join_all(others.map(|node| plain(&node.gateway))).await;
+    assert_eq!(players.iter().filter(|(_, seat)| seat.room_id == place.room_id).count(), 1);
 }

@@ -31,6 +31,8 @@ mod refusal;
 mod returns;
 mod routes;
 mod seats;
+#[cfg(feature = "gateway")]
+mod shortcut;
 mod snapshots;
 mod table;
 
@@ -51,6 +53,8 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 pub use operators::{OrderError, RoomOrder};
 pub use options::ManagerOptions;
+#[cfg(feature = "gateway")]
+pub(crate) use shortcut::Shortcut;
 use table::RoomTable;
 
 use super::{
