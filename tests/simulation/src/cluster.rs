@@ -44,7 +44,7 @@ pub(crate) struct Cluster {
     pub(crate) world: Arc<World>,
     pub(crate) network: Arc<Network>,
     pub(crate) nodes: Vec<Node>,
-    players: Vec<Player>,
+    pub(crate) players: Vec<Player>,
     _folder: tempfile::TempDir,
 }
 
@@ -169,7 +169,7 @@ impl Cluster {
     }
 
     /// What does not work yet, or again.
-    pub(crate) fn unfinished(&self, calm_ms: u64) -> Option<String> {
+    fn unfinished(&self, calm_ms: u64) -> Option<String> {
         for node in &self.nodes {
             let name = node.number;
             let Some(server) = node.server() else { return Some(format!("s{name} does not run")) };

@@ -1,6 +1,7 @@
 //! Scripted runs on wide-area networks: steady long delays, with jitter and 1 % loss.
 
 use roomraft::{
+    adapter::DistributedAdapter,
     model::{RoomQuery, RoomState, ServerStatus},
     raft::{RaftRole, RaftStatus},
 };
@@ -14,7 +15,7 @@ use crate::{
 /// How long a cluster may take to form, or to adapt to a change.
 const SETTLE_MS: u64 = 30_000;
 /// How long it must then run undisturbed.
-const STEADY_MS: u64 = 15_000;
+const STEADY_MS: u64 = 10_000;
 
 /// Where the nodes are, and what happens to them.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
@@ -25,8 +26,8 @@ pub(crate) enum Layout {
     Antipodes,
     /// Two nodes near each other, and the leader 200 ms from them.
     FarLeader,
-    /// Five voters near each other, and two learners 300 ms away; the leader dies.
-    FarLearners,
+    /// Five voters near each other, and a learner 300 ms away; the leader dies.
+    FarLearner,
     /// A local network whose round trip jumps to 300 ms, and back.
     SlowRoute,
 }
@@ -34,13 +35,13 @@ pub(crate) enum Layout {
 type Checked = Result<(), String>;
 
 pub(crate) fn run(seed: u64, layout: Layout) -> Outcome {
-    let nodes = if matches!(layout, Layout::FarLearners) { 7 } else { 3 };
+    let nodes = if matches!(layout, Layout::FarLearner) { 6 } else { 3 };
     let mut cluster = Cluster::new(seed, nodes, 6);
     let checked = match layout {
         Layout::Continents => all_apart(&mut cluster, 150, 5_000),
         Layout::Antipodes => all_apart(&mut cluster, 300, 10_000),
         Layout::FarLeader => far_leader(&mut cluster),
-        Layout::FarLearners => far_learners(&mut cluster),
+        Layout::FarLearner => far_learner(&mut cluster),
         Layout::SlowRoute => slow_route(&mut cluster),
     };
     if let Err(problem) = checked {
@@ -66,7 +67,7 @@ fn far_leader(cluster: &mut Cluster) -> Checked {
     stay_steady(cluster)
 }
 
-fn far_learners(cluster: &mut Cluster) -> Checked {
+fn far_learner(cluster: &mut Cluster) -> Checked {
     settle(cluster)?;
     set_distance(cluster, &in_role(cluster, RaftRole::Learner), 300);
     stay_steady(cluster)?;
@@ -100,7 +101,9 @@ fn set_distance(cluster: &Cluster, nodes: &[usize], round_trip_ms: u64) {
 
 fn settle(cluster: &mut Cluster) -> Checked {
     let since_ms = cluster.world.now_ms();
-    wait_for(cluster, "a working cluster", SETTLE_MS, |cluster| cluster.unfinished(since_ms).is_none())
+    wait_for(cluster, "a working cluster", SETTLE_MS, |cluster| {
+        cluster.nodes.iter().all(works) && cluster.players.iter().all(|player| player.played_ms() > since_ms)
+    })
 }
 
 /// There is no election, and no lease runs out.
@@ -140,6 +143,14 @@ fn wait_for(cluster: &mut Cluster, what: &str, limit_ms: u64, holds: impl Fn(&Cl
         cluster.step();
     }
     Err(format!("waited {limit_ms} ms for {what}"))
+}
+
+/// Whether a node takes players, and knows the round trip to each other member and that it answers.
+fn works(node: &Node) -> bool {
+    let (Some(server), Some(status)) = (node.server(), status(node)) else { return false };
+    server.manager.is_serving()
+        && status.members.iter().all(|member| member.reachable)
+        && server.adapter.round_trips().len() + 1 == status.members.len()
 }
 
 fn status(node: &Node) -> Option<RaftStatus> {

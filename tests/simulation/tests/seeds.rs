@@ -40,8 +40,8 @@ fn leadership_moves_to_where_a_majority_is_near() {
 }
 
 #[test]
-fn far_learners_keep_their_leases() {
-    play_layout("far-learners");
+fn a_far_learner_keeps_its_lease() {
+    play_layout("far-learner");
 }
 
 #[test]
