@@ -16,6 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{
     ClusterSecurity, Hello, Identity, QuicError, Refusal, TlsError, accept,
     certificates::{Certificates, follow},
+    congestion::CongestionControl,
     frame::{read_frame, write_frame},
     hello::{HANDSHAKE_MAX, HELLO_BYTES_MAX},
     name::Name,
@@ -265,6 +266,7 @@ fn transport(limits: LinkLimits) -> TransportConfig {
         .mtu_discovery_config(Some(discovery))
         .max_idle_timeout(IdleTimeout::try_from(limits.silence_max).ok())
         .keep_alive_interval(Some(limits.silence_max * 3 / 10))
+        .congestion_controller_factory(Arc::new(CongestionControl))
         .initial_rtt(ROUND_TRIP_GUESS)
         .max_concurrent_bidi_streams(VarInt::from_u32(limits.streams_max))
         .max_concurrent_uni_streams(VarInt::from_u32(0));

@@ -7,6 +7,7 @@
 
 mod accept;
 mod certificates;
+mod congestion;
 mod endpoint;
 mod error;
 mod frame;
