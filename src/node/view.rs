@@ -59,6 +59,10 @@ impl NodeView for ProcessView {
         self.view.readiness().await
     }
 
+    fn configuration_warning(&self) -> Option<String> {
+        self.view.configuration_warning()
+    }
+
     fn relayed_players(&self) -> usize {
         self.server.relayed_players()
     }
@@ -77,16 +81,16 @@ impl NodeView for RaftView {
     }
 
     async fn readiness(&self) -> Result<(), String> {
-        let readiness = match self.adapter.status() {
+        match self.adapter.status() {
             None => Err("this node has not started yet".to_owned()),
             Some(status) if status.cluster_id.is_none() => Err("this node waits for its cluster to form".to_owned()),
             Some(status) if !status.quorum => Err("this node has not heard from a quorum lately".to_owned()),
             Some(_) => serving(&self.manager),
-        };
-        readiness.map_err(|reason| match self.adapter.timing_warning() {
-            Some(warning) => format!("{reason}; {warning}"),
-            None => reason,
-        })
+        }
+    }
+
+    fn configuration_warning(&self) -> Option<String> {
+        self.adapter.timing_warning()
     }
 }
 

@@ -59,6 +59,12 @@ pub trait NodeView: Send + Sync + 'static {
     async fn cluster(&self) -> ClusterStatus;
     /// Whether players can be sent here; the error says why not, for people.
     async fn readiness(&self) -> Result<(), String>;
+
+    /// A misconfiguration that `/readyz` names whether or not the node is ready. It may change with any release.
+    #[doc(hidden)]
+    fn configuration_warning(&self) -> Option<String> {
+        None
+    }
     /// How many of this gateway's players are in rooms of other servers.
     fn relayed_players(&self) -> usize {
         0
@@ -136,12 +142,14 @@ fn router(state: OpsState, memory: &Memory) -> Router {
 }
 
 async fn readiness(State(state): State<OpsState>) -> Response {
-    match state.node.readiness().await {
-        Ok(()) => Json(json!({ "ready": true })).into_response(),
-        Err(reason) => {
-            (StatusCode::SERVICE_UNAVAILABLE, Json(json!({ "ready": false, "reason": reason }))).into_response()
-        }
+    let (status, mut body) = match state.node.readiness().await {
+        Ok(()) => (StatusCode::OK, json!({ "ready": true })),
+        Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, json!({ "ready": false, "reason": reason })),
+    };
+    if let Some(warning) = state.node.configuration_warning() {
+        body["warning"] = warning.into();
     }
+    (status, Json(body)).into_response()
 }
 
 /// The error answer of every path: `{"error": …}`.
