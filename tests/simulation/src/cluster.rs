@@ -11,6 +11,7 @@ use roomraft::{
 
 use crate::{
     chance::dice,
+    layouts::set_distance,
     network::Network,
     node::{Common, Node},
     plan::{self, Fault},
@@ -49,12 +50,13 @@ pub(crate) struct Cluster {
 }
 
 /// Plays one seed. Of its faults only those pass that `chosen` accepts by their number.
-pub(crate) fn run(seed: u64, chosen: impl Fn(usize) -> bool) -> Outcome {
+pub(crate) fn run(seed: u64, round_trip_ms: u64, chosen: impl Fn(usize) -> bool) -> Outcome {
     let mut draws = dice(seed, "plan");
     let nodes = if draws.random_bool(0.2) { 5 } else { 3 };
     let faults = plan::draw(&mut draws, nodes);
     let faults: Vec<_> = faults.into_iter().enumerate().filter(|(number, _)| chosen(*number)).collect();
     let mut cluster = Cluster::new(seed, nodes, draws.random_range(2..12));
+    set_distance(&cluster, &Vec::from_iter(0..nodes), round_trip_ms);
     cluster.run(&faults);
     cluster.outcome(faults)
 }

@@ -71,6 +71,9 @@ struct Run {
     /// Plays this wide-area layout instead of random faults.
     #[arg(long, conflicts_with = "only")]
     layout: Option<layouts::Layout>,
+    /// Plays the random faults with this steady round trip between all nodes.
+    #[arg(long, default_value_t = 0, conflicts_with = "layout")]
+    round_trip_ms: u64,
     /// Shows what the nodes log, from this level on: error, warn, info, debug or trace.
     #[arg(long)]
     log: Option<tracing::Level>,
@@ -87,7 +90,7 @@ fn main() -> ExitCode {
 
 /// Plays one seed on a new thread, which has taken no randomness yet.
 fn run(options: Run) -> bool {
-    let Run { seed, only, layout, log } = options;
+    let Run { seed, only, layout, round_trip_ms, log } = options;
     if let Some(level) = log {
         log::show(level);
     }
@@ -102,7 +105,7 @@ fn run(options: Run) -> bool {
         roomraft::raft::internals::do_everything_here();
         match layout {
             Some(layout) => layouts::run(seed, layout),
-            None => cluster::run(seed, |number| only.as_ref().is_none_or(|only| only.contains(&number))),
+            None => cluster::run(seed, round_trip_ms, |number| only.as_ref().is_none_or(|only| only.contains(&number))),
         }
     });
     if log::wait_for(&played).is_err() {
