@@ -48,7 +48,7 @@ async fn may_be_in_use(backend: &Backend) -> Result<bool, NodeFault> {
         _ if has(CLEAN_MARK) => false,
         // Servers on Redis often get an empty folder at each start.
         Backend::Redis(options, _) => has(identity::FILE) || fleet_exists(options).await?,
-        Backend::Raft(_) | Backend::Memory(_) => has("identity.json"),
+        Backend::Raft(..) | Backend::Memory(_) => has("identity.json"),
     })
 }
 
@@ -64,7 +64,7 @@ async fn fleet_exists(options: &RedisOptions) -> Result<bool, NodeFault> {
 
 fn data_dir(backend: &Backend) -> Option<&Path> {
     match backend {
-        Backend::Raft(config) => Some(&config.data_dir),
+        Backend::Raft(config, _) => Some(&config.data_dir),
         Backend::Redis(_, folder) => Some(folder),
         Backend::Memory(_) => None,
     }
