@@ -10,12 +10,13 @@
 //! | start and stop; heartbeats | `lifecycle`; `heartbeats` |
 //! | joins and reconnects | `joins`, `seats`, `returns` |
 //! | private rooms, and seats for a group | `groups` |
-//! | events, and the comparison that finds missed ones | `reconcile` |
+//! | events, and the comparison that finds missed ones | `events`, `reconcile` |
 //! | moving rooms to and from other servers | `migrate`, `drain` |
 //! | starting a room's task | `launch`, `table` |
 //! | orders of operators, kicks and bans | `operators` |
 
 mod drain;
+mod events;
 mod groups;
 mod heartbeats;
 mod joins;

@@ -1,0 +1,133 @@
+//! Reacts to the backend's events.
+//!
+//! An event about a room leads to a check of that room only: thousands of rooms may end at once, and a full comparison
+//! for each would occupy all of the players' threads.
+
+use std::sync::Arc;
+
+use super::{
+    Inner, Phase,
+    operators::{KICK, ORDER},
+    reconcile::PERIOD,
+};
+use crate::{
+    adapter::{AdapterError, AdapterResult, Consistency, EventFilter, EventItem},
+    model::{DistributedEvent, EventKind, EventPayload, RoomId},
+    room::migration::FORWARDED,
+};
+
+impl Inner {
+    pub(super) async fn follow_events(self: Arc<Self>) {
+        while !self.cancel.is_cancelled() {
+            match self.adapter.subscribe(EventFilter::All, None).await {
+                Ok(mut events) => {
+                    // The comparison finds what happened before the subscription.
+                    self.wake.notify_one();
+                    loop {
+                        let item = tokio::select! {
+                            () = self.cancel.cancelled() => return,
+                            item = events.next() => item,
+                        };
+                        match item {
+                            Some(EventItem::Event(event)) => self.on_event(&event).await,
+                            Some(EventItem::Lagged) => self.wake.notify_one(),
+                            None => break,
+                        }
+                    }
+                }
+                Err(error) => tracing::debug!(%error, "events could not be subscribed to"),
+            }
+            tokio::select! {
+                () = self.cancel.cancelled() => {}
+                () = tokio::time::sleep(PERIOD) => {}
+            }
+        }
+    }
+
+    async fn on_event(self: &Arc<Self>, event: &DistributedEvent) {
+        if let Some(room_id) = &event.room_id {
+            self.notify_room(room_id);
+        }
+        if matches!(event.kind, EventKind::RoomMigrated | EventKind::RoomDisposed | EventKind::ServerOffline) {
+            self.handovers.send_replace(());
+        }
+        match (&event.kind, &event.room_id) {
+            (EventKind::RoomCreated, Some(room_id)) if event.server_id.as_ref() == Some(&self.options.server_id) => {
+                if let Err(error) = self.start_placed_room(room_id).await {
+                    tracing::debug!(room = %room_id, %error, "a placed room is left to the next comparison");
+                }
+            }
+            (EventKind::RoomMessage, Some(room_id)) => {
+                if let EventPayload::Message { message_type, data, player_id } = &event.payload
+                    && let Some(room) = self.table.room(room_id)
+                {
+                    match message_type.as_str() {
+                        FORWARDED => room.forwarded(data),
+                        ORDER => self.carry_out(room, data),
+                        _ => room.remote_message(message_type, data, player_id.as_ref()),
+                    }
+                }
+            }
+            (EventKind::RoomUpdated, Some(room_id)) if offered_to(event) == Some(self.options.server_id.as_str()) => {
+                // In a task of its own: events of other rooms must not wait for this one.
+                let (inner, room_id) = (Arc::clone(self), room_id.clone());
+                self.tasks.spawn(async move {
+                    if let Err(error) = inner.answer_offer(&room_id).await {
+                        tracing::debug!(room = %room_id, %error, "an offered room is left to the next comparison");
+                    }
+                });
+            }
+            (EventKind::RoomDisposed | EventKind::RoomMigrated, Some(room_id)) => {
+                let server = self.server.borrow().clone();
+                let running = self.table.room(room_id).filter(|room| room.core().ended.get().is_none());
+                if let (Some(server), Some(room)) = (server, running) {
+                    // The event came after its change: a local read knows of it.
+                    let room = room.core().room_epoch();
+                    if let Err(error) = self.check_ownership(&server, &room, Consistency::Local).await {
+                        tracing::debug!(room = %room_id, %error, "a lost room is left to the next comparison");
+                    }
+                }
+            }
+            (EventKind::ServerOffline, _) => self.wake.notify_one(),
+            (EventKind::Custom(kind), _) if kind == KICK => {
+                if let EventPayload::Json(request) = &event.payload {
+                    self.carry_out_kick(request);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Claims a room that is offered to this server.
+    async fn answer_offer(self: &Arc<Self>, room_id: &RoomId) -> AdapterResult<()> {
+        let server = self.server.borrow().clone();
+        let Some(server) = server.filter(|_| *self.phase.borrow() == Phase::Running) else { return Ok(()) };
+        match self.adapter.room(room_id, Consistency::Local).await? {
+            Some(record) => self.take_offer(&server, &record).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Starts a room that was placed on this server, perhaps by another one.
+    async fn start_placed_room(self: &Arc<Self>, room_id: &RoomId) -> Result<(), AdapterError> {
+        let server = self.server.borrow().clone();
+        let record = self.adapter.room(room_id, Consistency::Local).await?;
+        // A room without a seat was placed by somebody who is about to take one. Started now, it would wait for its first
+        // player for ever; the next comparison starts it if need be.
+        let placed = record.filter(|record| record.seat_count > 0);
+        match placed.zip(server).filter(|(record, server)| record.server_id.as_ref() == Some(&server.server_id)) {
+            Some((record, server)) if !self.table.has_ended(&record.room_id, record.epoch) => {
+                self.start_or_clear(&server, &record).await
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The server that a room is offered to, from the event about the change of its record.
+fn offered_to(event: &DistributedEvent) -> Option<&str> {
+    match &event.payload {
+        EventPayload::Json(change) => change["offeredTo"].as_str(),
+        _ => None,
+    }
+}
