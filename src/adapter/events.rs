@@ -187,6 +187,11 @@ impl EventHub {
         self.end.send_replace(Some(ring.end()));
     }
 
+    #[cfg(feature = "redis")]
+    pub(crate) fn has_subscribers(&self) -> bool {
+        self.end.receiver_count() > 0
+    }
+
     /// Subscribes to events from now on, or to those after `since`.
     pub fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> EventStream {
         let ring = self.ring.lock();

@@ -11,6 +11,7 @@ mod events;
 mod leases;
 mod memory;
 mod outcome;
+mod remote;
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -27,6 +28,9 @@ pub use events::{EVENT_BYTES_KEPT, EVENTS_KEPT, EventFilter, EventHub, EventItem
 #[cfg(feature = "raft")]
 pub(crate) use leases::LeaseTable;
 pub use memory::{MemoryAdapter, MemoryOptions};
+#[cfg(feature = "gateway")]
+pub(crate) use remote::server_record;
+pub(crate) use remote::{CLAIM_REQUEST, Freshness, RemoteRegistry, ServerList, own_events, server_list};
 
 use crate::model::{
     DistributedEvent, Epoch, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId, Revision, RoomClaim, RoomEpoch,
@@ -101,6 +105,11 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     /// Raft measures them on its connections. Empty by default.
     fn round_trips(&self) -> BTreeMap<String, Duration> {
         BTreeMap::new()
+    }
+    /// For this crate's own backends.
+    #[doc(hidden)]
+    fn remote_registry(&self) -> Option<&dyn RemoteRegistry> {
+        None
     }
 
     /// Registers a server as online, with a new lease. If the id was registered already, the rooms of the older epoch
@@ -214,6 +223,9 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     async fn publish(&self, event: DistributedEvent) -> AdapterResult<()>;
     /// Subscribes to events from now on, or to those after `since`. If these are no longer kept, the stream begins
     /// with `Lagged`. Events from shortly before the call may arrive too. Dropping the stream unsubscribes.
+    ///
+    /// On Redis, a filter that passes changes of rooms or players makes this handle receive all events of the fleet, until
+    /// a minute after the stream is dropped. In a large fleet, use such a filter in few programs.
     async fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> AdapterResult<EventStream>;
     /// Sends a message to a room on any server. The owner's subscribers get it as `room:message`, at most once, in
     /// order per sender. `Rejected(RoomUnknown)` if there is no such room, `Rejected(RoomOrphaned)` if it has no owner.

@@ -13,7 +13,7 @@ use super::{
     session::{JoinCheck, check_join},
 };
 use crate::{
-    adapter::Consistency,
+    adapter::server_record,
     model::RoomId,
     protocol::{
         CallId, ErrorCode, JoinRoomInput, JoinRoomOutput, Packet, ReconnectRoomInput, RedirectMessage, check_kept,
@@ -320,12 +320,7 @@ impl Caller {
     async fn way(&self, redirect: &Redirect) -> Option<(Relay, RelayHost)> {
         let relay = self.shared.relay.clone()?;
         let (adapter, server_id) = (self.shared.manager.adapter(), redirect.server_id.as_ref()?);
-        let known = adapter.servers(Consistency::Local).await.ok()?;
-        let server = match known.into_iter().find(|server| server.server_id == *server_id) {
-            Some(server) => server,
-            // It has only just come: a local read may not have it yet.
-            None => adapter.server(server_id).await.ok()??,
-        };
+        let server = server_record(adapter.as_ref(), server_id).await.ok()??;
         let host = RelayHost::of(&server)?;
         let redirected = self.shared.config.redirect.redirects(self.follows_redirects, host.is_public());
         (!redirected).then_some((relay, host))

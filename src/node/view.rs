@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    adapter::{Consistency, DistributedAdapter},
+    adapter::DistributedAdapter,
     model::{NodeId, ServerId},
     ops::{ClusterStatus, MemberStatus, NodeView, Role},
     raft::{self, RaftAdapter, RaftRole, RaftStatus},
@@ -29,7 +29,7 @@ pub(super) struct PlainView {
 #[async_trait]
 impl NodeView for PlainView {
     async fn cluster(&self) -> ClusterStatus {
-        let answer = timeout(ANSWER_TIME, self.adapter.servers(Consistency::Linearizable)).await;
+        let answer = timeout(ANSWER_TIME, self.adapter.server(&self.manager.options().server_id)).await;
         let node_id = self.node_id.map(|node_id| node_id.to_string());
         ClusterStatus { node_id, quorum: matches!(answer, Ok(Ok(_))), ..ClusterStatus::default() }
     }

@@ -1,5 +1,6 @@
 //! What happened last in the cluster, for the operators' page: servers that came and went, rooms that moved or could not be
-//! restored, new leaders. Kept in memory; what happened before this process started is in the logs.
+//! restored, new leaders. Kept in memory; what happened before this process started is in the logs. On Redis with more than
+//! 16 servers, it has only the rooms that concern this server.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -8,7 +9,7 @@ use serde::Serialize;
 
 use super::{NodeView, Role};
 use crate::{
-    adapter::{DistributedAdapter, EventFilter, EventItem},
+    adapter::{DistributedAdapter, EventItem, own_events},
     clock::Clock,
     model::{DistributedEvent, EventKind, EventPayload, RoomId, ServerId},
 };
@@ -68,7 +69,7 @@ impl Journal {
     /// Notes what the backend tells its subscribers. Never ends.
     pub(super) async fn follow_events(self: Arc<Self>, adapter: Arc<dyn DistributedAdapter>) {
         loop {
-            if let Ok(mut events) = adapter.subscribe(EventFilter::All, None).await {
+            if let Ok(mut events) = own_events(adapter.as_ref()).await {
                 while let Some(item) = events.next().await {
                     if let EventItem::Event(event) = item
                         && let Some(entry) = entry(&event)
@@ -111,6 +112,7 @@ fn entry(event: &DistributedEvent) -> Option<Entry> {
         }
         // The registry gives a reason with this event only for a room that could not be restored.
         (EventKind::RoomUpdated, EventPayload::Reason(reason)) => ("room:failed", reason.clone()),
+        (EventKind::RoomUpdated, EventPayload::Json(change)) => ("room:failed", change["reason"].as_str()?.to_owned()),
         _ => return None,
     };
     let (server_id, room_id) = (event.server_id.clone(), event.room_id.clone());

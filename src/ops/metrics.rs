@@ -10,6 +10,7 @@ use super::{
     OpsState, Role,
     status::{self, Counts},
 };
+use crate::adapter::{Freshness, server_list};
 
 /// The upper ends of the buckets of all histograms, which count seconds.
 const SECONDS: [f64; 13] = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0];
@@ -129,7 +130,9 @@ async fn refresh(state: &OpsState) {
         set("roomraft_raft_spare_voters", cluster.spare_voters().unwrap_or(0) as u64);
         gauge!("roomraft_raft_busy_seconds").set(cluster.busy.as_secs_f64());
     }
-    let Ok(Counts { servers, rooms, failed_rooms, players }) = status::counts(state).await else { return };
+    let read =
+        tokio::try_join!(server_list(state.manager.adapter().as_ref(), Freshness::Cached), status::counts(state));
+    let Ok((servers, Counts { rooms, failed_rooms, players })) = read else { return };
     set("roomraft_servers", servers.len() as u64);
     set("roomraft_failed_rooms", failed_rooms);
     for (scope, rooms, players) in [("cluster", rooms.total, players.total), ("server", rooms.local, players.local)] {

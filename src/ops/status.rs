@@ -119,7 +119,8 @@ struct Players {
 pub(super) async fn status(State(state): State<OpsState>) -> Response {
     let cluster = state.node.cluster().await;
     // Until the backend is connected, servers and counts are empty; the rest of the status is still useful.
-    let Counts { servers, rooms, failed_rooms, players } = counts(&state).await.unwrap_or_default();
+    let read = tokio::try_join!(state.manager.adapter().servers(Consistency::Local), counts(&state));
+    let (servers, Counts { rooms, failed_rooms, players }) = read.unwrap_or_default();
     let players = Players { count: players, relayed: state.node.relayed_players() };
     let (version, adapter) = (env!("CARGO_PKG_VERSION"), state.manager.adapter().name());
     let (server_id, spare_voters) = (state.manager.options().server_id.clone(), cluster.spare_voters());
@@ -127,10 +128,9 @@ pub(super) async fn status(State(state): State<OpsState>) -> Response {
         .into_response()
 }
 
-/// The servers, and what runs on them.
+/// What runs on the servers.
 #[derive(Debug, Default)]
 pub(super) struct Counts {
-    pub(super) servers: Vec<ServerRegistration>,
     pub(super) rooms: Count,
     pub(super) failed_rooms: u64,
     pub(super) players: Count,
@@ -138,10 +138,8 @@ pub(super) struct Counts {
 
 pub(super) async fn counts(state: &OpsState) -> AdapterResult<Counts> {
     let adapter = state.manager.adapter();
-    let servers = adapter.servers(Consistency::Local).await?;
     let totals = adapter.totals(&state.manager.options().server_id).await?;
     Ok(Counts {
-        servers,
         rooms: Count { total: totals.rooms, local: totals.own_rooms },
         failed_rooms: totals.failed_rooms,
         players: Count { total: totals.players, local: totals.own_players },

@@ -1,4 +1,4 @@
-//! Receives events by Redis Pub/Sub and passes them to a handle's [`EventHub`].
+//! A handle's subscription to the plain [channels](super::channels).
 //!
 //! Events are delivered at most once. If the subscription is lost, the bus subscribes again, on the next
 //! node of a cluster, and tells the subscribers that they may have missed events. It publishes none.
@@ -8,28 +8,20 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures_util::StreamExt;
 use parking_lot::Mutex;
 use redis::{
-    RedisError,
+    Msg, RedisError, RedisResult,
     aio::{PubSubSink, PubSubStream},
 };
 use tokio::{
-    sync::oneshot,
+    sync::{mpsc, oneshot},
     time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::{
-    connection::{Access, no_response},
-    failure::Failure,
-    link::Link,
-    options::RedisOptions,
-};
-use crate::{
-    adapter::{AdapterResult, EventHub},
-    model::{DistributedEvent, Revision},
-};
+use super::{connection::Access, core::Core, failure::Failure, inbox::Source, link::Link};
+use crate::{adapter::AdapterResult, model::Revision};
 
-/// A subscription that is silent for this long is tested with a ping.
-const PING: Duration = Duration::from_secs(2);
+/// How long all events are still received after the last subscriber to them has left, so that it can resume.
+const ALL_LINGER: Duration = Duration::from_mins(1);
 /// The first pause between attempts to subscribe again; it doubles.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 /// The longest such pause.
@@ -45,6 +37,7 @@ const CATCH_UP: Duration = Duration::from_secs(1);
 pub(super) struct Bus {
     own_channel: String,
     waiting: MarkerWaiters,
+    requests_for_all: mpsc::UnboundedSender<oneshot::Sender<()>>,
     _stop: DropGuard,
 }
 
@@ -53,12 +46,19 @@ type MarkerWaiters = Arc<Mutex<BTreeMap<String, oneshot::Sender<()>>>>;
 
 impl Bus {
     /// Subscribes; returns once the subscription is active.
-    pub(super) async fn open(options: &RedisOptions, access: Arc<Access>, hub: EventHub) -> AdapterResult<Self> {
-        let channels = [options.events_channel(), options.node_channel(options.node_id)];
-        let (own_channel, waiting) = (channels[1].clone(), MarkerWaiters::default());
-        let (turn, last) = (0, Revision::default());
-        let mut listener = Listener { access, channels, hub, waiting: Arc::clone(&waiting), turn, last };
-        let deadline = Instant::now() + options.call_max;
+    pub(super) async fn open(core: Arc<Core>) -> AdapterResult<Self> {
+        let (own_channel, waiting) = (core.channels.messages.clone(), MarkerWaiters::default());
+        let (requests_for_all, requests) = mpsc::unbounded_channel();
+        let deadline = Instant::now() + core.options.call_max;
+        let mut listener = Listener {
+            access: core.link()?.access(),
+            has_legacy: core.census().has_legacy(),
+            core,
+            waiting: Arc::clone(&waiting),
+            requests,
+            turn: 0,
+            all_wanted_at: None,
+        };
         let subscription = loop {
             match listener.subscribe().await {
                 Ok(subscription) => break subscription,
@@ -74,7 +74,15 @@ impl Bus {
         let stop = CancellationToken::new();
         let stopped = stop.clone();
         tokio::spawn(async move { stopped.run_until_cancelled(listener.run(subscription)).await });
-        Ok(Self { own_channel, waiting, _stop: stop.drop_guard() })
+        Ok(Self { own_channel, waiting, requests_for_all, _stop: stop.drop_guard() })
+    }
+
+    /// Subscribes to the channel of all events. If that takes too long, subscribers get `Lagged` once it is done.
+    pub(super) async fn receive_all(&self, link: &Link) {
+        let (done, subscribed) = oneshot::channel();
+        if self.requests_for_all.send(done).is_ok() {
+            let _ = timeout(link.access().attempt, subscribed).await;
+        }
     }
 
     /// Waits until all events have arrived that were published before, so that a new subscriber does not get them. If
@@ -83,7 +91,7 @@ impl Bus {
         let name = format!("{MARKER}{:032x}", rand::random::<u128>());
         let (came, coming) = oneshot::channel();
         self.waiting.lock().insert(name.clone(), came);
-        if link.publish(&self.own_channel, &name).await.is_ok() {
+        if link.publish(&[&self.own_channel], &name).await.is_ok() {
             // A timeout does no harm.
             let _ = timeout(CATCH_UP, coming).await;
         }
@@ -92,33 +100,40 @@ impl Bus {
 }
 
 struct Listener {
+    core: Arc<Core>,
     access: Arc<Access>,
-    channels: [String; 2],
-    hub: EventHub,
     waiting: MarkerWaiters,
+    requests: mpsc::UnboundedReceiver<oneshot::Sender<()>>,
     /// The number of attempts to subscribe; it chooses the next node.
     turn: usize,
-    /// The newest revision that was passed on.
-    last: Revision,
+    /// When the program last had a subscription that needs all events.
+    all_wanted_at: Option<Instant>,
+    has_legacy: bool,
 }
 
-type Subscription = (PubSubSink, PubSubStream);
+struct Subscription {
+    sink: PubSubSink,
+    stream: PubSubStream,
+    /// Whether it includes the channel of all events.
+    has_all: bool,
+}
 
 impl Listener {
-    async fn subscribe(&mut self) -> Result<Subscription, RedisError> {
-        let turn = self.turn;
+    async fn subscribe(&mut self) -> RedisResult<Subscription> {
+        let client = self.access.client(self.turn)?;
         self.turn += 1;
-        let opening = async {
-            let (mut sink, stream) = self.access.client(turn)?.get_async_pubsub().await?.split();
-            sink.subscribe(&self.channels).await?;
-            Ok((sink, stream))
-        };
-        timeout(self.access.attempt, opening).await.unwrap_or_else(|_| Err(no_response()))
+        let (mut sink, stream) = self.access.in_time(client.get_async_pubsub()).await?.split();
+        let has_all = self.needs_all();
+        let channels = &self.core.channels;
+        let mut names = vec![&channels.fleet, &channels.messages, &channels.rooms];
+        names.extend(has_all.then_some(&channels.all));
+        self.access.in_time(sink.subscribe(names)).await?;
+        Ok(Subscription { sink, stream, has_all })
     }
 
     async fn run(mut self, mut subscription: Subscription) {
         loop {
-            let error = self.follow(&mut subscription).await;
+            let Err(error) = self.step(&mut subscription).await else { continue };
             tracing::warn!(%error, "the subscription to Redis's events was lost; events may be missed");
             let mut pause = PAUSE_MIN;
             subscription = loop {
@@ -129,70 +144,84 @@ impl Listener {
                 sleep(pause).await;
                 pause = (pause * 2).min(PAUSE_MAX);
             };
-            self.hub.lag(self.last);
+            if subscription.has_all {
+                self.core.request_all_events().await;
+            }
+            self.core.inbox.lag();
             tracing::info!("subscribed to Redis's events again");
         }
     }
 
-    /// Passes events on until the subscription is lost.
-    async fn follow(&mut self, (sink, stream): &mut Subscription) -> RedisError {
-        loop {
-            match timeout(PING, stream.next()).await {
-                Ok(Some(message)) => self.receive(message.get_payload_bytes()),
-                Ok(None) => return std::io::Error::from(std::io::ErrorKind::BrokenPipe).into(),
-                Err(_) => match timeout(self.access.attempt, sink.ping::<redis::Value>()).await {
-                    Ok(Ok(_)) => {}
-                    Ok(Err(error)) => return error,
-                    Err(_) => return no_response(),
-                },
+    /// Handles one message or request, or tests a silent subscription. Fails if the subscription is lost.
+    async fn step(&mut self, subscription: &mut Subscription) -> RedisResult<()> {
+        let mut request = None;
+        tokio::select! {
+            message = subscription.stream.next() => {
+                let broken = || RedisError::from(std::io::Error::from(std::io::ErrorKind::BrokenPipe));
+                self.receive(&message.ok_or_else(broken)?);
+            }
+            Some(done) = self.requests.recv() => {
+                self.all_wanted_at = Some(Instant::now());
+                request = Some(done);
+            }
+            () = sleep(self.core.census().ping_interval()) => {
+                self.access.in_time(subscription.sink.ping::<redis::Value>()).await?;
             }
         }
+        self.adjust(subscription).await?;
+        if let Some(done) = request {
+            // The caller may have timed out.
+            let _ = done.send(());
+        }
+        Ok(())
     }
 
-    fn receive(&mut self, payload: &[u8]) {
+    fn needs_all(&mut self) -> bool {
+        if self.core.inbox.all.hub.has_subscribers() {
+            self.all_wanted_at = Some(Instant::now());
+        }
+        self.has_legacy || self.all_wanted_at.is_some_and(|time| time.elapsed() < ALL_LINGER)
+    }
+
+    /// Subscribes to the channel of all events, or unsubscribes from it, as needed.
+    async fn adjust(&mut self, subscription: &mut Subscription) -> RedisResult<()> {
+        let had_legacy = std::mem::replace(&mut self.has_legacy, self.core.census().has_legacy());
+        let needs_all = self.needs_all();
+        let (inbox, channel) = (&self.core.inbox, &self.core.channels.all);
+        if had_legacy != self.has_legacy {
+            inbox.invalidate();
+        }
+        if needs_all && !subscription.has_all {
+            self.access.in_time(subscription.sink.subscribe(channel)).await?;
+            // The index of a revision is its time in microseconds.
+            inbox.all.lag(Revision { index: self.core.options.clock.wall_ms() * 1_000, ordinal: 0 });
+            if self.has_legacy {
+                inbox.own.lag(Revision::default());
+            }
+        } else if !needs_all && subscription.has_all {
+            self.access.in_time(subscription.sink.unsubscribe(channel)).await?;
+        }
+        subscription.has_all = needs_all;
+        Ok(())
+    }
+
+    fn receive(&self, message: &Msg) {
+        let (payload, channels) = (message.get_payload_bytes(), &self.core.channels);
         if payload.starts_with(MARKER.as_bytes()) {
             let waiting = std::str::from_utf8(payload).ok().and_then(|name| self.waiting.lock().remove(name));
             if let Some(waiting) = waiting {
                 // The waiting call may have timed out.
                 let _ = waiting.send(());
             }
-            return;
+        } else if payload == b"legacy" {
+            self.core.census.lock().legacy_at = Some(Instant::now());
+        } else {
+            let source = match message.get_channel_name() {
+                name if name == channels.all => Source::All,
+                name if name == channels.fleet => Source::Fleet,
+                _ => Source::Node,
+            };
+            self.core.inbox.receive(source, payload);
         }
-        let parsed = serde_json::from_slice(payload).ok();
-        let Some(mut event) = parsed.and_then(|value| DistributedEvent::from_json(&value).ok()) else {
-            tracing::warn!(bytes = payload.len(), "ignored a message on a channel of events that is not an event");
-            return;
-        };
-        if let Some(revision) = event.revision {
-            self.last = next_revision(self.last, revision);
-            event.revision = Some(self.last);
-        }
-        self.hub.publish([event]);
-    }
-}
-
-/// The revision of an event that arrived after `last`. It is the event's own, or the next one after `last` if that is
-/// larger, as can happen after a failover or between shards: revisions only grow on a handle.
-fn next_revision(last: Revision, revision: Revision) -> Revision {
-    if revision > last {
-        return revision;
-    }
-    match last.ordinal.checked_add(1) {
-        Some(ordinal) => Revision { ordinal, ..last },
-        None => Revision { index: last.index + 1, ordinal: 0 },
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn revisions_only_grow() {
-        let at = |index, ordinal| Revision { index, ordinal };
-        assert_eq!(next_revision(at(5, 0), at(7, 2)), at(7, 2));
-        assert_eq!(next_revision(at(5, 0), at(5, 1)), at(5, 1));
-        assert_eq!(next_revision(at(5, 3), at(4, 9)), at(5, 4));
-        assert_eq!(next_revision(at(5, u32::MAX), at(5, 0)), at(6, 0));
     }
 }

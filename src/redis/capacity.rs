@@ -40,7 +40,7 @@ impl Core {
         let tiers = call.get("tiers").and_then(Value::as_array).into_iter().flatten();
         let candidates = candidates.chain(tiers.filter_map(Value::as_array).flatten()).filter_map(Value::as_str);
         asked.extend(candidates.filter_map(|id| ServerId::new(id).ok()));
-        let servers = self.list(Some(&asked.iter().collect::<Vec<_>>())).await?.servers;
+        let servers = self.records(&asked.iter().collect::<Vec<_>>()).await?;
         let counts = self.counts(&servers, Some(shard)).await?;
         let spread = servers.iter().any(|record| record.shards.iter().any(|other| other != shard));
         told.extend(asked.into_iter().map(|id| {
@@ -57,7 +57,7 @@ impl Core {
         let Some(owner) = room.server_id.as_ref().filter(|_| call.get("spread") == Some(&Value::Bool(true))) else {
             return Ok(true);
         };
-        let Some(record) = self.list(Some(&[owner])).await?.servers.pop() else { return Ok(true) };
+        let Some(record) = self.records(&[owner]).await?.pop() else { return Ok(true) };
         let capacity: u64 = parsed(&record.fields, "capacity")?;
         let registration = record.registration();
         // The epoch of a new room is its number.

@@ -3,15 +3,21 @@
 use std::{
     collections::BTreeSet,
     fmt,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
 use parking_lot::Mutex;
 use redis::{
-    AsyncConnectionConfig, Client, Cmd, ConnectionAddr, ConnectionInfo, ErrorKind, IntoConnectionInfo, RedisError,
-    RedisResult, ServerErrorKind, TlsCertificates, Value, aio::MultiplexedConnection, cluster::ClusterClient,
+    AsyncConnectionConfig, Client, Cmd, ConnectionAddr, ConnectionInfo, ErrorKind, IntoConnectionInfo, Pipeline,
+    ProtocolVersion, RedisError, RedisResult, ServerErrorKind, TlsCertificates, Value,
+    aio::{AsyncPushSender, MultiplexedConnection},
+    cluster::ClusterClient,
     cluster_async::ClusterConnection,
+    io::tcp::TcpSettings,
 };
 use tokio::{runtime::Handle, sync::watch, time::timeout};
 
@@ -31,6 +37,7 @@ pub(super) struct Access {
     found: Mutex<Vec<ConnectionInfo>>,
     certificates: TlsCertificates,
     tls: bool,
+    is_cluster: AtomicBool,
     /// The timeout of one attempt of a command.
     pub(super) attempt: Duration,
     /// The timeout for opening a connection.
@@ -70,7 +77,7 @@ impl Access {
             if let Some(password) = &options.password {
                 settings = settings.set_password(password);
             }
-            Ok(info.set_redis_settings(settings))
+            Ok(info.set_redis_settings(settings).set_tcp_settings(tcp_settings()))
         };
         let endpoints: RedisResult<Vec<_>> = options.urls.iter().map(endpoint).collect();
         let endpoints = endpoints.map_err(|error| Failure::of_connecting(&error).into_error(false))?;
@@ -80,6 +87,7 @@ impl Access {
             found: Mutex::default(),
             certificates: options.tls.certificates(),
             tls,
+            is_cluster: AtomicBool::new(false),
             // Two attempts fit into a call.
             attempt: options.call_max / 2,
             opening: options.call_max / 4,
@@ -100,21 +108,62 @@ impl Access {
         self.endpoints.iter().chain(&*self.found.lock()).cloned().collect()
     }
 
-    /// A client of one of the nodes, chosen round-robin by `turn`.
-    pub(super) fn client(&self, turn: usize) -> RedisResult<Client> {
+    /// Whether it has connected to a Redis Cluster.
+    pub(super) fn is_cluster(&self) -> bool {
+        self.is_cluster.load(Ordering::Relaxed)
+    }
+
+    /// One of the nodes, chosen round-robin by `turn`.
+    pub(super) fn node(&self, turn: usize) -> ConnectionInfo {
         let mut nodes = self.nodes();
-        let endpoint = nodes.swap_remove(turn % nodes.len());
-        if self.tls { Client::build_with_tls(endpoint, self.certificates.clone()) } else { Client::open(endpoint) }
+        nodes.swap_remove(turn % nodes.len())
+    }
+
+    /// The node that a `MOVED` error names.
+    pub(super) fn moved_to(&self, error: &RedisError) -> Option<ConnectionInfo> {
+        let (address, _) =
+            error.redirect_node().filter(|_| error.kind() == ErrorKind::Server(ServerErrorKind::Moved))?;
+        let (host, port) = address.rsplit_once(':')?;
+        Some(self.endpoint(host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?))
+    }
+
+    /// A client of the [`node`](Self::node) of this turn.
+    pub(super) fn client(&self, turn: usize) -> RedisResult<Client> {
+        self.client_of(self.node(turn))
+    }
+
+    fn client_of(&self, node: ConnectionInfo) -> RedisResult<Client> {
+        if self.tls { Client::build_with_tls(node, self.certificates.clone()) } else { Client::open(node) }
+    }
+
+    fn config(&self) -> AsyncConnectionConfig {
+        AsyncConnectionConfig::new()
+            .set_connection_timeout(Some(self.opening))
+            .set_response_timeout(Some(self.attempt))
+            .set_pipeline_buffer_size(COMMANDS_QUEUED)
+    }
+
+    /// Opens a RESP3 connection: the client library receives from sharded channels on no other.
+    pub(super) async fn open_for_pushes(
+        &self,
+        node: ConnectionInfo,
+        receiver: impl AsyncPushSender,
+    ) -> RedisResult<MultiplexedConnection> {
+        let settings = node.redis_settings().clone().set_protocol(ProtocolVersion::RESP3);
+        let client = self.client_of(node.set_redis_settings(settings))?;
+        client.get_multiplexed_async_connection_with_config(&self.config().set_push_sender(receiver)).await
+    }
+
+    /// Gives a request the time of one attempt.
+    pub(super) async fn in_time<T>(&self, request: impl Future<Output = RedisResult<T>>) -> RedisResult<T> {
+        timeout(self.attempt, request).await.unwrap_or_else(|_| Err(no_response()))
     }
 
     async fn open(&self, reach: Reach, turn: usize) -> RedisResult<Connection> {
         if reach == Reach::All && self.nodes().len() > 1 {
             return self.cluster().await;
         }
-        let config = AsyncConnectionConfig::new()
-            .set_connection_timeout(Some(self.opening))
-            .set_response_timeout(Some(self.attempt))
-            .set_pipeline_buffer_size(COMMANDS_QUEUED);
+        let config = self.config();
         let mut connection = self.client(turn)?.get_multiplexed_async_connection_with_config(&config).await?;
         if reach == Reach::All && is_cluster_node(&mut connection).await? {
             return self.cluster().await;
@@ -136,6 +185,7 @@ impl Access {
             // as long whenever the connection looks for the owner of a slot.
             .connection_timeout(self.opening * 3 / 4)
             .response_timeout(self.attempt)
+            .tcp_settings(tcp_settings())
             // Redirections count as retries here. When these are used up, the link retries the command.
             .retries(4)
             .min_retry_wait(20)
@@ -144,6 +194,7 @@ impl Access {
             builder = builder.certs(self.certificates.clone());
         }
         let mut connection = builder.build()?.get_async_connection().await?;
+        self.is_cluster.store(true, Ordering::Relaxed);
         let mut ask = redis::cmd("CLUSTER");
         let slots = ask.arg("SLOTS").query_async::<Vec<Vec<Value>>>(&mut connection);
         if let Ok(Ok(slots)) = timeout(self.opening / 2, slots).await {
@@ -163,6 +214,11 @@ impl Access {
         };
         first.set_addr(address)
     }
+}
+
+/// With Nagle's algorithm, a request would wait up to a round trip for the acknowledgement of the one before.
+fn tcp_settings() -> TcpSettings {
+    TcpSettings::default().set_nodelay(true)
 }
 
 /// The hosts and ports of masters and replicas in an answer to `CLUSTER SLOTS`, without those whose host is unknown.
@@ -191,6 +247,7 @@ async fn is_cluster_node(connection: &mut MultiplexedConnection) -> RedisResult<
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Request<'a> {
     Command(&'a Cmd),
+    Pipeline(&'a Pipeline),
     /// A script, to run on the node that has the keys beginning with `base`.
     Script {
         script: &'a Script,
@@ -203,6 +260,10 @@ impl Connection {
     pub(super) async fn send(mut self, request: Request<'_>) -> RedisResult<Value> {
         match request {
             Request::Command(command) => self.query(command).await,
+            Request::Pipeline(commands) => match &mut self {
+                Self::Single(connection) => commands.query_async(connection).await,
+                Self::Cluster(connection) => commands.query_async(connection).await,
+            },
             Request::Script { script, base, args } => {
                 let answer = self.query(&script_call("EVALSHA", &script.hash, base, args)).await;
                 match answer {

@@ -7,10 +7,15 @@ use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::{
     answer::{Answer, Outcome, outcome},
     arguments::{Arguments, arguments, number, time},
+    census::Census,
+    channels::Channels,
+    directory::Directory,
+    inbox::Inbox,
     keys::{ShardName, name_base, servers_base, shard_base},
     link::Link,
     options::RedisOptions,
@@ -31,7 +36,11 @@ pub(super) const NAMING_MS: u64 = 60_000;
 pub(super) struct Core {
     pub(super) options: RedisOptions,
     pub(super) link: Mutex<Option<Link>>,
+    pub(super) channels: Channels,
+    pub(super) inbox: Inbox,
+    pub(super) census: Mutex<Census>,
     pub(super) cache: ServerCache,
+    pub(super) directory: Directory,
     /// The servers that were registered through this handle.
     pub(super) own_servers: Mutex<BTreeMap<ServerId, Epoch>>,
 }
@@ -45,7 +54,11 @@ impl std::fmt::Debug for Core {
 impl Core {
     pub(super) fn new(options: RedisOptions) -> Self {
         Self {
+            channels: Channels::new(&options),
             options,
+            inbox: Inbox::default(),
+            census: Mutex::default(),
+            directory: Directory::default(),
             link: Mutex::new(None),
             cache: ServerCache::default(),
             own_servers: Mutex::new(BTreeMap::new()),
@@ -56,6 +69,21 @@ impl Core {
         self.link.lock().clone().ok_or(AdapterError::Disconnected)
     }
 
+    pub(super) fn census(&self) -> Census {
+        *self.census.lock()
+    }
+
+    /// Reads the census that comes next in a reply of the servers' script.
+    pub(super) fn note_census(&self, answer: &mut Answer) -> AdapterResult<()> {
+        let mut reported = answer.list()?;
+        let mut census = self.census.lock();
+        census.servers = reported.number()?;
+        if reported.text()? == "1" {
+            census.legacy_at = Some(Instant::now());
+        }
+        Ok(())
+    }
+
     pub(super) async fn call(
         &self,
         script: &Script,
@@ -64,13 +92,13 @@ impl Core {
         extra: &[u8],
     ) -> AdapterResult<Outcome> {
         let mut call = call.clone();
-        call.insert("channel".to_owned(), self.options.events_channel().into());
+        call.insert("channel".to_owned(), self.channels.all.as_str().into());
         if let Some(now_ms) = self.options.clock.manual_ms() {
             call.insert("now".to_owned(), now_ms.into());
         }
         let text = Value::Object(call).to_string();
-        let reply = self.link()?.script(script, base, &[text.into_bytes(), extra.to_vec()]).await?;
-        outcome(reply)
+        let reply = self.link()?.script(script, base, &[text.into_bytes(), extra.to_vec()]).await;
+        outcome(reply.inspect_err(|_| self.census.lock().failure_at = Some(Instant::now()))?)
     }
 
     /// Calls the script for the servers' slot.
@@ -92,6 +120,8 @@ impl Core {
     ) -> AdapterResult<Outcome> {
         call.insert("shard".to_owned(), shard.as_str().into());
         call.insert("room_ttl".to_owned(), number(time(millis(self.options.room_ttl))).into());
+        call.insert("cluster".to_owned(), self.link()?.access().is_cluster().into());
+        call.insert("large_fleet".to_owned(), self.census().is_large().into());
         self.call(script, &shard_base(&self.options.prefix, shard), call, extra).await
     }
 

@@ -83,16 +83,24 @@ impl Link {
         self.call(&self.inner.calls, Repeat::Always, Request::Command(command)).await
     }
 
-    /// Publishes on a channel, at most once; in order if the caller awaits each call before the next.
-    pub(super) async fn publish(&self, channel: &str, payload: &str) -> AdapterResult<()> {
+    /// Tries a command once, and keeps the connection if it fails: one dead replica fails a command to all nodes.
+    pub(super) async fn try_query(&self, command: &Cmd) -> Option<Value> {
+        let open = self.inner.calls.connection().await.ok()?;
+        self.inner.access.in_time(open.connection.send(Request::Command(command))).await.ok()
+    }
+
+    /// Publishes on channels, at most once; in order if the caller awaits each call before the next.
+    pub(super) async fn publish(&self, channels: &[&str], payload: &str) -> AdapterResult<()> {
         let shared = &self.inner.publishing;
         let trusted = self.inner.published.lock().is_some_and(|last| last.elapsed() < TRUSTED);
         if !trusted {
             self.call(shared, Repeat::Always, Request::Command(&redis::cmd("PING"))).await?;
         }
-        let mut command = redis::cmd("PUBLISH");
-        command.arg(channel).arg(payload);
-        let outcome = self.call(shared, Repeat::Never, Request::Command(&command)).await;
+        let mut commands = redis::pipe();
+        for channel in channels {
+            commands.publish(channel, payload);
+        }
+        let outcome = self.call(shared, Repeat::Never, Request::Pipeline(&commands)).await;
         *self.inner.published.lock() = outcome.is_ok().then(Instant::now);
         outcome.map(|_| ())
     }

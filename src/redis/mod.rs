@@ -13,6 +13,9 @@
 //!             copies of the servers' records
 //! ```
 //!
+//! The cost of a join does not depend on the number of servers: a server gets only the events that concern it
+//! (`channels`), reads only changes of other servers (`directory`), and shares periodic work with them (`ticks`, `census`).
+//!
 //! Two things differ from the other backends. Acknowledged writes can be lost when Redis fails over or restarts without
 //! its data, and events are delivered at most once. New epochs are never below the current time, so epochs from before
 //! such a loss are never given out again.
@@ -21,11 +24,15 @@ mod answer;
 mod arguments;
 mod bus;
 mod capacity;
+mod census;
+mod channels;
 mod connection;
 mod connection_thread;
 mod core;
+mod directory;
 mod eviction;
 mod failure;
+mod inbox;
 mod keys;
 mod link;
 mod locks;
@@ -41,17 +48,26 @@ mod scripts;
 mod seats;
 mod server_cache;
 mod servers;
+mod shard_bus;
+mod ticks;
 mod view;
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use parking_lot::Mutex;
-use tokio::task::JoinSet;
-use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 pub use self::options::{RedisOptions, RedisTls};
-use self::{arguments::arguments, bus::Bus, core::Core, eviction::warn_of_eviction, link::Link};
+use self::{
+    arguments::arguments,
+    bus::Bus,
+    core::Core,
+    eviction::warn_of_eviction,
+    inbox::{Inbox, ROUTED},
+    keys::ShardName,
+    link::Link,
+    shard_bus::ShardBus,
+};
 #[cfg(feature = "cli")]
 pub(crate) use self::{
     options::{name_problem, urls_problem},
@@ -59,21 +75,17 @@ pub(crate) use self::{
 };
 use crate::{
     adapter::{
-        AdapterError, AdapterResult, Consistency, DistributedAdapter, EventFilter, EventHub, EventStream, HeldLock,
-        Lease, Totals, decode_snapshot, encode_snapshot,
+        AdapterError, AdapterResult, Consistency, DistributedAdapter, EventFilter, EventHub, EventStream, Freshness,
+        HeldLock, Lease, RemoteRegistry, ServerList, Totals, decode_snapshot, encode_snapshot,
     },
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
         Revision, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomType,
-        RoomUpdate, SeatConfirmation, SeatGrant, SeatRelease, SeatRequest, ServerEpoch, ServerId, ServerRegistration,
-        ServerStatus, ServerUpdate,
+        RoomTypeSpec, RoomUpdate, SeatConfirmation, SeatGrant, SeatRelease, SeatRequest, ServerEpoch, ServerId,
+        ServerRegistration, ServerUpdate,
     },
 };
 
-/// The longest time between two checks for deadlines that have passed.
-const TICK_MAX: Duration = Duration::from_secs(1);
-/// The most ticks under way.
-const TICKS_MAX: usize = 8;
 /// The longest time between two heartbeats.
 const RENEWAL_MAX: Duration = Duration::from_secs(5);
 
@@ -81,38 +93,54 @@ const RENEWAL_MAX: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub struct RedisAdapter {
     core: Arc<Core>,
-    hub: EventHub,
-    session: tokio::sync::Mutex<Option<Session>>,
-    ticking: Mutex<CancellationToken>,
+    session: tokio::sync::Mutex<Option<Arc<Session>>>,
 }
 
 /// What exists only from connect to disconnect.
+#[derive(Debug)]
 struct Session {
-    bus: Arc<Bus>,
-}
-
-impl std::fmt::Debug for Session {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Session")
-    }
+    bus: Bus,
+    /// Only on a Redis Cluster.
+    shard_bus: Option<ShardBus>,
+    _ticking: AbortOnDropHandle<()>,
 }
 
 impl RedisAdapter {
     /// A handle that is not connected yet.
     pub fn new(options: RedisOptions) -> Self {
-        Self {
-            core: Arc::new(Core::new(options)),
-            hub: EventHub::default(),
-            session: tokio::sync::Mutex::new(None),
-            ticking: Mutex::new(CancellationToken::new()),
+        Self { core: Arc::new(Core::new(options)), session: tokio::sync::Mutex::new(None) }
+    }
+
+    async fn session(&self) -> AdapterResult<Arc<Session>> {
+        self.session.lock().await.clone().ok_or(AdapterError::Disconnected)
+    }
+
+    async fn open_session(&self) -> AdapterResult<Session> {
+        self.check_shard_count().await?;
+        let (core, access) = (|| Arc::clone(&self.core), self.core.link()?.access());
+        Ok(Session {
+            bus: Bus::open(core()).await?,
+            shard_bus: access.is_cluster().then(|| ShardBus::start(core(), access)),
+            _ticking: AbortOnDropHandle::new(tokio::spawn(ticks::keep_ticking(core()))),
+        })
+    }
+
+    /// Subscribes to this node's sharded channels for these room types.
+    async fn listen_to(&self, room_types: &BTreeMap<RoomType, RoomTypeSpec>) -> AdapterResult<()> {
+        if let Some(shard_bus) = &self.session().await?.shard_bus {
+            let shards = room_types.keys().flat_map(|name| ShardName::of_type(name, self.core.options.shards));
+            shard_bus.add(shards.collect()).await;
         }
+        Ok(())
     }
 
     /// Fails unless this handle has the registry's number of shards; the first handle sets that number.
     async fn check_shard_count(&self) -> AdapterResult<()> {
         let own = self.core.options.shards;
         let call = arguments!({ "op": "agree", "shards_per_type": own.to_string() });
-        let agreed: u32 = self.core.servers_call(&call).await?.number()?;
+        let mut answer = self.core.servers_call(&call).await?;
+        let agreed: u32 = answer.number()?;
+        self.core.note_census(&mut answer)?;
         if agreed == own {
             return Ok(());
         }
@@ -125,31 +153,22 @@ impl RedisAdapter {
     }
 }
 
-/// Calls [`Core::tick`] regularly until it is stopped. After an error it tries again the next time. A tick that waits for
-/// a part of Redis that does not answer holds up no later one.
-async fn tick_until(core: Arc<Core>, stop: CancellationToken) {
-    let turn = (core.options.server_ttl / 4).clamp(Duration::from_millis(10), TICK_MAX);
-    let mut ticks = JoinSet::new();
-    loop {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = tokio::time::sleep(turn) => {}
-        }
-        while ticks.try_join_next().is_some() {}
-        if ticks.len() < TICKS_MAX {
-            let core = Arc::clone(&core);
-            ticks.spawn(async move {
-                if let Err(error) = core.tick().await {
-                    tracing::debug!(%error, "passed deadlines in Redis are not handled yet");
-                }
-            });
-        }
+#[async_trait]
+impl RemoteRegistry for RedisAdapter {
+    fn own_events(&self) -> AdapterResult<EventStream> {
+        self.core.link().map(|_| self.core.inbox.own.hub.subscribe(EventFilter::All, None))
     }
-}
 
-impl Drop for RedisAdapter {
-    fn drop(&mut self) {
-        self.ticking.lock().cancel();
+    fn comparison_interval(&self) -> Duration {
+        self.core.census().comparison_interval()
+    }
+
+    async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
+        self.core.routing_list(freshness).await
+    }
+
+    async fn server_record(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>> {
+        self.core.cached_record(server_id).await
     }
 }
 
@@ -163,30 +182,17 @@ impl DistributedAdapter for RedisAdapter {
         let link = Link::open(&self.core.options).await?;
         warn_of_eviction(&link).await;
         *self.core.link.lock() = Some(link);
-        let opened = async {
-            self.check_shard_count().await?;
-            Bus::open(&self.core.options, self.core.link()?.access(), self.hub.clone()).await
-        };
-        match opened.await {
-            Ok(bus) => *session = Some(Session { bus: Arc::new(bus) }),
-            Err(error) => {
-                *self.core.link.lock() = None;
-                return Err(error);
-            }
-        }
-        self.hub.reopen();
-        let stop = CancellationToken::new();
-        *self.ticking.lock() = stop.clone();
-        tokio::spawn(tick_until(Arc::clone(&self.core), stop));
+        *session = Some(Arc::new(self.open_session().await.inspect_err(|_| *self.core.link.lock() = None)?));
+        self.core.inbox.invalidate();
+        self.core.inbox.hubs().into_iter().for_each(EventHub::reopen);
         Ok(())
     }
 
     async fn disconnect(&self) -> AdapterResult<()> {
         let mut session = self.session.lock().await;
         if session.take().is_some() {
-            self.ticking.lock().cancel();
             *self.core.link.lock() = None;
-            self.hub.close();
+            self.core.inbox.hubs().into_iter().for_each(EventHub::close);
         }
         Ok(())
     }
@@ -199,7 +205,12 @@ impl DistributedAdapter for RedisAdapter {
         "redis"
     }
 
+    fn remote_registry(&self) -> Option<&dyn RemoteRegistry> {
+        Some(self)
+    }
+
     async fn register_server(&self, server: NewServer) -> AdapterResult<Epoch> {
+        self.listen_to(&server.room_types).await?;
         self.core.register_server(&server).await
     }
 
@@ -218,9 +229,7 @@ impl DistributedAdapter for RedisAdapter {
     }
 
     async fn servers(&self, consistency: Consistency) -> AdapterResult<Vec<ServerRegistration>> {
-        let servers = self.core.server_views(consistency).await?;
-        let all = servers.iter().map(|server| &server.registration);
-        Ok(all.filter(|server| server.status == ServerStatus::Online).cloned().collect())
+        self.core.online_servers(consistency).await
     }
 
     async fn server(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>> {
@@ -228,6 +237,9 @@ impl DistributedAdapter for RedisAdapter {
     }
 
     async fn update_server(&self, server: &ServerEpoch, update: ServerUpdate) -> AdapterResult<()> {
+        if let Some(room_types) = &update.room_types {
+            self.listen_to(room_types).await?;
+        }
         self.core.update_server(server, &update).await
     }
 
@@ -319,19 +331,25 @@ impl DistributedAdapter for RedisAdapter {
     }
 
     async fn publish(&self, event: DistributedEvent) -> AdapterResult<()> {
-        let event = DistributedEvent { revision: None, ..event };
-        let channel = self.core.options.events_channel();
-        self.core.link()?.publish(&channel, &event.to_json().to_string()).await
+        let mut json = DistributedEvent { revision: None, ..event }.to_json();
+        json[ROUTED] = true.into();
+        let channels = &self.core.channels;
+        self.core.link()?.publish(&[&channels.all, &channels.fleet], &json.to_string()).await
     }
 
     async fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> AdapterResult<EventStream> {
-        let link = self.core.link()?;
-        if since.is_none()
-            && let Some(bus) = self.session.lock().await.as_ref().map(|session| Arc::clone(&session.bus))
-        {
-            bus.catch_up(&link).await;
+        let (link, session) = (self.core.link()?, self.session().await?);
+        let queue = if Inbox::own_covers(&filter) {
+            &self.core.inbox.own
+        } else {
+            session.bus.receive_all(&link).await;
+            self.core.request_all_events().await;
+            &self.core.inbox.all
+        };
+        if since.is_none() {
+            session.bus.catch_up(&link).await;
         }
-        Ok(self.hub.subscribe(filter, since))
+        Ok(queue.hub.subscribe(filter, since))
     }
 
     async fn send_to_room(

@@ -107,16 +107,6 @@ impl RedisOptions {
         }
         named("prefix", &self.prefix).or_else(|| named("channel", &self.channel)).or_else(|| urls_problem(&self.urls))
     }
-
-    /// The channel that every handle listens to.
-    pub(super) fn events_channel(&self) -> String {
-        format!("{}{}", self.prefix, self.channel)
-    }
-
-    /// The channel that one node's handle listens to.
-    pub(super) fn node_channel(&self, node: NodeId) -> String {
-        format!("{}{}:{node}", self.prefix, self.channel)
-    }
 }
 
 /// What is wrong with a prefix or the name of a channel.

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use super::{
     answer::Answer,
-    arguments::{arguments, call_name, number},
+    arguments::{Arguments, arguments, call_name, number},
     core::{Core, NAMING_MS},
     keys::ShardName,
     records, scripts,
@@ -93,17 +93,55 @@ impl Core {
         self.shard_call(&scripts::CLAIMS, &shard, call, &[]).await.map(|_| ())
     }
 
-    /// Finds the ownerless rooms in all shards, chooses the claimant's by the registry's rule, and claims these.
+    /// Finds the ownerless rooms in all shards, and claims the claimant's share.
     pub(super) async fn claim_orphans(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
         limits::claimed_types(claim.room_types.len())?;
-        let ownerless = self.ownerless(claim).await?;
-        let claimed = self.claim_from(&ownerless, claim).await;
+        let is_large = self.census().is_large();
+        let ownerless = self.ownerless(claim, if is_large { 1 } else { CLAIMED_ROOMS_MAX }).await?;
+        let claimed = if is_large {
+            self.claim_shares(&ownerless, claim).await
+        } else {
+            self.claim_from(&ownerless, claim).await
+        };
         // A name that is not freed costs a hundred bytes. Rooms do not wait for it.
         let freed = join_all(ownerless.unused.iter().map(|(room_id, shard)| self.free_name(room_id, shard)));
         let _ = timeout(PART_MAX, freed).await;
         claimed
     }
 
+    /// For large fleets: each shard decides the share by its own counts, so that no claimant reads all servers.
+    async fn claim_shares(&self, ownerless: &Ownerless, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
+        let shards: BTreeSet<&ShardName> = ownerless.waiting.iter().map(|room| &room.shard).collect();
+        let limit = usize::try_from(claim.limit).unwrap_or(usize::MAX).min(CLAIMED_ROOMS_MAX);
+        let mut taken = Vec::new();
+        for shard in shards {
+            let call = arguments!({ "op": "claim_share", "limit": limit - taken.len(), "share_ms": SHARE_MS });
+            taken.extend(self.claim_in(shard, &claim.claimant, call).await?);
+        }
+        Ok(taken)
+    }
+
+    async fn claim_in(
+        &self,
+        shard: &ShardName,
+        claimant: &ServerEpoch,
+        mut call: Arguments,
+    ) -> AdapterResult<Vec<RoomRegistration>> {
+        call.extend(
+            arguments!({ "once": call_name(), "caller": claimant.server_id, "epoch": number(claimant.epoch.0) }),
+        );
+        match self.shard_call(&scripts::CLAIMS, shard, call, &[]).await {
+            Ok(mut answer) => answer.list()?.each(|answer| records::room(&answer.fields()?)),
+            // Its rooms wait for the next call; those of the other shards do not.
+            Err(error) if is_of_one_shard(&error) => {
+                tracing::debug!(%shard, %error, "no room was claimed there");
+                Ok(Vec::new())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Chooses the claimant's rooms by the registry's rule, and claims these.
     async fn claim_from(&self, ownerless: &Ownerless, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
         if ownerless.count == 0 {
             return Ok(Vec::new());
@@ -118,19 +156,8 @@ impl Core {
         let chosen = choose(ownerless, limit, share);
         let mut taken = Vec::new();
         for (shard, rooms) in group_by_shard(&chosen)? {
-            let call = arguments!({
-                "op": "claim_these",
-                "once": call_name(),
-                "caller": claim.claimant.server_id,
-                "epoch": number(claim.claimant.epoch.0),
-                "rooms": rooms,
-            });
-            match self.shard_call(&scripts::CLAIMS, &shard, call, &[]).await {
-                Ok(mut answer) => taken.extend(answer.list()?.each(|answer| records::room(&answer.fields()?))?),
-                // Its rooms wait for the next call; those of the other shards do not.
-                Err(error) if is_of_one_shard(&error) => tracing::debug!(%shard, %error, "no room was claimed there"),
-                Err(error) => return Err(error),
-            }
+            let call = arguments!({ "op": "claim_these", "rooms": rooms });
+            taken.extend(self.claim_in(&shard, &claim.claimant, call).await?);
         }
         let order: BTreeMap<RoomId, usize> =
             chosen.iter().enumerate().filter_map(|(place, one)| Some((one.room_id().ok()?, place))).collect();
@@ -138,7 +165,8 @@ impl Core {
         Ok(taken)
     }
 
-    async fn ownerless(&self, claim: &OrphanClaim) -> AdapterResult<Ownerless> {
+    /// Counts the ownerless rooms, and lists up to `listed` of each kind from each shard.
+    async fn ownerless(&self, claim: &OrphanClaim, listed: usize) -> AdapterResult<Ownerless> {
         let shards: BTreeSet<ShardName> =
             claim.room_types.iter().flat_map(|room_type| ShardName::of_type(room_type, self.options.shards)).collect();
         if shards.is_empty() {
@@ -150,6 +178,7 @@ impl Core {
                 "caller": claim.claimant.server_id,
                 "epoch": number(claim.claimant.epoch.0),
                 "limit": CLAIMED_ROOMS_MAX,
+                "listed": listed,
                 "naming_ms": NAMING_MS,
             });
             async move {

@@ -46,13 +46,13 @@ impl Core {
         for one in work {
             of_servers.entry(&one.server).or_default().push(one);
         }
-        all_of(join_all(of_servers.values().map(|work| self.finish_one_server(work))).await)
+        all_of(join_all(of_servers.values().map(|work| self.finish_one_server(work, of_servers.len()))).await)
     }
 
     /// Ended registrations come first: a server is announced as offline before it is online again.
-    async fn finish_one_server(&self, work: &[&Pending]) -> AdapterResult<()> {
+    async fn finish_one_server(&self, work: &[&Pending], together: usize) -> AdapterResult<()> {
         let (ended, changed): (Vec<&Pending>, Vec<&Pending>) = work.iter().partition(|one| one.dispose.is_some());
-        let swept = all_of(join_all(ended.into_iter().map(|one| self.sweep(one))).await);
+        let swept = all_of(join_all(ended.into_iter().map(|one| self.sweep(one, together))).await);
         let announces = swept.is_ok();
         swept.and(all_of(join_all(changed.into_iter().map(|one| self.copy_to_shards(one, announces))).await))
     }
@@ -71,12 +71,13 @@ impl Core {
         Ok((record, shards.iter().map(|name| ShardName::stored(name)).collect()))
     }
 
-    async fn sweep(&self, work: &Pending) -> AdapterResult<()> {
+    /// `together`: how many servers this handle sweeps at the same time.
+    async fn sweep(&self, work: &Pending, together: usize) -> AdapterResult<()> {
         let (_, shards) = self.record_of(&work.server).await?;
         let call = || {
             arguments!({
                 "op": "sweep", "caller": work.server, "epoch": work.epoch, "version": work.version,
-                "dispose": work.dispose,
+                "dispose": work.dispose, "together": together,
             })
         };
         let sweeps = shards.iter().map(|shard| async move {

@@ -52,7 +52,7 @@ impl Core {
             return Ok(ShardName::of_type(room_type, self.options.shards).collect());
         }
         if let Some(server_id) = &query.server_id {
-            let servers = self.list(Some(&[server_id])).await?.servers;
+            let servers = self.records(&[server_id]).await?;
             return Ok(servers.into_iter().flat_map(|server| server.shards).collect());
         }
         Ok(self.list(Some(&[])).await?.shards)
@@ -82,7 +82,7 @@ impl Core {
 
     /// The rooms that are offered to a server.
     pub(super) async fn offered_rooms(&self, server_id: &ServerId) -> AdapterResult<Vec<RoomRegistration>> {
-        let servers = self.list(Some(&[server_id])).await?.servers;
+        let servers = self.records(&[server_id]).await?;
         let shards: Vec<ShardName> = servers.into_iter().flat_map(|server| server.shards).collect();
         let reads = shards.iter().map(|shard| async move {
             let call = arguments!({ "op": "rooms", "limit": CHUNK, "server": server_id, "offered": true });

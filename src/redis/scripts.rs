@@ -25,13 +25,13 @@ macro_rules! script {
     };
 }
 
-script!(JOIN, "base", "rooms", "seats", "ownership", "join");
-script!(SEATS, even if full, "base", "rooms", "seats", "ownership", "seat_ops");
-script!(NEW_DATA, "base", "rooms", "seats", "ownership", "room_ops");
-script!(ROOMS, even if full, "base", "rooms", "seats", "ownership", "room_ops");
-script!(CLAIMS, even if full, "base", "rooms", "seats", "ownership", "claim_ops");
-script!(COPIES, even if full, "base", "rooms", "seats", "ownership", "shard_servers");
-script!(READS, even if full, "base", "rooms", "seats", "ownership", "shard_reads");
+script!(JOIN, "base", "fleet", "rooms", "seats", "ownership", "join");
+script!(SEATS, even if full, "base", "fleet", "rooms", "seats", "ownership", "seat_ops");
+script!(NEW_DATA, "base", "fleet", "rooms", "seats", "ownership", "room_ops");
+script!(ROOMS, even if full, "base", "fleet", "rooms", "seats", "ownership", "room_ops");
+script!(CLAIMS, even if full, "base", "fleet", "rooms", "seats", "ownership", "claim_ops");
+script!(COPIES, even if full, "base", "fleet", "rooms", "seats", "ownership", "shard_servers");
+script!(READS, even if full, "base", "fleet", "rooms", "seats", "ownership", "shard_reads");
 script!(SERVERS, even if full, "base", "servers");
 script!(NAMES, "base", "names");
 script!(NEW_LOCK, "base", "locks");

@@ -40,6 +40,10 @@ impl Counts {
         Ok(Self { rooms, seats, players, offered })
     }
 
+    pub(super) fn write_to(self, server: &mut ServerRegistration) {
+        (server.room_count, server.seat_count, server.player_count) = (self.rooms, self.seats, self.players);
+    }
+
     pub(super) fn add(&mut self, other: Self) {
         self.rooms = self.rooms.saturating_add(other.rooms);
         self.seats = self.seats.saturating_add(other.seats);
@@ -52,7 +56,7 @@ impl Counts {
 #[derive(Debug, Default)]
 pub(super) struct ServerCache {
     /// The list of servers.
-    pub(super) newest: tokio::sync::Mutex<Option<Cached>>,
+    pub(super) newest: tokio::sync::Mutex<Option<Cached<ServerView>>>,
     /// The counts of registrations in the shards.
     counts: Mutex<HashMap<(ShardName, String), Counts>>,
 }
@@ -77,9 +81,18 @@ impl ServerCache {
     }
 }
 
+/// The outcome of reading a list.
 #[derive(Debug)]
-pub(super) struct Cached {
+pub(super) struct Cached<T> {
     /// When the read began.
     pub(super) read_at: Duration,
-    pub(super) outcome: AdapterResult<Arc<Vec<ServerView>>>,
+    pub(super) outcome: AdapterResult<Arc<Vec<T>>>,
+}
+
+impl<T> Cached<T> {
+    /// Whether it answers a caller that accepts a list of this age. One read serves all callers that asked before it
+    /// began, and so does its failure: callers do not queue up.
+    pub(super) fn serves(&self, asked_at: Duration, age_max: Duration) -> bool {
+        self.read_at >= if self.outcome.is_ok() { asked_at.saturating_sub(age_max) } else { asked_at }
+    }
 }

@@ -1,9 +1,9 @@
-//! Registers, changes and removes servers, and handles deadlines.
+//! Registers, changes and removes servers.
 
 use std::collections::BTreeMap;
 
-use futures_util::future::{join, join_all};
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::{
     arguments::{Arguments, arguments, call_name, number},
@@ -49,6 +49,9 @@ impl Core {
             }
             outcome => outcome?,
         }
+        // Local reads must include this server, and Redis may have lost its data since the last registration.
+        self.inbox.invalidate();
+        *self.cache.newest.lock().await = None;
         Ok(epoch)
     }
 
@@ -87,20 +90,8 @@ impl Core {
     }
 
     pub(super) async fn heartbeat(&self, server: &ServerEpoch) -> AdapterResult<()> {
-        self.servers_call(&server_arguments("heartbeat", server)).await.map(|_| ())
-    }
-
-    /// Takes servers offline whose leases have ended, finishes pending work, and handles the deadlines in the shards of
-    /// this handle's own servers.
-    pub(super) async fn tick(&self) -> AdapterResult<()> {
-        let own: Vec<_> = self.own_servers.lock().keys().cloned().collect();
-        let listing = self.list(Some(&own.iter().collect::<Vec<_>>())).await?;
-        let shards: std::collections::BTreeSet<_> = listing.servers.iter().flat_map(|record| &record.shards).collect();
-        let ticks = shards.into_iter().map(|shard| async move {
-            self.shard_plain(&super::scripts::READS, shard, arguments!({ "op": "tick" })).await.map(drop)
-        });
-        let (finished, ticked) = join(self.finish(&listing.pending), join_all(ticks)).await;
-        ticked.into_iter().fold(finished, Result::and)
+        self.census.lock().heartbeat_at = Some(Instant::now());
+        self.note_census(&mut self.servers_call(&server_arguments("heartbeat", server)).await?)
     }
 
     fn shards_of<'a>(&self, room_types: impl Iterator<Item = &'a RoomType>) -> Value {

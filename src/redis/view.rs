@@ -11,8 +11,9 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::{
-    answer::Fields,
+    answer::{Answer, Fields},
     arguments::{Arguments, arguments},
+    census::LOCAL_AGE,
     core::Core,
     keys::ShardName,
     pending::Pending,
@@ -22,11 +23,9 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency},
     clock::Clock,
-    model::ServerId,
+    model::{ServerId, ServerRegistration, ServerStatus},
 };
 
-/// How old the cached list of servers may be for a local read. The cache saves each join a read.
-const LOCAL_AGE: Duration = Duration::from_millis(250);
 /// How long a read waits for one shard, or for pending work: the other shards must not wait for one that is silent.
 pub(super) const PART_MAX: Duration = Duration::from_secs(1);
 
@@ -46,6 +45,12 @@ pub(super) struct ServerRecord {
 }
 
 impl ServerRecord {
+    pub(super) fn read(answer: &mut Answer) -> AdapterResult<Self> {
+        let mut record = answer.list()?;
+        let (server_id, fields, shards) = (record.text()?, record.fields()?, record.texts()?);
+        Ok(Self { server_id: server_id.parse()?, fields, shards: stored(&shards) })
+    }
+
     /// The name under which a shard counts the rooms of this registration.
     pub(super) fn registration(&self) -> String {
         let epoch = self.fields.get("epoch").map_or("0", String::as_str);
@@ -54,20 +59,23 @@ impl ServerRecord {
 }
 
 impl Core {
-    /// The records of these servers, or of all.
+    /// The records of these servers, or of all, with the pending work and the shards of all.
     pub(super) async fn list(&self, servers: Option<&[&ServerId]>) -> AdapterResult<Listing> {
         let mut call: Arguments = arguments!({ "op": "list" });
         if let Some(servers) = servers {
             call.insert("servers".to_owned(), json!(servers));
         }
         let mut answer = self.servers_call(&call).await?;
-        let servers = answer.list()?.each(|answer| {
-            let mut record = answer.list()?;
-            let (server_id, fields, shards) = (record.text()?, record.fields()?, record.texts()?);
-            Ok(ServerRecord { server_id: server_id.parse()?, fields, shards: stored(&shards) })
-        })?;
+        let servers = answer.list()?.each(ServerRecord::read)?;
         let pending = answer.texts()?.iter().map(|text| Pending::parse(text)).collect::<AdapterResult<_>>()?;
-        Ok(Listing { servers, pending, shards: stored(&answer.texts()?) })
+        let shards = stored(&answer.texts()?);
+        self.note_census(&mut answer)?;
+        Ok(Listing { servers, pending, shards })
+    }
+
+    /// The records of these servers.
+    pub(super) async fn records(&self, servers: &[&ServerId]) -> AdapterResult<Vec<ServerRecord>> {
+        self.servers_call(&arguments!({ "op": "records", "servers": servers })).await?.list()?.each(ServerRecord::read)
     }
 
     /// All servers in any status, in order of their ids. A linearizable read first finishes pending work, so that no
@@ -76,20 +84,20 @@ impl Core {
         let clock = Clock::system();
         let asked_at = clock.boot();
         let mut newest = self.cache.newest.lock().await;
-        // One read serves all callers that asked before it began, and so does its failure: callers do not queue up.
-        let oldest = match consistency {
-            Consistency::Local => asked_at.saturating_sub(LOCAL_AGE),
-            Consistency::Linearizable => asked_at,
-        };
-        if let Some(cached) = newest.as_ref().filter(|cached| cached.read_at >= oldest)
-            && (cached.outcome.is_ok() || cached.read_at >= asked_at)
-        {
+        let age_max = if consistency == Consistency::Local { LOCAL_AGE } else { Duration::ZERO };
+        if let Some(cached) = newest.as_ref().filter(|cached| cached.serves(asked_at, age_max)) {
             return cached.outcome.clone();
         }
         let read_at = clock.boot();
         let outcome = self.read_server_views().await;
         *newest = Some(Cached { read_at, outcome: outcome.clone() });
         outcome
+    }
+
+    pub(super) async fn online_servers(&self, consistency: Consistency) -> AdapterResult<Vec<ServerRegistration>> {
+        let servers = self.server_views(consistency).await?;
+        let all = servers.iter().map(|server| &server.registration);
+        Ok(all.filter(|server| server.status == ServerStatus::Online).cloned().collect())
     }
 
     async fn read_server_views(&self) -> AdapterResult<Arc<Vec<ServerView>>> {
@@ -106,7 +114,8 @@ impl Core {
     /// Records after pending work is finished. If that fails, since a part of Redis does not answer, they are returned
     /// anyway.
     async fn settled_list(&self, servers: Option<&[&ServerId]>) -> AdapterResult<Listing> {
-        let listing = self.list(servers).await?;
+        let mut listing = self.list(servers).await?;
+        listing.pending.retain(|work| servers.is_none_or(|servers| servers.contains(&&work.server)));
         if listing.pending.is_empty() {
             return Ok(listing);
         }
@@ -123,9 +132,7 @@ impl Core {
         let views = servers.into_iter().map(|record| {
             let counts = counts.get(&record.server_id).copied().unwrap_or_default();
             let mut registration = records::server(record.server_id.as_str(), &record.fields)?;
-            registration.room_count = counts.rooms;
-            registration.seat_count = counts.seats;
-            registration.player_count = counts.players;
+            counts.write_to(&mut registration);
             Ok(ServerView { registration, offered: counts.offered })
         });
         views.collect()
@@ -162,6 +169,6 @@ impl Core {
     }
 }
 
-fn stored(names: &[String]) -> Vec<ShardName> {
+pub(super) fn stored(names: &[String]) -> Vec<ShardName> {
     names.iter().map(|name| ShardName::stored(name)).collect()
 }

@@ -40,6 +40,10 @@ impl LoadBalancedRouter {
         self
     }
 
+    fn is_preferred(&self, local: &ServerRegistration) -> bool {
+        self.prefer_local && load(local) < self.local_preference_threshold
+    }
+
     fn ordered<'s>(&self, mut servers: Vec<&'s ServerRegistration>, draw: Draw) -> Vec<&'s ServerRegistration> {
         match self.strategy {
             Strategy::LeastRooms => servers.sort_by_key(|server| (server.room_count, server.seat_count)),
@@ -78,11 +82,7 @@ impl LoadBalancedRouter {
     ) -> Vec<Vec<&'s ServerRegistration>> {
         let eligible = servers.iter().filter(|server| can_take(server, request)).collect();
         let mut ordered = self.ordered(eligible, draw);
-        ordered.sort_by_key(|server| {
-            let is_local =
-                self.prefer_local && server.server_id == *local && load(server) < self.local_preference_threshold;
-            Reverse(is_local)
-        });
+        ordered.sort_by_key(|server| Reverse(server.server_id == *local && self.is_preferred(server)));
         let is_wanted =
             |server: &&ServerRegistration| request.preferences.preferred_server_id.as_ref() == Some(&server.server_id);
         let (wanted, others) = ordered.into_iter().partition(is_wanted);
@@ -122,6 +122,13 @@ impl Router for LoadBalancedRouter {
         }
         tiers.retain(|tier| !tier.is_empty());
         Plan::Nearest(tiers)
+    }
+
+    fn chooses_local(&self, request: &RoutingRequest, local: &ServerRegistration) -> bool {
+        !self.strategy.counts_nearness()
+            && request.preferences.preferred_server_id.is_none()
+            && self.is_preferred(local)
+            && can_take(local, request)
     }
 
     fn wants_round_trips(&self) -> bool {

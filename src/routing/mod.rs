@@ -103,6 +103,13 @@ pub trait Router: Send + Sync + fmt::Debug + 'static {
         Plan::Anywhere(self.candidates(request, servers, local, draw))
     }
 
+    /// Whether the plan is [`Plan::Anywhere`] with `local` first, whatever the other servers are. On Redis such a request
+    /// is first planned with `local` alone, which saves reading the others. Of its counts only `room_count` is set.
+    /// `false` by default.
+    fn chooses_local(&self, _request: &RoutingRequest, _local: &ServerRegistration) -> bool {
+        false
+    }
+
     /// Whether the request needs round trips: if the player gave none, it gets those of the local server.
     /// `false` by default.
     fn wants_round_trips(&self) -> bool {

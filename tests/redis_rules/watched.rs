@@ -136,7 +136,8 @@ async fn make_rooms(adapter: &RedisAdapter, owner: &ServerEpoch, count: usize) {
 async fn no_script_leaves_its_slot_and_no_join_reads_all_rooms() {
     let redis = RedisServer::start(&[]);
     let mut monitor = Monitor::start(redis.port);
-    let options = RedisOptions::new([redis.url()]);
+    // Thousands of calls at once are slow under MONITOR.
+    let options = RedisOptions { call_max: std::time::Duration::from_mins(1), ..RedisOptions::new([redis.url()]) };
     let prefix = options.prefix.clone();
     let adapter = RedisAdapter::new(options);
     adapter.connect().await.unwrap();
@@ -164,12 +165,14 @@ async fn no_script_leaves_its_slot_and_no_join_reads_all_rooms() {
         let seen = monitor.so_far();
         let base = format!("{prefix}{{{}#0}}:", room_type(0));
         let of_join = |one: &&Seen| one.by_script && one.words.get(1).is_some_and(|key| key.starts_with(&base));
-        let asked: Vec<&Seen> = seen.iter().filter(of_join).collect();
+        // The handle's own look for what is due, each second, may fall into it.
+        let is_tick = |call: &Seen| call.words.iter().any(|word| word.contains(r#"\"op\":\"tick\""#));
+        let scripts = seen.chunk_by(|_, next| next.by_script);
+        let asked: Vec<&Seen> = scripts.filter(|script| !is_tick(&script[0])).flatten().filter(of_join).collect();
         for one in &asked {
             assert!(!SCANS.contains(&one.words[0].to_lowercase().as_str()), "{one:?}");
         }
-        // The handle's own look for what is due, each second, may fall into it.
-        costs.push(asked.iter().filter(|one| one.words[0].to_lowercase() != "zrangebyscore").count());
+        costs.push(asked.len());
     }
     assert_eq!(costs[0], costs[1], "a join asks for as much among 2,000 rooms as among 10");
     // What concerns several slots: the end of a server, and what it leaves.

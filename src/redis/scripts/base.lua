@@ -84,8 +84,13 @@ local function event(kind, server_id, room_id, payload)
   return json
 end
 
-local function announce(kind, server_id, room_id, payload)
-  redis.call('PUBLISH', call.channel, event(kind, server_id, room_id, payload))
+-- Publishes on the channel of all events. The mark tells handles that get it on another channel too to skip it here.
+local function publish_to_all(json)
+  redis.call('PUBLISH', call.channel, string.sub(json, 1, -2) .. ',"routed":true}')
+end
+
+local function publish_to_fleet(message)
+  redis.call('PUBLISH', call.channel .. ':fleet', message)
 end
 
 local function reason_payload(server_id, reason)
@@ -147,6 +152,9 @@ local function at_most(a, b)
   return a <= b
 end
 
+-- A script may replace this. It runs after the operation, also after a refusal.
+local conclude = function() end
+
 -- Runs the operation. If it must not run twice, the caller sends a name for the call in `once`: the reply is kept for
 -- a minute, and a repetition gets the same reply.
 local function answer(run)
@@ -156,6 +164,7 @@ local function answer(run)
     return cjson.decode(before)
   end
   local fine, reply = pcall(run)
+  conclude()
   if not fine then
     if type(reply) == 'table' and reply.refusal then
       return reply.refusal

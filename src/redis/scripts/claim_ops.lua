@@ -78,19 +78,23 @@ local PASSED_OVER_MAX = 1000
 
 -- The first rooms of an index that the claimant may try to run, each with its score. A room is read as a whole only if
 -- it has failed before.
-local function waiting(index, claimant)
-  local last, allowed = call.limit + PASSED_OVER_MAX - 1, {}
-  local entries = redis.call('ZRANGE', base .. index, 0, last, 'WITHSCORES')
-  for i = 1, #entries, 2 do
-    if #allowed >= 2 * call.limit then
-      break
+local function waiting(index, claimant, limit)
+  local allowed, first, page = {}, 0, limit
+  repeat
+    local entries = redis.call('ZRANGE', base .. index, first, first + page - 1, 'WITHSCORES')
+    for i = 1, #entries, 2 do
+      local room_id = id_of(entries[i])
+      local failed = redis.call('HEXISTS', room_key(room_id), 'f_count') == 1
+      if not failed or may_try(read_room(room_id), claimant) then
+        allowed[#allowed + 1], allowed[#allowed + 2] = entries[i], entries[i + 1]
+      end
+      if #allowed == 2 * limit then
+        return allowed
+      end
     end
-    local room_id = id_of(entries[i])
-    local failed = redis.call('HEXISTS', room_key(room_id), 'f_count') == 1
-    if not failed or may_try(read_room(room_id), claimant) then
-      allowed[#allowed + 1], allowed[#allowed + 2] = entries[i], entries[i + 1]
-    end
-  end
+    local is_last = first > 0 or #entries < 2 * page
+    first, page = limit, PASSED_OVER_MAX
+  until is_last
   return allowed
 end
 
@@ -125,20 +129,21 @@ local function ownerless()
   if claimant.status ~= 'online' then
     return { 'OK', text(now), {}, {}, '0', {} }
   end
+  redis.call('SADD', base .. 'claimants', call.caller)
   local count = redis.call('ZCARD', base .. 'orphaned') + redis.call('ZCARD', base .. 'parked')
-  local orphaned, parked = waiting('orphaned', claimant), waiting('parked', claimant)
-  local failed = waiting('failed', claimant)
+  local orphaned, parked = waiting('orphaned', claimant, call.listed), waiting('parked', claimant, call.listed)
+  local failed = waiting('failed', claimant, call.listed)
   return { 'OK', text(now), orphaned, append(parked, failed), text(count + #failed / 2), unused_names() }
 end
 
--- Claims the rooms in `call.rooms` that still have no owner, as far as the claimant's capacity allows.
-local function claim_these()
+-- Claims those of the rooms that still have no owner, as far as the claimant's capacity allows.
+local function claim_rooms(room_ids)
   local claimant = present(call.caller, call.epoch)
   local left, taken = 0, {}
-  if claimant.status == 'online' then
+  if claimant.status == 'online' and #room_ids > 0 then
     left = rooms_left(call.caller, claimant)
   end
-  for _, room_id in ipairs(call.rooms) do
+  for _, room_id in ipairs(room_ids) do
     local room = left > 0 and read_room(room_id)
     if room and not room.owner and room.standing ~= 'lost' and may_try(room, claimant) then
       take_over(room, call.caller, claimant)
@@ -149,7 +154,39 @@ local function claim_these()
   return { 'OK', taken }
 end
 
-local operations = { offer = offer, claim = claim, ownerless = ownerless, claim_these = claim_these }
+local function claim_these()
+  return claim_rooms(call.rooms)
+end
+
+-- The most rooms that one claim takes in a large fleet: heartbeats wait while hundreds of servers claim at once.
+local SHARE_MAX = 16
+
+-- A server's share in a large fleet, from this shard's counts alone. It may fill up to the average of all claimants. The
+-- others may be full, so that level doubles with each `call.share_ms` that the oldest room has waited.
+local function share_of(claimant, since)
+  local claimants = math.max(redis.call('SCARD', base .. 'claimants'), 1)
+  local average = math.ceil(redis.call('ZCARD', base .. 'rooms') / claimants)
+  local level = average * 2 ^ math.min(math.floor(math.max(now - since, 0) / call.share_ms), 32)
+  return math.min(level - redis.call('ZCARD', base .. 'of:' .. registration(call.caller, claimant.epoch)), SHARE_MAX)
+end
+
+-- Chooses and claims in one step, so that servers which claim at the same time get different rooms.
+local function claim_share()
+  local claimant, room_ids = present(call.caller, call.epoch), {}
+  for _, index in ipairs({ 'orphaned', 'parked', 'failed' }) do
+    local since = waiting(index, claimant, 1)[2]
+    local wanted = since and math.min(share_of(claimant, tonumber(since)), call.limit) - #room_ids or 0
+    local entries = wanted > 0 and waiting(index, claimant, wanted) or {}
+    for i = 1, #entries, 2 do
+      room_ids[#room_ids + 1] = id_of(entries[i])
+    end
+  end
+  return claim_rooms(room_ids)
+end
+
+local operations = {
+  offer = offer, claim = claim, ownerless = ownerless, claim_these = claim_these, claim_share = claim_share,
+}
 
 return answer(function()
   expire_due()

@@ -9,7 +9,7 @@ local function dispose(room, reason)
   end
   remove_room(room)
   local owner = room.owner or room.last
-  announce('room:disposed', owner, room.id, reason_payload(owner, reason))
+  announce('room:disposed', owner, room, reason_payload(owner, reason))
 end
 
 local function no_migration(changes)
@@ -89,7 +89,7 @@ local function take_over(room, claimant_id, claimant)
   change_room(room, changes)
   if from ~= claimant_id then
     local payload = '{"fromServer":' .. (from and quote(from) or 'null') .. ',"toServer":' .. quote(claimant_id) .. '}'
-    room_event('room:migrated', room, payload)
+    announce_widely('room:migrated', claimant_id, room, payload)
   end
 end
 

@@ -53,10 +53,10 @@ local function update()
     change_room(room, changes)
   end
   if call.locked and call.locked ~= locked_before then
-    announce(call.locked == '1' and 'room:locked' or 'room:unlocked', owner, room.id, '{}')
+    announce(call.locked == '1' and 'room:locked' or 'room:unlocked', owner, room, '{}')
   end
   if call.meta or call.max or call.state then
-    announce('room:updated', owner, room.id, '{}')
+    announce('room:updated', owner, room, '{}')
   end
   return { 'OK' }
 end
@@ -80,7 +80,7 @@ local function park_failed()
   settle_seats(room, SEATS_KEPT_MS)
   give_time_to_return(room, SEATS_KEPT_MS)
   leave_owner(room, 'parked', failure)
-  announce('room:updated', owner, room.id, '{"reason":' .. quote(call.reason) .. '}')
+  announce_widely('room:updated', owner, room, '{"reason":' .. quote(call.reason) .. '}')
   return { 'OK' }
 end
 
@@ -92,7 +92,7 @@ local function retry()
   elseif room.f_count then
     -- The reason stays until the room runs: so it does not expire meanwhile.
     change_room(room, { f_count = '0', f_tried = ',', f_release = '0' })
-    announce('room:updated', nil, room.id, '{}')
+    announce('room:updated', nil, room, '{}')
   end
   return { 'OK' }
 end
@@ -134,7 +134,7 @@ local function message()
   end
   local json = '{"type":"room:message","serverId":' .. quote(room.owner) .. ',"roomId":' .. quote(room.id)
   json = json .. ',"payload":' .. ARGV[2] .. ',"timestamp":' .. text(now) .. '}'
-  redis.call('PUBLISH', call.channel .. ':' .. copy.node, json)
+  send_to_node(copy.node, '', json)
   return { 'OK' }
 end
 

@@ -22,22 +22,6 @@ local SPEC = { 'max', 'grace', 'meta' }
 -- How often a room may be claimed in vain before only a newer release may try.
 local ATTEMPTS_MAX = 3
 
-local servers = {}
-
--- This shard's copy of a server's record; an empty table if it has none.
-local function server_copy(server_id)
-  local copy = servers[server_id]
-  if not copy then
-    copy = read_hash(base .. 'server:' .. server_id) or {}
-    servers[server_id] = copy
-  end
-  return copy
-end
-
-local function registration(server_id, epoch)
-  return server_id .. '@' .. epoch
-end
-
 local function room_key(room_id)
   return base .. 'room:' .. room_id
 end
@@ -123,16 +107,25 @@ local function place_of(room)
   return place
 end
 
+local function note_load(index)
+  local reg = string.match(index, '^of:(.*)') or string.match(index, '^offered:(.*)')
+  if reg then
+    changed_loads[reg] = true
+  end
+end
+
 local function move(room, before, after)
   local member = member_of(room)
   for index in pairs(before) do
     if not after[index] then
       redis.call('ZREM', base .. index, member)
+      note_load(index)
     end
   end
   for index, score in pairs(after) do
     if before[index] ~= score then
       redis.call('ZADD', base .. index, text(score), member)
+      note_load(index)
     end
   end
 end
@@ -149,9 +142,11 @@ local function recount(old_reg, old_seats, old_players, reg, seats, players)
   local function add(to, more_seats, more_players)
     if to and more_seats ~= 0 then
       redis.call('HINCRBY', base .. 'count:' .. to, 'seats', more_seats)
+      changed_loads[to] = true
     end
     if to and more_players ~= 0 then
       redis.call('HINCRBY', base .. 'count:' .. to, 'players', more_players)
+      changed_loads[to] = true
     end
   end
   if old_reg == reg then
@@ -164,6 +159,7 @@ end
 
 -- Changes fields of a room, and updates its indexes, counts and deadline.
 local function change_room(room, changes)
+  note_parties(room)
   local before, due_before = place_of(room), deadline_of(room)
   local old_reg, old_seats, old_players = counts_of(room)
   write_hash(room_key(room.id), room, changes)
@@ -208,7 +204,7 @@ local function remove_room(room)
 end
 
 local function room_event(kind, room, payload)
-  announce(kind, room.owner, room.id, payload)
+  announce(kind, room.owner, room, payload)
 end
 
 -- A room as part of a reply.

@@ -79,7 +79,7 @@ local function put_seat(room, seat_id, new)
 end
 
 local function player_event(kind, room, seat)
-  room_event(kind, room, '{"playerId":' .. quote(seat.player) .. '}')
+  announce_to_all(kind, room.owner, room, '{"playerId":' .. quote(seat.player) .. '}')
 end
 
 -- Frees a seat. If a player had joined, it has left the room now.

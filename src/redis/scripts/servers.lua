@@ -1,4 +1,4 @@
--- The records of the servers, all in one slot: there are few, and no join reads them.
+-- The records of the servers, all in one slot.
 --
 --   row:ID     hash    the record: epoch, version, status, node, seen, by, and what the server registered
 --   all        zset    server ids in order
@@ -6,7 +6,9 @@
 --   offline    zset    offline servers, by the time when they are deleted
 --   at:ID      set     the shards that have, or had, a copy of the record
 --   shards     set     every shard
---   called     string  the time of the last call
+--   called     string  the time of the last call, with CALLED_MARK unless a handle of format 5 made it
+--   legacy     string  exists while handles of format 5 use the registry
+--   changed    zset    server ids by the stamp of their record's last change or deletion, for OFFLINE_MS
 --   pending    hash    notes of work that is still to be done in the shards: sweeps, which remove the rooms of an
 --                      ended registration from it, and copies of changed records. Whoever finds a note finishes
 --                      the work; whoever removes the note publishes its event.
@@ -21,7 +23,13 @@ local function record_key(server_id)
   return base .. 'row:' .. server_id
 end
 
+local function note_change(server_id)
+  redis.call('ZREMRANGEBYSCORE', base .. 'changed', '-inf', text(now_us - OFFLINE_MS * 1000))
+  redis.call('ZADD', base .. 'changed', text(stamp()), server_id)
+end
+
 local function write_record(server_id, record, changes)
+  note_change(server_id)
   changes.version = text(tonumber(record.version or '0') + 1)
   write_hash(record_key(server_id), record, changes)
 end
@@ -105,11 +113,35 @@ local function forget(server_id)
   end
 end
 
--- After a time in which nobody could call, every lease begins anew: no server could renew its own. Each handle calls at
--- least four times in a lease.
-local function forgive_silence()
-  local last = tonumber(redis.call('GET', base .. 'called') or text(now))
-  redis.call('SET', base .. 'called', text(now))
+-- Handles of format 5 announce themselves nowhere, but each writes `called` at least once a second, without this mark.
+-- They read the marked value as the same number.
+local CALLED_MARK = '.0'
+local LEGACY_MS = 10000
+local has_legacy
+
+-- Records this call, and returns the time of the one before.
+local function note_call()
+  local called, legacy = unpack(redis.call('MGET', base .. 'called', base .. 'legacy'))
+  redis.call('SET', base .. 'called', text(now) .. CALLED_MARK)
+  has_legacy = legacy
+  if called and string.sub(called, -#CALLED_MARK) ~= CALLED_MARK then
+    has_legacy = true
+    redis.call('SET', base .. 'legacy', '1', 'PX', LEGACY_MS)
+    if not legacy then
+      publish_to_fleet('legacy')
+    end
+  end
+  return called and tonumber(called) or now
+end
+
+-- How many servers have a lease, and whether there are handles of format 5.
+local function census()
+  return { text(redis.call('ZCARD', base .. 'leases')), has_legacy and '1' or '0' }
+end
+
+-- After a time in which nobody could call, every lease begins anew: no server could renew its own. Each server calls at
+-- least three times in a lease.
+local function forgive_silence(last)
   -- Tests that set the clock let it jump.
   if call.now or now - last <= call.ttl_ms / 2 then
     return
@@ -122,7 +154,7 @@ local function forgive_silence()
   end
 end
 
--- Takes servers offline whose leases have ended, and deletes those that were offline for OFFLINE_MS.
+-- Takes servers offline whose leases have ended.
 local function expire_servers()
   for _, server_id in ipairs(redis.call('ZRANGEBYSCORE', base .. 'leases', '-inf', text(now), 'LIMIT', 0, 100)) do
     local record = read_hash(record_key(server_id))
@@ -132,6 +164,10 @@ local function expire_servers()
       redis.call('ZREM', base .. 'leases', server_id)
     end
   end
+end
+
+-- Deletes the servers that were offline for OFFLINE_MS.
+local function forget_servers()
   for _, server_id in ipairs(redis.call('ZRANGEBYSCORE', base .. 'offline', '-inf', text(now), 'LIMIT', 0, 100)) do
     forget(server_id)
   end
@@ -197,6 +233,7 @@ local function unregister()
     pend_sweep(call.caller, record, record.status ~= 'offline' and 'unregistered' or nil, true)
     redis.call('HDEL', base .. 'pending', 'copy:' .. call.caller)
     redis.call('DEL', record_key(call.caller))
+    note_change(call.caller)
     for _, index in ipairs({ 'all', 'leases', 'offline' }) do
       redis.call('ZREM', base .. index, call.caller)
     end
@@ -217,13 +254,15 @@ end
 
 -- A server whose lease has ended gets ServerUnknown, whatever epoch it sends: it must register again.
 local function heartbeat()
-  if redis.call('HGET', record_key(call.caller), 'status') == 'offline' then
+  local status, epoch = unpack(redis.call('HMGET', record_key(call.caller), 'status', 'epoch'))
+  if not status or status == 'offline' then
     reject('ServerUnknown', quote(call.caller))
+  elseif epoch ~= call.epoch then
+    refuse('FENCED', epoch)
   end
-  present_record()
   renew_lease(call.caller)
   redis.call('HSET', record_key(call.caller), 'seen', text(now))
-  return { 'OK' }
+  return { 'OK', census() }
 end
 
 local function present()
@@ -246,14 +285,32 @@ local function with_places(server_id)
   return record and { server_id, flat(record), redis.call('SMEMBERS', base .. 'at:' .. server_id) } or nil
 end
 
--- Records with the shards that have copies of them, all pending work, and all shards.
-local function list()
-  local ids = call.servers or redis.call('ZRANGE', base .. 'all', 0, -1)
-  local records = {}
+local function records_of(ids)
+  local found = {}
   for _, server_id in ipairs(ids) do
-    records[#records + 1] = with_places(server_id)
+    found[#found + 1] = with_places(server_id)
   end
-  return { 'OK', records, redis.call('HVALS', base .. 'pending'), redis.call('SMEMBERS', base .. 'shards') }
+  return found
+end
+
+-- Records with the shards that have copies of them.
+local function records()
+  return { 'OK', records_of(call.servers) }
+end
+
+-- The same with all pending work and all shards.
+local function list()
+  local found = records_of(call.servers or redis.call('ZRANGE', base .. 'all', 0, -1))
+  return { 'OK', found, redis.call('HVALS', base .. 'pending'), redis.call('SMEMBERS', base .. 'shards'), census() }
+end
+
+-- The slot's stamp, the servers that have changed after `call.since` (without it: all that have a lease), their records,
+-- and all shards.
+local function changes()
+  local ids = call.since and redis.call('ZRANGEBYSCORE', base .. 'changed', '(' .. call.since, '+inf')
+    or redis.call('ZRANGE', base .. 'leases', 0, -1)
+  local clock = redis.call('GET', base .. 'clock') or '0'
+  return { 'OK', clock, ids, records_of(ids), redis.call('SMEMBERS', base .. 'shards') }
 end
 
 -- What a handle needs to finish pending work: the current record, and the shards for its copies.
@@ -261,6 +318,11 @@ local function pending()
   local server = with_places(call.caller)
   local at = redis.call('SMEMBERS', base .. 'at:' .. call.caller)
   return { 'OK', server and server[2] or {}, at }
+end
+
+local function announce(json)
+  publish_to_all(json)
+  publish_to_fleet(json)
 end
 
 -- Called when all shards are swept: removes the note and publishes its event.
@@ -271,7 +333,7 @@ local function swept()
     redis.call('HDEL', base .. 'pending', name)
     work = cjson.decode(work)
     if work.event then
-      redis.call('PUBLISH', call.channel, work.event)
+      announce(work.event)
     end
     repeat_later(work)
     forget_places(call.caller)
@@ -287,7 +349,7 @@ local function copied()
   if work and work.epoch == call.epoch and work.version == call.version then
     redis.call('HDEL', base .. 'pending', name)
     for _, json in ipairs(work.events) do
-      redis.call('PUBLISH', call.channel, json)
+      announce(json)
     end
   end
   return { 'OK' }
@@ -296,17 +358,20 @@ end
 -- The number of shards per type is the same for all servers and never changes: rooms are found by it.
 local function agree()
   redis.call('SET', base .. 'shards_per_type', call.shards_per_type, 'NX')
-  return { 'OK', redis.call('GET', base .. 'shards_per_type') }
+  return { 'OK', redis.call('GET', base .. 'shards_per_type'), census() }
 end
 
 local operations = {
   register = register, unregister = unregister, update = update, heartbeat = heartbeat, locate = locate, present = present,
-  list = list, pending = pending, swept = swept, copied = copied, agree = agree,
+  list = list, records = records, changes = changes, pending = pending, swept = swept, copied = copied, agree = agree,
 }
 
 return answer(function()
-  forgive_silence()
+  forgive_silence(note_call())
   expire_servers()
-  repeat_sweeps()
+  if call.op ~= 'heartbeat' then
+    forget_servers()
+    repeat_sweeps()
+  end
   return operations[call.op]()
 end)

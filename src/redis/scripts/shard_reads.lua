@@ -25,6 +25,12 @@ local function index()
   end
   local copy = server_copy(call.server)
   local reg = registration(call.server, copy.epoch or '0')
+  if not call.offered and copy.epoch and copy.status ~= 'offline' then
+    -- Scripts of format 5 do not write `loads`. Each server lists its rooms regularly, which repairs its entry.
+    if (redis.call('HGET', base .. 'loads', reg) or '0 0 0 0') ~= table.concat(load_of(reg), ' ') then
+      changed_loads[reg] = true
+    end
+  end
   return (call.offered and 'offered:' or 'of:') .. reg
 end
 
@@ -43,13 +49,22 @@ end
 local function counts()
   local list = {}
   for _, reg in ipairs(call.registrations) do
-    local sums = redis.call('HMGET', base .. 'count:' .. reg, 'seats', 'players')
-    list[#list + 1] = {
-      text(redis.call('ZCARD', base .. 'of:' .. reg)), sums[1] or '0', sums[2] or '0',
-      text(redis.call('ZCARD', base .. 'offered:' .. reg)),
-    }
+    list[#list + 1] = load_of(reg)
   end
   return { 'OK', list }
+end
+
+-- The shard's stamp, and the registrations whose load has changed after `call.since`, each with its load.
+local function loads()
+  local list, regs = {}, redis.call('ZRANGEBYSCORE', base .. 'changed', '(' .. call.since, '+inf')
+  -- `unpack` fails on long lists.
+  for first = 1, #regs, 1000 do
+    for i, load in ipairs(redis.call('HMGET', base .. 'loads', unpack(regs, first, math.min(first + 999, #regs)))) do
+      list[#list + 1] = (load or '0 0 0 0') .. ' ' .. regs[first + i - 1]
+    end
+  end
+  -- What this call has expired is recorded after this reply is made, under this call's stamp.
+  return { 'OK', stamped and text(stamped - 1) or redis.call('GET', base .. 'clock') or '0', list }
 end
 
 -- How many rooms a registration has up to a room number: that room and the older ones.
@@ -63,9 +78,20 @@ local function totals()
   return { 'OK', text(rooms), text(failed), players }
 end
 
--- Does nothing more than every script does first: handle the deadlines that have passed.
-local function tick()
+-- "some" lasts longer and is never replaced, so a report that is out of date cannot silence a new subscriber.
+local function set_audience()
+  if call.audience == 'some' then
+    redis.call('SET', base .. 'audience', 'some', 'PX', 15000)
+  elseif call.audience == 'none' and redis.call('GET', base .. 'audience') ~= 'some' then
+    redis.call('SET', base .. 'audience', 'none', 'PX', 5000)
+  end
   return { 'OK' }
+end
+
+-- Like every script, it handles the passed deadlines first.
+local function tick()
+  ask_for_claims()
+  return set_audience()
 end
 
 -- The players with a seat in a room, joined or away.
@@ -79,7 +105,10 @@ local function players()
   return { 'OK', list }
 end
 
-local operations = { room = room, players = players, find = find, rooms = rooms, counts = counts, older = older, totals = totals, tick = tick }
+local operations = {
+  room = room, players = players, find = find, rooms = rooms, counts = counts, loads = loads, older = older,
+  totals = totals, audience = set_audience, tick = tick,
+}
 
 return answer(function()
   expire_due()

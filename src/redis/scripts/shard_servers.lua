@@ -59,10 +59,13 @@ local function sweep()
   end
   if server_copy(call.caller).epoch == call.epoch then
     redis.call('PEXPIRE', base .. 'server:' .. call.caller, FORGET_MS)
+    redis.call('SREM', base .. 'claimants', call.caller)
   end
   local reg = registration(call.caller, call.epoch)
   withdraw_offers(reg, true)
-  local members = redis.call('ZRANGE', base .. 'of:' .. reg, 0, CHUNK - 1)
+  -- Sweeps that are sent together share a chunk: heartbeats wait while they run.
+  local chunk = math.ceil(CHUNK / call.together)
+  local members = redis.call('ZRANGE', base .. 'of:' .. reg, 0, chunk - 1)
   for _, member in ipairs(members) do
     local room = read_room(id_of(member))
     if call.dispose then
@@ -71,8 +74,11 @@ local function sweep()
       orphan(room)
     end
   end
-  if #members < CHUNK then
+  if #members < chunk then
     redis.call('DEL', base .. 'count:' .. reg)
+    redis.call('HDEL', base .. 'loads', reg)
+    redis.call('ZREM', base .. 'changed', reg)
+    changed_loads[reg] = nil
     return { 'OK', '' }
   end
   return { 'OK', 'more' }

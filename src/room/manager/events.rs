@@ -11,7 +11,7 @@ use super::{
     reconcile::PERIOD,
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, EventFilter, EventItem},
+    adapter::{AdapterError, AdapterResult, CLAIM_REQUEST, Consistency, EventItem, own_events},
     model::{DistributedEvent, EventKind, EventPayload, RoomId},
     room::migration::FORWARDED,
 };
@@ -19,7 +19,7 @@ use crate::{
 impl Inner {
     pub(super) async fn follow_events(self: Arc<Self>) {
         while !self.cancel.is_cancelled() {
-            match self.adapter.subscribe(EventFilter::All, None).await {
+            match own_events(self.adapter.as_ref()).await {
                 Ok(mut events) => {
                     // The comparison finds what happened before the subscription.
                     self.wake.notify_one();
@@ -88,7 +88,9 @@ impl Inner {
                     }
                 }
             }
-            (EventKind::ServerOffline, _) => self.wake.notify_one(),
+            // A remote registry asks only as many servers as it needs.
+            (EventKind::ServerOffline, _) if self.adapter.remote_registry().is_none() => self.wake.notify_one(),
+            (EventKind::Custom(kind), _) if kind == CLAIM_REQUEST => self.claim_now.notify_one(),
             (EventKind::Custom(kind), _) if kind == KICK => {
                 if let EventPayload::Json(request) = &event.payload {
                     self.carry_out_kick(request);
@@ -96,6 +98,16 @@ impl Inner {
             }
             _ => {}
         }
+        if self.lacks_room_of(event) {
+            self.compare_soon();
+        }
+    }
+
+    /// Whether the event gives this server a room that does not run here.
+    fn lacks_room_of(&self, event: &DistributedEvent) -> bool {
+        matches!(event.kind, EventKind::RoomCreated | EventKind::RoomMigrated)
+            && event.server_id.as_ref() == Some(&self.options.server_id)
+            && event.room_id.as_ref().is_some_and(|room_id| self.table.room(room_id).is_none())
     }
 
     /// Claims a room that is offered to this server.

@@ -17,11 +17,11 @@ use super::{
     seats::{Found, Seeker},
 };
 use crate::{
-    adapter::{AdapterError, Consistency},
+    adapter::{AdapterError, AdapterResult, Consistency, ServerList},
     clock::millis,
     model::{
-        Metadata, NewRoom, PlayerId, Preferences, RoomId, RoomQuery, RoomRegistration, RoomType, RoutingRequest,
-        SeatId, SeatRelease, SeatTarget, ServerEpoch, ServerId,
+        Metadata, NewRoom, PlayerId, Preferences, RoomId, RoomQuery, RoomRegistration, RoomType, RoomTypeSpec,
+        RoutingRequest, SeatId, SeatRelease, SeatTarget, ServerEpoch, ServerId,
     },
     registry::Rejection,
     room::{GroupRequest, GroupSeats, JoinError, token::SessionToken},
@@ -185,30 +185,44 @@ impl Inner {
     ) -> Result<RoomRegistration, JoinError> {
         let too_long = || JoinError::Invalid(format!("room type {room_type} has too long a name for private rooms"));
         let registered = if is_private { room_type.private().ok_or_else(too_long)? } else { room_type.clone() };
-        let servers = self.adapter.servers(Consistency::Local).await.map_err(|error| refusal(&error))?;
         let request = RoutingRequest {
             room_type: Some(registered.clone()),
             preferences: preferences.clone(),
             // Nobody in particular: the router only looks at the preferences.
             ..RoutingRequest::new(PlayerId::new("new-room").map_err(|error| JoinError::Internal(error.to_string()))?)
         };
-        let candidates: Vec<ServerId> = match self.plan(request, &servers) {
+        let room_id = is_private.then(|| RoomId::new(format!("{room_type}-{}", code()))).transpose();
+        let room = NewRoom {
+            room_id: room_id.map_err(|_| too_long())?,
+            options: options_text(options),
+            ..NewRoom::new(registered, RoomTypeSpec::default())
+        };
+        let register = |plan, servers| async {
+            let placed = self.register_on_first(plan, servers, &room, metadata).await?;
+            placed.ok_or_else(|| Rejection::NoCapacity(room_type.clone()).into())
+        };
+        self.place(&request, register).await
+    }
+
+    /// Registers a room on the first server of the plan that takes it, with that server's settings and this metadata.
+    async fn register_on_first(
+        &self,
+        plan: Plan,
+        servers: ServerList,
+        room: &NewRoom,
+        metadata: &Metadata,
+    ) -> AdapterResult<Option<RoomRegistration>> {
+        let candidates: Vec<ServerId> = match plan {
             Plan::Anywhere(candidates) => candidates,
             Plan::Nearest(tiers) => tiers.concat(),
         };
         let candidates = candidates.iter().filter_map(|id| servers.iter().find(|server| server.server_id == *id));
-        let options = options_text(options);
         for server in candidates {
-            let mut spec = server.room_types.get(&registered).cloned().unwrap_or_default();
+            let mut spec = server.room_types.get(&room.room_type).cloned().unwrap_or_default();
             spec.metadata = spec.metadata.entries().clone().into_iter().chain(metadata.entries().clone()).collect();
-            let room_id = is_private.then(|| RoomId::new(format!("{room_type}-{}", code()))).transpose();
-            let room = NewRoom {
-                room_id: room_id.map_err(|_| too_long())?,
-                options: options.clone(),
-                ..NewRoom::new(registered.clone(), spec)
-            };
-            match self.adapter.register_room(&server.server_epoch(), room).await {
-                Ok(record) => return Ok(record),
+            let room_id = room.room_id.as_ref().map(with_new_code).transpose()?;
+            match self.adapter.register_room(&server.server_epoch(), NewRoom { room_id, spec, ..room.clone() }).await {
+                Ok(record) => return Ok(Some(record)),
                 // That server has changed meanwhile: the next one.
                 Err(
                     AdapterError::Fenced { .. }
@@ -216,13 +230,10 @@ impl Inner {
                         Rejection::ServerFull(_) | Rejection::ServerDraining(_) | Rejection::ServerUnknown(_),
                     ),
                 ) => {}
-                Err(error) => return Err(refusal(&error)),
+                Err(error) => return Err(error),
             }
         }
-        if servers.iter().any(|server| server.room_types.contains_key(&registered)) {
-            return Err(refusal(&AdapterError::Rejected(Rejection::NoCapacity(room_type.clone()))));
-        }
-        Err(JoinError::NotFound(format!("room type {room_type} is not served by any server")))
+        Ok(None)
     }
 
     /// Removes a room that was placed in vain. While the backend is away, it goes on trying in the background: a public room
@@ -256,4 +267,10 @@ fn free_seats(room: &RoomRegistration) -> usize {
 
 fn code() -> String {
     (0..CODE_LENGTH).map(|_| char::from(CODE_LETTERS[random_range(0..CODE_LETTERS.len())])).collect()
+}
+
+/// A private room's id with another code: on Redis a failed attempt keeps its id reserved for a while.
+fn with_new_code(room_id: &RoomId) -> AdapterResult<RoomId> {
+    let (room_type, _) = room_id.as_str().rsplit_once('-').unwrap_or_default();
+    Ok(RoomId::new(format!("{room_type}-{}", code()))?)
 }

@@ -105,9 +105,13 @@ impl Inner {
             };
             RoomActor::new(room, context, task_handle, services, inlets).run(start).await;
             let starts_again = matches!(exit.core.ended.get(), Some(Ended::Panicked(_)));
+            let is_orderly = matches!(exit.core.ended.get(), Some(Ended::Disposed(_) | Ended::Moved(_)));
             drop(exit);
-            if starts_again && let Some(manager) = manager.upgrade() {
-                manager.wake.notify_one();
+            match manager.upgrade() {
+                Some(manager) if starts_again => manager.wake.notify_one(),
+                // The registry may still list the room here.
+                Some(manager) if !is_orderly => manager.compare_soon(),
+                _ => {}
             }
         };
         (handle, move || tasks.spawn(task).abort_handle())

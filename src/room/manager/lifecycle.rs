@@ -157,7 +157,9 @@ impl Inner {
                 let server = ServerEpoch { server_id: options.server_id.clone(), epoch };
                 let lease = self.renew(&server).await?;
                 // Local reads may still lack this server, and its first players would be sent away.
-                self.adapter.servers(Consistency::Linearizable).await?;
+                if self.adapter.remote_registry().is_none() {
+                    self.adapter.servers(Consistency::Linearizable).await?;
+                }
                 Ok((server, lease))
             };
             match registered.await {

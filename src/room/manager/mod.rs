@@ -118,6 +118,10 @@ struct Inner {
     release_writer: Mutex<Option<ReleaseWriter>>,
     /// Starts the next comparison with the registry at once.
     wake: Notify,
+    /// Makes a comparison due within a second, however large the fleet is.
+    comparison_due: AtomicBool,
+    /// Starts a claim of rooms that have no owner.
+    claim_now: Notify,
     /// Signals that a room moved or ended, or that a server went offline.
     handovers: watch::Sender<()>,
     /// Sends the next heartbeat at once: the registration may be over.
@@ -160,6 +164,8 @@ impl DistributedRoomManager {
             server,
             release_writer: Mutex::new(Some(release_writer)),
             wake: Notify::new(),
+            comparison_due: AtomicBool::new(false),
+            claim_now: Notify::new(),
             handovers: watch::Sender::new(()),
             heartbeat_now: Notify::new(),
             draining: tokio::sync::Mutex::default(),

@@ -1,14 +1,66 @@
 //! Asks the router which servers may run a player's room.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
-use super::Inner;
+use super::{Inner, refusal::refusal};
 use crate::{
-    model::{RoomType, RoundTrips, RoutingRequest, ServerId, ServerRegistration, ServerStatus},
+    adapter::{AdapterError, AdapterResult, Freshness, ServerList, server_list},
+    model::{NewServer, RoomType, RoundTrips, RoutingRequest, ServerId, ServerRegistration, ServerStatus},
+    registry::Rejection,
+    room::JoinError,
     routing::{Draw, Plan},
 };
 
 impl Inner {
+    /// Calls `attempt` with the router's plan and the servers behind it. Where reading servers costs requests, it begins
+    /// with the cheapest list, and takes the next one after `NoCapacity`: this server alone, cached counts, current counts.
+    pub(super) async fn place<T, F: Future<Output = AdapterResult<T>>>(
+        &self,
+        request: &RoutingRequest,
+        attempt: impl Fn(Plan, ServerList) -> F,
+    ) -> Result<T, JoinError> {
+        let mut later: &[Freshness] = &[];
+        let mut servers = if self.adapter.remote_registry().is_none() {
+            self.server_list(Freshness::Current).await?
+        } else if let Some(own) = self.own_record().filter(|own| self.options.router.chooses_local(request, own)) {
+            later = &[Freshness::Cached, Freshness::Current];
+            Arc::new(vec![own])
+        } else {
+            later = &[Freshness::Current];
+            self.server_list(Freshness::Cached).await?
+        };
+        let mut outcome = attempt(self.plan(request.clone(), &servers), Arc::clone(&servers)).await;
+        for freshness in later {
+            if !matches!(outcome, Err(AdapterError::Rejected(Rejection::NoCapacity(_)))) {
+                break;
+            }
+            let next = self.server_list(*freshness).await?;
+            if !Arc::ptr_eq(&next, &servers) {
+                servers = next;
+                outcome = attempt(self.plan(request.clone(), &servers), Arc::clone(&servers)).await;
+            }
+        }
+        outcome.map_err(|error| match error {
+            AdapterError::Rejected(Rejection::NoCapacity(room_type)) => no_server(request, room_type, &servers),
+            error => refusal(&error),
+        })
+    }
+
+    pub(super) async fn server_list(&self, freshness: Freshness) -> Result<ServerList, JoinError> {
+        server_list(self.adapter.as_ref(), freshness).await.map_err(|error| refusal(&error))
+    }
+
+    /// This server's record, from what it knows itself.
+    fn own_record(&self) -> Option<ServerRegistration> {
+        let epoch = self.server.borrow().as_ref()?.epoch;
+        let server = NewServer { room_types: self.room_types(), ..self.options.registration() };
+        let room_count = u32::try_from(self.table.len()).unwrap_or(u32::MAX);
+        Some(ServerRegistration { room_count, ..ServerRegistration::new(&server, epoch, 0) })
+    }
+
     /// The servers that may run a player's room, as the router orders them.
     pub(super) fn plan(&self, mut request: RoutingRequest, servers: &[ServerRegistration]) -> Plan {
         let (router, own) = (&self.options.router, &self.options.server_id);
@@ -24,6 +76,15 @@ impl Inner {
         let own = (self.options.server_id.as_str().to_owned(), Duration::ZERO);
         self.adapter.round_trips().into_iter().chain([own]).collect()
     }
+}
+
+/// Why no server takes a new room: all are full, or none serves the type.
+fn no_server(request: &RoutingRequest, room_type: RoomType, servers: &[ServerRegistration]) -> JoinError {
+    let registered = request.room_type.as_ref().unwrap_or(&room_type);
+    if servers.iter().any(|server| server.room_types.contains_key(registered)) {
+        return refusal(&Rejection::NoCapacity(room_type).into());
+    }
+    JoinError::NotFound(format!("room type {room_type} is not served by any server"))
 }
 
 /// The server with the fewest rooms, other than this one, that can take a room of this type.

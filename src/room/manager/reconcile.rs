@@ -1,6 +1,6 @@
 //! Makes the rooms that run here match the registry.
 //!
-//! Events report changes at once; a comparison each second finds what they missed. Both lead to
+//! Events report changes at once; a regular comparison finds what they missed. Both lead to
 //! the same few steps, and each step may be repeated safely.
 
 use std::{
@@ -9,9 +9,11 @@ use std::{
     time::Duration,
 };
 
+use tokio::time::{Instant, sleep_until};
+
 use super::{Inner, Phase};
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency},
+    adapter::{AdapterError, AdapterResult, Consistency, RemoteRegistry},
     log_limit::log_limited,
     model::{
         Epoch, OrphanClaim, RoomEpoch, RoomId, RoomQuery, RoomRegistration, RoomState, RoomType, RoomTypeSpec,
@@ -21,8 +23,31 @@ use crate::{
     room::actor::Stop,
 };
 
-/// Time between comparisons.
+/// Time between comparisons, unless the backend asks for more.
 pub(super) const PERIOD: Duration = Duration::from_secs(1);
+
+/// What is due.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Work {
+    Comparison,
+    /// Only its step of claiming rooms that have no owner.
+    Claim,
+}
+
+/// When the last comparison ended, and when to check whether the next one is due.
+struct Schedule {
+    compared_at: Instant,
+    check_at: Instant,
+    /// The part of the backend's interval that this server waits, so that servers do not all compare at once.
+    part: f64,
+}
+
+impl Schedule {
+    fn from_now() -> Self {
+        let now = Instant::now();
+        Self { compared_at: now, check_at: now + PERIOD, part: rand::random_range(0.7..1.0) }
+    }
+}
 
 /// The result of a comparison.
 #[derive(Debug, Default, PartialEq)]
@@ -49,22 +74,49 @@ fn compare(listed: Vec<RoomRegistration>, mut running: BTreeMap<RoomId, Epoch>) 
 
 impl Inner {
     pub(super) async fn keep_reconciled(self: Arc<Self>) {
-        loop {
-            let server = self.server.borrow().clone();
-            if let Some(server) = server
-                && matches!(*self.phase.borrow(), Phase::Running | Phase::Draining)
-                && let Err(error) = self.reconcile(&server).await
-            {
+        let (mut due, mut schedule) = (Some(Work::Comparison), Schedule::from_now());
+        while let Some(work) = due {
+            if let Err(error) = self.do_work(work).await {
                 if matches!(error, AdapterError::Fenced { .. } | AdapterError::Rejected(Rejection::ServerUnknown(_))) {
                     self.heartbeat_now.notify_one();
                 }
+                self.compare_soon();
                 tracing::debug!(%error, "the comparison with the registry failed");
             }
-            tokio::select! {
-                () = self.cancel.cancelled() => return,
-                () = self.wake.notified() => {}
-                () = tokio::time::sleep(PERIOD) => {}
+            if work == Work::Comparison {
+                schedule = Schedule::from_now();
             }
+            due = self.cancel.run_until_cancelled(self.next_work(&mut schedule)).await;
+        }
+    }
+
+    pub(super) fn compare_soon(&self) {
+        self.comparison_due.store(true, Ordering::Release);
+    }
+
+    async fn next_work(&self, schedule: &mut Schedule) -> Work {
+        loop {
+            tokio::select! {
+                () = self.wake.notified() => return Work::Comparison,
+                () = self.claim_now.notified() => return Work::Claim,
+                () = sleep_until(schedule.check_at) => schedule.check_at = Instant::now() + PERIOD,
+            }
+            let interval = self.adapter.remote_registry().map_or(Duration::ZERO, RemoteRegistry::comparison_interval);
+            if self.comparison_due.swap(false, Ordering::AcqRel)
+                || schedule.compared_at.elapsed() >= interval.mul_f64(schedule.part)
+            {
+                return Work::Comparison;
+            }
+        }
+    }
+
+    async fn do_work(self: &Arc<Self>, work: Work) -> AdapterResult<()> {
+        let is_active = matches!(*self.phase.borrow(), Phase::Running | Phase::Draining);
+        let server = self.server.borrow().clone().filter(|_| is_active);
+        match (server, work) {
+            (Some(server), Work::Comparison) => self.reconcile(&server).await,
+            (Some(server), Work::Claim) => self.take_orphans(&server).await,
+            (None, _) => Ok(()),
         }
     }
 
@@ -77,13 +129,8 @@ impl Inner {
             }
         }
         // A part of Redis that is silent must hold up no room of another part: each step is tried.
-        let (mut offered, mut orphans) = (Ok(()), Ok(()));
-        if *self.phase.borrow() == Phase::Running {
-            offered = self.take_offers(server).await;
-            if self.options.enable_failover {
-                orphans = self.take_orphans(server).await;
-            }
-        }
+        let offered = if *self.phase.borrow() == Phase::Running { self.take_offers(server).await } else { Ok(()) };
+        let orphans = self.take_orphans(server).await;
         offered.and(orphans).and(self.compare_rooms(server).await)
     }
 
@@ -103,6 +150,9 @@ impl Inner {
 
     /// Claims rooms until there is none left for this server: one claim takes a limited number.
     async fn take_orphans(self: &Arc<Self>, server: &ServerEpoch) -> AdapterResult<()> {
+        if !self.options.enable_failover || *self.phase.borrow() != Phase::Running {
+            return Ok(());
+        }
         let mut rooms = 0;
         let taken = self.claim_all_orphans(server, &mut rooms).await;
         if rooms > 0 {

@@ -2,7 +2,7 @@
 
 use super::DistributedRoomManager;
 use crate::{
-    adapter::{AdapterResult, Consistency},
+    adapter::{AdapterResult, Consistency, Freshness, server_list},
     model::{RoomQuery, RoomRegistration, RoutingRequest, RoutingResult, ServerId, ServerRegistration},
     routing::Plan,
 };
@@ -27,7 +27,7 @@ impl DistributedRoomManager {
             let open = route_to_open_room(&rooms, own);
             return Ok(open.unwrap_or_else(|| unavailable("no room is open, and the request has no room type")));
         }
-        let servers = inner.adapter.servers(Consistency::Local).await?;
+        let servers = server_list(inner.adapter.as_ref(), Freshness::Cached).await?;
         let tiers = match inner.plan(RoutingRequest { room_type, ..request.clone() }, &servers) {
             Plan::Nearest(tiers) => tiers,
             Plan::Anywhere(candidates) => match route_to_open_room(&rooms, own) {

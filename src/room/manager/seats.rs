@@ -11,7 +11,7 @@ use super::{
     refusal::{is_room_closed, is_seat_lost, refusal, room_not_open},
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter},
+    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness},
     clock::millis,
     log_limit::log_limited,
     model::{
@@ -92,27 +92,20 @@ impl Inner {
         if room_type.is_private() {
             return Err(JoinError::NotFound("the private room is full, locked or gone".to_owned()));
         }
-        let servers = self.adapter.servers(Consistency::Local).await.map_err(|error| refusal(&error))?;
         let request = RoutingRequest {
             room_type: Some(room_type.clone()),
             preferences: seeker.preferences.clone(),
             ..RoutingRequest::new(seeker.player_id.clone())
         };
-        let (room_type, metadata) = (room_type.clone(), metadata.clone());
-        let options = options_text(options);
-        let target = match self.plan(request, &servers) {
-            Plan::Anywhere(candidates) => SeatTarget::Type { room_type, metadata, candidates, options },
-            Plan::Nearest(tiers) => SeatTarget::Nearest { room_type, metadata, tiers, options },
+        let reserve = |plan, _| {
+            let (room_type, metadata, options) = (room_type.clone(), metadata.clone(), options_text(options));
+            let target = match plan {
+                Plan::Anywhere(candidates) => SeatTarget::Type { room_type, metadata, candidates, options },
+                Plan::Nearest(tiers) => SeatTarget::Nearest { room_type, metadata, tiers, options },
+            };
+            self.reserve(seeker, target)
         };
-        match self.reserve(seeker, target).await {
-            Ok(found) => Ok(found),
-            Err(AdapterError::Rejected(Rejection::NoCapacity(room_type)))
-                if !servers.iter().any(|server| server.room_types.contains_key(&room_type)) =>
-            {
-                Err(JoinError::NotFound(format!("room type {room_type} is not served by any server")))
-            }
-            Err(error) => Err(refusal(&error)),
-        }
+        self.place(&request, reserve).await
     }
 
     /// Takes a seat in one room. A parked room is claimed first, here or by another server.
@@ -151,7 +144,7 @@ impl Inner {
                 None => record.room_type,
             },
             Err(JoinError::NotFound(_)) => {
-                let servers = self.adapter.servers(Consistency::Local).await.map_err(|error| refusal(&error))?;
+                let servers = self.server_list(Freshness::Cached).await?;
                 let room_type = type_of(room_id, &servers).ok_or_else(|| room_not_open(room_id))?;
                 return self.reserve_any(seeker, &room_type, &Value::Null, &Metadata::default()).await;
             }
@@ -290,7 +283,7 @@ impl Inner {
                 Err(error) => return Err(refusal(&error)),
             }
         }
-        let servers = self.adapter.servers(Consistency::Local).await.map_err(|error| refusal(&error))?;
+        let servers = self.server_list(Freshness::Current).await?;
         let Some(other) = least_loaded_other(&servers, &server.server_id, &record.room_type) else {
             let full = format!("no server has the capacity to restore room {}: try again", record.room_id);
             return Err(JoinError::Unavailable(full));

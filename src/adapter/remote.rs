@@ -1,0 +1,71 @@
+//! Cheaper reads for a backend whose registry is in another process.
+//!
+//! On memory and Raft each server has a copy of the registry, so all servers and all events cost no request. On Redis
+//! their cost grows with the fleet. The types here are not exported: only this crate implements and calls them.
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+
+use super::{AdapterResult, Consistency, DistributedAdapter, EventFilter, EventStream};
+use crate::model::{ServerId, ServerRegistration};
+
+/// The kind of the event by which a remote registry asks a server to claim rooms that have no owner.
+pub(crate) const CLAIM_REQUEST: &str = "roomraft:claim";
+
+/// The servers that are online, in order of their ids. Their `last_heartbeat` may be old.
+pub(crate) type ServerList = Arc<Vec<ServerRegistration>>;
+
+/// How old the counts in a list of servers may be.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Freshness {
+    /// The larger the fleet, the older.
+    Cached,
+    /// Read after the call began. While the fleet has servers of an older release, as those of a local read.
+    Current,
+}
+
+/// A registry of which a server reads only what concerns it.
+#[async_trait]
+pub trait RemoteRegistry: Send + Sync {
+    /// At least the events of servers, of the application and of this node's rooms, and requests to claim rooms.
+    fn own_events(&self) -> AdapterResult<EventStream>;
+    /// How long a server may rely on events alone before it compares its rooms with the registry.
+    fn comparison_interval(&self) -> Duration;
+    /// The servers for a router.
+    async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList>;
+    /// One server's addresses and attributes, without its counts.
+    async fn server_record(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>>;
+}
+
+/// The events that concern this server, or all.
+pub(crate) async fn own_events(adapter: &dyn DistributedAdapter) -> AdapterResult<EventStream> {
+    match adapter.remote_registry() {
+        Some(remote) => remote.own_events(),
+        None => adapter.subscribe(EventFilter::All, None).await,
+    }
+}
+
+/// The servers that are online.
+pub(crate) async fn server_list(adapter: &dyn DistributedAdapter, freshness: Freshness) -> AdapterResult<ServerList> {
+    match adapter.remote_registry() {
+        Some(remote) => remote.routing_list(freshness).await,
+        None => adapter.servers(Consistency::Local).await.map(Arc::new),
+    }
+}
+
+/// One server's addresses and attributes.
+#[cfg(feature = "gateway")]
+pub(crate) async fn server_record(
+    adapter: &dyn DistributedAdapter,
+    server_id: &ServerId,
+) -> AdapterResult<Option<ServerRegistration>> {
+    if let Some(remote) = adapter.remote_registry() {
+        return remote.server_record(server_id).await;
+    }
+    match adapter.servers(Consistency::Local).await?.into_iter().find(|server| server.server_id == *server_id) {
+        Some(server) => Ok(Some(server)),
+        // It has only just come: a local read may not have it yet.
+        None => adapter.server(server_id).await,
+    }
+}

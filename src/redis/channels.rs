@@ -1,0 +1,35 @@
+//! The Pub/Sub channels. Scripts build the same names.
+//!
+//! | channel | carries | subscribers |
+//! |---|---|---|
+//! | `C` | every event | handles whose program asks for events of all rooms or players; all handles while the fleet has one of format 5 |
+//! | `C:fleet` | events of servers and of the application | every handle |
+//! | `C:NODE` | messages to the node's rooms | that node |
+//! | `C:NODE:rooms` | events of the node's rooms, requests to claim rooms | that node |
+//! | `C:NODE:{SHARD}` | the last two, from one shard | that node, on a Redis Cluster |
+//!
+//! A Redis Cluster copies a plain `PUBLISH` to all its nodes. So scripts prefer the sharded channel there, and publish
+//! events of rooms and players on `C` only while somebody subscribes to it.
+
+use super::{keys::ShardName, options::RedisOptions};
+
+/// The channels of one handle.
+#[derive(Debug)]
+pub(super) struct Channels {
+    pub(super) all: String,
+    pub(super) fleet: String,
+    pub(super) messages: String,
+    pub(super) rooms: String,
+}
+
+impl Channels {
+    pub(super) fn new(options: &RedisOptions) -> Self {
+        let all = format!("{}{}", options.prefix, options.channel);
+        let messages = format!("{all}:{}", options.node_id);
+        Self { fleet: format!("{all}:fleet"), rooms: format!("{messages}:rooms"), all, messages }
+    }
+
+    pub(super) fn sharded(&self, shard: &ShardName) -> String {
+        format!("{}:{{{shard}}}", self.messages)
+    }
+}

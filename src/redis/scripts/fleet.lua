@@ -1,0 +1,123 @@
+-- What a shard knows about servers, and how it notifies them. `channels.rs` describes the channels.
+--
+--   loads       hash    registration -> "rooms seats players offers"
+--   changed     zset    registrations by the stamp of the last change in `loads`
+--   claimants   set     servers that take over rooms without an owner
+--   audience    string  on a Redis Cluster: "none" while nobody subscribes to all events, else "some" or missing
+
+local servers = {}
+
+-- This shard's copy of a server's record; an empty table if it has none.
+local function server_copy(server_id)
+  local copy = servers[server_id]
+  if not copy then
+    copy = read_hash(base .. 'server:' .. server_id) or {}
+    servers[server_id] = copy
+  end
+  return copy
+end
+
+local function registration(server_id, epoch)
+  return server_id .. '@' .. epoch
+end
+
+-- Rooms, seats, players and offers of a registration.
+local function load_of(reg)
+  local sums = redis.call('HMGET', base .. 'count:' .. reg, 'seats', 'players')
+  return {
+    text(redis.call('ZCARD', base .. 'of:' .. reg)), sums[1] or '0', sums[2] or '0',
+    text(redis.call('ZCARD', base .. 'offered:' .. reg)),
+  }
+end
+
+-- The registrations whose load this call has changed.
+local changed_loads = {}
+
+conclude = function()
+  for reg in pairs(changed_loads) do
+    redis.call('HSET', base .. 'loads', reg, table.concat(load_of(reg), ' '))
+    redis.call('ZADD', base .. 'changed', text(stamp()), reg)
+  end
+end
+
+-- Sends to one node: on its sharded channel if it subscribes to that here, else on the plain one with this suffix.
+local function send_to_node(node, suffix, json)
+  local channel = call.channel .. ':' .. node
+  local sharded = channel .. ':{' .. call.shard .. '}'
+  -- An ACL may forbid either command.
+  local is_sent = call.cluster and (redis.pcall('PUBSUB', 'SHARDNUMSUB', sharded)[2] or 0) > 0
+    and type(redis.pcall('SPUBLISH', sharded, json)) == 'number'
+  if not is_sent then
+    redis.call('PUBLISH', channel .. suffix, json)
+  end
+end
+
+-- By room id: the servers that owned the room or took part in its migration during this call.
+local parties = {}
+
+local function note_parties(room)
+  local noted = parties[room.id] or {}
+  parties[room.id] = noted
+  for _, field in ipairs({ 'owner', 'mig_from', 'mig_to' }) do
+    if room[field] then
+      noted[room[field]] = true
+    end
+  end
+  return noted
+end
+
+local audience
+local function announce_to_all(kind, server_id, room, payload)
+  local json = event(kind, server_id, room.id, payload)
+  audience = audience or call.cluster and redis.call('GET', base .. 'audience') or 'some'
+  if audience == 'some' then
+    publish_to_all(json)
+  end
+  return json
+end
+
+-- Announces a change of a room to the servers that it concerns.
+local function announce(kind, server_id, room, payload)
+  local json, told = announce_to_all(kind, server_id, room, payload), {}
+  for party in pairs(note_parties(room)) do
+    local node = server_copy(party).node
+    if node and not told[node] then
+      told[node] = true
+      send_to_node(node, ':rooms', json)
+    end
+  end
+end
+
+-- The same for what the operators' journal lists: in a small fleet every server gets it.
+local function announce_widely(kind, server_id, room, payload)
+  if call.large_fleet then
+    announce(kind, server_id, room, payload)
+  else
+    publish_to_fleet(announce_to_all(kind, server_id, room, payload))
+  end
+end
+
+-- How many servers are asked at once to claim rooms. The minimum includes all servers of a small fleet.
+local ASKED_MIN, ASKED_MAX = 16, 128
+-- The same for parked rooms, which may wait for a day until a server has capacity.
+local ASKED_FOR_PARKED = 4
+
+-- Asks some servers, chosen at random, to claim the rooms that have no owner.
+local function ask_for_claims()
+  local orphans = redis.call('ZCARD', base .. 'orphaned') + redis.call('ZCARD', base .. 'lost')
+  local asked = math.min(math.max(2 * orphans, ASKED_MIN), ASKED_MAX)
+  if orphans == 0 then
+    if redis.call('EXISTS', base .. 'parked') == 0 then
+      return
+    end
+    asked = ASKED_FOR_PARKED
+  end
+  for _, server_id in ipairs(redis.call('SRANDMEMBER', base .. 'claimants', asked)) do
+    local copy = server_copy(server_id)
+    if copy.status == 'online' then
+      send_to_node(copy.node, ':rooms', 'claim')
+    else
+      redis.call('SREM', base .. 'claimants', server_id)
+    end
+  end
+end
