@@ -8,8 +8,10 @@ mod support;
 
 mod nodes;
 mod redis_faults;
+mod redis_fleet;
 mod redis_joining;
 mod redis_relaying;
 mod redis_servers;
 mod redis_shards;
 mod redis_traffic;
+mod redis_update;

@@ -11,6 +11,8 @@
 pub mod balancer;
 pub mod command;
 pub mod crowd;
+#[cfg(feature = "redis")]
+pub mod managers;
 pub mod network;
 pub mod player;
 pub mod ports;

@@ -79,6 +79,13 @@ impl RedisServer {
         String::from_utf8(output.stdout).unwrap() + &String::from_utf8_lossy(&output.stderr)
     }
 
+    /// A number from `INFO`, such as `total_commands_processed`, or the calls of `cmdstat_publish`; 0 if it is not listed.
+    pub fn statistic(&self, name: &str) -> f64 {
+        let info = self.cli(&["info", "stats", "cpu", "commandstats"]);
+        let value = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.split(',').next());
+        value.map_or(0.0, |value| value.trim().trim_start_matches("calls=").parse().unwrap())
+    }
+
     /// Sends its process a signal; waits until it has stopped where it is SIGSTOP.
     pub fn signal(&self, signal: Signal) {
         send(&self.process, signal);

@@ -1,0 +1,200 @@
+//! Many servers on one registry: what a join costs, who gets which events, who takes over rooms.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use roomraft::{
+    adapter::{Consistency, EventFilter, EventItem, EventStream},
+    model::{EventKind, EventPayload, Revision, RoomQuery, RoutingRequest, ServerId, ServerRegistration},
+    redis::RedisOptions,
+    room::{DistributedRoomManager, ManagerOptions},
+    routing::{Draw, LoadBalancedRouter, Router},
+};
+use serde_json::json;
+
+use crate::support::{
+    managers::{join, saved_room, start_manager},
+    redis::{RedisCluster, RedisServer},
+    wait::{DEADLINE, until},
+};
+
+async fn fleet(
+    count: usize,
+    urls: &[String],
+    lease: Duration,
+    options: &ManagerOptions,
+) -> Vec<DistributedRoomManager> {
+    let redis = || RedisOptions { server_ttl: lease, ..RedisOptions::new(urls) };
+    let fleet = join_all((0..count).map(|number| start_manager(number, redis(), options.clone(), &["arena"]))).await;
+    for manager in &fleet {
+        // The reply tells it the size of the fleet.
+        manager.adapter().heartbeat(&manager.server_epoch().unwrap()).await.unwrap();
+    }
+    fleet
+}
+
+/// Joins players through the servers in turn.
+async fn join_players(fleet: &[DistributedRoomManager], players: usize) {
+    for manager in fleet.iter().cycle().take(players) {
+        if let Some(held) = join(manager, "arena", None).await.unwrap() {
+            assert!(join(&fleet[held.server], "arena", Some(held)).await.unwrap().is_none());
+        }
+    }
+}
+
+async fn next(events: &mut EventStream) -> EventItem {
+    tokio::time::timeout(DEADLINE, events.next()).await.expect("an event in time").unwrap()
+}
+
+/// Commands that Redis runs and bytes that it sends for a join.
+async fn cost_of_a_join(servers: usize, router: LoadBalancedRouter) -> [f64; 2] {
+    let redis = RedisServer::start(&[]);
+    let options = ManagerOptions { router: Arc::new(router), ..ManagerOptions::default() };
+    let fleet = fleet(servers, &[redis.url()], DEADLINE, &options).await;
+    join_players(&fleet, 60).await;
+    redis.cli(&["config", "resetstat"]);
+    join_players(&fleet, 180).await;
+    let cost = ["total_commands_processed", "total_net_output_bytes"].map(|name| redis.statistic(name) / 180.0);
+    join_all(fleet.iter().map(|manager| manager.stop(false))).await;
+    cost
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn a_join_costs_about_as_much_with_sixty_servers_as_with_three() {
+    // The second router needs the loads of all servers, and has eight candidates instead of three.
+    for (prefers_local, factor) in [(true, 1.5), (false, 2.5)] {
+        let router = LoadBalancedRouter::default().prefer_local(prefers_local);
+        let (few, many) = (cost_of_a_join(3, router.clone()).await, cost_of_a_join(60, router).await);
+        println!("commands and bytes: {few:?} with 3 servers, {many:?} with 60");
+        assert!(many[0] < few[0] * factor && many[1] < few[1] * factor);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn the_rooms_of_a_third_of_a_large_fleet_are_spread_over_the_survivors() {
+    let redis = RedisServer::start(&[]);
+    let fleet = fleet(30, &[redis.url()], Duration::from_secs(3), &ManagerOptions::default()).await;
+    join_all(fleet.iter().cycle().take(120).map(|manager| saved_room(manager, "arena"))).await;
+    let (dead, survivors) = fleet.split_at(10);
+    let epochs = || survivors.iter().map(DistributedRoomManager::server_epoch).collect::<Vec<_>>();
+    let before = epochs();
+    join_all(dead.iter().map(|manager| manager.adapter().disconnect())).await;
+    let running = until("all rooms on the survivors", async || {
+        let running: Vec<usize> = survivors.iter().map(|manager| manager.rooms().len()).collect();
+        if running.iter().sum::<usize>() == 120 { Ok(running) } else { Err(running) }
+    })
+    .await;
+    assert!(running.iter().all(|rooms| *rooms <= 24), "{running:?}");
+    assert_eq!(epochs(), before);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn joins_through_one_server_fill_every_seat_of_a_large_fleet() {
+    let redis = RedisServer::start(&[]);
+    let fleet = fleet(20, &[redis.url()], DEADLINE, &ManagerOptions { capacity: 1, ..ManagerOptions::default() }).await;
+    for _ in 0..80 {
+        join(&fleet[0], "arena", None).await.expect("a server has capacity, whatever the cached counts say");
+    }
+    assert!(join(&fleet[0], "arena", None).await.unwrap_err().to_string().contains("capacity"));
+    assert!(join(&fleet[0], "chess", None).await.unwrap_err().to_string().contains("not served"));
+}
+
+/// Keeps the servers that it was given last.
+#[derive(Debug, Default)]
+struct Recording(Mutex<Vec<ServerRegistration>>);
+
+impl Router for Recording {
+    fn candidates(&self, _: &RoutingRequest, all: &[ServerRegistration], local: &ServerId, _: Draw) -> Vec<ServerId> {
+        *self.0.lock() = all.to_vec();
+        vec![local.clone()]
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn a_games_own_router_sees_all_servers_and_their_loads_as_they_change() {
+    let (redis, router) = (RedisServer::start(&[]), Arc::new(Recording::default()));
+    let options = ManagerOptions { router: router.clone(), ..ManagerOptions::default() };
+    let fleet = fleet(5, &[redis.url()], DEADLINE, &options).await;
+    let request = RoutingRequest { room_type: "arena".parse().ok(), ..RoutingRequest::new("ada".parse().unwrap()) };
+    let sees = async |count: usize| {
+        until("the registry's servers in the router", async || {
+            fleet[0].route(&request).await.unwrap();
+            let stored = fleet[0].servers().await.unwrap();
+            let mut lists = [stored, router.0.lock().clone()];
+            lists.iter_mut().flatten().for_each(|server| server.last_heartbeat = 0);
+            if lists[0] == lists[1] && lists[0].len() == count { Ok(()) } else { Err(lists) }
+        })
+        .await;
+    };
+    join_players(&fleet, 18).await;
+    sees(5).await;
+    fleet[1].drain().await;
+    fleet[2].stop(false).await.unwrap();
+    sees(3).await;
+    let again = start_manager(2, RedisOptions::new([redis.url()]), options.clone(), &["arena", "lobby"]).await;
+    join(&again, "lobby", None).await.unwrap();
+    sees(4).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn a_subscriber_that_resumes_from_before_its_handle_received_all_events_is_told_so() {
+    let redis = RedisServer::start(&[]);
+    let fleet = fleet(2, &[redis.url()], DEADLINE, &ManagerOptions::default()).await;
+    saved_room(&fleet[0], "arena").await;
+    let mut events = fleet[1].adapter().subscribe(EventFilter::All, Some(Revision::default())).await.unwrap();
+    assert_eq!(next(&mut events).await, EventItem::Lagged);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn a_redis_cluster_broadcasts_no_event_of_a_join_until_a_program_subscribes() {
+    let redis = RedisCluster::start();
+    redis.never_fails_over();
+    let fleet = fleet(3, &redis.urls(), DEADLINE, &ManagerOptions::default()).await;
+    let master = &redis.servers[redis.owner("{arena#0}")];
+    until("a shard that knows of no subscriber", async || {
+        let audience = master.cli(&["get", "dist:{arena#0}:audience"]);
+        if audience.trim() == "none" { Ok(()) } else { Err(audience) }
+    })
+    .await;
+    master.cli(&["config", "resetstat"]);
+    join_players(&fleet, 12).await;
+    assert!(master.statistic("cmdstat_publish") < 1.0 && master.statistic("cmdstat_spublish") >= 3.0);
+    let mut events = fleet[2].adapter().subscribe(EventFilter::Kind(EventKind::PlayerJoined), None).await.unwrap();
+    join_players(&fleet, 1).await;
+    assert!(matches!(next(&mut events).await, EventItem::Event(_)));
+    assert_eq!(fleet[1].adapter().rooms(&RoomQuery::default(), Consistency::Local).await.unwrap().len(), 4);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn messages_to_a_room_follow_its_shard_to_a_new_master_and_arrive_once() {
+    let redis = RedisCluster::start();
+    redis.never_fails_over();
+    let fleet = fleet(2, &redis.urls(), DEADLINE, &ManagerOptions::default()).await;
+    let room_id = saved_room(&fleet[0], "arena").await;
+    let old = format!("master_port:{}", redis.servers[redis.owner("{arena#0}")].port);
+    let new = until("a replica in sync", async || {
+        let is_replica = |info: String| info.contains(&old) && info.contains("master_link_status:up");
+        redis.servers.iter().find(|server| is_replica(server.cli(&["info", "replication"]))).ok_or("none")
+    })
+    .await;
+    assert_eq!(new.cli(&["cluster", "failover"]).trim(), "OK");
+    until("a subscription at the new master", async || {
+        let channels = new.cli(&["pubsub", "shardchannels"]);
+        if channels.matches("{arena#0}").count() == 2 { Ok(()) } else { Err(channels) }
+    })
+    .await;
+    let mut events = fleet[0].adapter().subscribe(EventFilter::Kind(EventKind::RoomMessage), None).await.unwrap();
+    for number in 0..5 {
+        fleet[1].adapter().send_to_room(&room_id, "count", json!(number), None).await.unwrap();
+        let EventItem::Event(event) = next(&mut events).await else { panic!("events were missed") };
+        assert!(matches!(&event.payload, EventPayload::Message { data, .. } if *data == number), "{event:?}");
+    }
+}
