@@ -18,7 +18,7 @@ pub(super) const CLEAN_MARK: &str = "secret-checked";
 
 const STEPS: &str = "To change it, finish each step on all nodes before the next: (1) keep the first line unchanged and make \
                      the output of `roomraft cert secret` the second line, (2) swap the two lines, (3) delete the old line. \
-                     The commands are in examples/deploy/emergencies.md";
+                     The commands are in src/guide/emergencies.md";
 
 /// Refuses a flawed secret, or warns of it. Must run before anything is written to the data folder or to Redis.
 pub(super) async fn check(config: &NodeConfig) -> Result<(), NodeFault> {
