@@ -8,6 +8,7 @@ mod backend;
 mod carry_over;
 mod error;
 mod events;
+mod former_paths;
 mod leases;
 mod memory;
 mod outcome;
@@ -25,6 +26,14 @@ pub(crate) use carry_over::Carrier;
 pub use carry_over::{CarriedOver, carry_over};
 pub use error::AdapterError;
 pub use events::{EVENT_BYTES_KEPT, EVENTS_KEPT, EventFilter, EventHub, EventItem, EventStream};
+/// Deprecated path: import it from [`raft`](crate::raft).
+#[cfg(feature = "raft")]
+#[doc(no_inline)]
+pub use former_paths::{RaftAdapter, RaftOptions};
+/// Deprecated path: import it from [`redis`](crate::redis).
+#[cfg(feature = "redis")]
+#[doc(no_inline)]
+pub use former_paths::{RedisAdapter, RedisOptions, RedisTls};
 #[cfg(feature = "raft")]
 pub(crate) use leases::LeaseTable;
 pub use memory::{MemoryAdapter, MemoryOptions};

@@ -33,6 +33,10 @@ use crate::{
     },
 };
 
+/// The former name of a server's cluster options. Three fields differ: see [upgrades](crate::guide::upgrades).
+#[deprecated(note = "use `room::ManagerOptions`, and `ServerBuilder::adapter` for the backend")]
+pub type Distributed = crate::room::ManagerOptions;
+
 /// A game server. Dropping it does not stop it: call [`stop`](Self::stop).
 pub struct Server {
     manager: DistributedRoomManager,

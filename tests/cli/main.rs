@@ -7,6 +7,7 @@ mod support;
 mod configuration;
 mod demo;
 mod embedding;
+mod former_paths;
 mod garbage;
 mod loadtest;
 mod memory_node;

@@ -1,0 +1,17 @@
+//! Deprecated paths compile, and make no name of the prelude ambiguous.
+#![expect(deprecated, reason = "they are the subject")]
+
+use std::any::TypeId;
+
+use roomraft::{adapter::*, prelude::*, server::Distributed};
+
+#[test]
+fn former_paths_name_the_present_types() {
+    use roomraft::adapter::{RaftAdapter as A, RaftOptions as B, RedisAdapter as C, RedisOptions as D};
+    use roomraft::redis::RedisTls as Tls;
+
+    assert_eq!(
+        TypeId::of::<(A, B, C, D, RedisTls, Distributed)>(),
+        TypeId::of::<(RaftAdapter, RaftOptions, RedisAdapter, RedisOptions, Tls, ManagerOptions)>()
+    );
+}
