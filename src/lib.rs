@@ -5,10 +5,13 @@
 //! to any server and get a seat in any room: that server relays them to the one that runs it, or redirects them. The same
 //! API works on several backends, behind [`adapter::DistributedAdapter`]. [`prelude`] has what a game needs.
 //!
+//! **Start with the [`guide`].** The rest of this page is for readers of the source.
+//!
 //! # Code map
 //! A folder uses only what is in the rows below its own; `tests/code_map.rs` reads this table and checks it.
 //!
 //! ```text
+//! guide                 | the manual
 //! main     prelude      | the binary · what a game imports
 //! cli                   | its commands: node, demo, status, …
 //! node                  | one game server as a process: builds, starts and stops the parts below
@@ -26,10 +29,10 @@
 //! model                 | the records: servers, rooms, seats, events
 //! clock    codec        | the only source of time · values as bytes
 //! crash_point           | places where tests end the process
-//! cryptography          | what TLS is made of
+//! cryptography          | the crypto provider for TLS
 //! changing_files        | notices that small files have changed
-//! log_limit             | log lines that a crowd can cause at once
-//! customer_address      | as whom strangers on the network are counted
+//! log_limit             | rate limit for log lines
+//! customer_address      | groups client IP addresses for connection limits
 //! private_files threads | files that only their owner can read · work on other threads
 //! ```
 //!
@@ -38,7 +41,7 @@
 //!
 //! | word | meaning |
 //! |---|---|
-//! | node | a member of the Raft group: a process with its data folder |
+//! | node | a member of the Raft group: a process with its data directory |
 //! | server | the registry's record of a game server, which runs in a node |
 //! | gateway | the part of a game server to which players connect |
 //! | relayed | of a player: its room is on another server than its gateway, which carries its packets there and back |
@@ -94,6 +97,9 @@ mod customer_address;
 pub mod game;
 #[cfg(feature = "gateway")]
 pub mod gateway;
+// Only for rustdoc, so that editing a page does not rebuild the crate.
+#[cfg(any(doc, doctest))]
+pub mod guide;
 mod log_limit;
 pub mod model;
 #[cfg(feature = "cli")]
@@ -135,8 +141,3 @@ pub fn decoders() -> impl Iterator<Item = (&'static str, codec::Decoder)> {
 pub use axum;
 #[doc(no_inline)]
 pub use {async_trait::async_trait, serde_json};
-
-/// The README's Rust blocks, as tests.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

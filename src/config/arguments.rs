@@ -203,8 +203,8 @@ pub(crate) struct NodeArguments {
     /// The most bytes queued for a slow player; one more disconnects it [default: 4194304]
     #[arg(long, env = "ROOMRAFT_SEND_QUEUE_BYTES", value_name = "BYTES", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) send_queue_bytes: Option<i64>,
-    /// How long messages to a player wait at most for others, to be written at once; saves processor time where players
-    /// say much [default: 0]
+    /// How long messages to a player wait at most for others, to be written at once; reduces CPU use at high
+    /// message rates [default: 0]
     #[arg(long, env = "ROOMRAFT_FLUSH_INTERVAL_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) flush_interval_ms: Option<i64>,
     /// Time between pings to a player; one that is silent for 2.5 times as long is disconnected [default: 10000]

@@ -32,14 +32,7 @@
 //! assert_eq!(room.count, 2);
 //! ```
 //!
-//! - **Players see the state**: all of it when they come, then what has changed, `patch_rate` times a second at most.
-//!   [`view`](Room::view) leaves out what they must not see, [`view_for`](Room::view_for) shows one player more. Numbers
-//!   that move take less if they are rounded: [`tenths`], [`hundredths`].
-//! - **The state is saved** every 30 s, when the room moves, and with [`save`](crate::room::RoomContext::save), which holds
-//!   back everything that the room lets out until it is safe.
-//! - **What a player says wrongly** is answered with `$error {message}`: a message that is no `Input`, and an error of
-//!   `on_input`.
-//! - **A test** needs no server and no time: [`TestRoom`] for the rules, [`TestCluster`] for servers that fail.
+//! The guide covers [state, saving, databases and versions](crate::guide::rooms), and [tests](crate::guide::testing).
 //!
 //! This module only translates: the [hooks below](crate::room::RoomHooks) do the work, and rooms of both kinds can be mixed.
 //!

@@ -97,7 +97,8 @@ pub struct GatewayConfig {
     pub packets_burst: u32,
     /// The maximum number of malformed packets from a player; one more closes the connection. Default 32.
     pub malformed_max: u32,
-    /// Time between pings; a connection that is silent for 2.5 times as long is closed. Default 10 s.
+    /// Time between pings; a connection that is silent for 2.5 times as long is closed when the next ping is due.
+    /// Default 10 s, so after 25 to 35 s of silence.
     pub ping_interval: Duration,
     /// The maximum number of open connections. Fewer are let in if the system allows this process too few open files.
     /// Default 10,000.

@@ -17,16 +17,6 @@
 //!
 //! What players say goes straight to their room, and what rooms say straight to the players' sockets. Only what must wait
 //! for something goes through the connection's task.
-//!
-//! | metric | what it counts |
-//! |---|---|
-//! | `roomraft_gateway_connections` | open connections |
-//! | `roomraft_gateway_connections_refused_total` | connections refused: above a limit, from another web page, refused by the authenticator, or not a WebSocket |
-//! | `roomraft_gateway_players{way}` | players in rooms: `direct` on this server, `relayed` to another one |
-//! | `roomraft_gateway_joins_total`, `roomraft_gateway_redirects_total` | joins that gave a seat; joins that gave a redirect |
-//! | `roomraft_gateway_errors_total{code}` | calls that failed |
-//! | `roomraft_gateway_packets_dropped_total{reason}` | packets that were ignored: `rate`, `malformed`, `no room`, `no use` |
-//! | `roomraft_gateway_connections_dropped_total{reason}` | connections that the gateway closed: `slow`, `silent`, `oversize`, `malformed`, `room lost` |
 
 mod accept;
 mod address;

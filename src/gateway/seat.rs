@@ -196,7 +196,7 @@ impl Seat {
             }
         };
         if let Place::Here { seat, .. } | Place::HereForNow(seat) = &self.place {
-            // Who was removed has been told, and who left knows it.
+            // Only a move counts: a player who left or was removed expects no delivery.
             self.has_dropped |= !taken && seat.end() == SeatEnd::RoomMoved;
         }
         taken

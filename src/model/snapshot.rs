@@ -25,7 +25,8 @@ pub struct RoomSnapshot {
     pub room_id: RoomId,
     /// Its type.
     pub room_type: RoomType,
-    /// What the room's `save` returned.
+    /// For a [`game::Room`](crate::game::Room), `{"stateVersion": …, "readableBy": …, "state": …}` with the room under
+    /// `state`. For other rooms, the value of [`RoomHooks::save`](crate::room::RoomHooks::save).
     pub state: Value,
     /// Its players and their data.
     pub players: Vec<PlayerSnapshot>,

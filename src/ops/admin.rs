@@ -1,10 +1,4 @@
 //! `POST /admin/*`: the operators' actions. Each needs the token and leaves a line in the log.
-//!
-//! ```text
-//! drain  leave  backup           this server, its node, the cluster
-//! lock/ROOM  unlock/ROOM  move/ROOM?to=SERVER  dispose/ROOM?reason=…  retry/ROOM  state/ROOM
-//! kick/PLAYER?reason=…&banMs=…  unban/PLAYER
-//! ```
 
 use std::{net::SocketAddr, time::Duration};
 

@@ -1,16 +1,10 @@
 //! HTTP for operators: health, readiness, status, rooms, metrics and administration.
 //!
-//! ```text
-//! GET /         the page                   GET /status   the node, its cluster, servers, counts
-//! GET /healthz  the process works          GET /rooms    the rooms, by type, server and name; /rooms/ID: one of them
-//! GET /readyz   players can be sent here   GET /events   what happened last
-//! GET /metrics  Prometheus text            GET /history  the last quarter of an hour in figures
-//!                                          POST /admin/* changes, with the operators' token
-//! ```
+//! The guide lists the [routes and metrics](crate::guide::monitoring).
 //!
 //! It reads the registry through the adapter, locally, and gets the state of the process from a
 //! [`NodeView`]. It decides nothing: a [`NodeControl`] executes the actions under `/admin/`. It answers
-//! only who calls it by an address or a known name.
+//! only requests for an IP address or a configured host name.
 
 mod admin;
 mod history;

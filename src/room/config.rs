@@ -20,7 +20,9 @@ pub struct RoomConfig {
     pub max_players: u32,
     /// Calls of `on_tick` per second, 0 (none) to [`TICK_RATE_LIMIT`]. Default 0.
     pub tick_rate: u32,
-    /// Whether the room is disposed of when its last player has left and no seat is held. Default true.
+    /// Whether the room is disposed of once it has no players and no reserved seats. A disconnected player counts until
+    /// its grace period ends; spectators do not count. A restored or private room first waits a minute for a player.
+    /// A public room that was created without a player waits for its first one indefinitely. Default true.
     pub auto_dispose: bool,
     /// How long a seat is kept for a player whose connection ended, up to [`RECONNECT_GRACE_LIMIT`];
     /// zero = not at all. After the loss of its server, and when the room moves, a seat is kept for 15 s at least. Default 20 s by [`new`](Self::new), zero by
@@ -35,7 +37,7 @@ pub struct RoomConfig {
     /// most; 1 to [`TICK_RATE_LIMIT`]. Where the room has at least as many ticks, always right after a tick. Default 20.
     pub patch_rate: u32,
     /// How long messages to players wait for others, up to [`FLUSH_INTERVAL_LIMIT`]; what a player gets in this time is
-    /// written at once. Saves processor time where players say much, at the price of this delay. Default zero: as long as
+    /// written at once. Reduces CPU use at high message rates, at the price of this delay. Default zero: as long as
     /// [`ManagerOptions::flush_interval`](super::ManagerOptions::flush_interval) says.
     pub flush_interval: Duration,
     /// The version of the state that a [`game::Room`](crate::game::Room) saves. Default 1.

@@ -10,13 +10,6 @@
 //! | the built-in room | `relay` |
 //! | hooks that panic | `actor::panicked`, `restarts` |
 //! | what keeps a crowd of rooms from filling consensus or the log | `turns`, `releases`, `tally` |
-//!
-//! | metric | counts |
-//! |---|---|
-//! | `roomraft_slow_hooks_total{room_type, hook}` | hooks that took more than 100 ms |
-//! | `roomraft_message_seconds` | how long until a room had handled a player's message, one in 64 |
-//! | `roomraft_room_panics_total` | hooks that panicked |
-//! | `roomraft_registrations_lost_total` | how often this server was taken for dead, and lost its rooms |
 
 mod actor;
 mod config;

@@ -11,7 +11,8 @@ export class Client {
   /**
    * Takes a seat in any open room of this type, or in a new one.
    *
-   * This and the other calls try all addresses for 10 s. They fail with a {@link RoomraftError}.
+   * This and the other calls retry all addresses for 10 s, then make one last attempt. Each attempt runs to its own timeout,
+   * so a silent server makes them take longer. They fail with a {@link RoomraftError}.
    */
   joinOrCreate(roomType: string, options?: JoinOptions): Promise<Room>
 

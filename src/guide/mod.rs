@@ -1,0 +1,28 @@
+//! The manual: one page for each topic.
+//!
+//! - **Write a game:** [`first_game`], [`rooms`], [`testing`], [`browser`], [`logins`], [`protocol`](crate::protocol)
+//! - **Use the library:** [`embedding`], [`own_adapter`]
+//! - **Plan a cluster:** [`guarantees`], [`backends`], [`sizing`], [`routing`], [`limits`]
+//! - **Run it:** [`settings`], [`deployment`], [`operation`], [`monitoring`], [`emergencies`], [`upgrades`]
+//! - **Read the source:** [`architecture`]
+
+/// Makes a module of each page.
+///
+/// Pages link to each other by reference, and define `[rooms]: rooms.md` at their end for readers of the repository. In
+/// Markdown the first definition wins, so those that are put in front here make the same links work in rustdoc.
+macro_rules! pages {
+    ($($page:ident)*) => {
+        pages!(@modules concat!($("[", stringify!($page), "]: crate::guide::", stringify!($page), "\n",)*), $($page)*);
+    };
+    (@modules $links:expr, $($page:ident)*) => {
+        $(
+            #[doc = concat!($links, "[protocol]: crate::protocol\n\n", include_str!(concat!(stringify!($page), ".md")))]
+            pub mod $page {}
+        )*
+    };
+}
+
+pages! {
+    architecture backends browser deployment embedding emergencies first_game guarantees limits logins monitoring
+    operation own_adapter rooms routing settings sizing testing upgrades
+}
