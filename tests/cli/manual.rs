@@ -1,0 +1,114 @@
+//! The manual agrees with the program, and its links lead somewhere.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+
+#[test]
+fn the_settings_page_has_every_flag_with_its_default() {
+    let output = Command::new(env!("CARGO_BIN_EXE_roomraft")).args(["node", "--help"]).env("COLUMNS", "2000").output();
+    let help = String::from_utf8(output.expect("the binary runs").stdout).expect("text");
+    let flags = help.lines().map(str::trim).filter(|line| line.starts_with("--")).map(|line| {
+        let flag = line.split(' ').next().expect("a flag");
+        format!("`{flag}` {}", between(line, "[default: ", "]").next().unwrap_or_default())
+    });
+    let page = read("src/guide/settings.md");
+    let rows = page.lines().filter(|line| line.starts_with("| `--")).map(|line| {
+        let cells: Vec<_> = line.split('|').map(str::trim).collect();
+        format!("{} {}", cells[1], cells[2].replace('`', ""))
+    });
+    assert_same(flags, rows);
+}
+
+#[test]
+fn the_monitoring_page_has_every_metric() {
+    let code: String = files("src", "rs").iter().map(read).collect();
+    let names = between(&code, "\"roomraft_", "\"").filter(|name| !name.contains([' ', '{']));
+    let metrics = names.map(|name| name.trim_end_matches("_sum").trim_end_matches("_count"));
+    assert_same(metrics, between(&read("src/guide/monitoring.md"), "| `roomraft_", "`"));
+}
+
+#[test]
+fn the_monitoring_page_has_every_route() {
+    let (ops, web, page) = (read("src/ops/mod.rs"), read("src/gateway/web/mod.rs"), read("src/guide/monitoring.md"));
+    let routes = between(&ops, ".route(\"", "(").map(|route| route.split_once("\", ").expect("a path and a method"));
+    let routes: Vec<_> = routes.chain(between(&web, "File::new(\"", "\"").map(|path| (path, "get"))).collect();
+    for method in ["get", "post"] {
+        let paths = routes.iter().filter(|route| route.1 == method).map(|route| route.0);
+        assert_same(paths, between(&page, &format!("`{} ", method.to_uppercase()), "`"));
+    }
+
+    let admin = read("src/ops/admin.rs");
+    let actions = admin.lines().filter_map(|line| Some(line.trim().strip_prefix('"')?.split_once("\" =>")?.0));
+    assert_same(actions, between(&page, "| `/admin/", "`").filter_map(|path| path.split('/').next()));
+}
+
+#[test]
+fn links_and_source_paths_resolve() {
+    let pages = ["src", "examples", "bench", ".github"].into_iter().flat_map(|directory| files(directory, "md"));
+    let mut broken = Vec::new();
+    for page in pages.chain([Path::new(ROOT).join("README.md")]) {
+        let text: String = read(&page).split("```").step_by(2).collect();
+        let definitions = text.lines().filter_map(|line| Some(line.strip_prefix('[')?.split_once("]: ")?.1));
+        let links = between(&text, "](", ")").chain(definitions).filter(|link| !resolves(&page, link));
+        let labels = between(&text, "][", "]").filter(|label| !text.contains(&format!("\n[{label}]: ")));
+        let paths = between(&text, "`src/", "`").filter(|path| !Path::new(ROOT).join("src").join(path).exists());
+        broken.extend(links.chain(labels).chain(paths).map(|link| format!("{}: {link}", page.display())));
+    }
+    assert!(broken.is_empty(), "{broken:#?}");
+}
+
+#[test]
+fn every_page_is_in_the_readme_and_in_the_guide_module() {
+    let pages = files("src/guide", "md");
+    let names = || pages.iter().filter_map(|page| page.file_stem()?.to_str());
+    let (readme, module) = (read("README.md"), read("src/guide/mod.rs"));
+    assert_same(names(), between(&readme, "](src/guide/", ".md"));
+    assert_same(names(), between(&module, "\npages! {", "}").flat_map(str::split_whitespace));
+    assert!(readme.len() <= 6000, "the README has {} bytes: move details to a page", readme.len());
+}
+
+fn resolves(page: &Path, link: &str) -> bool {
+    if link.contains("://") {
+        return true;
+    }
+    let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+    let target = if file.is_empty() { page.to_owned() } else { page.with_file_name(file) };
+    let is_the_heading = |line: &str| {
+        let words = line.replace(|letter: char| !letter.is_alphanumeric() && !" -_".contains(letter), "");
+        line.starts_with('#') && words.trim().to_lowercase().replace(' ', "-") == anchor
+    };
+    target.exists() && (anchor.is_empty() || read(target).lines().any(is_the_heading))
+}
+
+#[track_caller]
+fn assert_same<T: Ord + std::fmt::Debug>(actual: impl Iterator<Item = T>, documented: impl Iterator<Item = T>) {
+    let (actual, documented): (BTreeSet<_>, BTreeSet<_>) = (actual.collect(), documented.collect());
+    let missing: Vec<_> = actual.difference(&documented).collect();
+    let stale: Vec<_> = documented.difference(&actual).collect();
+    assert!(!actual.is_empty(), "nothing was found to compare");
+    assert!(actual == documented, "not in the manual: {missing:#?}\nonly in the manual: {stale:#?}");
+}
+
+fn between<'a>(text: &'a str, start: &'a str, end: &'a str) -> impl Iterator<Item = &'a str> {
+    text.split(start).skip(1).filter_map(move |rest| Some(rest.split_once(end)?.0))
+}
+
+fn read(path: impl AsRef<Path>) -> String {
+    fs::read_to_string(Path::new(ROOT).join(path)).expect("a readable file")
+}
+
+fn files(directory: impl AsRef<Path>, extension: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(Path::new(ROOT).join(directory)).expect("a directory");
+    let paths = entries.map(|entry| entry.expect("an entry").path());
+    paths
+        .filter(|path| !path.ends_with("target") && !path.ends_with("node_modules"))
+        .flat_map(|path| if path.is_dir() { files(path, extension) } else { vec![path] })
+        .filter(|path| path.extension().is_some_and(|found| found == extension))
+        .collect()
+}
