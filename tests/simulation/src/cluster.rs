@@ -56,7 +56,7 @@ pub(crate) fn run(seed: u64, round_trip_ms: u64, chosen: impl Fn(usize) -> bool)
     let faults = plan::draw(&mut draws, nodes);
     let faults: Vec<_> = faults.into_iter().enumerate().filter(|(number, _)| chosen(*number)).collect();
     let mut cluster = Cluster::new(seed, nodes, draws.random_range(2..12));
-    set_distance(&cluster, &Vec::from_iter(0..nodes), round_trip_ms);
+    set_distance(&cluster, &(0..nodes).collect::<Vec<_>>(), round_trip_ms);
     cluster.run(&faults);
     cluster.outcome(faults)
 }
