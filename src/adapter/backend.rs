@@ -310,12 +310,17 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     }
 
     async fn claim_orphans(&self, claim: OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
+        let has_nothing_to_claim = |registry: Registry| {
+            let claimant = registry.server(&claim.claimant.server_id);
+            let is_present = claimant
+                .is_some_and(|server| server.epoch == claim.claimant.epoch && server.status != ServerStatus::Offline);
+            is_present && !registry.has_work_for(&claim.claimant.server_id, &claim.room_types)
+        };
         // Every server calls this each second, and mostly there is nothing to claim: that must not add to the log.
-        let registry = self.view(Consistency::Linearizable).await?;
-        let claimant = registry.server(&claim.claimant.server_id);
-        let is_present = claimant
-            .is_some_and(|server| server.epoch == claim.claimant.epoch && server.status != ServerStatus::Offline);
-        if is_present && !registry.has_work_for(&claim.claimant.server_id, &claim.room_types) {
+        // If the local copy shows orphans already, asking the leader first would only delay their takeover.
+        if has_nothing_to_claim(self.view(Consistency::Local).await?)
+            && has_nothing_to_claim(self.view(Consistency::Linearizable).await?)
+        {
             return Ok(Vec::new());
         }
         outcome::rooms(self.propose(Operation::ClaimOrphans(claim)).await?)
