@@ -62,9 +62,9 @@ impl Census {
         (Duration::from_secs(1) * self.servers / 3).min(COMPARISON_MAX)
     }
 
-    /// How long a subscription may be silent before it is tested.
+    /// How long a subscription may be silent before it is tested. An offer of a room lasts 10 s by default.
     pub(super) fn ping_interval(&self) -> Duration {
-        (Duration::from_millis(100) * self.servers).clamp(Duration::from_secs(2), Duration::from_secs(10))
+        (Duration::from_millis(100) * self.servers).clamp(Duration::from_secs(2), Duration::from_secs(6))
     }
 
     /// How old the loads of other servers may be for routing: a handle reads at most a hundred a second from a shard.

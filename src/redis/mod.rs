@@ -102,7 +102,7 @@ struct Session {
     bus: Bus,
     /// Only on a Redis Cluster.
     shard_bus: Option<ShardBus>,
-    _ticking: AbortOnDropHandle<()>,
+    _tasks: [AbortOnDropHandle<()>; 2],
 }
 
 impl RedisAdapter {
@@ -121,7 +121,8 @@ impl RedisAdapter {
         Ok(Session {
             bus: Bus::open(core()).await?,
             shard_bus: access.is_cluster().then(|| ShardBus::start(core(), access)),
-            _ticking: AbortOnDropHandle::new(tokio::spawn(ticks::keep_ticking(core()))),
+            _tasks: [tokio::spawn(ticks::keep_ticking(core())), tokio::spawn(ticks::keep_requesting_events(core()))]
+                .map(AbortOnDropHandle::new),
         })
     }
 

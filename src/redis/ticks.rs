@@ -29,6 +29,8 @@ use crate::{adapter::AdapterResult, model::ServerId};
 const TICK_MAX: Duration = Duration::from_secs(1);
 /// The most ticks under way.
 const TICKS_MAX: usize = 8;
+/// A third of the time for which a shard remembers a request for all events.
+const REQUEST_PERIOD: Duration = Duration::from_secs(5);
 /// Of how many servers one tick finishes the pending work. Heartbeats must get through when hundreds die at once.
 const FINISHED_SERVERS_MAX: usize = 32;
 
@@ -48,6 +50,17 @@ pub(super) async fn keep_ticking(core: Arc<Core>) {
                     tracing::debug!(%error, "passed deadlines in Redis are not handled yet");
                 }
             });
+        }
+    }
+}
+
+/// Repeats the request for all events while the program subscribes to them. Ticks do not count subscribers on a node of a
+/// Redis Cluster that has no slots.
+pub(super) async fn keep_requesting_events(core: Arc<Core>) {
+    loop {
+        sleep(REQUEST_PERIOD).await;
+        if core.inbox.all.hub.has_subscribers() {
+            core.request_all_events().await;
         }
     }
 }
@@ -88,6 +101,9 @@ impl Core {
     /// On a Redis Cluster: whether any client subscribes to all events, on any node. In doubt, one does.
     async fn audience(&self) -> Option<&'static str> {
         let link = self.link().ok().filter(|link| link.access().is_cluster())?;
+        if self.census().has_legacy() {
+            return Some("some");
+        }
         let mut ask = redis::cmd("PUBSUB");
         let answer = timeout(PART_MAX, link.try_query(ask.arg("NUMSUB").arg(&self.channels.all))).await.ok().flatten();
         let counts = answer.and_then(|answer| redis::from_redis_value::<BTreeMap<String, u64>>(answer).ok());
