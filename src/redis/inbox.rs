@@ -81,6 +81,10 @@ impl Inbox {
             Source::Node if event.kind != EventKind::RoomMessage => self.own.push(event),
             Source::Fleet => self.own.push(event),
             Source::All | Source::Node => {
+                if event.kind == EventKind::ServerOffline {
+                    // A handle of format 5 has orphaned the rooms, and asks nobody to claim them.
+                    self.own.push(claim_request());
+                }
                 self.all.push(event.clone());
                 self.own.push(event);
             }

@@ -111,6 +111,9 @@ local function ask_for_claims()
       return
     end
     asked = ASKED_FOR_PARKED
+  elseif redis.call('ZCOUNT', base .. 'orphaned', '-inf', text(now - 1000)) > 0 then
+    -- Most servers may be full.
+    asked = ASKED_MAX
   end
   for _, server_id in ipairs(redis.call('SRANDMEMBER', base .. 'claimants', asked)) do
     local copy = server_copy(server_id)
