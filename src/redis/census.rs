@@ -67,6 +67,11 @@ impl Census {
         (Duration::from_millis(100) * self.servers).clamp(Duration::from_secs(2), Duration::from_secs(6))
     }
 
+    /// Over how much time servers spread their reads of all servers: ten a second.
+    pub(super) fn reload_delay_max(&self) -> Duration {
+        if self.is_large() { Duration::from_millis(100) * self.servers } else { Duration::ZERO }
+    }
+
     /// How old the loads of other servers may be for routing: a handle reads at most a hundred a second from a shard.
     pub(super) fn routing_age(&self) -> Duration {
         (Duration::from_millis(10) * self.servers).max(LOCAL_AGE)

@@ -29,7 +29,7 @@ use crate::{
     model::{Epoch, ServerId, ServerRegistration, ServerStatus},
 };
 
-/// After this time the whole list is read again. Redis keeps the ids of deleted servers for an hour.
+/// After this time at the latest, the whole list is read again. Redis keeps the ids of deleted servers for an hour.
 const RELOAD_AFTER: Duration = Duration::from_mins(30);
 /// How long a single record is cached. The event of a new registration is late while a shard does not answer.
 const RECORD_AGE: Duration = Duration::from_secs(5);
@@ -51,7 +51,7 @@ struct Records {
 
 #[derive(Debug, Default)]
 struct List {
-    begun_at: Duration,
+    reload_at: Duration,
     /// The inbox's counters at the last read.
     gaps: u64,
     server_changes: u64,
@@ -148,8 +148,14 @@ impl Core {
         let asked_at = clock.boot();
         let mut list = self.directory.list.lock().await;
         let (gaps, server_changes) = (self.inbox.gaps(), self.inbox.server_changes());
-        if list.gaps != gaps || asked_at.saturating_sub(list.begun_at) > RELOAD_AFTER {
-            *list = List { begun_at: asked_at, gaps, ..List::default() };
+        if list.gaps != gaps {
+            // After a failover of Redis all servers have a gap: they must not all read everything at once.
+            let delay = census.reload_delay_max().mul_f64(rand::random());
+            (list.gaps, list.last, list.reload_at) = (gaps, None, list.reload_at.min(asked_at + delay));
+        }
+        if asked_at >= list.reload_at {
+            let reload_at = asked_at + RELOAD_AFTER.mul_f64(rand::random_range(0.5..1.0));
+            *list = List { reload_at, gaps, ..List::default() };
         }
         let age_max = match freshness {
             Freshness::Cached if list.server_changes == server_changes => census.routing_age(),

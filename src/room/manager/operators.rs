@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Inner;
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, EventFilter, EventItem, EventStream},
+    adapter::{AdapterError, AdapterResult, Consistency, EventFilter, EventItem, EventStream, own_events},
     model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomClaim, RoomId, RoomRegistration, ServerId},
     registry::Rejection,
     room::{DistributedRoomManager, RoomHandle},
@@ -94,7 +94,7 @@ impl DistributedRoomManager {
         if let (None, RoomOrder::Dispose { reason }) = (&record.server_id, order) {
             return Ok(self.dispose_ownerless(record, reason).await?);
         }
-        let mut events = adapter.subscribe(EventFilter::All, None).await?;
+        let mut events = own_events(adapter.as_ref()).await?;
         adapter.send_to_room(room_id, ORDER, json!(order), None).await?;
         let deadline = Instant::now() + ORDER_MAX;
         loop {
