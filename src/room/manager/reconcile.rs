@@ -77,9 +77,7 @@ impl Inner {
         let (mut due, mut schedule) = (Some(Work::Comparison), Schedule::from_now());
         while let Some(work) = due {
             if let Err(error) = self.do_work(work).await {
-                if matches!(error, AdapterError::Fenced { .. } | AdapterError::Rejected(Rejection::ServerUnknown(_))) {
-                    self.heartbeat_now.notify_one();
-                }
+                self.check_registration_after(&error);
                 self.compare_soon();
                 tracing::debug!(%error, "the comparison with the registry failed");
             }
@@ -87,6 +85,13 @@ impl Inner {
                 schedule = Schedule::from_now();
             }
             due = self.cancel.run_until_cancelled(self.next_work(&mut schedule)).await;
+        }
+    }
+
+    /// Sends a heartbeat at once if the error says that this server's registration is over.
+    pub(super) fn check_registration_after(&self, error: &AdapterError) {
+        if matches!(error, AdapterError::Fenced { .. } | AdapterError::Rejected(Rejection::ServerUnknown(_))) {
+            self.heartbeat_now.notify_one();
         }
     }
 

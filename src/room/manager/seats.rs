@@ -177,7 +177,7 @@ impl Inner {
                 async move { adapter.reserve_seat(request).await }
             });
         }
-        let grant = answer?;
+        let grant = answer.inspect_err(|error| self.check_registration_after(error))?;
         let here = grant.room.server_id.as_ref() == Some(&seeker.server.server_id);
         if here && grant.seat.state == SeatState::Joined {
             // A seat that was held for a player from the same address keeps its id.
