@@ -21,6 +21,8 @@ use crate::{
 const ROUND_TRIP_MIN: Duration = Duration::from_millis(25);
 /// A guess scans the rooms of a type, so there is none in a cluster with more rooms than this.
 const ROOMS_MAX: u64 = 5_000;
+/// How many rooms with free seats a guess considers: the oldest may be parked, or on a draining server.
+const OPEN_ROOMS_MAX: usize = 32;
 /// How long guessing pauses after a wrong guess, or after finding all servers near.
 const PAUSE: Duration = Duration::from_secs(5);
 
@@ -44,6 +46,8 @@ impl Shortcut {
             return None;
         }
         let inner = &manager.inner;
+        // The usual path refuses a player who is in a room here, or is joining one.
+        let _joining = inner.services.sessions.begin(player_id).ok()?;
         let own = inner.require_accepting().await.ok()?.server_id;
         let servers = inner.adapter.servers(Consistency::Local).await.ok()?;
         if servers.iter().map(|server| u64::from(server.room_count)).sum::<u64>() > ROOMS_MAX {
@@ -56,13 +60,15 @@ impl Shortcut {
             not_locked: Some(true),
             is_private: Some(false),
             metadata: metadata.clone(),
-            limit: Some(1),
+            limit: Some(OPEN_ROOMS_MAX),
             ..RoomQuery::default()
         };
         if !inner.adapter.rooms(&open(Some(own)), Consistency::Local).await.ok()?.is_empty() {
             return None;
         }
-        let room = inner.adapter.rooms(&open(None), Consistency::Local).await.ok()?.pop()?;
+        let rooms = inner.adapter.rooms(&open(None), Consistency::Local).await.ok()?;
+        let is_online = |owner| servers.iter().any(|server| server.server_id == owner);
+        let room = rooms.into_iter().find(|room| room.server_id.clone().is_some_and(is_online))?;
         let routing = RoutingRequest {
             room_type: Some(room_type.clone()),
             preferences: preferences.clone(),
