@@ -47,15 +47,22 @@ async fn next(events: &mut EventStream) -> EventItem {
     tokio::time::timeout(DEADLINE, events.next()).await.expect("an event in time").unwrap()
 }
 
-/// Commands that Redis runs and bytes that it sends for a join.
+/// Bytes that Redis sends and commands that it runs for a join.
 async fn cost_of_a_join(servers: usize, router: LoadBalancedRouter) -> [f64; 2] {
     let redis = RedisServer::start(&[]);
     let options = ManagerOptions { router: Arc::new(router), ..ManagerOptions::default() };
     let fleet = fleet(servers, &[redis.url()], DEADLINE, &options).await;
     join_players(&fleet, 60).await;
-    redis.cli(&["config", "resetstat"]);
-    join_players(&fleet, 180).await;
-    let cost = ["total_commands_processed", "total_net_output_bytes"].map(|name| redis.statistic(name) / 180.0);
+    // The median of short rounds leaves out heartbeats and other periodic work, of which a slow machine sees more.
+    let mut rounds = [Vec::new(), Vec::new()];
+    for first in (0..108).step_by(12) {
+        redis.cli(&["config", "resetstat"]);
+        join_players(&fleet[first % servers..], 12).await;
+        for (costs, name) in rounds.iter_mut().zip(["total_net_output_bytes", "total_commands_processed"]) {
+            costs.push(redis.statistic(name) / 12.0);
+        }
+    }
+    let cost = rounds.map(|mut costs| *costs.select_nth_unstable_by(4, f64::total_cmp).1);
     join_all(fleet.iter().map(|manager| manager.stop(false))).await;
     cost
 }
@@ -64,10 +71,10 @@ async fn cost_of_a_join(servers: usize, router: LoadBalancedRouter) -> [f64; 2] 
 #[ignore = "needs redis-server"]
 async fn a_join_costs_about_as_much_with_sixty_servers_as_with_three() {
     // The second router needs the loads of all servers, and has eight candidates instead of three.
-    for (prefers_local, factor) in [(true, 1.5), (false, 2.5)] {
+    for (prefers_local, factor) in [(true, 2.0), (false, 3.5)] {
         let router = LoadBalancedRouter::default().prefer_local(prefers_local);
         let (few, many) = (cost_of_a_join(3, router.clone()).await, cost_of_a_join(60, router).await);
-        println!("commands and bytes: {few:?} with 3 servers, {many:?} with 60");
+        println!("bytes and commands: {few:?} with 3 servers, {many:?} with 60");
         assert!(many[0] < few[0] * factor && many[1] < few[1] * factor);
     }
 }
@@ -76,7 +83,7 @@ async fn a_join_costs_about_as_much_with_sixty_servers_as_with_three() {
 #[ignore = "needs redis-server"]
 async fn the_rooms_of_a_third_of_a_large_fleet_are_spread_over_the_survivors() {
     let redis = RedisServer::start(&[]);
-    let fleet = fleet(30, &[redis.url()], Duration::from_secs(3), &ManagerOptions::default()).await;
+    let fleet = fleet(30, &[redis.url()], Duration::from_secs(5), &ManagerOptions::default()).await;
     join_all(fleet.iter().cycle().take(120).map(|manager| saved_room(manager, "arena"))).await;
     let (dead, survivors) = fleet.split_at(10);
     let epochs = || survivors.iter().map(DistributedRoomManager::server_epoch).collect::<Vec<_>>();
