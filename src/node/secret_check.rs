@@ -34,7 +34,7 @@ pub(super) async fn check(config: &NodeConfig) -> Result<(), NodeFault> {
 
 /// Leaves the [`CLEAN_MARK`] if the secret is clean. Blocks briefly.
 pub(super) fn remember(config: &NodeConfig) {
-    if config.secret().is_some_and(|secret| secret.flaw().is_none())
+    if config.secret().is_some_and(|secret| secret.stays_clean)
         && let Some(folder) = data_dir(&config.backend)
         && let Err(error) = create_file(&folder.join(CLEAN_MARK))
     {

@@ -63,6 +63,9 @@ pub struct ClusterSecret {
     keys: Arc<watch::Sender<Keys>>,
     /// Of the two lines that this value was parsed from.
     flaws: Arc<[Option<SecretFlaw>; 2]>,
+    /// Whether it would have no flaw beside a second secret either, as during a rotation. There `#k3y` is a comment.
+    #[cfg(feature = "cli")]
+    pub(crate) stays_clean: bool,
 }
 
 /// Two stretched secrets.
@@ -93,7 +96,12 @@ impl ClusterSecret {
             return Err(SecretError::TooMany);
         }
         let keys = Keys { present: stretch(present)?, older: older.map(stretch).transpose()? };
-        let secret = Self { keys: Arc::new(watch::Sender::new(keys)), flaws: Arc::new([flaw, older_flaw.flatten()]) };
+        let secret = Self {
+            keys: Arc::new(watch::Sender::new(keys)),
+            flaws: Arc::new([flaw, older_flaw.flatten()]),
+            #[cfg(feature = "cli")]
+            stays_clean: Self::flaw_in(&format!("{text}\nanother")).is_none(),
+        };
         if let Some(flaw) = secret.flaw() {
             tracing::warn!("{flaw}");
         }
