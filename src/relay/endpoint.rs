@@ -26,6 +26,10 @@ const ATTRIBUTE: &str = "relay";
 const LIMITS: LinkLimits = LinkLimits { silence_max: Duration::from_secs(1), streams_max: 16_384 };
 /// How long a server that stops waits until what was said has arrived, in both directions.
 const FAREWELL_MAX: Duration = Duration::from_secs(1);
+/// Up to this number, unused connections stay open: a handshake with a distant server delays a join.
+const PEERS_KEPT: usize = 8;
+/// Time between two checks for connections that no player uses.
+const IDLE_CHECK: Duration = Duration::from_secs(15);
 /// Time between two attempts to reach a server.
 const RETRY: Duration = Duration::from_millis(50);
 
@@ -104,10 +108,17 @@ struct Inner {
     address: String,
     /// Whether this server's operator has set the address that players are redirected to.
     public: bool,
-    peers: Mutex<HashMap<ServerId, Peer>>,
+    peers: Mutex<HashMap<ServerId, KnownPeer>>,
     lanes: Mutex<HashMap<(ServerId, RoomId), Arc<Lane>>>,
     /// The tasks of all streams, in both directions.
     streams: TaskTracker,
+}
+
+struct KnownPeer {
+    /// Each stream to it holds a reference.
+    peer: Arc<Peer>,
+    /// Whether it was needed since the last check.
+    was_used: bool,
 }
 
 impl Relay {
@@ -125,7 +136,14 @@ impl Relay {
             None => SocketAddr::new(bound.ip(), port).to_string(),
         };
         let (peers, lanes, streams) = (Mutex::default(), Mutex::default(), TaskTracker::new());
-        Ok(Self { inner: Arc::new(Inner { endpoint, address, public, peers, lanes, streams }) })
+        let inner = Arc::new(Inner { endpoint, address, public, peers, lanes, streams });
+        let relay = Arc::downgrade(&inner);
+        tokio::spawn(async move {
+            while relay.upgrade().inspect(|inner| inner.forget_idle_peers()).is_some() {
+                sleep(IDLE_CHECK).await;
+            }
+        });
+        Ok(Self { inner })
     }
 
     /// Adds to a server's attributes where it takes relayed players.
@@ -210,20 +228,48 @@ impl Relay {
 
 impl Inner {
     /// The server at its present address.
-    fn peer(&self, host: &RelayHost) -> Peer {
+    fn peer(&self, host: &RelayHost) -> Arc<Peer> {
         let mut peers = self.peers.lock();
         let address = &host.attribute.address;
-        if let Some(peer) = peers.get(&host.server_id).filter(|peer| peer.address() == address) {
-            return peer.clone();
-        }
-        let peer = Peer::new(self.endpoint.clone(), address);
-        peers.insert(host.server_id.clone(), peer.clone());
+        let known = peers.remove(&host.server_id).map(|known| known.peer).filter(|peer| peer.address() == address);
+        let peer = known.unwrap_or_else(|| Arc::new(Peer::new(self.endpoint.clone(), address)));
+        peers.insert(host.server_id.clone(), KnownPeer { peer: Arc::clone(&peer), was_used: true });
         peer
+    }
+
+    /// Closes unused connections. Each sends three keep-alives a second, and in time there would be one to every server.
+    fn forget_idle_peers(&self) {
+        let mut peers = self.peers.lock();
+        if peers.len() > PEERS_KEPT {
+            peers.retain(|_, known| {
+                let is_used = Arc::strong_count(&known.peer) > 1;
+                std::mem::replace(&mut known.was_used, is_used) || is_used
+            });
+        }
     }
 }
 
 impl fmt::Debug for Relay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Relay").field("address", &self.inner.address).field("players", &self.players()).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::quic::ClusterSecret;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_gateway_in_a_large_fleet_keeps_only_the_connections_in_use() {
+        let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests").unwrap());
+        let options = RelayOptions::new("127.0.0.1:0".parse().unwrap(), security);
+        let relay = Relay::bind(&options, &ServerId::random(), false).unwrap();
+        let attribute = Attribute { address: relay.inner.address.clone(), version: VERSION, public: false };
+        let peer = |_| relay.inner.peer(&RelayHost { server_id: ServerId::random(), attribute: attribute.clone() });
+        let mut used: Vec<_> = (0..20).map(peer).collect();
+        used.truncate(2);
+        sleep(IDLE_CHECK * 3).await;
+        assert_eq!(relay.inner.peers.lock().len(), used.len());
     }
 }
