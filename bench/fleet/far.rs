@@ -38,7 +38,7 @@ pub async fn run(backend: &str, round_trip: Duration, seconds: usize) -> Rows {
 }
 
 async fn play(cluster: &mut Cluster, victim: usize, seconds: usize) -> Rows {
-    let mut crowd = Crowd::join(cluster, RATE, seconds).await;
+    let mut crowd = Crowd::join(cluster, RATE, seconds, false).await;
     let mut rows = vec![("median join", crowd.median_ms, "ms"), ("refused joins", crowd.refused, "in all runs")];
     rows.extend(crowd.survive(cluster, victim).await);
     rows

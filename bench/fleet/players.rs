@@ -1,9 +1,9 @@
-//! WebSocket players who join at a steady rate, and play on when a server is killed. They follow no redirects.
+//! WebSocket players who join at a steady rate, and play on when a server is killed.
 
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
@@ -20,21 +20,22 @@ const SAVED: Duration = Duration::from_millis(1_500);
 /// Players who have joined.
 pub struct Crowd {
     /// Each with the id of its room.
-    seated: Vec<(Player, Value)>,
+    seated: Vec<(Player, String)>,
     pub median_ms: f64,
     pub refused: f64,
 }
 
 impl Crowd {
-    /// `rate` players a second join, through the servers in turn.
-    pub async fn join(cluster: &Cluster, rate: usize, seconds: usize) -> Self {
+    /// `rate` players a second join, through the servers in turn. Unless they `follow_redirects`, they are relayed.
+    pub async fn join(cluster: &Cluster, rate: usize, seconds: usize, follow_redirects: bool) -> Self {
         let gateways = cluster.gateways();
         let joins = gateways.iter().cycle().take(rate * seconds).enumerate().map(|(number, gateway)| async move {
             sleep(Duration::from_secs_f64(count(number) / count(rate))).await;
-            let mut player = Player::connect(gateway).await.ok()?;
+            let player = Player::connect(gateway).await.ok()?;
             let began = Instant::now();
-            let answer = player.call("JoinRoom", json!({ "roomType": "arena" })).await.ok()?;
-            Some(((player, answer["roomId"].clone()), began.elapsed().as_secs_f64() * 1e3))
+            let request = json!({ "roomType": "arena", "reservations": follow_redirects });
+            let (player, place) = player.join_with(request).await.ok()?;
+            Some(((player, place.room_id), began.elapsed().as_secs_f64() * 1e3))
         });
         let (seated, times): (Vec<_>, Vec<f64>) = join_all(joins).await.into_iter().flatten().unzip();
         sleep(SAVED).await;

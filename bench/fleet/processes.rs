@@ -56,7 +56,7 @@ pub async fn run(backend: &str, servers: usize, program: Option<&Path>, seconds:
 
     reset_counts(redis.as_slice());
     let (meters, joins) = ([Meter::start(&registry), Meter::start(&others)], RATES[0] * seconds);
-    let mut crowd = Crowd::join(&cluster, RATES[0], seconds).await;
+    let mut crowd = Crowd::join(&cluster, RATES[0], seconds, false).await;
     let [busy, others_busy] = meters.map(Meter::stop);
     let mut rows = vec![
         ("registry CPU at rest", rest.percent(), "% of a core"),
@@ -70,11 +70,13 @@ pub async fn run(backend: &str, servers: usize, program: Option<&Path>, seconds:
     // The first server has the first room.
     rows.extend(crowd.survive(&mut cluster, 0).await);
     cluster.start().await;
-    let rush = Crowd::join(&cluster, RATES[1], seconds / 2).await;
+    let redirected = Crowd::join(&cluster, RATES[1], seconds / 2, true).await;
+    let relayed = Crowd::join(&cluster, RATES[1], seconds / 2, false).await;
     rows.extend([
         ("median join at 25 a second", crowd.median_ms, "ms"),
-        ("median join at 100 a second", rush.median_ms, "ms"),
-        ("refused joins", crowd.refused + rush.refused, "in all runs"),
+        ("median join at 100 a second, redirected", redirected.median_ms, "ms"),
+        ("median join at 100 a second, relayed", relayed.median_ms, "ms"),
+        ("refused joins", crowd.refused + redirected.refused + relayed.refused, "in all runs"),
     ]);
     rows
 }

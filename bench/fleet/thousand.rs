@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::join_all;
 use roomraft::{redis::RedisOptions, room::ManagerOptions};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -62,9 +63,7 @@ pub fn serve(role: &Value) {
         }
         Order::Fill => {
             for manager in managers.values() {
-                for room_type in TYPES.iter().cycle().take(ROOMS) {
-                    runtime.block_on(saved_room(manager, room_type));
-                }
+                runtime.block_on(join_all(TYPES.iter().cycle().take(ROOMS).map(|name| saved_room(manager, name))));
             }
             Value::Null
         }
