@@ -5,7 +5,8 @@
 //! | `redis` | 3, 30 and 100 `roomraft node` processes on one Redis, with WebSocket players |
 //! | `raft` | 3, 10 and 30 processes as one Raft cluster |
 //! | `far` | three Raft nodes 150 ms apart; three servers 150 ms from their Redis |
-//! | `thousand` | 30 and 1,000 room managers in six processes, on one Redis and on a Redis Cluster |
+//! | `thousand` | 30 and 1,000 room managers in six processes, on one Redis |
+//! | `cluster` | the same on a Redis Cluster of three masters with a replica each |
 //!
 //! ```sh
 //! cargo bench --bench fleet -- redis --quick
@@ -13,7 +14,7 @@
 //! ROOMRAFT_PEER=path/to/another/roomraft cargo bench --bench fleet -- --json
 //! ```
 //! The program in `ROOMRAFT_PEER`, such as an optimised build of the last release, is measured by turns with this one in
-//! the first two parts. It needs `redis-server`; `thousand` needs `ulimit -n 8192`.
+//! the first two parts. It needs `redis-server`; the last two need `ulimit -n 8192`.
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
@@ -73,8 +74,8 @@ fn measure(options: &Options) -> Vec<Figure> {
         figures.extend(medians(&format!("far/{backend}"), &runs, &[]));
     }
     let lease_ms = options.number("--lease-ms", 5_000, 5_000);
-    for (name, is_cluster) in [("redis", false), ("cluster", true)] {
-        for servers in sizes("thousand", &[30, 1_000]) {
+    for (name, is_cluster) in [("thousand", false), ("cluster", true)] {
+        for servers in sizes(name, &[30, 1_000]) {
             let runs: Vec<Rows> = (0..turns).map(|_| thousand::run(servers, is_cluster, lease_ms, seconds)).collect();
             figures.extend(medians(&format!("{name}/managers={servers}"), &runs, &[]));
         }

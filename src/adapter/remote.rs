@@ -32,6 +32,8 @@ pub trait RemoteRegistry: Send + Sync {
     fn own_events(&self) -> AdapterResult<EventStream>;
     /// How long a server may rely on events alone before it compares its rooms with the registry.
     fn comparison_interval(&self) -> Duration;
+    /// Grows with each failed request, after which the registry may differ from what the server believes.
+    fn failed_requests(&self) -> u64;
     /// The servers for a router.
     async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList>;
     /// One server's addresses and attributes, without its counts.

@@ -16,8 +16,6 @@ const COMPARISON_MAX: Duration = Duration::from_secs(30);
 /// How long after the last sign of a handle of format 5 the fleet still counts as mixed. By then each server has compared
 /// its rooms, which repairs its entry in the shards' index of loads.
 const LEGACY_LINGER: Duration = COMPARISON_MAX.saturating_add(Duration::from_secs(5));
-/// How long after a failed request the registry may differ from what the server believes.
-const FAILURE_LINGER: Duration = Duration::from_secs(10);
 /// How old a list of servers may be that counts as current.
 pub(super) const LOCAL_AGE: Duration = Duration::from_millis(250);
 
@@ -31,8 +29,8 @@ pub(super) struct Census {
     pub(super) legacy_at: Option<Instant>,
     /// When this handle last sent a heartbeat.
     pub(super) heartbeat_at: Option<Instant>,
-    /// When a request of this handle last failed.
-    pub(super) failure_at: Option<Instant>,
+    /// How many scripts of this handle have got no reply.
+    pub(super) failures: u64,
 }
 
 fn is_within(time: Option<Instant>, age: Duration) -> bool {
@@ -56,9 +54,6 @@ impl Census {
 
     /// Three comparisons a second in the whole fleet, up to 90 servers.
     pub(super) fn comparison_interval(&self) -> Duration {
-        if is_within(self.failure_at, FAILURE_LINGER) {
-            return Duration::ZERO;
-        }
         (Duration::from_secs(1) * self.servers / 3).min(COMPARISON_MAX)
     }
 
@@ -91,13 +86,5 @@ mod tests {
         assert!(Census { servers: 0, ..census }.tick_probability(LEASE) >= 1.0);
         tokio::time::advance(LEASE).await;
         assert!(census.tick_probability(LEASE) >= 1.0);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn rooms_are_compared_often_only_after_a_failed_request() {
-        let census = Census { servers: 1_000, failure_at: Some(Instant::now()), ..Census::default() };
-        assert_eq!(census.comparison_interval(), Duration::ZERO);
-        tokio::time::advance(FAILURE_LINGER).await;
-        assert_eq!(census.comparison_interval(), COMPARISON_MAX);
     }
 }

@@ -98,7 +98,7 @@ impl Core {
         }
         let text = Value::Object(call).to_string();
         let reply = self.link()?.script(script, base, &[text.into_bytes(), extra.to_vec()]).await;
-        outcome(reply.inspect_err(|_| self.census.lock().failure_at = Some(Instant::now()))?)
+        outcome(reply.inspect_err(|_| self.census.lock().failures += 1)?)
     }
 
     /// Calls the script for the servers' slot.

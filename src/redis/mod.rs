@@ -164,6 +164,10 @@ impl RemoteRegistry for RedisAdapter {
         self.core.census().comparison_interval()
     }
 
+    fn failed_requests(&self) -> u64 {
+        self.core.census().failures
+    }
+
     async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
         self.core.routing_list(freshness).await
     }

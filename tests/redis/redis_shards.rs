@@ -302,3 +302,21 @@ async fn players_who_ask_for_what_nobody_serves_leave_no_shard_behind() {
     let shards = registry.redis.cli(&["smembers", "dist:{servers}:shards"]);
     assert_eq!(shards.lines().count(), types().len(), "{shards}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn while_many_heartbeats_are_late_a_silent_server_has_two_more_leases() {
+    let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
+    let handle = registry.handle().await;
+    let mut servers = Vec::new();
+    for number in 0..9 {
+        servers.push(register(&handle, &format!("s{number}")).await);
+    }
+    for online in [9, 9, 9, 8] {
+        registry.clock.advance(LEASE * 4 / 5);
+        for server in &servers[1..] {
+            handle.heartbeat(server).await.expect("it is late, but alive");
+        }
+        assert_eq!(handle.servers(Consistency::Linearizable).await.expect("an answer").len(), online);
+    }
+}

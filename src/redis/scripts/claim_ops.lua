@@ -158,15 +158,16 @@ local function claim_these()
   return claim_rooms(call.rooms)
 end
 
--- The most rooms that one claim takes in a large fleet: heartbeats wait while hundreds of servers claim at once.
+-- The most rooms that one claim takes in a large fleet: heartbeats wait while it runs.
 local SHARE_MAX = 16
 
--- A server's share in a large fleet, from this shard's counts alone. It may fill up to the average of all claimants. The
--- others may be full, so that level doubles with each `call.share_ms` that the oldest room has waited.
-local function share_of(claimant, since)
+-- A server's share in a large fleet, from this shard's counts alone. Only a few servers are asked, so each may exceed the
+-- average by a part of the waiting rooms. Others may be full, so the level rises with the oldest room's waiting time.
+local function share_of(claimant, index, since)
   local claimants = math.max(redis.call('SCARD', base .. 'claimants'), 1)
   local average = math.ceil(redis.call('ZCARD', base .. 'rooms') / claimants)
-  local level = average * 2 ^ math.min(math.floor(math.max(now - since, 0) / call.share_ms), 32)
+  local part = math.min(math.ceil(redis.call('ZCARD', base .. index) / 4), SHARE_MAX)
+  local level = average * (1 + math.floor(math.max(now - since, 0) / call.share_ms)) + part
   return math.min(level - redis.call('ZCARD', base .. 'of:' .. registration(call.caller, claimant.epoch)), SHARE_MAX)
 end
 
@@ -175,7 +176,7 @@ local function claim_share()
   local claimant, room_ids = present(call.caller, call.epoch), {}
   for _, index in ipairs({ 'orphaned', 'parked', 'failed' }) do
     local since = waiting(index, claimant, 1)[2]
-    local wanted = since and math.min(share_of(claimant, tonumber(since)), call.limit) - #room_ids or 0
+    local wanted = since and math.min(share_of(claimant, index, tonumber(since)), call.limit) - #room_ids or 0
     local entries = wanted > 0 and waiting(index, claimant, wanted) or {}
     for i = 1, #entries, 2 do
       room_ids[#room_ids + 1] = id_of(entries[i])

@@ -3,6 +3,7 @@
 --   loads       hash    registration -> "rooms seats players offers"
 --   changed     zset    registrations by the stamp of the last change in `loads`
 --   claimants   set     servers that take over rooms without an owner
+--   asked       string  in a large fleet: exists briefly after claimants were asked
 --   audience    string  on a Redis Cluster: "none" while nobody subscribes to all events, else "some" or missing
 
 local servers = {}
@@ -97,23 +98,27 @@ local function announce_widely(kind, server_id, room, payload)
   end
 end
 
--- How many servers are asked at once to claim rooms. The minimum includes all servers of a small fleet.
-local ASKED_MIN, ASKED_MAX = 16, 128
--- The same for parked rooms, which may wait for a day until a server has capacity.
-local ASKED_FOR_PARKED = 4
-
--- Asks some servers, chosen at random, to claim the rooms that have no owner.
-local function ask_for_claims()
+-- How many servers to ask now for claims of the rooms that have no owner.
+local function servers_to_ask()
   local orphans = redis.call('ZCARD', base .. 'orphaned') + redis.call('ZCARD', base .. 'lost')
-  local asked = math.min(math.max(2 * orphans, ASKED_MIN), ASKED_MAX)
   if orphans == 0 then
-    if redis.call('EXISTS', base .. 'parked') == 0 then
-      return
-    end
-    asked = ASKED_FOR_PARKED
-  elseif redis.call('ZCOUNT', base .. 'orphaned', '-inf', text(now - 1000)) > 0 then
-    -- Most servers may be full.
-    asked = ASKED_MAX
+    -- Few: parked rooms may wait for a day until a server has capacity.
+    return 4 * redis.call('EXISTS', base .. 'parked')
+  elseif not call.large_fleet then
+    return redis.call('SCARD', base .. 'claimants')
+  elseif not redis.call('SET', base .. 'asked', '1', 'NX', 'PX', 400) then
+    -- Hundreds of servers that claim at once would hold up the heartbeats.
+    return 0
+  end
+  -- If a few rooms are left after a second, most servers may be full.
+  local is_stalled = orphans < 64 and redis.call('ZCOUNT', base .. 'orphaned', '-inf', text(now - 1000)) > 0
+  return is_stalled and 32 or 8
+end
+
+local function ask_for_claims()
+  local asked = servers_to_ask()
+  if asked == 0 then
+    return
   end
   for _, server_id in ipairs(redis.call('SRANDMEMBER', base .. 'claimants', asked)) do
     local copy = server_copy(server_id)

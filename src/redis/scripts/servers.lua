@@ -7,6 +7,7 @@
 --   at:ID      set     the shards that have, or had, a copy of the record
 --   shards     set     every shard
 --   called     string  the time of the last call, with CALLED_MARK unless a handle of format 5 made it
+--   late       zset    servers by the time of their last heartbeat that came late
 --   legacy     string  exists while handles of format 5 use the registry
 --   changed    zset    server ids by the stamp of their record's last change or deletion, for OFFLINE_MS
 --   pending    hash    notes of work that is still to be done in the shards: sweeps, which remove the rooms of an
@@ -154,9 +155,21 @@ local function forgive_silence(last)
   end
 end
 
+-- If so many servers were late with a heartbeat within a lease, Redis or the network is overloaded. To expire servers then
+-- would add more load, so they get further leases. Their rooms pause meanwhile.
+local LATE_SERVERS, GRACE_LEASES = 8, 2
+
+local function ended_leases(time)
+  return redis.call('ZRANGEBYSCORE', base .. 'leases', '-inf', text(time), 'LIMIT', 0, 100)
+end
+
 -- Takes servers offline whose leases have ended.
 local function expire_servers()
-  for _, server_id in ipairs(redis.call('ZRANGEBYSCORE', base .. 'leases', '-inf', text(now), 'LIMIT', 0, 100)) do
+  local ended = ended_leases(now)
+  if #ended > 0 and redis.call('ZCOUNT', base .. 'late', text(now - call.ttl_ms), '+inf') >= LATE_SERVERS then
+    ended = ended_leases(now - GRACE_LEASES * call.ttl_ms)
+  end
+  for _, server_id in ipairs(ended) do
     local record = read_hash(record_key(server_id))
     if record then
       take_offline(server_id, record, 'no heartbeat within its time to live')
@@ -254,11 +267,16 @@ end
 
 -- A server whose lease has ended gets ServerUnknown, whatever epoch it sends: it must register again.
 local function heartbeat()
-  local status, epoch = unpack(redis.call('HMGET', record_key(call.caller), 'status', 'epoch'))
+  local status, epoch, seen = unpack(redis.call('HMGET', record_key(call.caller), 'status', 'epoch', 'seen'))
   if not status or status == 'offline' then
     reject('ServerUnknown', quote(call.caller))
   elseif epoch ~= call.epoch then
     refuse('FENCED', epoch)
+  end
+  -- Heartbeats are sent three times in a lease.
+  if now - tonumber(seen) > call.ttl_ms * 0.6 then
+    redis.call('ZREMRANGEBYSCORE', base .. 'late', '-inf', text(now - call.ttl_ms))
+    redis.call('ZADD', base .. 'late', text(now), call.caller)
   end
   renew_lease(call.caller)
   redis.call('HSET', record_key(call.caller), 'seen', text(now))

@@ -30,6 +30,8 @@ impl Inner {
                         };
                         match item {
                             Some(EventItem::Event(event)) => self.on_event(&event).await,
+                            // After a failover of Redis, all servers get this at once.
+                            Some(EventItem::Lagged) if self.adapter.remote_registry().is_some() => self.compare_soon(),
                             Some(EventItem::Lagged) => self.wake.notify_one(),
                             None => break,
                         }
@@ -105,7 +107,7 @@ impl Inner {
 
     /// Whether the event gives this server a room that does not run here.
     fn lacks_room_of(&self, event: &DistributedEvent) -> bool {
-        matches!(event.kind, EventKind::RoomCreated | EventKind::RoomMigrated)
+        event.kind == EventKind::RoomCreated
             && event.server_id.as_ref() == Some(&self.options.server_id)
             && event.room_id.as_ref().is_some_and(|room_id| self.table.room(room_id).is_none())
     }

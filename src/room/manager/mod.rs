@@ -118,7 +118,7 @@ struct Inner {
     release_writer: Mutex<Option<ReleaseWriter>>,
     /// Starts the next comparison with the registry at once.
     wake: Notify,
-    /// Makes a comparison due within a second, however large the fleet is.
+    /// Brings the next comparison forward, where they are rare.
     comparison_due: AtomicBool,
     /// Starts a claim of rooms that have no owner.
     claim_now: Notify,

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::{Inner, Phase};
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, RemoteRegistry},
+    adapter::{AdapterError, AdapterResult, Consistency},
     log_limit::log_limited,
     model::{
         Epoch, OrphanClaim, RoomEpoch, RoomId, RoomQuery, RoomRegistration, RoomState, RoomType, RoomTypeSpec,
@@ -34,18 +34,27 @@ enum Work {
     Claim,
 }
 
-/// When the last comparison ended, and when to check whether the next one is due.
+/// When the next comparison is due.
 struct Schedule {
     compared_at: Instant,
+    /// When something first suggested that the rooms differ from the registry.
+    doubted_at: Option<Instant>,
     check_at: Instant,
-    /// The part of the backend's interval that this server waits, so that servers do not all compare at once.
-    part: f64,
+    /// From 0 to 1, so that servers do not all compare at once.
+    jitter: f64,
 }
 
 impl Schedule {
     fn from_now() -> Self {
         let now = Instant::now();
-        Self { compared_at: now, check_at: now + PERIOD, part: rand::random_range(0.7..1.0) }
+        Self { compared_at: now, doubted_at: None, check_at: now + PERIOD, jitter: rand::random() }
+    }
+
+    /// A doubt shortens the backend's interval, but not to nothing: when Redis is overloaded, all servers have one.
+    fn is_due(&self, interval: Duration) -> bool {
+        let after_doubt = interval.mul_f64(self.jitter / 3.0).saturating_sub(PERIOD);
+        self.compared_at.elapsed() >= interval.mul_f64(1.0 - self.jitter / 3.0)
+            || self.doubted_at.is_some_and(|time| time.elapsed() >= after_doubt)
     }
 }
 
@@ -74,17 +83,19 @@ fn compare(listed: Vec<RoomRegistration>, mut running: BTreeMap<RoomId, Epoch>) 
 
 impl Inner {
     pub(super) async fn keep_reconciled(self: Arc<Self>) {
-        let (mut due, mut schedule) = (Some(Work::Comparison), Schedule::from_now());
+        let (mut due, mut schedule, mut failures) = (Some(Work::Comparison), Schedule::from_now(), 0);
         while let Some(work) = due {
             if let Err(error) = self.do_work(work).await {
                 self.check_registration_after(&error);
-                self.compare_soon();
+                if work == Work::Comparison {
+                    self.compare_soon();
+                }
                 tracing::debug!(%error, "the comparison with the registry failed");
             }
             if work == Work::Comparison {
                 schedule = Schedule::from_now();
             }
-            due = self.cancel.run_until_cancelled(self.next_work(&mut schedule)).await;
+            due = self.cancel.run_until_cancelled(self.next_work(&mut schedule, &mut failures)).await;
         }
     }
 
@@ -99,17 +110,19 @@ impl Inner {
         self.comparison_due.store(true, Ordering::Release);
     }
 
-    async fn next_work(&self, schedule: &mut Schedule) -> Work {
+    async fn next_work(&self, schedule: &mut Schedule, failures: &mut u64) -> Work {
         loop {
             tokio::select! {
                 () = self.wake.notified() => return Work::Comparison,
                 () = self.claim_now.notified() => return Work::Claim,
                 () = sleep_until(schedule.check_at) => schedule.check_at = Instant::now() + PERIOD,
             }
-            let interval = self.adapter.remote_registry().map_or(Duration::ZERO, RemoteRegistry::comparison_interval);
-            if self.comparison_due.swap(false, Ordering::AcqRel)
-                || schedule.compared_at.elapsed() >= interval.mul_f64(schedule.part)
-            {
+            let Some(remote) = self.adapter.remote_registry() else { return Work::Comparison };
+            let has_failed = std::mem::replace(failures, remote.failed_requests()) != *failures;
+            if self.comparison_due.swap(false, Ordering::AcqRel) || has_failed {
+                schedule.doubted_at.get_or_insert_with(Instant::now);
+            }
+            if schedule.is_due(remote.comparison_interval()) {
                 return Work::Comparison;
             }
         }
