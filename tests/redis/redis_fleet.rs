@@ -1,6 +1,6 @@
 //! Many servers on one registry: what a join costs, who gets which events, who takes over rooms.
 
-use std::{sync::Arc, time::Duration};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -35,8 +35,8 @@ async fn fleet(
 }
 
 /// Joins players through the servers in turn.
-async fn join_players(fleet: &[DistributedRoomManager], players: usize) {
-    for manager in fleet.iter().cycle().take(players) {
+async fn join_players(fleet: &[DistributedRoomManager], players: Range<usize>) {
+    for manager in fleet.iter().cycle().take(players.end).skip(players.start) {
         if let Some(held) = join(manager, "arena", None).await.unwrap() {
             assert!(join(&fleet[held.server], "arena", Some(held)).await.unwrap().is_none());
         }
@@ -52,12 +52,12 @@ async fn cost_of_a_join(servers: usize, router: LoadBalancedRouter) -> [f64; 2] 
     let redis = RedisServer::start(&[]);
     let options = ManagerOptions { router: Arc::new(router), ..ManagerOptions::default() };
     let fleet = fleet(servers, &[redis.url()], DEADLINE, &options).await;
-    join_players(&fleet, 60).await;
+    join_players(&fleet, 0..60).await;
     // The median of short rounds leaves out heartbeats and other periodic work, of which a slow machine sees more.
     let mut rounds = [Vec::new(), Vec::new()];
     for first in (0..108).step_by(12) {
         redis.cli(&["config", "resetstat"]);
-        join_players(&fleet[first % servers..], 12).await;
+        join_players(&fleet, first..first + 12).await;
         for (costs, name) in rounds.iter_mut().zip(["total_net_output_bytes", "total_commands_processed"]) {
             costs.push(redis.statistic(name) / 12.0);
         }
@@ -138,7 +138,7 @@ async fn a_games_own_router_sees_all_servers_and_their_loads_as_they_change() {
         })
         .await;
     };
-    join_players(&fleet, 18).await;
+    join_players(&fleet, 0..18).await;
     sees(5).await;
     fleet[1].drain().await;
     fleet[2].stop(false).await.unwrap();
@@ -171,10 +171,10 @@ async fn a_redis_cluster_broadcasts_no_event_of_a_join_until_a_program_subscribe
     })
     .await;
     master.cli(&["config", "resetstat"]);
-    join_players(&fleet, 12).await;
+    join_players(&fleet, 0..12).await;
     assert!(master.statistic("cmdstat_publish") < 1.0 && master.statistic("cmdstat_spublish") >= 3.0);
     let mut events = fleet[2].adapter().subscribe(EventFilter::Kind(EventKind::PlayerJoined), None).await.unwrap();
-    join_players(&fleet, 1).await;
+    join_players(&fleet, 0..1).await;
     assert!(matches!(next(&mut events).await, EventItem::Event(_)));
     assert_eq!(fleet[1].adapter().rooms(&RoomQuery::default(), Consistency::Local).await.unwrap().len(), 4);
 }
