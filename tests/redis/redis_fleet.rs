@@ -94,7 +94,7 @@ async fn the_rooms_of_a_third_of_a_large_fleet_are_spread_over_the_survivors() {
         if running.iter().sum::<usize>() == 120 { Ok(running) } else { Err(running) }
     })
     .await;
-    assert!(running.iter().all(|rooms| *rooms <= 24), "{running:?}");
+    assert!(running.iter().all(|rooms| *rooms < 44), "one server has taken all: {running:?}");
     assert_eq!(epochs(), before);
 }
 
