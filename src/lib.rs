@@ -29,14 +29,7 @@
 //! state                 | PURE: a room's state as players get it, and its changes
 //! model                 | the records: servers, rooms, seats, events
 //! clock    codec        | the only source of time · values as bytes
-//! crash_point           | places where tests end the process
-//! cryptography          | the crypto provider for TLS
-//! changing_files        | notices that small files have changed
-//! saved_text            | byte order marks, quotes and comments in files and variables
-//! printable             | escapes control characters for terminals and logs
-//! log_limit             | rate limit for log lines
-//! customer_address      | groups client IP addresses for connection limits
-//! private_files threads | files that only their owner can read · work on other threads
+//! util                  | helpers: threads, log limits, private files, text as people save it
 //! platform              | what differs between Linux, macOS and Windows
 //! ```
 //!
@@ -83,8 +76,6 @@
 pub mod adapter;
 #[cfg(feature = "quic")]
 mod certificate;
-#[cfg(feature = "quic")]
-mod changing_files;
 #[cfg(feature = "cli")]
 pub mod cli;
 #[cfg(feature = "client")]
@@ -95,18 +86,12 @@ pub mod codec;
 mod config;
 #[cfg(feature = "contract")]
 pub mod contract;
-mod crash_point;
-#[cfg(any(feature = "quic", feature = "client", feature = "redis"))]
-mod cryptography;
-#[cfg(feature = "quic")]
-mod customer_address;
 pub mod game;
 #[cfg(feature = "gateway")]
 pub mod gateway;
 // Only for rustdoc, so that editing a page does not rebuild the crate.
 #[cfg(any(doc, doctest))]
 pub mod guide;
-mod log_limit;
 pub mod model;
 #[cfg(feature = "cli")]
 pub mod node;
@@ -114,10 +99,6 @@ pub mod node;
 pub mod ops;
 mod platform;
 pub mod prelude;
-#[cfg(feature = "cli")]
-mod printable;
-#[cfg(feature = "raft")]
-mod private_files;
 pub mod protocol;
 #[cfg(feature = "quic")]
 pub mod quic;
@@ -130,12 +111,10 @@ pub mod registry;
 pub mod relay;
 pub mod room;
 pub mod routing;
-#[cfg(feature = "quic")]
-mod saved_text;
 #[cfg(feature = "gateway")]
 pub mod server;
 pub mod state;
-mod threads;
+mod util;
 
 /// Everything that decodes bytes from outside, for tests that feed it with anything: a name, and a function that encodes
 /// again what it got. It may change with any release.

@@ -9,12 +9,12 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::{AdapterError, AdapterResult, Consistency, DistributedAdapter};
 use crate::{
-    crash_point::crash_point,
     model::{
         NewRoom, NewServer, RoomClaim, RoomId, RoomQuery, RoomRegistration, RoomSnapshot, RoomState, RoomType,
         RoomTypeSpec, RoomUpdate, ServerEpoch, ServerId, ServerRegistration,
     },
     registry::Rejection,
+    util::crash_point::crash_point,
 };
 
 /// How many rooms a carrier may own at a time.

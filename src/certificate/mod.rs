@@ -14,7 +14,7 @@ use webpki::{EndEntityCert, KeyUsage};
 
 pub(crate) use self::{expiry::ExpiryMonitor, warning::warn_once_a_day};
 use self::{expiry::Validity, pem::Parsed};
-use crate::{cryptography::provider, saved_text::shown_path};
+use crate::util::{cryptography::provider, saved_text::shown_path};
 
 /// A PEM file with at least one certificate. Displayed as its flag and path.
 #[derive(Clone)]

@@ -4,7 +4,7 @@
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 
-use crate::saved_text::{normalize, unescape, without_comments};
+use crate::util::saved_text::{normalize, unescape, without_comments};
 
 const BEGIN: &str = "-----BEGIN ";
 const DAMAGED: &str = "its PEM text is damaged or incomplete";

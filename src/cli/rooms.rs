@@ -8,7 +8,7 @@ use super::{
     Failure, health, output,
     query::{Query, encoded},
 };
-use crate::printable;
+use crate::util::printable;
 
 #[derive(Debug, Args)]
 pub(super) struct Arguments {

@@ -162,7 +162,7 @@ fn refusal(error: &tungstenite::Error) -> String {
 }
 
 fn tls() -> Result<Connector, String> {
-    let provider = Arc::new(crate::cryptography::provider());
+    let provider = Arc::new(crate::util::cryptography::provider());
     let roots = rustls::RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
     let config = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

@@ -5,7 +5,7 @@ use std::{env, num::NonZeroUsize};
 use clap::{Args, Command};
 
 use super::{ConfigError, NodeArguments, SettingFlaw, secret};
-use crate::saved_text::flaw::{self, is_invisible};
+use crate::util::saved_text::flaw::{self, is_invisible};
 
 const PREFIX: &str = "ROOMRAFT_";
 

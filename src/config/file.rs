@@ -9,7 +9,7 @@ use super::{
     environment::{flag_names, leading_name},
     text_file,
 };
-use crate::saved_text::flaw::is_invisible;
+use crate::util::saved_text::flaw::is_invisible;
 
 /// Reads the file and overrides its values with the flags.
 pub(super) fn merge_file(flags: &NodeArguments, path: &Path) -> Result<NodeArguments, ConfigError> {

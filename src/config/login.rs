@@ -3,7 +3,10 @@
 use std::path::PathBuf;
 
 use super::{ConfigError, NodeArguments, split};
-use crate::{changing_files::ChangingFiles, gateway::SignedTokens, saved_text::shown_path};
+use crate::{
+    gateway::SignedTokens,
+    util::{changing_files::ChangingFiles, saved_text::shown_path},
+};
 
 /// The players' login with signed tokens.
 #[derive(Debug, Clone)]

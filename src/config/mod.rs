@@ -43,7 +43,6 @@ use self::{
 };
 use crate::{
     adapter::MemoryOptions,
-    changing_files::ChangingFiles,
     gateway::{GatewayConfig, GatewayTls},
     model::{RoomType, ServerId},
     quic::{ClusterSecret, ClusterSecurity},
@@ -52,6 +51,7 @@ use crate::{
     registry::Format,
     relay::RelayOptions,
     room::ManagerOptions,
+    util::changing_files::ChangingFiles,
 };
 
 const HOUR_MS: u64 = 3_600_000;

@@ -7,7 +7,7 @@ use std::{io::ErrorKind, path::Path};
 use super::{ConfigError, setting_flaw, text_file};
 use crate::{
     quic::{ClusterSecret, SecretError},
-    saved_text::flaw::of_secret_line,
+    util::saved_text::flaw::of_secret_line,
 };
 
 /// The variable that may hold the secret itself.

@@ -7,7 +7,7 @@ use std::{fmt, path::Path};
 use serde_json::Value;
 
 use super::{Backend, NodeArguments, environment::variable_of, file::given_values};
-use crate::saved_text::flaw;
+use crate::util::saved_text::flaw;
 
 /// Settings whose parsers ignore white space around the value or its items.
 const TRIMMED: [&str; 12] = [

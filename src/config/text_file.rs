@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::saved_text::shown_path;
+use crate::util::saved_text::shown_path;
 
 /// The error names the file.
 pub(super) fn read(path: &Path) -> Result<String, String> {

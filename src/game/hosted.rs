@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 
 use super::{Room, feed::Feed, input, saved};
 use crate::{
-    log_limit::log_limited,
     model::PlayerId,
     protocol::message::ERROR,
     room::{Player, Problem, RoomContext, RoomError, RoomHooks, StateCheck, Then},
+    util::log_limit::log_limited,
 };
 
 /// A new room of a game, for a [manager](crate::room::DistributedRoomManager::define):

@@ -16,7 +16,7 @@ use crate::{
     room::{
         Connection, DistributedRoomManager, JoinError, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom, ManagerOptions,
     },
-    threads::do_everything_here,
+    util::threads::do_everything_here,
 };
 
 /// How long a server counts as alive after its last heartbeat, as in a real cluster.

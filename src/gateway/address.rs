@@ -8,7 +8,7 @@ use std::{
 use axum::http::HeaderMap;
 use sha2::{Digest, Sha256};
 
-use crate::customer_address::customer_address;
+use crate::util::customer_address::customer_address;
 
 /// Headers that show that a request came through a proxy.
 const PROXY_HEADERS: [&str; 6] =

@@ -10,9 +10,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{GatewayError, GatewayTls};
 use crate::{
     certificate::{CertificateFile, ExpiryMonitor, Usage},
-    changing_files::ChangingFiles,
-    saved_text::shown_path,
-    threads,
+    util::{changing_files::ChangingFiles, saved_text::shown_path, threads},
 };
 
 /// The newest usable certificate of the files. Cheap to clone.
@@ -74,7 +72,7 @@ async fn load(files: &GatewayTls) -> Result<Loaded, GatewayError> {
 fn server_config(files: &GatewayTls) -> Result<(ServerConfig, CertificateFile), Box<dyn Error + Send + Sync>> {
     let chain = CertificateFile::chain("gateway-tls-cert", &files.certificate)?;
     let key = chain.read_key(&files.key)?;
-    let config = ServerConfig::builder_with_provider(Arc::new(crate::cryptography::provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(crate::util::cryptography::provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(chain.certificates().to_vec(), key.value)?;

@@ -11,7 +11,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use crate::customer_address::customer_address;
+use crate::util::customer_address::customer_address;
 
 /// The connections of all addresses.
 #[derive(Debug)]

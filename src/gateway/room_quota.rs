@@ -19,10 +19,9 @@ use tokio::{
 
 use crate::{
     adapter::Consistency,
-    customer_address::customer_address,
-    log_limit::log_limited,
     model::{RoomId, RoomState},
     room::{DistributedRoomManager, RoomBudget},
+    util::{customer_address::customer_address, log_limit::log_limited},
 };
 
 const CLEANUP_INTERVAL: Duration = Duration::from_mins(1);

@@ -15,7 +15,7 @@ use crate::{
     game::Room,
     room::DistributedRoomManager,
     server::{ServerBuilder, players_runtime},
-    threads,
+    util::threads,
 };
 
 /// A program that was built without optimisation takes some seconds to stretch the cluster's secret.

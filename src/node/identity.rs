@@ -11,7 +11,7 @@ use std::{
 use super::{NodeFault, secret_check::CLEAN_MARK};
 use crate::{
     model::NodeId,
-    private_files::{close_to_others, create_file, create_folder, open_lock},
+    util::private_files::{close_to_others, create_file, create_folder, open_lock},
 };
 
 /// The file's name in the data folder.

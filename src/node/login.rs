@@ -11,9 +11,9 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::{
-    changing_files::ChangingFiles,
     config::Login,
     gateway::{AuthError, Authenticator, SignedTokens, User},
+    util::changing_files::ChangingFiles,
 };
 
 /// Verifies tokens with the last usable content of the key file.

@@ -43,12 +43,12 @@ use crate::{
     adapter::DistributedAdapter,
     certificate::ExpiryMonitor,
     config::{ConfigError, NodeConfig},
-    crash_point,
     model::ServerId,
     ops::{OpsListener, OpsState, OpsToken, install_metrics},
     platform::process::raise_open_files_limit,
     room::{InvalidRoomType, RelayRoom, RoomConfig},
     server::{Server, ServerBuilder, ServerError},
+    util::crash_point,
 };
 
 /// Time between two attempts to register while the backend does not answer.

@@ -2,7 +2,12 @@
 
 use std::{error::Error, path::PathBuf};
 
-use crate::{changing_files::ChangingFiles, config, ops::OpsToken, quic::ClusterSecret, threads};
+use crate::{
+    config,
+    ops::OpsToken,
+    quic::ClusterSecret,
+    util::{changing_files::ChangingFiles, threads},
+};
 
 /// The file of the cluster secret, and who must hear of a change.
 pub(super) struct SecretFile {

@@ -8,9 +8,9 @@ use std::path::Path;
 use super::{NodeFault, RETRY_PAUSE, identity};
 use crate::{
     config::{Backend, ConfigError, NodeConfig},
-    private_files::create_file,
     quic::ClusterSecret,
     redis::{RedisOptions, registry_exists},
+    util::private_files::create_file,
 };
 
 /// An empty file in the data folder: the node has served with a clean secret, so a flaw is a new mistake.

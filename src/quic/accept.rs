@@ -18,7 +18,7 @@ use super::{
     hello::{HANDSHAKE_MAX, HELLO_BYTES_MAX},
     tls::peer_names,
 };
-use crate::{codec, log_limit::LineLimit};
+use crate::{codec, util::log_limit::LineLimit};
 
 /// With this many handshakes going on, a new connection must first prove its source address, so that packets with
 /// false addresses cost nothing.

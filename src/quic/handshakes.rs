@@ -5,7 +5,7 @@ use std::{net::IpAddr, sync::Arc};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::customer_address::customer_address;
+use crate::util::customer_address::customer_address;
 
 /// The most handshakes at once, far more than a cluster has nodes.
 const HANDSHAKES_MAX: usize = 256;

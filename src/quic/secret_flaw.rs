@@ -7,7 +7,7 @@ use base64::{
     engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
 };
 
-use crate::saved_text::flaw::of_secret_line;
+use crate::util::saved_text::flaw::of_secret_line;
 
 /// A line that was probably not meant as it is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -20,8 +20,8 @@ use tokio::sync::watch;
 use super::{ClusterSecret, hello::node_name, own_certificate::OwnCertificate, secret::Keys};
 use crate::{
     certificate::{CertificateFile, FileError},
-    changing_files::ChangingFiles,
     model::NodeId,
+    util::changing_files::ChangingFiles,
 };
 
 /// The name by which every node is dialled; every certificate has it. The hello says which node it is, and this is
@@ -190,7 +190,7 @@ fn from_files(ca: &Path, cert: &Path, key: &Path) -> Result<Material, TlsError> 
 }
 
 fn configs(material: Material) -> Result<TlsConfigs, TlsError> {
-    let provider = Arc::new(crate::cryptography::provider());
+    let provider = Arc::new(crate::util::cryptography::provider());
     let mut roots = RootCertStore::empty();
     for authority in &material.authorities {
         roots.add(authority.clone()).map_err(|error| unusable(&error))?;

@@ -71,5 +71,5 @@ pub mod internals {
         },
         types::{Entry, EntryPayload, LogId, SnapshotMeta, TypeConfig, Vote},
     };
-    pub use crate::threads::do_everything_here;
+    pub use crate::util::threads::do_everything_here;
 }

@@ -80,7 +80,7 @@ impl Access {
         };
         if tls {
             // Fails only if the process has chosen a provider already.
-            let _ = crate::cryptography::provider().install_default();
+            let _ = crate::util::cryptography::provider().install_default();
         } else if options.tls.ca.is_some() || options.tls.identity.is_some() {
             let problem = "certificates for Redis are given, but no rediss:// URL: write rediss:// or leave them out";
             return Err(AdapterError::Startup(problem.to_owned()));

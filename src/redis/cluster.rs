@@ -6,7 +6,7 @@ use futures_util::future::{join_all, select_ok};
 use redis::{ConnectionInfo, Value, cluster::NodeAddress, cluster_async::ClusterConnection};
 
 use super::{access::Access, announced, failure::Failure, mode::is_cluster_node};
-use crate::log_limit::log_limited;
+use crate::util::log_limit::log_limited;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {

@@ -14,7 +14,7 @@ use redis::{
 use tokio::{runtime::Handle, sync::watch, time::timeout};
 
 use super::{access::Access, announced, cluster, failure::Failure, mode::is_cluster_node, scripts::Script};
-use crate::log_limit::log_limited;
+use crate::util::log_limit::log_limited;
 
 /// A connection to a cluster is not replaced before it has this age.
 const CLUSTER_AGE_MIN: Duration = Duration::from_millis(500);

@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     adapter::{AdapterError, AdapterResult},
-    log_limit::log_limited,
+    util::log_limit::log_limited,
 };
 
 /// The pause after the first failed attempt; it doubles.

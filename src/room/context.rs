@@ -18,10 +18,10 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult},
     clock::Clock,
-    log_limit::log_limited,
     model::{Metadata, PlayerId, RoomId, RoomType, RoomUpdate},
     protocol::check_readable,
     registry::Rejection,
+    util::log_limit::log_limited,
 };
 
 /// What is done in a room when its work is done.

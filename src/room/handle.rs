@@ -15,8 +15,8 @@ use super::{
     migration::Forwarded,
 };
 use crate::{
-    log_limit::log_limited,
     model::{Epoch, Metadata, PlayerId, RoomId, RoomType},
+    util::log_limit::log_limited,
 };
 
 /// A handle to a room that runs on this server. Cheap to clone. It can outlive the room;

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use super::{Player, RoomContext, RoomError};
-use crate::{log_limit::log_limited, model::PlayerId};
+use crate::{model::PlayerId, util::log_limit::log_limited};
 
 /// The hooks of a room. Every one has a default: implement only those that the room needs.
 ///

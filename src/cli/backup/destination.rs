@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{STANDARD_STREAM, is_stream};
-use crate::{platform::files, private_files::create_file};
+use crate::{platform::files, util::private_files::create_file};
 
 /// An open output. If it is dropped before [`finish`](Self::finish), an existing regular file stays as it was.
 pub(super) struct Destination {

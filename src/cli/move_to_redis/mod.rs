@@ -24,11 +24,11 @@ use super::{
 use crate::{
     adapter::{AdapterError, Carrier, Consistency, DistributedAdapter, MemoryAdapter},
     config::RedisArguments,
-    crash_point,
     model::{NodeId, RoomQuery, RoomRegistration, ServerId, ServerStatus},
     raft::{backup_registry, send_backup_snapshots},
     redis::{RedisAdapter, RedisOptions, registry_exists},
     registry::Registry,
+    util::crash_point,
 };
 
 /// Every run registers as the same server and node, which fences an earlier run without waiting for its lease.

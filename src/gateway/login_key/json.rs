@@ -3,7 +3,7 @@
 use serde_json::{Deserializer, Map, Value};
 
 use super::{DAMAGED, Key, KeyFile, PRIVATE, UNSUPPORTED, text};
-use crate::saved_text;
+use crate::util::saved_text;
 
 /// Field names that tell a JWK or a key set, also where it is not valid JSON.
 const MARKS: &[&str] = &["\"kty\"", "\"keys\"", "\"kty\\\"", "'kty'", " kty:", "{kty:", "kty: ", "\"AQAB\""];

@@ -14,7 +14,7 @@ use jsonwebtoken::{
     DecodingKey,
 };
 
-use crate::saved_text;
+use crate::util::saved_text;
 
 /// The shortest secret for HS256: as long as its hash (RFC 7518, 3.2).
 const SECRET_BYTES_MIN: usize = 32;

@@ -10,7 +10,7 @@ use tracing_subscriber::{
     },
 };
 
-use crate::printable;
+use crate::util::printable;
 
 /// The message and fields of a text line. The colours around them stay.
 pub(super) struct TextFields;

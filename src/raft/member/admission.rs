@@ -33,7 +33,7 @@ use crate::{
         },
         types::{NodeNumber, StoredMembership, is_quorum},
     },
-    threads,
+    util::threads,
 };
 
 /// How long to wait for a quorum's answers once the cluster is known to run. The stored membership may be obsolete.

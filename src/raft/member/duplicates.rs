@@ -8,7 +8,6 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 
 use crate::{
-    log_limit::log_limited,
     quic::Hello,
     raft::{
         peers::{
@@ -19,6 +18,7 @@ use crate::{
         timing::Timing,
         types::{Member, NodeNumber},
     },
+    util::log_limit::log_limited,
 };
 
 /// The timeout of a probe on an open connection. A dead peer's connection ends sooner.

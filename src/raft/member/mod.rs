@@ -42,7 +42,7 @@ use super::{
     timing::{FixedTimeouts, Timing},
     types::{Member, NodeNumber},
 };
-use crate::{adapter::EventHub, quic::ClusterId, registry::ProposerId, threads::OwnThread};
+use crate::{adapter::EventHub, quic::ClusterId, registry::ProposerId, util::threads::OwnThread};
 
 /// How long a node may take to stop: its store is written to disk meanwhile.
 const STOP_MAX: Duration = Duration::from_secs(20);

@@ -50,7 +50,7 @@ use crate::{
         timing::Timing,
         types::{Member, NodeNumber},
     },
-    threads,
+    util::threads,
 };
 
 /// How long consensus may take to stop; it waits for the disk.

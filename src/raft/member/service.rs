@@ -51,7 +51,7 @@ use crate::{
         },
         types::{NodeNumber, SnapshotMeta, TypeConfig, Vote},
     },
-    threads,
+    util::threads,
 };
 
 /// Serves application requests: those that are not part of consensus.

@@ -23,7 +23,7 @@ use crate::{
             binding::{Binding, RecordFile},
         },
     },
-    threads,
+    util::threads,
 };
 
 /// How long a node tries to leave.

@@ -18,8 +18,8 @@ use parking_lot::Mutex;
 
 use super::append_stream::Item;
 use crate::{
-    log_limit::log_limited,
     raft::types::{LogId, NodeNumber, TypeConfig, Vote},
+    util::log_limit::log_limited,
 };
 
 type Request = AppendEntriesRequest<TypeConfig>;

@@ -31,7 +31,7 @@ use crate::{
         timing::Timing,
         types::{Member, NodeNumber, TypeConfig, Vote},
     },
-    threads,
+    util::threads,
 };
 
 /// How long a follower may take to answer a frame of entries. A slow disk needs this time; a dead

@@ -33,7 +33,7 @@ use crate::{
         types::{EntryPayload, LogId, Member, NodeNumber, SnapshotMeta, StoredMembership},
     },
     registry::Registry,
-    threads,
+    util::threads,
 };
 
 /// What remains of a cluster in the data folder of one node.

@@ -17,7 +17,7 @@ use crate::{
         state::{restore::Collected, shared_registry::SharedRegistry, view::StateView},
     },
     registry::Registry,
-    threads,
+    util::threads,
 };
 
 /// The size of the pieces in which a backup is sent, in bytes.

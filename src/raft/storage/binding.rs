@@ -10,9 +10,9 @@ use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    private_files::create_file,
     quic::ClusterId,
     raft::types::{Member, NodeNumber},
+    util::private_files::create_file,
 };
 
 /// The record's name in the data folder.

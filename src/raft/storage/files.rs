@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use crate::private_files::{create_file, create_folder};
+use crate::util::private_files::{create_file, create_folder};
 
 /// Creates a folder, and those above it, if they are missing. Their names are durable when it returns. Blocks.
 pub(in crate::raft) fn create_folder_durably(path: &Path) -> io::Result<()> {

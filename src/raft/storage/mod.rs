@@ -48,8 +48,10 @@ use self::{
 use super::types::TypeConfig;
 use crate::{
     adapter::EventHub,
-    private_files::{close_to_others, open_lock},
-    threads,
+    util::{
+        private_files::{close_to_others, open_lock},
+        threads,
+    },
 };
 
 /// What a data folder holds.

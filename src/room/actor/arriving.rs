@@ -8,7 +8,6 @@ use super::{RoomActor, work};
 use crate::{
     adapter::{AdapterError, Consistency},
     clock::millis,
-    log_limit::log_limited,
     model::{RoomOffer, ServerId},
     registry::Rejection,
     room::{
@@ -16,6 +15,7 @@ use crate::{
         migration::Forwarded,
         services::Services,
     },
+    util::log_limit::log_limited,
 };
 
 /// How long the room is offered back before it is parked.

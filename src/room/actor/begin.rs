@@ -12,10 +12,10 @@ use super::{
 };
 use crate::{
     adapter::AdapterResult,
-    crash_point::crash_point,
     model::{RoomSnapshot, RoomState, RoomUpdate},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
     room::{Player, RoomError, core::Ended, player::Identity},
+    util::crash_point::crash_point,
 };
 
 /// Time limit of `on_create`, of `restore`, and of a call to the registry with its retries.

@@ -16,8 +16,6 @@ use super::{Leaver, RoomActor, RoomCommand, wait_for_abandon, work};
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency},
     clock::millis,
-    crash_point::crash_point,
-    log_limit::log_limited,
     model::{RoomClaim, RoomEpoch, RoomOffer, RoomRegistration, RoomUpdate, SeatConfirmation, ServerEpoch, ServerId},
     protocol::RoomMessage,
     registry::Rejection,
@@ -28,6 +26,7 @@ use crate::{
         migration::{FORWARDED, Forwarded, FrozenRoom, NextStep},
         token::SessionToken,
     },
+    util::{crash_point::crash_point, log_limit::log_limited},
 };
 
 /// Time between two reads of the room's record; an event causes one at once.

@@ -9,9 +9,9 @@ use super::{
 };
 use crate::{
     adapter::AdapterError,
-    log_limit::log_limited,
     model::{RoomState, RoomUpdate},
     room::{RoomError, core::Ended, message::left_message},
+    util::log_limit::log_limited,
 };
 
 /// How long a hook may take while the room ends.

@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, sync::Arc};
 use tokio::{sync::Semaphore, task::JoinHandle};
 
 use crate::{
-    log_limit::log_limited,
     model::RoomId,
     room::effect::{Effects, Errand, Problem},
+    util::log_limit::log_limited,
 };
 
 /// The most messages that wait for the same room.

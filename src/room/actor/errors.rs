@@ -9,9 +9,9 @@ use super::{
     guard::{HookOf, guard},
 };
 use crate::{
-    log_limit::log_limited,
     model::RoomType,
     room::{Problem, RoomError, core::Ended},
+    util::log_limit::log_limited,
 };
 
 impl RoomActor {

@@ -11,9 +11,9 @@ use std::{
 use futures_util::FutureExt;
 
 use crate::{
-    log_limit::{LineLimit, PAUSE},
     model::RoomType,
     room::RoomError,
+    util::log_limit::{LineLimit, PAUSE},
 };
 
 /// A hook that takes longer than this is reported: the room does nothing else meanwhile, and while the hook computes, a

@@ -61,10 +61,10 @@ use super::{
     services::Services,
 };
 use crate::{
-    log_limit::log_limited,
     model::{PlayerId, RoomUpdate, SeatId},
     protocol::RoomMessage,
     room::effect::{Effect, Problem},
+    util::log_limit::log_limited,
 };
 
 /// The most commands in a room's mailbox; while it is full, senders wait.

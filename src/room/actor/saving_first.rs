@@ -19,7 +19,6 @@ use super::{
 };
 use crate::{
     adapter::{AdapterError, AdapterResult},
-    log_limit::log_limited,
     model::RoomUpdate,
     registry::Rejection,
     room::{
@@ -28,6 +27,7 @@ use crate::{
         effect::{Effect, Errand, HookWork, Problem},
         saver::UnsavedSnapshot,
     },
+    util::log_limit::log_limited,
 };
 
 /// The room pauses when so much waits for a save, or for so long.

@@ -12,7 +12,6 @@ use super::{
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency},
-    log_limit::log_limited,
     model::{PlayerId, RoomState, RoomUpdate, SeatGrant},
     registry::Rejection,
     room::{
@@ -22,6 +21,7 @@ use crate::{
         saver::UnsavedSnapshot,
         services::Services,
     },
+    util::log_limit::log_limited,
 };
 
 /// How long to wait before a failed update is sent again.

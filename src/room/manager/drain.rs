@@ -14,7 +14,6 @@ use tokio::{
 use super::{DistributedRoomManager, Inner, Phase};
 use crate::{
     adapter::Consistency,
-    log_limit::log_limited,
     model::{RoomId, ServerId, ServerStatus, ServerUpdate},
     room::{
         DrainReport, DrainedRoom, MigrationError, RoomFate, RoomHandle,
@@ -22,6 +21,7 @@ use crate::{
         core::Ended,
         migration::{RoomToMove, spread},
     },
+    util::log_limit::log_limited,
 };
 
 /// How many rooms move at the same time, at least and at most; the others keep running until their turn. With fewer at a

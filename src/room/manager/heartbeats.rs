@@ -16,11 +16,10 @@ use tokio::{
 use super::{Inner, Phase};
 use crate::{
     adapter::{AdapterError, AdapterResult, Lease},
-    log_limit::log_limited,
     model::{ServerEpoch, ServerStatus},
     registry::Rejection,
     room::actor::Stop,
-    threads::OwnThread,
+    util::{log_limit::log_limited, threads::OwnThread},
 };
 
 /// How long the rooms' threads may do nothing before this server sends no more heartbeats.

@@ -13,7 +13,6 @@ use super::{
     table::{Admission, ExitGuard},
 };
 use crate::{
-    log_limit::log_limited,
     model::{MigrationStage, RoomFailure, RoomRegistration, RoomState, ServerEpoch},
     room::{
         JoinError, RoomContext, RoomHandle,
@@ -22,6 +21,7 @@ use crate::{
         outbox::Outbox,
         saver::Saver,
     },
+    util::log_limit::log_limited,
 };
 
 impl Inner {

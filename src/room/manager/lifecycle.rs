@@ -7,10 +7,10 @@ use tokio::time::Instant;
 use super::{DistributedRoomManager, Inner, Phase};
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, Lease},
-    log_limit::{self, log_limited},
     model::{NewServer, RoomQuery, RoomState, RoomUpdate, ServerEpoch},
     registry::Rejection,
     room::actor::Stop,
+    util::log_limit::{self, log_limited},
 };
 
 /// How long after the end of its lease a server still waits for the cluster.

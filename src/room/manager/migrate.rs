@@ -10,13 +10,13 @@ use tokio::{
 use super::{DistributedRoomManager, Inner, Phase};
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency},
-    crash_point::crash_point,
     model::{MigrationStage, RoomClaim, RoomId, RoomRegistration, ServerEpoch, ServerId},
     registry::Rejection,
     room::{
         MigrationError, RoomHandle, RoomMoved,
         actor::{MoveOrder, RoomCommand},
     },
+    util::crash_point::crash_point,
 };
 
 /// How long to wait for the outcome after the migration's deadline.

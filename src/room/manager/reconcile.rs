@@ -14,13 +14,13 @@ use tokio::time::{Instant, sleep_until};
 use super::{Inner, Phase};
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency},
-    log_limit::log_limited,
     model::{
         Epoch, OrphanClaim, RoomEpoch, RoomId, RoomQuery, RoomRegistration, RoomState, RoomType, RoomTypeSpec,
         RoomUpdate, ServerEpoch, ServerUpdate,
     },
     registry::Rejection,
     room::actor::Stop,
+    util::log_limit::log_limited,
 };
 
 /// Time between comparisons, unless the backend asks for more.

@@ -13,7 +13,6 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness},
     clock::millis,
-    log_limit::log_limited,
     model::{
         Metadata, PlayerId, Preferences, RoomClaim, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomState,
         RoomType, RoutingRequest, SeatConfirmation, SeatGrant, SeatId, SeatRequest, SeatState, SeatTarget, ServerEpoch,
@@ -22,6 +21,7 @@ use crate::{
     registry::{Rejection, may_try},
     room::{JoinError, JoinTarget, Redirect, RoomBudget, token::SessionToken},
     routing::Plan,
+    util::log_limit::log_limited,
 };
 
 /// How many times a command is sent while its outcome is unknown, before the player gets an error.

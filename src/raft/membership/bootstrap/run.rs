@@ -28,7 +28,7 @@ use crate::{
         },
         types::{Member, NodeNumber},
     },
-    threads,
+    util::threads,
 };
 
 /// The shortest time between two rounds; up to as much again is added at random.

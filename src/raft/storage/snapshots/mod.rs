@@ -26,9 +26,9 @@ use super::files::{create_folder_durably, rename_durably, sync_folder};
 use crate::{
     codec,
     model::RoomId,
-    private_files::create_file,
     raft::types::{LogId, SnapshotMeta, TypeConfig},
     registry::Record,
+    util::private_files::create_file,
 };
 
 const MAGIC: &[u8; 8] = b"RRSNAP01";

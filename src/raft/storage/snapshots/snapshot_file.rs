@@ -14,7 +14,7 @@ use std::{
     },
 };
 
-use crate::{platform::files::read_at, private_files::create_file};
+use crate::{platform::files::read_at, util::private_files::create_file};
 
 /// The largest number of bytes that are read or sent at once.
 pub(in crate::raft) const SNAPSHOT_CHUNK_BYTES: usize = 256 * 1024;

@@ -36,7 +36,7 @@ use crate::{
     codec::CodecError,
     raft::types::{EntryPayload, LogId, SnapshotMeta, StoredMembership, TypeConfig},
     registry::{Applied, Command, Registry},
-    threads,
+    util::threads,
 };
 
 /// The state machine of a node. Cheap to clone: clones share one state.

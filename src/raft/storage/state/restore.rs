@@ -15,7 +15,6 @@ use super::{
 };
 use crate::{
     model::{RoomId, RoomQuery},
-    private_files::create_folder,
     raft::{
         storage::{
             error::StorageError,
@@ -24,6 +23,7 @@ use crate::{
         types::{LogId, SnapshotMeta},
     },
     registry::{Record, Registry},
+    util::private_files::create_folder,
 };
 
 /// The folder of the databases. Each has a numbered subfolder, because a Raft snapshot is installed into a new

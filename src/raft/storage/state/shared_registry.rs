@@ -17,7 +17,7 @@ use crate::{
     model::{DistributedEvent, Revision, RoomId},
     raft::types::LogId,
     registry::{Change, Registry, Reply, SnapshotMeta},
-    threads,
+    util::threads,
 };
 
 /// The registry in memory, and its changes that are not in the store yet. It is used under a lock.

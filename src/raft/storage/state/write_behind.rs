@@ -13,7 +13,7 @@ use super::{
     shared_registry::{Core, Order, Unwritten},
     store::StoreBatch,
 };
-use crate::threads;
+use crate::util::threads;
 
 /// How long a change waits for others, to be written in one batch with them.
 const PAUSE: Duration = Duration::from_millis(250);

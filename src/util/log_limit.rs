@@ -38,7 +38,8 @@ impl LineLimit {
 /// a second; the next line then says as `left_out` how many there were in between. Those are logged at DEBUG.
 macro_rules! log_limited {
     ($level:ident, $($line:tt)+) => {{
-        static LIMIT: $crate::log_limit::LineLimit = $crate::log_limit::LineLimit::every($crate::log_limit::PAUSE);
+        static LIMIT: $crate::util::log_limit::LineLimit =
+            $crate::util::log_limit::LineLimit::every($crate::util::log_limit::PAUSE);
         match LIMIT.admit(std::time::Instant::now()) {
             Some(0) => tracing::$level!($($line)+),
             Some(left_out) => tracing::$level!(left_out, $($line)+),

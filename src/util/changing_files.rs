@@ -11,7 +11,7 @@ use std::{
 
 use tokio::time::sleep;
 
-use crate::threads;
+use crate::util::threads;
 
 /// Time between two looks.
 const LOOK_AGAIN: Duration = Duration::from_secs(2);

@@ -6,7 +6,7 @@
 #[cfg(feature = "cli")]
 use fail::FailScenario;
 
-use crate::threads;
+use crate::util::threads;
 
 /// Activates the crash points that the variable `FAILPOINTS` lists, until the returned value is dropped.
 #[cfg(feature = "cli")]

@@ -1,0 +1,17 @@
+//! Small private helpers that several folders use. None knows of rooms or servers.
+
+#[cfg(feature = "quic")]
+pub(crate) mod changing_files;
+pub(crate) mod crash_point;
+#[cfg(any(feature = "quic", feature = "client", feature = "redis"))]
+pub(crate) mod cryptography;
+#[cfg(feature = "quic")]
+pub(crate) mod customer_address;
+pub(crate) mod log_limit;
+#[cfg(feature = "cli")]
+pub(crate) mod printable;
+#[cfg(feature = "raft")]
+pub(crate) mod private_files;
+#[cfg(feature = "quic")]
+pub(crate) mod saved_text;
+pub(crate) mod threads;
