@@ -32,9 +32,9 @@ use tokio_util::sync::CancellationToken;
 use super::{
     AuthError, AuthRequest, GatewayConfig, User,
     address::{Sender, address_hash, client_hash, sender},
+    address_limit::Counted,
     certificate::Certificate,
     connection::{self, PlayerSocket},
-    crowd::Counted,
     handshake::{self, Handshake},
     proxy_header,
     shared::{Shared, Visitor},
@@ -115,7 +115,7 @@ fn place(shared: &Shared, remote: SocketAddr) -> Place {
         let text = "this gateway is full or stopping: try another one";
         return Place::Refused(StatusCode::SERVICE_UNAVAILABLE, text.to_owned());
     };
-    let of_address = if shared.is_proxy(remote) { Ok(None) } else { shared.crowd.enter(remote.ip()) };
+    let of_address = if shared.is_proxy(remote) { Ok(None) } else { shared.address_limit.enter(remote.ip()) };
     match of_address {
         Ok(of_address) => Place::Free(Permit { _of_all: of_all, of_address }),
         Err(problem) => Place::Refused(StatusCode::TOO_MANY_REQUESTS, problem),
@@ -263,7 +263,7 @@ fn take_place(shared: &Shared, place: &Mutex<Place>, sender: Sender) -> Result<P
     match std::mem::replace(&mut *place.lock(), taken) {
         Place::Free(mut permit) => {
             if permit.of_address.is_none() && !shared.is_proxy(sender.address) {
-                let of_address = shared.crowd.enter(sender.address.ip());
+                let of_address = shared.address_limit.enter(sender.address.ip());
                 permit.of_address = of_address.map_err(|problem| (StatusCode::TOO_MANY_REQUESTS, problem))?;
             }
             Ok(permit)

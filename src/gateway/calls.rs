@@ -9,18 +9,18 @@ use tokio::{sync::OwnedSemaphorePermit, time::timeout};
 use super::{
     auth::{AuthError, User},
     config::DuplicateJoinPolicy,
+    connection_state::{ConnectionState, send},
     listing::list,
-    reader::Line,
+    packets::Call,
     room_info::room_info,
     seat::Seat,
-    session::Call,
     shared::{Shared, Visitor},
 };
 use crate::{
     adapter::AdapterError,
     model::{Epoch, PlayerId, RoomId},
     protocol::{AuthenticateInput, AuthenticateOutput, CallId, ErrorCode, LeaveRoomOutput, Packet, RoomMessage},
-    room::{Connection, Outgoing},
+    room::Connection,
 };
 
 /// One connection and its player; executes the player's calls.
@@ -43,7 +43,7 @@ pub(super) struct Caller {
     pub(super) registered: Option<Epoch>,
     /// Set when the connection is closed because no server has taken over the player's room.
     pub(super) room_lost: Arc<AtomicBool>,
-    pub(super) line: Arc<Line>,
+    pub(super) state: Arc<ConnectionState>,
 }
 
 impl Caller {
@@ -192,12 +192,4 @@ impl Caller {
         };
         self.fail(id, code, &failure.to_string());
     }
-}
-
-/// Sends a packet to the player, and counts it if it is an error.
-pub(super) fn send(connection: &Connection, packet: &Packet) {
-    if let Packet::Error { code, .. } = packet {
-        counter!("roomraft_gateway_errors_total", "code" => code.name().to_owned()).increment(1);
-    }
-    connection.send(Outgoing::Text(packet.encode().into()));
 }

@@ -17,20 +17,18 @@ use tokio::{
 };
 use tokio_tungstenite::{
     WebSocketStream,
-    tungstenite::{
-        self, Message,
-        error::ProtocolError,
-        protocol::{CloseFrame, frame::coding::CloseCode},
-    },
+    tungstenite::{Message, protocol::CloseFrame},
 };
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
     User,
     calls::Caller,
+    close_reason::CloseReason,
     config::GatewayConfig,
-    reader::{Line, Reader, Waiting},
-    session::{Call, anonymous_id},
+    connection_state::{ConnectionState, Waiting},
+    packets::{Call, anonymous_id},
+    reader::Reader,
     shared::{ConnectionInfo, Shared, Visitor},
     socket::Socket,
     transfer::{Incoming, Transfers},
@@ -44,58 +42,6 @@ const CALLS_WAITING: usize = 1024;
 const UNREAD_BYTES_MAX: usize = 64 * 1024;
 /// How long a closing connection may take to write what is left.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Why a connection ends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum End {
-    /// The network failed.
-    Gone,
-    /// The player closed it.
-    Left,
-    /// The server closed it: another connection has the seat.
-    Closed,
-    /// The server stops: the player can go to another one.
-    Stopping,
-    /// The player read too slowly, and its send queue was full.
-    Slow,
-    Silent,
-    Oversize,
-    Malformed,
-    /// A frame violates RFC 6455.
-    InvalidFrame,
-    InvalidUtf8,
-    /// No server has taken over the player's room.
-    RoomLost,
-}
-
-impl End {
-    pub(super) fn of_read_error(error: &tungstenite::Error) -> Self {
-        match error {
-            tungstenite::Error::Capacity(_) => Self::Oversize,
-            tungstenite::Error::Utf8(_) => Self::InvalidUtf8,
-            tungstenite::Error::Protocol(violation) if *violation != ProtocolError::ResetWithoutClosingHandshake => {
-                Self::InvalidFrame
-            }
-            _ => Self::Gone,
-        }
-    }
-
-    /// The WebSocket close code and the reason. The metric of dropped connections uses the same reason.
-    fn close_reason(self) -> Option<(CloseCode, &'static str)> {
-        match self {
-            Self::Gone | Self::Left => None,
-            Self::Closed => Some((CloseCode::Normal, "closed")),
-            Self::Stopping => Some((CloseCode::Restart, "stopping")),
-            Self::Slow => Some((CloseCode::Policy, "slow")),
-            Self::Silent => Some((CloseCode::Policy, "silent")),
-            Self::Oversize => Some((CloseCode::Size, "oversize")),
-            Self::Malformed => Some((CloseCode::Policy, "malformed")),
-            Self::InvalidFrame => Some((CloseCode::Protocol, "invalid frame")),
-            Self::InvalidUtf8 => Some((CloseCode::Invalid, "invalid UTF-8")),
-            Self::RoomLost => Some((CloseCode::Again, "room lost")),
-        }
-    }
-}
 
 /// A player's WebSocket.
 pub(super) type PlayerSocket = WebSocketStream<Socket>;
@@ -115,7 +61,7 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
     shared.connected(info, &connection);
 
     let room_lost = Arc::new(AtomicBool::new(false));
-    let line = Arc::new(Line::new());
+    let state = Arc::new(ConnectionState::new());
     let mut caller = Caller {
         shared: Arc::clone(&shared),
         connection: connection.clone(),
@@ -127,7 +73,7 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
         misses: 0,
         registered: None,
         room_lost: Arc::clone(&room_lost),
-        line: Arc::clone(&line),
+        state: Arc::clone(&state),
     };
     let (calls, mut queued) = mpsc::channel::<Waiting>(CALLS_WAITING);
     let transfers = Arc::clone(socket.get_ref().transfers());
@@ -138,11 +84,11 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
     let end = {
         let mut working = pin!(async {
             loop {
-                line.open(&queued, caller.seat.as_ref());
+                state.open(&queued, caller.seat.as_ref());
                 let next = tokio::select! {
                     biased;
                     end = caller.seat_ended() => {
-                        line.close();
+                        state.close();
                         Box::pin(caller.after_seat(end)).await;
                         continue;
                     }
@@ -160,28 +106,28 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
         let mut worked = false;
         let end = {
             // A task of its own: most of what a player sends needs nothing else of this one.
-            let reader = Reader::new(Arc::clone(&shared), connection.clone(), calls, Arc::clone(&line));
+            let reader = Reader::new(Arc::clone(&shared), connection.clone(), calls, Arc::clone(&state));
             let mut reading = AbortOnDropHandle::new(tokio::spawn(reader.read(stream)));
-            let mut writing = pin!(write(sink, queue, &connection, config, &line, &transfers));
+            let mut writing = pin!(write(sink, queue, &connection, config, &state, &transfers));
             let mut read_end = None;
             loop {
                 tokio::select! {
                     end = &mut reading, if read_end.is_none() => {
                         // The writer still writes what is queued, then ends as well.
-                        read_end = Some(end.unwrap_or(End::Gone));
+                        read_end = Some(end.unwrap_or(CloseReason::Gone));
                         connection.close();
                     }
                     (end, sink) = &mut writing => {
                         let end = match read_end {
-                            _ if connection.is_overrun() => End::Slow,
-                            None if room_lost.load(Ordering::Acquire) => End::RoomLost,
-                            None if shared.permits.is_closed() => End::Stopping,
+                            _ if connection.is_overrun() => CloseReason::Slow,
+                            None if room_lost.load(Ordering::Acquire) => CloseReason::RoomLost,
+                            None if shared.permits.is_closed() => CloseReason::Stopping,
                             read_end => read_end.unwrap_or(end),
                         };
                         // Rooms write nothing after the close frame.
                         connection.close();
                         send_close(sink, end).await;
-                        if matches!(end, End::Closed | End::Stopping | End::RoomLost) && read_end.is_none() {
+                        if matches!(end, CloseReason::Closed | CloseReason::Stopping | CloseReason::RoomLost) && read_end.is_none() {
                             // Whoever closes a socket with unread input resets it, and the close frame may be lost.
                             let _ = timeout(CLOSE_TIMEOUT, &mut reading).await;
                         }
@@ -199,8 +145,8 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
         end
     };
     connection.close();
-    if !matches!(end, End::Closed | End::Stopping)
-        && let Some((_, reason)) = end.close_reason()
+    if !matches!(end, CloseReason::Closed | CloseReason::Stopping)
+        && let Some((_, reason)) = end.code_and_text()
     {
         counter!("roomraft_gateway_connections_dropped_total", "reason" => reason).increment(1);
     }
@@ -214,9 +160,9 @@ async fn write<S: Sink<Message> + Unpin>(
     mut queue: SendQueue,
     connection: &Connection,
     config: &GatewayConfig,
-    line: &Line,
+    state: &ConnectionState,
     transfers: &Transfers,
-) -> (End, S) {
+) -> (CloseReason, S) {
     let mut pings = interval(config.ping_interval);
     pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
     pings.reset();
@@ -227,13 +173,13 @@ async fn write<S: Sink<Message> + Unpin>(
             biased;
             // Pings first: a queue that is never empty must not stop them. A player that only reads sends only pongs.
             _ = pings.tick() => {
-                let silent = line.heard().is_some_and(|last| Instant::now() > transfers.silence_deadline(last));
+                let silent = state.heard().is_some_and(|last| Instant::now() > transfers.silence_deadline(last));
                 if silent {
-                    break End::Silent;
+                    break CloseReason::Silent;
                 }
                 Some(transfers.ping())
             }
-            question = line.asked() => Some(Message::Ping(question)),
+            question = state.asked() => Some(Message::Ping(question)),
             next = queue.next() => match next {
                 Some(Queued::Message(outgoing)) => {
                     transfers.record_write(outgoing.bytes());
@@ -241,9 +187,9 @@ async fn write<S: Sink<Message> + Unpin>(
                     Some(message(outgoing))
                 }
                 Some(Queued::Rest(_)) => None,
-                None => break End::Closed,
+                None => break CloseReason::Closed,
             },
-            () = connection.closed() => break End::Closed,
+            () = connection.closed() => break CloseReason::Closed,
         };
         let sending = async {
             if let Some(announcement) = announcement {
@@ -258,22 +204,22 @@ async fn write<S: Sink<Message> + Unpin>(
         let sent = tokio::select! {
             biased;
             sent = sending => sent,
-            () = &mut too_late => break End::Closed,
-            () = wait_silence(transfers, line) => break End::Silent,
+            () = &mut too_late => break CloseReason::Closed,
+            () = wait_silence(transfers, state) => break CloseReason::Silent,
         };
         if sent.is_err() {
-            break End::Gone;
+            break CloseReason::Gone;
         }
     };
     (end, sink)
 }
 
 /// Returns once a player that takes no bytes has not been heard either until its deadline.
-async fn wait_silence(transfers: &Transfers, line: &Line) {
+async fn wait_silence(transfers: &Transfers, state: &ConnectionState) {
     let began = Instant::now();
     loop {
         // While its calls wait, nothing is read: then only that it takes no bytes counts.
-        let last = line.heard().map_or(began, |last| last.max(began));
+        let last = state.heard().map_or(began, |last| last.max(began));
         let end = transfers.silence_deadline(last);
         if Instant::now() >= end {
             return;
@@ -288,18 +234,18 @@ async fn wait_close_timeout(connection: &Connection) {
     tokio::time::sleep(CLOSE_TIMEOUT).await;
 }
 
-async fn send_close(mut sink: SplitSink<PlayerSocket, Message>, end: End) {
-    if matches!(end, End::Left | End::Gone) {
+async fn send_close(mut sink: SplitSink<PlayerSocket, Message>, end: CloseReason) {
+    if matches!(end, CloseReason::Left | CloseReason::Gone) {
         // The answer to the player's close frame was made when that was read; this writes it. A message that was just being
         // sent was refused then, as if the player were gone.
         let _ = timeout(CLOSE_TIMEOUT, sink.flush()).await;
     }
-    if let Some((code, reason)) = end.close_reason() {
+    if let Some((code, reason)) = end.code_and_text() {
         let frame = CloseFrame { code, reason: reason.into() };
         // This may fail: the player may be gone already.
         let _ = timeout(CLOSE_TIMEOUT, sink.send(Message::Close(Some(frame)))).await;
     }
-    if matches!(end, End::Oversize | End::InvalidFrame | End::InvalidUtf8) {
+    if matches!(end, CloseReason::Oversize | CloseReason::InvalidFrame | CloseReason::InvalidUtf8) {
         // Dropping a socket with unread input resets it, and then the player might not get the close frame.
         tokio::time::sleep(CLOSE_TIMEOUT).await;
     }
@@ -334,7 +280,7 @@ mod tests {
         connection.close();
         let config = GatewayConfig::default();
         let transfers = Transfers::new(config.ping_interval);
-        let (end, _) = write(Box::pin(slow), queue, &connection, &config, &Line::new(), &transfers).await;
-        assert_eq!((end, closed.elapsed()), (End::Closed, CLOSE_TIMEOUT));
+        let (end, _) = write(Box::pin(slow), queue, &connection, &config, &ConnectionState::new(), &transfers).await;
+        assert_eq!((end, closed.elapsed()), (CloseReason::Closed, CLOSE_TIMEOUT));
     }
 }

@@ -6,8 +6,8 @@
 use super::{
     AddressRange, WebOrigin,
     address::hop_address,
+    packets::Sorter,
     proxy_header::{source_in_binary, source_in_line},
-    session::Sorter,
 };
 use crate::{
     codec::Decoder,

@@ -14,8 +14,8 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use super::{
     Authenticator, DuplicateJoinPolicy, GatewayConfig, Hooks,
     accept::accept_all,
+    address_limit::AddressLimit,
     certificate::Certificate,
-    crowd::Crowd,
     descriptors::connections_within_limit,
     room_quota::RoomQuota,
     shared::{ENDINGS_MAX, Shared},
@@ -110,7 +110,7 @@ impl BoundGateway {
         let rooms_per_address = rooms_per_address.unwrap_or(config.connections_per_address.saturating_mul(2));
         let room_quota = RoomQuota::new(rooms_per_address, manager.clone());
         let permits = Arc::new(Semaphore::new(connections_within_limit(config.connections_max)));
-        let crowd = Arc::new(Crowd::new(config.connections_per_address));
+        let address_limit = Arc::new(AddressLimit::new(config.connections_per_address));
         let (open, tasks, bound_here) = (Mutex::default(), TaskTracker::new(), TaskTracker::new());
         let endings = Semaphore::new(ENDINGS_MAX);
         let shared = Arc::new(Shared {
@@ -119,7 +119,7 @@ impl BoundGateway {
             authenticator,
             hooks,
             permits,
-            crowd,
+            address_limit,
             room_quota,
             open,
             tasks,

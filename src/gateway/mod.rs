@@ -9,9 +9,9 @@
 //! It also serves the client for browsers at `/roomraft.js`.
 //!
 //! ```text
-//! accept ─ crowd: how many from one address ─ proxy_header, address: who it is ─ web_origin ─ auth
-//!   └─► connection: one task for each player ◄─ calls ─ reader: another one ─ session: what to do with a packet
-//!         ├─► calls ─► entering, reconnecting, seat      └─ messages ─► the player's room ─► socket
+//! accept ─ address_limit: how many from one address ─ proxy_header, address: who it is ─ web_origin ─ auth
+//!   └─► connection: one task for each player ◄─ calls ─ reader: another one ─ packets: what to do with a packet
+//!         ├─► calls ─► joining, reconnecting, seat       └─ messages ─► the player's room ─► socket
 //!         └─► returning: the room has moved or lost its server
 //! ```
 //!
@@ -20,22 +20,25 @@
 
 mod accept;
 mod address;
+mod address_limit;
 mod auth;
 mod byte_rate;
 mod calls;
 mod certificate;
+mod close_reason;
 mod config;
 mod connection;
-mod crowd;
+mod connection_state;
 #[cfg(feature = "internals")]
 pub(crate) mod decoders;
 mod descriptors;
-mod entering;
 mod handshake;
+mod joining;
 mod listener;
 mod listing;
 mod login_key;
 mod packet_rate;
+mod packets;
 mod proxy_header;
 mod reader;
 mod reconnecting;
@@ -43,7 +46,6 @@ mod returning;
 mod room_info;
 mod room_quota;
 mod seat;
-mod session;
 mod shared;
 mod signed_tokens;
 mod socket;

@@ -6,7 +6,7 @@ use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{config::GatewayConfig, session::error_message};
+use super::{config::GatewayConfig, packets::error_message};
 use crate::protocol::{ErrorCode, Packet, call_id, is_message};
 
 /// Dropped messages that are less than this apart are reported once.

@@ -2,35 +2,30 @@
 
 use std::{
     pin::pin,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
-    },
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
 use bytes::Bytes;
 use metrics::counter;
-use parking_lot::Mutex;
 use serde_json::json;
 use tokio::{
-    sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc},
-    time::{Instant, sleep, sleep_until, timeout},
+    sync::{Semaphore, mpsc},
+    time::{Instant, sleep_until, timeout},
 };
 use tokio_tungstenite::tungstenite::Message;
 
 use super::{
     byte_rate::ByteRate,
-    calls::send,
-    connection::End,
+    close_reason::CloseReason,
+    connection_state::{ConnectionState, Waiting, send},
     packet_rate::PacketRate,
-    seat::{Seat, SeatSender},
-    session::{Action, Call, Sorter},
+    packets::{Action, Call, Sorter},
     shared::Shared,
     transfer::Incoming,
 };
 use crate::{
-    protocol::{MESSAGE_BYTES_MAX, Packet, RoomMessage, check_message, message},
+    protocol::{MESSAGE_BYTES_MAX, Packet, check_message, message},
     room::Connection,
 };
 
@@ -41,119 +36,13 @@ const WAITING_BYTES_MAX: usize = 1024 * 1024;
 const VALUE_BYTES: usize = 320;
 /// How often a player is told that nothing is read from it: clients give up a server that is silent for 3 s.
 const BUSY_EVERY: Duration = Duration::from_secs(1);
-/// A player that answers no ping but is heard at so many looks, with such a time between them, lives too.
-const TALKING_LOOKS: usize = 3;
-const TALKING_LOOK: Duration = Duration::from_millis(500);
-
-/// A call in the queue, with its share of [`WAITING_BYTES_MAX`]. In a box, since an empty queue has memory for 32 already.
-pub(super) type Waiting = Box<(Call, OwnedSemaphorePermit)>;
-
-/// What the reader shares with its connection's task.
-pub(super) struct Line {
-    /// When the player was last heard; `None` while nothing is read because its calls wait.
-    heard: Mutex<Option<Instant>>,
-    /// The straight way to the player's room; `None` while something waits in the queue or is carried out, since a message
-    /// must not overtake that.
-    to_room: Mutex<Option<SeatSender>>,
-    /// Whether messages were read that no room may ever get.
-    is_unsure: AtomicBool,
-    /// How many signs of life were asked for. The ping that asks carries this number, and so does its answer.
-    asks: AtomicU64,
-    asked: Notify,
-    answered: Notify,
-}
-
-impl Line {
-    pub(super) fn new() -> Self {
-        Self {
-            heard: Mutex::new(Some(Instant::now())),
-            to_room: Mutex::default(),
-            is_unsure: AtomicBool::new(false),
-            asks: AtomicU64::new(0),
-            asked: Notify::new(),
-            answered: Notify::new(),
-        }
-    }
-
-    pub(super) fn heard(&self) -> Option<Instant> {
-        *self.heard.lock()
-    }
-
-    fn hear(&self, now: Instant) {
-        *self.heard.lock() = Some(now);
-    }
-
-    /// Returns once the player's side has shown that it lives, or nothing was read from it for a while. A WebSocket that is
-    /// read answers pings by itself.
-    pub(super) async fn sign_of_life(&self) {
-        let mut answered = pin!(self.answered.notified());
-        answered.as_mut().enable();
-        self.asks.fetch_add(1, Ordering::AcqRel);
-        self.asked.notify_one();
-        tokio::select! {
-            () = answered => {}
-            () = self.goes_on_talking() => {}
-        }
-    }
-
-    /// Returns once something was heard at several looks. Once is no sign of life: a network that is whole again delivers, all
-    /// together, what was said before the player left.
-    async fn goes_on_talking(&self) {
-        let (mut last, mut times) = (self.heard(), 0);
-        while times < TALKING_LOOKS {
-            sleep(TALKING_LOOK).await;
-            let heard = self.heard();
-            times += usize::from(heard != last);
-            last = heard;
-        }
-    }
-
-    /// Returns what a ping must carry, when a sign of life is wanted.
-    pub(super) async fn asked(&self) -> Bytes {
-        self.asked.notified().await;
-        self.question()
-    }
-
-    fn question(&self) -> Bytes {
-        Bytes::copy_from_slice(&self.asks.load(Ordering::Acquire).to_be_bytes())
-    }
-
-    /// Opens the straight way to the player's seat, unless something is queued.
-    pub(super) fn open(&self, queued: &mpsc::Receiver<Waiting>, seat: Option<&Seat>) {
-        let mut to_room = self.to_room.lock();
-        if queued.is_empty() {
-            *to_room = seat.and_then(Seat::sender);
-            self.is_unsure.store(seat.is_some_and(Seat::has_dropped), Ordering::Release);
-        }
-    }
-
-    /// Closes the straight way: the seat is over, and what comes now waits for the next one.
-    pub(super) fn close(&self) {
-        *self.to_room.lock() = None;
-        self.is_unsure.store(true, Ordering::Release);
-    }
-
-    /// Hands a message to the player's room; gives it back if it must wait.
-    fn say(&self, message: RoomMessage, memory: Option<OwnedSemaphorePermit>) -> Option<RoomMessage> {
-        match (&*self.to_room.lock(), memory) {
-            (Some(way), Some(memory)) => way.send(message, memory),
-            _ => Some(message),
-        }
-    }
-
-    fn queue(&self, place: mpsc::Permit<'_, Waiting>, waiting: Waiting) {
-        let mut to_room = self.to_room.lock();
-        *to_room = None;
-        place.send(waiting);
-    }
-}
 
 /// The reading side of a connection.
 pub(super) struct Reader {
     shared: Arc<Shared>,
     connection: Connection,
     calls: mpsc::Sender<Waiting>,
-    line: Arc<Line>,
+    state: Arc<ConnectionState>,
     sorter: Sorter,
     packet_rate: PacketRate,
     byte_rate: ByteRate,
@@ -165,32 +54,32 @@ impl Reader {
         shared: Arc<Shared>,
         connection: Connection,
         calls: mpsc::Sender<Waiting>,
-        line: Arc<Line>,
+        state: Arc<ConnectionState>,
     ) -> Self {
         let sorter = Sorter::new(shared.config.malformed_max);
         let (packet_rate, byte_rate) = (PacketRate::new(&shared.config), ByteRate::new(&shared.config, Instant::now()));
         let memory = Arc::new(Semaphore::new(WAITING_BYTES_MAX));
-        Self { shared, connection, calls, line, sorter, packet_rate, byte_rate, memory }
+        Self { shared, connection, calls, state, sorter, packet_rate, byte_rate, memory }
     }
 
     /// Reads until the player's side of the connection ends.
-    pub(super) async fn read(mut self, mut stream: Incoming) -> End {
+    pub(super) async fn read(mut self, mut stream: Incoming) -> CloseReason {
         let end = loop {
-            let Some(message) = stream.next(|now| self.line.hear(now)).await else { break End::Gone };
+            let Some(message) = stream.next(|now| self.state.hear(now)).await else { break CloseReason::Gone };
             let now = Instant::now();
-            self.line.hear(now);
+            self.state.hear(now);
             let bytes = match message {
                 Ok(Message::Text(text)) => text.into(),
                 Ok(Message::Binary(bytes)) => bytes,
                 Ok(Message::Pong(answer)) => {
-                    if answer == self.line.question() {
-                        self.line.answered.notify_waiters();
+                    if answer == self.state.question() {
+                        self.state.answered.notify_waiters();
                     }
                     continue;
                 }
                 Ok(Message::Ping(_) | Message::Frame(_)) => continue,
-                Ok(Message::Close(_)) => break End::Left,
-                Err(error) => break End::of_read_error(&error),
+                Ok(Message::Close(_)) => break CloseReason::Left,
+                Err(error) => break CloseReason::of_read_error(&error),
             };
             if self.connection.is_closed() {
                 // The server has ended this connection: its player may be on another one by now.
@@ -210,7 +99,7 @@ impl Reader {
 
     /// Reads nothing until something has come. Meanwhile neither side must take the other for gone.
     async fn without_reading<T>(&self, awaited: impl Future<Output = T>) -> T {
-        *self.line.heard.lock() = None;
+        *self.state.heard.lock() = None;
         let mut awaited = pin!(awaited);
         let found = loop {
             match timeout(BUSY_EVERY, &mut awaited).await {
@@ -218,14 +107,14 @@ impl Reader {
                 Err(_) => send(&self.connection, &busy()),
             }
             // Who waits for a sign of life may be what this waits for.
-            self.line.answered.notify_waiters();
+            self.state.answered.notify_waiters();
         };
-        self.line.hear(Instant::now());
+        self.state.hear(Instant::now());
         found
     }
 
     /// Handles one message; `Some` if it was the last one.
-    async fn take(&mut self, bytes: Bytes) -> Option<End> {
+    async fn take(&mut self, bytes: Bytes) -> Option<CloseReason> {
         self.shared.messages.increment(1);
         if !self.packet_rate.admit() {
             let refusal = self.packet_rate.refusal(&bytes, Instant::now());
@@ -245,7 +134,7 @@ impl Reader {
         match action {
             Action::Ignore(reason) => count_dropped(reason),
             // The answer to a heartbeat says that everything before it has arrived.
-            Action::Reply(Packet::Heartbeat) if self.line.is_unsure.load(Ordering::Acquire) => {
+            Action::Reply(Packet::Heartbeat) if self.state.is_unsure.load(Ordering::Acquire) => {
                 send(&self.connection, &busy());
             }
             Action::Reply(packet) => {
@@ -258,7 +147,7 @@ impl Reader {
                 if let Some(packet) = packet {
                     send(&self.connection, &packet);
                 }
-                return Some(End::Malformed);
+                return Some(CloseReason::Malformed);
             }
             Action::Call(call) => {
                 self.announce_limits(&call);
@@ -287,17 +176,17 @@ impl Reader {
     }
 
     /// Hands a call on; `Some` if nobody takes it any more.
-    async fn hand_on(&self, mut call: Call, cost: u32) -> Option<End> {
+    async fn hand_on(&self, mut call: Call, cost: u32) -> Option<CloseReason> {
         if let Call::RoomMessage(message) = call {
             let memory = Arc::clone(&self.memory).try_acquire_many_owned(cost).ok();
-            call = Call::RoomMessage(self.line.say(message, memory)?);
+            call = Call::RoomMessage(self.state.say(message, memory)?);
         }
         let space = async {
             let memory = Arc::clone(&self.memory).acquire_many_owned(cost).await.ok()?;
             Some((memory, self.calls.reserve().await.ok()?))
         };
-        let Some((memory, place)) = self.without_reading(space).await else { return Some(End::Closed) };
-        self.line.queue(place, Box::new((call, memory)));
+        let Some((memory, place)) = self.without_reading(space).await else { return Some(CloseReason::Closed) };
+        self.state.queue(place, Box::new((call, memory)));
         None
     }
 }

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::{
     calls::Caller,
     config::DuplicateJoinPolicy,
-    entering::{Arrival, HOPS_MAX},
+    joining::{Arrival, HOPS_MAX},
     returning::RETRY,
     seat::Seat,
 };
@@ -74,7 +74,7 @@ impl Caller {
         tokio::join!(self.sign_of_room(room_id, lost), sleep(RETRY));
         // The player may have asked again elsewhere: its dead connection must not take the seat from that one.
         tokio::select! {
-            () = self.line.sign_of_life() => {}
+            () = self.state.sign_of_life() => {}
             () = self.connection.closed() => return false,
             () = sleep_until(began + SEARCH_MAX) => return false,
         }

@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     calls::Caller,
-    entering::Arrival,
+    joining::Arrival,
     seat::{End, Seat},
 };
 use crate::{
@@ -99,7 +99,7 @@ impl Caller {
             let (host, registration) = (lost.take(), self.registration());
             if host.is_some() || registration != self.registered {
                 // The player may be on another server by now: its dead connection must not take the seat from the next one.
-                let signs = async { tokio::join!(self.sign_of_room(&joined.room_id, host), self.line.sign_of_life()) };
+                let signs = async { tokio::join!(self.sign_of_room(&joined.room_id, host), self.state.sign_of_life()) };
                 tokio::select! {
                     biased;
                     () = self.connection.closed() => break,

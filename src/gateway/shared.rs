@@ -9,9 +9,9 @@ use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
 use super::{
+    address_limit::AddressLimit,
     auth::{AuthError, Authenticator},
     config::GatewayConfig,
-    crowd::Crowd,
     room_quota::RoomQuota,
 };
 use crate::{
@@ -76,7 +76,7 @@ pub(super) struct Shared {
     pub(super) authenticator: Arc<dyn Authenticator>,
     pub(super) hooks: Hooks,
     pub(super) permits: Arc<Semaphore>,
-    pub(super) crowd: Arc<Crowd>,
+    pub(super) address_limit: Arc<AddressLimit>,
     pub(super) room_quota: RoomQuota,
     pub(super) open: Mutex<HashMap<ConnectionId, Connection>>,
     pub(super) tasks: TaskTracker,

@@ -10,7 +10,7 @@ use tokio_util::task::TaskTracker;
 use super::{
     frame::{Entry, VERSION},
     host::Host,
-    lane::Lane,
+    room_stream::RoomStream,
     seat::{Entered, RelayedSeat},
 };
 use crate::{
@@ -25,7 +25,7 @@ const ATTRIBUTE: &str = "relay";
 /// slow, they come back to it.
 const LIMITS: LinkLimits = LinkLimits { silence_max: Duration::from_secs(1), streams_max: 16_384 };
 /// How long a server that stops waits until what was said has arrived, in both directions.
-const FAREWELL_MAX: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Up to this number, unused connections stay open: a handshake with a distant server delays a join.
 const PEERS_KEPT: usize = 8;
 /// Time between two checks for connections that no player uses.
@@ -130,7 +130,7 @@ struct Inner {
     /// Whether this server's operator has set the address that players are redirected to.
     public: bool,
     peers: Mutex<HashMap<ServerId, KnownPeer>>,
-    lanes: Mutex<HashMap<(ServerId, RoomId), Arc<Lane>>>,
+    room_streams: Mutex<HashMap<(ServerId, RoomId), Arc<RoomStream>>>,
     /// The tasks of all streams, in both directions.
     streams: TaskTracker,
 }
@@ -156,8 +156,8 @@ impl Relay {
             Some(host) => format!("{host}:{port}"),
             None => SocketAddr::new(bound.ip(), port).to_string(),
         };
-        let (peers, lanes, streams) = (Mutex::default(), Mutex::default(), TaskTracker::new());
-        let inner = Arc::new(Inner { endpoint, address, public, peers, lanes, streams });
+        let (peers, room_streams, streams) = (Mutex::default(), Mutex::default(), TaskTracker::new());
+        let inner = Arc::new(Inner { endpoint, address, public, peers, room_streams, streams });
         let relay = Arc::downgrade(&inner);
         tokio::spawn(async move {
             while relay.upgrade().inspect(|inner| inner.forget_idle_peers()).is_some() {
@@ -200,7 +200,7 @@ impl Relay {
             return Entered::Refused(JoinError::NotFound(problem));
         }
         let reads_compact = host.version() > 1 && connection.reads_compact();
-        self.board(host, room_id, connection).enter(entry, call, reads_compact).await
+        self.add_player(host, room_id, connection).enter(entry, call, reads_compact).await
     }
 
     /// Returns once the server answers.
@@ -213,7 +213,7 @@ impl Relay {
 
     /// How many players of this server's gateway are in rooms of other servers.
     pub fn players(&self) -> usize {
-        self.inner.lanes.lock().values().map(|lane| lane.players()).sum()
+        self.inner.room_streams.lock().values().map(|stream| stream.players()).sum()
     }
 
     /// Ends every connection to other servers, once nobody is relayed any more: neither players of this gateway, nor others
@@ -221,27 +221,27 @@ impl Relay {
     pub(crate) async fn close(&self) {
         self.inner.streams.close();
         // A server that does not answer notices the end by itself.
-        let _ = timeout(FAREWELL_MAX, self.inner.streams.wait()).await;
+        let _ = timeout(CLOSE_TIMEOUT, self.inner.streams.wait()).await;
         self.inner.endpoint.close().await;
     }
 
     /// A place on the stream for this room. There is a new stream if there was none, or the last one is over.
-    fn board(&self, host: &RelayHost, room_id: &RoomId, connection: &Connection) -> RelayedSeat {
+    fn add_player(&self, host: &RelayHost, room_id: &RoomId, connection: &Connection) -> RelayedSeat {
         let key = (host.server_id.clone(), room_id.clone());
-        let mut lanes = self.inner.lanes.lock();
+        let mut room_streams = self.inner.room_streams.lock();
         loop {
-            if let Some(seat) = lanes.get(&key).and_then(|lane| RelayedSeat::board(lane, connection)) {
+            if let Some(seat) = room_streams.get(&key).and_then(|stream| RelayedSeat::add_player(stream, connection)) {
                 return seat;
             }
-            let (lane, to_send) = Lane::new();
-            lanes.insert(key.clone(), Arc::clone(&lane));
+            let (stream, to_send) = RoomStream::new();
+            room_streams.insert(key.clone(), Arc::clone(&stream));
             let (inner, peer, key) = (Arc::clone(&self.inner), self.inner.peer(host), key.clone());
             let version = host.version();
             self.inner.streams.spawn(async move {
-                lane.run(&peer, &key.0, version, to_send).await;
-                let mut lanes = inner.lanes.lock();
-                if lanes.get(&key).is_some_and(|present| Arc::ptr_eq(present, &lane)) {
-                    lanes.remove(&key);
+                stream.run(&peer, &key.0, version, to_send).await;
+                let mut room_streams = inner.room_streams.lock();
+                if room_streams.get(&key).is_some_and(|present| Arc::ptr_eq(present, &stream)) {
+                    room_streams.remove(&key);
                 }
             });
         }

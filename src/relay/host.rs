@@ -16,7 +16,7 @@ use tokio_util::task::TaskTracker;
 
 use super::{
     frame::{Entry, Opening, ToGateway, ToHost, VERSION, read},
-    outlet::Outlet,
+    gateway_queue::GatewayQueue,
 };
 use crate::{
     protocol::CallId,
@@ -41,29 +41,29 @@ impl StreamHandler for Host {
     async fn handle(&self, from: Hello, mut send: SendStream, mut receive: RecvStream) {
         let _open = self.streams.token();
         let (manager, leaves_first) = (self.manager.clone(), self.leaves_first);
-        let guests = Guests { manager, leaves_first, outlet: Arc::default(), present: Mutex::default() };
+        let players = RemotePlayers { manager, leaves_first, queue: Arc::default(), present: Mutex::default() };
         tokio::select! {
-            () = guests.outlet.write_to(&mut send) => {}
-            ended = guests.receive(&mut receive) => {
+            () = players.queue.write_to(&mut send) => {}
+            ended = players.receive(&mut receive) => {
                 if let Err(error) = ended {
                     tracing::debug!(gateway = %from.server_id, %error, "the stream of a gateway was lost");
                 }
             }
         }
-        guests.disconnect();
+        players.disconnect();
     }
 }
 
 /// The players of one stream.
-struct Guests {
+struct RemotePlayers {
     manager: DistributedRoomManager,
     leaves_first: bool,
-    outlet: Arc<Outlet>,
-    present: Mutex<HashMap<u32, Arc<Guest>>>,
+    queue: Arc<GatewayQueue>,
+    present: Mutex<HashMap<u32, Arc<RemotePlayer>>>,
 }
 
 /// One player of another server's gateway.
-struct Guest {
+struct RemotePlayer {
     connection: Connection,
     /// Its seat, once it has one.
     seat: Mutex<Option<RoomSeat>>,
@@ -73,7 +73,7 @@ struct Guest {
 
 /// Counts how many of a player's messages its room has handled.
 struct Progress {
-    outlet: Arc<Outlet>,
+    queue: Arc<GatewayQueue>,
     player: u32,
     connection: Connection,
     handled: AtomicU64,
@@ -82,7 +82,7 @@ struct Progress {
 impl Tracker for Progress {
     fn handled(&self, number: u64) {
         self.handled.store(number, Ordering::Release);
-        self.outlet.report(self.player, number);
+        self.queue.report(self.player, number);
     }
 
     /// The gateway has it still, unless the player has gone.
@@ -91,7 +91,7 @@ impl Tracker for Progress {
     }
 }
 
-impl Guests {
+impl RemotePlayers {
     async fn receive(&self, stream: &mut RecvStream) -> Result<(), QuicError> {
         let version = match read::<Opening>(stream).await? {
             Some(Opening { version: version @ 1..=VERSION }) => version,
@@ -107,18 +107,18 @@ impl Guests {
                 // This waits while the room's mailbox is full, and so does everybody else who speaks to that room.
                 ToHost::Say { player, number, message } => self.say(player, number, &message).await?,
                 ToHost::Leave { player } => {
-                    if let Some(guest) = self.guest(player) {
-                        guest.wants_to_leave.notify_one();
+                    if let Some(remote) = self.remote(player) {
+                        remote.wants_to_leave.notify_one();
                     }
                 }
                 ToHost::ReadsCompact { player } => {
-                    if let Some(guest) = self.guest(player) {
-                        guest.connection.set_reads_compact(true);
+                    if let Some(remote) = self.remote(player) {
+                        remote.connection.set_reads_compact(true);
                     }
                 }
                 ToHost::Gone { player } => {
-                    if let Some(guest) = self.present.lock().remove(&player) {
-                        guest.connection.close();
+                    if let Some(remote) = self.present.lock().remove(&player) {
+                        remote.connection.close();
                     }
                 }
             }
@@ -126,79 +126,75 @@ impl Guests {
         Ok(())
     }
 
-    fn guest(&self, player: u32) -> Option<Arc<Guest>> {
+    fn remote(&self, player: u32) -> Option<Arc<RemotePlayer>> {
         self.present.lock().get(&player).cloned()
     }
 
     /// `version`: that of the frames which the gateway reads.
     fn let_in(&self, player: u32, entry: Entry, call: Option<String>, version: u32) {
-        let outlet = Arc::clone(&self.outlet);
-        let connection = Connection::shared(Arc::clone(&outlet) as Arc<dyn SharedQueue>, player);
-        let progress = Progress {
-            outlet: Arc::clone(&outlet),
-            player,
-            connection: connection.clone(),
-            handled: AtomicU64::new(0),
-        };
+        let queue = Arc::clone(&self.queue);
+        let connection = Connection::shared(Arc::clone(&queue) as Arc<dyn SharedQueue>, player);
+        let progress =
+            Progress { queue: Arc::clone(&queue), player, connection: connection.clone(), handled: AtomicU64::new(0) };
         let (seat, progress, wants_to_leave) = (Mutex::default(), Arc::new(progress), Notify::new());
-        let guest = Arc::new(Guest { connection, seat, progress, wants_to_leave });
+        let remote = Arc::new(RemotePlayer { connection, seat, progress, wants_to_leave });
         {
             let mut present = self.present.lock();
-            if let Some(former) = present.insert(player, Arc::clone(&guest)) {
+            if let Some(former) = present.insert(player, Arc::clone(&remote)) {
                 former.connection.close();
             }
-            outlet.set_players(present.len());
+            queue.set_players(present.len());
         }
         let (manager, leaves_first) = (self.manager.clone(), self.leaves_first);
         tokio::spawn(async move {
-            let leaves_first = leaves_first && !guest.connection.is_closed();
+            let leaves_first = leaves_first && !remote.connection.is_closed();
             if let Entry::Join { player_id, room_id, .. } = &entry
                 && leaves_first
             {
                 // It is here by another connection, perhaps a lost one, of which its present gateway knows nothing.
-                manager.displace(player_id, guest.connection.id(), Some(room_id)).await;
+                manager.displace(player_id, remote.connection.id(), Some(room_id)).await;
             }
-            let entered = enter(&manager, entry, call, &guest.connection, leaves_first).await;
-            let answer = match guest.play(&manager, player, entered, &outlet).await {
+            let entered = enter(&manager, entry, call, &remote.connection, leaves_first).await;
+            let answer = match remote.play(&manager, player, entered, &queue).await {
                 ToGateway::Refused { error: JoinError::Refused { reason, .. }, .. } if version < 2 => {
                     ToGateway::Refused { player, error: JoinError::Invalid(reason) }
                 }
                 answer => answer,
             };
-            outlet.add(answer);
+            queue.add(answer);
         });
     }
 
     async fn say(&self, player: u32, number: u64, message: &[u8]) -> Result<(), QuicError> {
-        let Some(guest) = self.guest(player) else { return Ok(()) };
-        let Some(seat) = guest.seat.lock().clone() else { return Ok(()) };
+        let Some(remote) = self.remote(player) else { return Ok(()) };
+        let Some(seat) = remote.seat.lock().clone() else { return Ok(()) };
         let Ok(content) = serde_json::from_slice(message) else {
             // The others on this stream must not suffer for it.
-            guest.progress.handled(number);
+            remote.progress.handled(number);
             return Ok(());
         };
-        let tracker = Arc::clone(&guest.progress) as Arc<dyn Tracker>;
+        let tracker = Arc::clone(&remote.progress) as Arc<dyn Tracker>;
         seat.say(PlayerMessage::untracked(content, None).tracked_by(Some(tracker), number)).await;
         Ok(())
     }
 
     /// The gateway cannot be reached any more: its players are away.
     fn disconnect(&self) {
-        self.outlet.close();
-        for guest in self.present.lock().values() {
-            guest.connection.close();
+        self.queue.close();
+        for remote in self.present.lock().values() {
+            remote.connection.close();
         }
     }
 }
 
-impl Guest {
+impl RemotePlayer {
     /// The player's time here, from its entry to its end. Returns the last that the gateway hears of it.
     async fn play(
         &self,
         manager: &DistributedRoomManager,
         player: u32,
         entered: Result<JoinOutcome, JoinError>,
-        outlet: &Outlet,
+        queue: &GatewayQueue,
     ) -> ToGateway {
         let joined = match entered {
             Ok(JoinOutcome::Joined(joined)) => joined,
@@ -207,7 +203,7 @@ impl Guest {
         };
         let seat = manager.seat(&joined, self.connection.id());
         self.seat.lock().clone_from(&seat);
-        outlet.add(ToGateway::Entered { player, joined });
+        queue.add(ToGateway::Entered { player, joined });
         // If the room has ended here already, the gateway finds out whether it goes on elsewhere.
         let Some(seat) = seat else { return ToGateway::RoomMoved { player, handled: 0 } };
         let end = tokio::select! {
@@ -266,9 +262,9 @@ mod tests {
 
     #[test]
     fn what_a_player_has_said_who_is_gone_stays_with_the_room_that_moves() {
-        let outlet = Arc::<Outlet>::default();
-        let connection = Connection::shared(Arc::clone(&outlet) as Arc<dyn SharedQueue>, 1);
-        let progress = Progress { outlet, player: 1, connection: connection.clone(), handled: AtomicU64::new(0) };
+        let queue = Arc::<GatewayQueue>::default();
+        let connection = Connection::shared(Arc::clone(&queue) as Arc<dyn SharedQueue>, 1);
+        let progress = Progress { queue, player: 1, connection: connection.clone(), handled: AtomicU64::new(0) };
         let progress: Arc<dyn Tracker> = Arc::new(progress);
         let given_back = || {
             let content = RoomMessage { message_type: "sell".to_owned(), data: Value::Null };

@@ -6,8 +6,8 @@
 //! registry; whether it is relayed or redirected, the gateway too.
 //!
 //! ```text
-//! player ─ gateway ─ lane ═══ one QUIC stream for a gateway and a room ═══ host ─ room manager, room
-//!                     │ backlog: what the room has not handled yet            │ outlet: what waits to be sent
+//! player ─ gateway ─ stream ═══ one QUIC stream for a gateway and a room ═══ host ─ room manager, room
+//!                     │ backlog: what the room has not handled yet            │ queue: what waits to be sent
 //! ```
 //!
 //! - A message to several players of one gateway crosses once. The gateway always reads, so a player that does not is
@@ -20,15 +20,15 @@
 //! | to understand | read |
 //! |---|---|
 //! | what crosses | `frame` |
-//! | the gateway's side | `lane`, `seat`, `backlog`, `timing` |
-//! | the room's side | `host`, `outlet` |
+//! | the gateway's side | `room_stream`, `seat`, `backlog`, `timing` |
+//! | the room's side | `host`, `gateway_queue` |
 
 mod backlog;
 mod endpoint;
 mod frame;
+mod gateway_queue;
 mod host;
-mod lane;
-mod outlet;
+mod room_stream;
 mod seat;
 mod timing;
 

@@ -15,7 +15,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, mpsc};
 use super::{
     backlog::Backlog,
     frame::{Entry, ToHost},
-    lane::{Lane, News, Passenger},
+    room_stream::{News, RelayedPlayer, RoomStream},
     timing::Timing,
 };
 use crate::{
@@ -58,29 +58,29 @@ pub(crate) struct RelayedSeat {
 /// Sends a relayed player's messages to its room. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct RelayedSender {
-    lane: Arc<Lane>,
+    stream: Arc<RoomStream>,
     player: u32,
-    passenger: Arc<Passenger>,
+    relayed: Arc<RelayedPlayer>,
 }
 
 impl RelayedSender {
     /// Sends a message to the room, and keeps it until that has handled it.
     pub(crate) fn say(&self, message: &RoomMessage, memory: Option<OwnedSemaphorePermit>) {
         let Ok(text) = serde_json::to_vec(message).map(Bytes::from) else { return };
-        if let Some(number) = self.passenger.backlog.lock().say((text.clone(), memory)) {
-            self.passenger.timing.said(number);
-            self.lane.send(ToHost::Say { player: self.player, number, message: text });
+        if let Some(number) = self.relayed.backlog.lock().say((text.clone(), memory)) {
+            self.relayed.timing.said(number);
+            self.stream.send(ToHost::Say { player: self.player, number, message: text });
         }
     }
 }
 
 impl RelayedSeat {
-    /// Boards the lane; `None` if that is over.
-    pub(super) fn board(lane: &Arc<Lane>, connection: &Connection) -> Option<Self> {
+    /// Boards the stream; `None` if that is over.
+    pub(super) fn add_player(stream: &Arc<RoomStream>, connection: &Connection) -> Option<Self> {
         let (sender, news) = mpsc::unbounded_channel();
         let backlog = Mutex::new(Backlog::new());
         let timing = Timing::default();
-        let passenger = Arc::new(Passenger {
+        let relayed = Arc::new(RelayedPlayer {
             connection: connection.clone(),
             backlog,
             handled: Notify::new(),
@@ -88,21 +88,21 @@ impl RelayedSeat {
             timing,
             news: sender,
         });
-        let player = lane.board(Arc::clone(&passenger))?;
-        Some(Self { sender: RelayedSender { lane: Arc::clone(lane), player, passenger }, news })
+        let player = stream.add_player(Arc::clone(&relayed))?;
+        Some(Self { sender: RelayedSender { stream: Arc::clone(stream), player, relayed }, news })
     }
 
     /// Asks the room to let the player in, and waits for the answer or the end of the player's connection. Without
     /// a `call` the gateway brings the player back, and still has messages to deliver after that end.
     pub(super) async fn enter(mut self, entry: Entry, call: Option<String>, reads_compact: bool) -> Entered {
         let (player, has_call) = (self.sender.player, call.is_some());
-        self.sender.lane.send(ToHost::Enter { player, entry, call });
+        self.sender.stream.send(ToHost::Enter { player, entry, call });
         if reads_compact {
-            self.sender.lane.send(ToHost::ReadsCompact { player });
+            self.sender.stream.send(ToHost::ReadsCompact { player });
         }
         let news = tokio::select! {
             news = self.news.recv() => news,
-            () = self.sender.passenger.connection.closed(), if has_call => None,
+            () = self.sender.relayed.connection.closed(), if has_call => None,
         };
         match news {
             Some(News::Entered(joined)) => Entered::Seated(self, joined),
@@ -119,21 +119,21 @@ impl RelayedSeat {
 
     /// Sets whether the player's socket is entering the same room again.
     pub(crate) fn set_reentering(&self, is_reentering: bool) {
-        self.sender.passenger.is_reentering.store(is_reentering, Ordering::Release);
+        self.sender.relayed.is_reentering.store(is_reentering, Ordering::Release);
     }
 
     /// Whether the room has not reported all of the player's messages as handled.
     pub(crate) fn has_backlog(&self) -> bool {
-        !self.sender.passenger.backlog.lock().is_empty()
+        !self.sender.relayed.backlog.lock().is_empty()
     }
 
     /// Returns `None` once the room has handled all of the player's messages, or how the seat has ended before that.
     pub(crate) async fn drained(&mut self) -> Option<RelayedEnd> {
-        let passenger = Arc::clone(&self.sender.passenger);
+        let relayed = Arc::clone(&self.sender.relayed);
         while self.has_backlog() {
             tokio::select! {
                 end = self.ended() => return Some(end),
-                () = passenger.handled.notified() => {}
+                () = relayed.handled.notified() => {}
             }
         }
         None
@@ -141,7 +141,7 @@ impl RelayedSeat {
 
     /// Gives the seat up; returns once the room has let the player go, or has moved before that, or cannot answer any more.
     pub(crate) async fn leave(&mut self) -> RelayedEnd {
-        self.sender.lane.send(ToHost::Leave { player: self.sender.player });
+        self.sender.stream.send(ToHost::Leave { player: self.sender.player });
         self.ended().await
     }
 
@@ -157,7 +157,7 @@ impl RelayedSeat {
 
     /// The messages that belong to the room's next owner, after the [end](Self::ended).
     pub(crate) fn into_rest(self) -> Vec<PlayerMessage> {
-        let rest = self.sender.passenger.backlog.lock().take_rest();
+        let rest = self.sender.relayed.backlog.lock().take_rest();
         let message =
             |(text, memory): (Bytes, _)| Some(PlayerMessage::untracked(serde_json::from_slice(&text).ok()?, memory));
         rest.into_iter().filter_map(message).collect()
@@ -166,7 +166,7 @@ impl RelayedSeat {
 
 impl Drop for RelayedSeat {
     fn drop(&mut self) {
-        self.sender.lane.leave(self.sender.player);
+        self.sender.stream.leave(self.sender.player);
     }
 }
 

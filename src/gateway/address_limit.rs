@@ -15,7 +15,7 @@ use crate::util::customer_address::customer_address;
 
 /// The connections of all addresses.
 #[derive(Debug)]
-pub(super) struct Crowd {
+pub(super) struct AddressLimit {
     each_max: usize,
     present: Mutex<HashMap<IpAddr, usize>>,
     /// Whether the operator was told that somebody was refused.
@@ -25,11 +25,11 @@ pub(super) struct Crowd {
 /// One connection in the count, until it is dropped.
 #[derive(Debug)]
 pub(super) struct Counted {
-    crowd: Arc<Crowd>,
+    address_limit: Arc<AddressLimit>,
     address: IpAddr,
 }
 
-impl Crowd {
+impl AddressLimit {
     pub(super) fn new(each_max: usize) -> Self {
         Self { each_max, present: Mutex::default(), told: AtomicBool::new(false) }
     }
@@ -47,7 +47,7 @@ impl Crowd {
         let count = present.entry(address).or_default();
         if *count < self.each_max {
             *count += 1;
-            return Ok(Some(Counted { crowd: Arc::clone(self), address }));
+            return Ok(Some(Counted { address_limit: Arc::clone(self), address }));
         }
         drop(present);
         let limit = self.each_max;
@@ -64,7 +64,7 @@ impl Crowd {
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        if let Entry::Occupied(mut count) = self.crowd.present.lock().entry(self.address) {
+        if let Entry::Occupied(mut count) = self.address_limit.present.lock().entry(self.address) {
             *count.get_mut() -= 1;
             if *count.get() == 0 {
                 count.remove();
@@ -79,8 +79,8 @@ mod tests {
 
     #[test]
     fn an_address_gets_its_share_and_no_more_until_a_connection_ends() {
-        let crowd = Arc::new(Crowd::new(2));
-        let enter = |address: &str| crowd.enter(address.parse().unwrap());
+        let address_limit = Arc::new(AddressLimit::new(2));
+        let enter = |address: &str| address_limit.enter(address.parse().unwrap());
         let (first, _second) = (enter("5.5.5.5").unwrap(), enter("::ffff:5.5.5.5").unwrap());
         assert!(enter("5.5.5.5").unwrap_err().contains('2'));
         assert!(enter("5.5.5.6").is_ok(), "another address");
@@ -95,10 +95,10 @@ mod tests {
 
     #[test]
     fn nothing_is_kept_of_those_who_are_gone() {
-        let crowd = Arc::new(Crowd::new(2));
+        let address_limit = Arc::new(AddressLimit::new(2));
         for host in 1..200 {
-            drop(crowd.enter(IpAddr::from([5, 5, 5, host])));
+            drop(address_limit.enter(IpAddr::from([5, 5, 5, host])));
         }
-        assert!(crowd.present.lock().is_empty());
+        assert!(address_limit.present.lock().is_empty());
     }
 }

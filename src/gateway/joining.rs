@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep};
 use super::{
     calls::Caller,
     config::{DuplicateJoinPolicy, RedirectPolicy},
+    packets::{JoinCheck, check_join},
     seat::Seat,
-    session::{JoinCheck, check_join},
 };
 use crate::{
     adapter::{Consistency, server_record},

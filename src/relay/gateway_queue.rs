@@ -27,7 +27,7 @@ const FRAME_BYTES: usize = 64;
 
 /// The send queue for a gateway. The room's players and this server's side of the stream write to it.
 #[derive(Debug, Default)]
-pub(super) struct Outlet {
+pub(super) struct GatewayQueue {
     waiting: Mutex<Waiting>,
     changed: Notify,
 }
@@ -103,7 +103,7 @@ fn is_same(one: &Outgoing, other: &Outgoing) -> bool {
     }
 }
 
-impl SharedQueue for Outlet {
+impl SharedQueue for GatewayQueue {
     fn send(&self, player: u32, message: Outgoing) -> bool {
         let sent = self.waiting.lock().add_message(player, message);
         self.changed.notify_one();
@@ -111,7 +111,7 @@ impl SharedQueue for Outlet {
     }
 }
 
-impl Outlet {
+impl GatewayQueue {
     /// Says how many players the gateway has in the room.
     pub(super) fn set_players(&self, players: usize) {
         self.waiting.lock().players = players;

@@ -34,7 +34,7 @@ const BATCH_BYTES: usize = 64 * 1024;
 /// How long to wait for a stream to a server that has as many as it takes.
 const STREAM_MAX: Duration = Duration::from_secs(2);
 
-/// What a player hears of its own seat, from the lane to the player's task.
+/// What a player hears of its own seat, from the stream to the player's task.
 #[derive(Debug)]
 pub(super) enum News {
     Entered(JoinedRoom),
@@ -48,13 +48,13 @@ pub(super) enum News {
 }
 
 /// A message to the room, as JSON text, with the part of its sender's memory that it takes until it is handled.
-pub(super) type Letter = (Bytes, Option<OwnedSemaphorePermit>);
+pub(super) type SentMessage = (Bytes, Option<OwnedSemaphorePermit>);
 
-/// A player on a lane.
+/// A player on a stream.
 #[derive(Debug)]
-pub(super) struct Passenger {
+pub(super) struct RelayedPlayer {
     pub(super) connection: Connection,
-    pub(super) backlog: Mutex<Backlog<Letter>>,
+    pub(super) backlog: Mutex<Backlog<SentMessage>>,
     /// Notified when the backlog shrinks.
     pub(super) handled: Notify,
     /// Set while the same socket enters the room again. To the room's server that is another connection, which takes the
@@ -66,7 +66,7 @@ pub(super) struct Passenger {
 
 /// One stream to the server of a room, for all players of this gateway in that room. It ends with the last of them.
 #[derive(Debug)]
-pub(super) struct Lane {
+pub(super) struct RoomStream {
     state: Mutex<State>,
 }
 
@@ -74,26 +74,26 @@ pub(super) struct Lane {
 struct State {
     /// `None` once it is over.
     frames: Option<mpsc::UnboundedSender<ToHost>>,
-    passengers: HashMap<u32, Arc<Passenger>>,
+    players: HashMap<u32, Arc<RelayedPlayer>>,
     last: u32,
 }
 
-impl Lane {
-    /// A lane, and what is to be sent on it.
+impl RoomStream {
+    /// A stream, and what is to be sent on it.
     pub(super) fn new() -> (Arc<Self>, mpsc::UnboundedReceiver<ToHost>) {
         // Not limited here: each player's messages are, by its memory at the gateway.
         let (frames, to_send) = mpsc::unbounded_channel();
-        let state = State { frames: Some(frames), passengers: HashMap::new(), last: 0 };
+        let state = State { frames: Some(frames), players: HashMap::new(), last: 0 };
         (Arc::new(Self { state: Mutex::new(state) }), to_send)
     }
 
-    /// Takes a player on, and gives it a number; `None` if the lane is over.
-    pub(super) fn board(&self, passenger: Arc<Passenger>) -> Option<u32> {
+    /// Takes a player on, and gives it a number; `None` if the stream is over.
+    pub(super) fn add_player(&self, relayed: Arc<RelayedPlayer>) -> Option<u32> {
         let mut state = self.state.lock();
         state.frames.as_ref()?;
         state.last += 1;
         let number = state.last;
-        state.passengers.insert(number, passenger);
+        state.players.insert(number, relayed);
         Some(number)
     }
 
@@ -101,13 +101,13 @@ impl Lane {
     pub(super) fn leave(&self, player: u32) {
         self.send(ToHost::Gone { player });
         let mut state = self.state.lock();
-        state.passengers.remove(&player);
-        if state.passengers.is_empty() {
+        state.players.remove(&player);
+        if state.players.is_empty() {
             state.frames = None;
         }
     }
 
-    /// Sends a frame, if the lane is not over.
+    /// Sends a frame, if the stream is not over.
     pub(super) fn send(&self, frame: ToHost) {
         if let Some(frames) = &self.state.lock().frames {
             // The stream may have ended just now: then everybody on it is told.
@@ -117,7 +117,7 @@ impl Lane {
 
     /// How many players it has.
     pub(super) fn players(&self) -> usize {
-        self.state.lock().passengers.len()
+        self.state.lock().players.len()
     }
 
     /// Opens the stream and serves it until it ends. `version`: that of the frames which the host reads.
@@ -131,18 +131,18 @@ impl Lane {
         if let Err(error) = self.serve(peer, host, version, to_send).await {
             tracing::debug!(%host, %error, "a stream for relayed players was lost");
         }
-        let passengers = {
+        let players = {
             let mut state = self.state.lock();
             state.frames = None;
-            std::mem::take(&mut state.passengers)
+            std::mem::take(&mut state.players)
         };
-        for passenger in passengers.values() {
-            let uncertain = passenger.backlog.lock().lost();
+        for relayed in players.values() {
+            let uncertain = relayed.backlog.lock().lost();
             if !uncertain.is_empty() {
-                passenger.connection.send(uncertain_message(&uncertain));
+                relayed.connection.send(uncertain_message(&uncertain));
             }
             // Nobody listens if the player has just left.
-            let _ = passenger.news.send(News::Lost);
+            let _ = relayed.news.send(News::Lost);
         }
     }
 
@@ -176,28 +176,28 @@ impl Lane {
         let (player, news) = match frame {
             ToGateway::Message { players, message } => {
                 let state = self.state.lock();
-                for passenger in players.iter().filter_map(|player| state.passengers.get(player)) {
-                    if passenger.is_reentering.load(Ordering::Acquire) && is_left_message(&message) {
+                for relayed in players.iter().filter_map(|player| state.players.get(player)) {
+                    if relayed.is_reentering.load(Ordering::Acquire) && is_left_message(&message) {
                         continue;
                     }
                     // A player whose queue is full is disconnected: the others go on.
-                    passenger.connection.send(message.clone());
+                    relayed.connection.send(message.clone());
                 }
                 return;
             }
             ToGateway::Handled { counts } => {
                 for (player, number) in counts {
-                    if let Some(passenger) = self.passenger(player) {
-                        passenger.backlog.lock().handled(number);
-                        passenger.timing.handled(number);
-                        passenger.handled.notify_one();
+                    if let Some(relayed) = self.relayed(player) {
+                        relayed.backlog.lock().handled(number);
+                        relayed.timing.handled(number);
+                        relayed.handled.notify_one();
                     }
                 }
                 return;
             }
             ToGateway::RoomMoved { player, handled } => {
-                if let Some(passenger) = self.passenger(player) {
-                    passenger.backlog.lock().room_moved(handled);
+                if let Some(relayed) = self.relayed(player) {
+                    relayed.backlog.lock().room_moved(handled);
                 }
                 (player, News::RoomMoved)
             }
@@ -207,14 +207,14 @@ impl Lane {
             ToGateway::Left { player } => (player, News::Left),
             ToGateway::Replaced { player } => (player, News::Replaced),
         };
-        if let Some(passenger) = self.passenger(player) {
+        if let Some(relayed) = self.relayed(player) {
             // Nobody listens if the player has just left.
-            let _ = passenger.news.send(news);
+            let _ = relayed.news.send(news);
         }
     }
 
-    fn passenger(&self, player: u32) -> Option<Arc<Passenger>> {
-        self.state.lock().passengers.get(&player).cloned()
+    fn relayed(&self, player: u32) -> Option<Arc<RelayedPlayer>> {
+        self.state.lock().players.get(&player).cloned()
     }
 }
 
@@ -223,12 +223,12 @@ fn is_left_message(message: &Outgoing) -> bool {
 }
 
 /// Tells a player what its room may or may not have handled.
-fn uncertain_message(letters: &VecDeque<Letter>) -> Outgoing {
-    let texts: Vec<_> = letters.iter().map(|(text, _)| String::from_utf8_lossy(text)).collect();
+fn uncertain_message(messages: &VecDeque<SentMessage>) -> Outgoing {
+    let texts: Vec<_> = messages.iter().map(|(text, _)| String::from_utf8_lossy(text)).collect();
     Outgoing::Text(format!(r#"[3,"{UNCERTAIN}",{{"messages":[{}]}}]"#, texts.join(",")).into())
 }
 
-/// Writes what is sent, until the lane is over.
+/// Writes what is sent, until the stream is over.
 async fn write(
     mut stream: SendStream,
     version: u32,
