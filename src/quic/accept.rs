@@ -12,10 +12,11 @@ use tracing::{debug, warn};
 
 use super::{
     Hello, Identity, QuicError, Refusal, StreamHandler,
-    certificates::{Certificates, end_revoked},
+    certificates::Certificates,
     frame::{read_frame, write_frame},
     handshakes::Handshakes,
     hello::{HANDSHAKE_MAX, HELLO_BYTES_MAX},
+    link::end_revoked,
     tls::peer_names,
 };
 use crate::{codec, util::log_limit::LineLimit};

@@ -3,14 +3,14 @@
 use std::sync::{Arc, Weak};
 
 use parking_lot::{Mutex, RwLock};
-use quinn::{ClientConfig, Connection, ServerConfig, TransportConfig, VarInt};
+use quinn::{ClientConfig, ServerConfig, TransportConfig};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::watch;
 
 use super::{
     ClusterSecurity, Identity, TlsError,
+    link::Link,
     own_certificate::certificate_flaw,
-    peer::Link,
     tls::{SecuritySource, TlsConfigs},
 };
 use crate::{
@@ -132,10 +132,4 @@ pub(super) async fn follow(security: ClusterSecurity, mut source: SecuritySource
             Err(error) => tracing::warn!(%error, "the new certificates cannot be used: the former ones stay"),
         }
     }
-}
-
-/// Ends a connection whose other side may have a certificate that is accepted no longer. If it has a new one too, it
-/// connects again at once.
-pub(super) fn end_revoked(connection: &Connection) {
-    connection.close(VarInt::from_u32(2), b"an authority is accepted no longer");
 }

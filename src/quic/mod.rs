@@ -14,6 +14,7 @@ mod error;
 mod frame;
 mod handshakes;
 mod hello;
+mod link;
 mod name;
 mod own_certificate;
 mod peer;

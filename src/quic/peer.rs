@@ -3,15 +3,14 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use parking_lot::Mutex;
 use quinn::{Connection, RecvStream, SendStream};
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
 use super::{
     Endpoint, Hello, QuicError,
-    certificates::end_revoked,
     frame::{FRAME_BYTES_MAX, read_frame, write_frame},
+    link::{Link, State, end_revoked},
     name::Name,
 };
 
@@ -35,22 +34,6 @@ struct Shared {
     /// Held while dialling, so that there is only one dial at a time.
     dialling: Arc<tokio::sync::Mutex<()>>,
     link: Arc<Link>,
-}
-
-/// The connection to another node, if there is one.
-#[derive(Default)]
-pub(super) struct Link {
-    state: Mutex<State>,
-}
-
-#[derive(Default)]
-struct State {
-    connected: Option<(Connection, Hello)>,
-    /// Why the last dial failed, and until when it is not repeated.
-    failed: Option<(QuicError, Instant)>,
-    failures: u32,
-    /// The last error that was logged since there was a connection.
-    logged: Option<String>,
 }
 
 impl fmt::Debug for Peer {
@@ -190,15 +173,6 @@ impl Peer {
 
     fn lost(&self, reason: &(impl ToString + ?Sized)) -> QuicError {
         QuicError::Lost { address: self.shared.address.clone(), reason: reason.to_string() }
-    }
-}
-
-impl Link {
-    /// Ends the connection: the other node's certificate may be accepted no longer.
-    pub(super) fn revoke(&self) {
-        if let Some((connection, _)) = self.state.lock().connected.take() {
-            end_revoked(&connection);
-        }
     }
 }
 
