@@ -24,7 +24,7 @@ pub use event::{DistributedEvent, EventKind, EventPayload, InvalidEvent, Revisio
 pub use ids::{Epoch, InvalidId, LockToken, NodeId, PlayerId, RoomId, RoomType, SeatId, ServerId};
 pub use metadata::Metadata;
 pub use migration::{MigrationStage, RoomMigration, RoomOffer};
-pub(crate) use numbers::safe_integer;
+pub(crate) use numbers::{SAFE_INTEGER_MAX, safe_integer};
 pub use place::{Coordinates, InvalidPlace, Place, REGION_BYTES_MAX};
 pub use query::RoomQuery;
 pub use room::{NewRoom, RoomEpoch, RoomFailure, RoomRegistration, RoomState, RoomUpdate};

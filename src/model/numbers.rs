@@ -3,13 +3,13 @@
 use serde_json::Value;
 
 /// JavaScript's `Number.MAX_SAFE_INTEGER`. A larger float may be a rounded integer.
-const SAFE_INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
+pub(crate) const SAFE_INTEGER_MAX: u64 = (1 << 53) - 1;
 
 /// The integer that a number stands for, however it is written; `None` outside the range in which floats are exact.
-#[expect(clippy::cast_possible_truncation, reason = "the number is whole and in range")]
+#[expect(clippy::cast_possible_truncation, clippy::cast_precision_loss, reason = "the numbers are whole and in range")]
 pub(crate) fn safe_integer(value: &Value) -> Option<i64> {
     let number = value.as_f64()?;
-    (number.fract() == 0.0 && number.abs() <= SAFE_INTEGER_MAX).then_some(number as i64)
+    (number.fract() == 0.0 && number.abs() <= SAFE_INTEGER_MAX as f64).then_some(number as i64)
 }
 
 /// Equality that compares numbers by value. `redis/scripts/metadata.lua` has the same rule.

@@ -81,7 +81,7 @@ impl Connection {
                 match answer {
                     // The code is sent with the keys, and not loaded before: Redis may redirect the call once more.
                     Err(error) if error.kind() == ErrorKind::Server(ServerErrorKind::NoScript) => {
-                        self.query(&script_call("EVAL", script.code, base, args)).await
+                        self.query(&script_call("EVAL", &script.code, base, args)).await
                     }
                     answer => answer,
                 }

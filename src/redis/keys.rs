@@ -14,7 +14,7 @@ use crate::model::{RoomId, RoomType, ServerId};
 /// How many bytes of a room type are in a shard's name at most: with the number and a room's 11 digits it fits an id.
 const TYPE_BYTES_MAX: usize = 100;
 /// The length of a room's number in a generated id. It keeps chosen ids from being mistaken for generated ones.
-const NUMBER_LENGTH: RangeInclusive<usize> = 10..=11;
+pub(super) const NUMBER_LENGTH: RangeInclusive<usize> = 10..=11;
 
 /// One shard of a room type, such as `arena#0`. A script changes one shard.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -115,7 +115,7 @@ impl Core {
         let limit = usize::try_from(claim.limit).unwrap_or(usize::MAX).min(CLAIMED_ROOMS_MAX);
         let mut taken = Vec::new();
         for shard in shards {
-            let call = arguments!({ "op": "claim_share", "limit": limit - taken.len(), "share_ms": SHARE_MS });
+            let call = arguments!({ "op": "claim_share", "limit": limit - taken.len() });
             taken.extend(self.claim_in(shard, &claim.claimant, call).await?);
         }
         Ok(taken)

@@ -1,17 +1,38 @@
-//! The Lua scripts. Each begins with the files whose functions it needs.
+//! The Lua scripts. Each begins with the limits that it uses and the files whose functions it needs.
 
 use std::sync::LazyLock;
+
+use super::keys::NUMBER_LENGTH;
+use crate::{model, registry};
+
+/// The limits that the scripts share with Rust, by their names in Lua.
+const LIMITS: [(&str, u64); 11] = [
+    ("ATTEMPTS_MAX", registry::ATTEMPTS_MAX as u64),
+    ("MOVE_GRACE_MS", registry::MOVE_GRACE_MS),
+    ("NUMBER_LENGTH_MIN", *NUMBER_LENGTH.start() as u64),
+    ("OFFLINE_MS", registry::OFFLINE_MS),
+    ("ORPHAN_MS", registry::ORPHAN_MS),
+    ("PARKED_GRACE_MS", registry::PARKED_GRACE_MS),
+    ("PASSED_OVER_MAX", registry::PASSED_OVER_MAX as u64),
+    ("REPAIRED_GRACE_MS", registry::REPAIRED_GRACE_MS),
+    ("SAFE_INTEGER_MAX", model::SAFE_INTEGER_MAX),
+    ("SEATS_KEPT_MS", registry::SEATS_KEPT_MS),
+    ("SHARE_MS", registry::SHARE_MS),
+];
 
 /// A script, and the hash by which Redis finds it once it has run there.
 #[derive(Debug)]
 pub(super) struct Script {
-    pub(super) code: &'static str,
+    pub(super) code: String,
     pub(super) hash: String,
 }
 
 impl Script {
-    fn new(code: &'static str) -> Self {
-        Self { code, hash: redis::Script::new(code).get_hash().to_owned() }
+    fn new(head: &str, body: &str) -> Self {
+        let used = LIMITS.iter().filter(|(name, _)| body.contains(name));
+        let limits: Vec<String> = used.map(|(name, value)| format!("local {name} = {value}\n")).collect();
+        let code = [head, &limits.concat(), body].concat();
+        Self { hash: redis::Script::new(&code).get_hash().to_owned(), code }
     }
 }
 
@@ -21,7 +42,7 @@ macro_rules! script {
     ($name:ident, $($file:literal),+) => { script!($name, "", [$($file),+]); };
     ($name:ident, $head:literal, [$($file:literal),+]) => {
         pub(super) static $name: LazyLock<Script> =
-            LazyLock::new(|| Script::new(concat!($head, $(include_str!(concat!("scripts/", $file, ".lua")), "\n"),+)));
+            LazyLock::new(|| Script::new($head, concat!($(include_str!(concat!("scripts/", $file, ".lua")), "\n"),+)));
     };
 }
 

@@ -20,14 +20,13 @@ use crate::{
         Metadata, RoomType, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, SeatTarget, ServerEpoch,
         ServerId,
     },
-    registry::{Rejection, limits},
+    registry::{HELD_BY_ADDRESS_MAX, Rejection, limits},
 };
 
 /// How many times a join is tried in a shard if its new room exceeds the server's capacity.
 const PLACINGS_MAX: usize = 3;
-/// How many unused reservations one address may have in all shards together.
-const HELD_MAX: u64 = 32;
-/// How many it may have in one shard before the others are counted, so that an ordinary join stays one script call.
+/// How many unused reservations an address may have in one shard before those in the others are counted, so that an
+/// ordinary join stays one script call.
 const HELD_UNCOUNTED: u64 = 4;
 
 impl Core {
@@ -152,7 +151,7 @@ impl Core {
             outcome => return outcome,
         }
         let elsewhere = self.held_elsewhere(shard, call).await?;
-        call.insert("held_max".to_owned(), HELD_MAX.saturating_sub(elsewhere).into());
+        call.insert("held_max".to_owned(), (HELD_BY_ADDRESS_MAX as u64).saturating_sub(elsewhere).into());
         self.shard_call_maybe(&scripts::JOIN, shard, call, &[]).await
     }
 

@@ -20,7 +20,7 @@ use crate::model::{Epoch, EventKind, EventPayload, RoomEpoch, RoomFailure, RoomI
 pub(crate) const ATTEMPTS_MAX: u32 = 3;
 /// The least time, in milliseconds, for which the players of such a room keep their seats: first somebody has to repair or
 /// take back what is at fault.
-const SEATS_KEPT_MS: u64 = 3_600_000;
+pub(crate) const SEATS_KEPT_MS: u64 = 3_600_000;
 /// The same once such a room runs again: by then nobody asks for it all the time any more.
 pub(crate) const REPAIRED_GRACE_MS: u64 = 600_000;
 

@@ -13,9 +13,9 @@ use super::{
 use crate::model::{RoomId, RoomState, RoomType, ServerId};
 
 /// An orphaned room that no server claims is parked after this time, in milliseconds.
-const ORPHAN_MS: u64 = 30_000;
+pub(crate) const ORPHAN_MS: u64 = 30_000;
 /// An offline server is removed after this time, in milliseconds.
-const OFFLINE_MS: u64 = 60 * 60 * 1000;
+pub(crate) const OFFLINE_MS: u64 = 60 * 60 * 1000;
 
 impl Registry {
     /// The number of a room.

@@ -52,8 +52,6 @@ pub use limits::{
     RELEASES_MAX, SNAPSHOT_BYTES_MAX,
 };
 pub(crate) use offers::MOVE_GRACE_MS;
-#[cfg(feature = "redis")]
-pub(crate) use ownership::SHARE_MS;
 pub use records::{LockRecord, SnapshotMeta};
 pub use rejection::Rejection;
 pub use reply::{Applied, Change, Reply};
@@ -62,6 +60,14 @@ use self::{
     effects::{Effects, Outcome, Refusal},
     proposers::Proposer,
     records::{Due, Room, RoomNumber, RoomsOfType, Server},
+};
+#[cfg(feature = "redis")]
+pub(crate) use self::{
+    failures::SEATS_KEPT_MS,
+    index::{OFFLINE_MS, ORPHAN_MS},
+    ownership::{PASSED_OVER_MAX, SHARE_MS},
+    rooms::PARKED_GRACE_MS,
+    seats::HELD_BY_ADDRESS_MAX,
 };
 use crate::model::{RoomId, RoomType, SeatId, ServerId};
 

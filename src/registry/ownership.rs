@@ -21,7 +21,7 @@ use crate::model::{
 pub(crate) const SHARE_MS: u64 = 1000;
 
 /// How many rooms that a server may not try to restore are passed over to find one that it may.
-const PASSED_OVER_MAX: usize = 1000;
+pub(crate) const PASSED_OVER_MAX: usize = 1000;
 
 /// A list of rooms that wait, each with its place in the order.
 type Waiting = fn(&RoomsOfType) -> &OrdSet<(u64, RoomNumber)>;

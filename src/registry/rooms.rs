@@ -20,7 +20,7 @@ use crate::model::{
 const TYPE_IN_NAME_BYTES_MAX: usize = 100;
 /// The least time, in milliseconds, for which seats are kept after a room's server was stopped and no other has taken the
 /// room: so long clients ask for it.
-const PARKED_GRACE_MS: u64 = 60_000;
+pub(crate) const PARKED_GRACE_MS: u64 = 60_000;
 
 impl Registry {
     pub(super) fn register_room(&mut self, effects: &mut Effects, server: &ServerEpoch, room: &NewRoom) -> Outcome {

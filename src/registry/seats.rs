@@ -13,7 +13,7 @@ use crate::model::{
 };
 
 /// How many seats one network address may hold for players who have not come yet.
-const HELD_BY_ADDRESS_MAX: usize = 32;
+pub(crate) const HELD_BY_ADDRESS_MAX: usize = 32;
 
 impl Registry {
     pub(super) fn reserve_seat(&mut self, effects: &mut Effects, request: &SeatRequest) -> Outcome {

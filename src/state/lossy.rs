@@ -2,8 +2,8 @@
 
 use super::tape::{Node, Tape};
 
-/// JavaScript's `Number.MAX_SAFE_INTEGER`.
-pub(crate) const SAFE_INTEGER_MAX: u128 = (1 << 53) - 1;
+/// The largest integer that JavaScript holds exactly.
+pub(crate) const SAFE_INTEGER_MAX: u128 = crate::model::SAFE_INTEGER_MAX as u128;
 
 impl Tape {
     /// Whether JavaScript rounds one of its integers.

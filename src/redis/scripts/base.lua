@@ -1,7 +1,8 @@
 -- The beginning of every script: its arguments, the time, numbers as text, refusals, events.
 --
 -- A script works in one slot: each key is KEYS[1] followed by a name. ARGV[1] is a JSON object with
--- the arguments; numbers that could be too large for Lua are sent as text.
+-- the arguments; numbers that could be too large for Lua are sent as text. Limits that Rust has too, such as ORPHAN_MS,
+-- are defined by `scripts.rs`.
 local base = KEYS[1]
 local call = cjson.decode(ARGV[1])
 

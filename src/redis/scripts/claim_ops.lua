@@ -73,9 +73,6 @@ local function claim()
   return { 'OK', record(room) }
 end
 
--- How many rooms that a server may not try to run are passed over to find those that it may.
-local PASSED_OVER_MAX = 1000
-
 -- The first rooms of an index that the claimant may try to run, each with its score. A room is read as a whole only if
 -- it has failed before.
 local function waiting(index, claimant, limit)
@@ -167,7 +164,7 @@ local function share_of(claimant, index, since)
   local claimants = math.max(redis.call('SCARD', base .. 'claimants'), 1)
   local average = math.ceil(redis.call('ZCARD', base .. 'rooms') / claimants)
   local part = math.min(math.ceil(redis.call('ZCARD', base .. index) / 4), SHARE_MAX)
-  local level = average * (1 + math.floor(math.max(now - since, 0) / call.share_ms)) + part
+  local level = average * (1 + math.floor(math.max(now - since, 0) / SHARE_MS)) + part
   return math.min(level - redis.call('ZCARD', base .. 'of:' .. registration(call.caller, claimant.epoch)), SHARE_MAX)
 end
 

@@ -110,8 +110,8 @@ local function servers_to_ask()
     -- Hundreds of servers that claim at once would hold up the heartbeats.
     return 0
   end
-  -- If a few rooms are left after a second, most servers may be full.
-  local is_stalled = orphans < 64 and redis.call('ZCOUNT', base .. 'orphaned', '-inf', text(now - 1000)) > 0
+  -- If a few rooms are left after SHARE_MS, most servers may be full.
+  local is_stalled = orphans < 64 and redis.call('ZCOUNT', base .. 'orphaned', '-inf', text(now - SHARE_MS)) > 0
   return is_stalled and 32 or 8
 end
 

@@ -1,7 +1,5 @@
 -- Compares metadata values, which are stored as JSON texts. `model/numbers.rs` has the same rule.
 
-local SAFE_INTEGER_MAX = 9007199254740991
-
 local function as_integer(number)
   local digits = string.match(number, '^(-?%d+)%.0$')
   if digits and math.abs(tonumber(digits)) <= SAFE_INTEGER_MAX then

@@ -176,7 +176,7 @@ local function generated_id(number)
   if call.legacy_ids then
     return call.shard .. '-' .. digits
   end
-  return string.gsub(call.shard, '#(%d+)$', '__%1') .. '-' .. string.rep('0', 10 - #digits) .. digits
+  return string.gsub(call.shard, '#(%d+)$', '__%1') .. '-' .. string.rep('0', NUMBER_LENGTH_MIN - #digits) .. digits
 end
 
 -- Creates a room on a server; the caller has checked that the server can take it. `new` has type, state,

@@ -15,12 +15,9 @@
 --   totals            hash    players in all rooms
 --
 -- In these indexes, except `due`, a room's member is its number in 16 digits, then its id.
-local ORPHAN_MS = 30000
+
 -- The fields that a room takes over from the settings of its type.
 local SPEC = { 'max', 'grace', 'meta' }
-
--- How often a room may be claimed in vain before only a newer release may try.
-local ATTEMPTS_MAX = 3
 
 local function room_key(room_id)
   return base .. 'room:' .. room_id

@@ -111,12 +111,6 @@ local function seats_of(room)
   return list
 end
 
--- For how long seats are kept at least while their room moves, or after its server was lost.
-local MOVE_GRACE_MS = 15000
-
--- The same after its server was stopped, and no other one has taken it.
-local PARKED_GRACE_MS = 60000
-
 -- A room loses its owner: makes its players away for the room's grace time, at least `at_least_ms`. If that is 0,
 -- frees their seats.
 local function settle_seats(room, at_least_ms)
@@ -131,9 +125,6 @@ local function settle_seats(room, at_least_ms)
     end
   end
 end
-
--- For how long seats are kept at least in a room that could not be restored, and once it runs again.
-local SEATS_KEPT_MS, REPAIRED_GRACE_MS = 3600000, 600000
 
 -- Keeps the seats of those who are away for the room's grace time from now on, and at least `at_least_ms`.
 local function give_time_to_return(room, at_least_ms)

@@ -14,7 +14,6 @@
 --                      ended registration from it, and copies of changed records. Whoever finds a note finishes
 --                      the work; whoever removes the note publishes its event.
 --   again      zset    notes of sweeps that will be done once more, by the time of that
-local OFFLINE_MS = 3600000
 
 -- A shard that fails over to an older replica has forgotten its last sweeps. Therefore each one is repeated for an hour:
 -- first after REPEAT_MS, then each time after twice as long.
