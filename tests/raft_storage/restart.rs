@@ -179,9 +179,10 @@ async fn a_snapshot_that_is_installed_replaces_everything_and_lasts() {
     run(&source, 0, 30).await;
     let snapshot = source.state_machine().get_snapshot_builder().await.build_snapshot().await.expect("built");
 
-    let target = open(follower.path()).await.expect("opened");
+    let hub = EventHub::default();
+    let target = Storage::open(follower.path(), hub.clone()).await.expect("opened");
     run(&target, 0, 4).await;
-    let mut events = target.registry().events().subscribe(roomraft::adapter::EventFilter::All, None);
+    let mut events = hub.subscribe(roomraft::adapter::EventFilter::All, None);
     let mut incoming: IncomingSnapshot = target.snapshots().receive(snapshot.snapshot.length()).expect("made");
     while incoming.received() < snapshot.snapshot.length() {
         incoming.write_chunk(&snapshot.snapshot.read_chunk(incoming.received()).expect("read")).expect("taken");

@@ -15,7 +15,7 @@ pub(in crate::raft) mod snapshot_trigger;
 pub(in crate::raft) mod status;
 pub(in crate::raft) mod voter;
 
-use std::{collections::BTreeMap, fmt, net::SocketAddr, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use openraft::{Instant as _, async_runtime::WatchReceiver};
 use parking_lot::Mutex;
@@ -208,11 +208,6 @@ impl RaftNode {
         let heard =
             parts.raft.with_raft_state(|state| state.vote_last_modified().filter(|_| state.vote_ref().committed));
         heard.await.ok().flatten().is_some_and(|heard| heard.elapsed() < self.quorum_silence())
-    }
-
-    /// The address on which it listens for its peers.
-    pub fn local_addr(&self) -> SocketAddr {
-        self.shared.parts.address
     }
 
     /// This process as the author of commands.

@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    net::SocketAddr,
     sync::{Arc, OnceLock},
 };
 
@@ -77,7 +76,6 @@ pub(in crate::raft) struct Parts {
     pub(in crate::raft) departure: Departure,
     pub(in crate::raft) handler: HandlerCell,
     pub(in crate::raft) answered: Arc<Mutex<BTreeMap<NodeNumber, u64>>>,
-    pub(in crate::raft) address: SocketAddr,
     pub(in crate::raft) timing: Timing,
     pub(in crate::raft) heartbeats: Heartbeats,
     pub(in crate::raft) log: LogStore,

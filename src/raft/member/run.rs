@@ -129,7 +129,6 @@ struct Running {
     handler: HandlerCell,
     answered: Arc<Mutex<BTreeMap<u64, u64>>>,
     leaving: Arc<AtomicBool>,
-    address: std::net::SocketAddr,
     /// A random id of this process.
     process: u64,
     /// The members known to an outdated node that this one replaces.
@@ -189,7 +188,6 @@ impl Running {
             handler,
             answered,
             leaving,
-            address,
             process: rand::random(),
             former_peers: former.map(|former| former.peers).unwrap_or_default(),
         };
@@ -235,7 +233,6 @@ impl Running {
             },
             handler: Arc::clone(&self.handler),
             answered: Arc::clone(&self.answered),
-            address: self.address,
             timing: self.timing.clone(),
             heartbeats: self.heartbeats.clone(),
             log: self.storage.log(),

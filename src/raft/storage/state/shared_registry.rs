@@ -110,11 +110,6 @@ impl SharedRegistry {
         self.core.read().failure.clone()
     }
 
-    /// The hub to which this node's events are published.
-    pub fn events(&self) -> &EventHub {
-        &self.events
-    }
-
     /// The encoded snapshot of a room, with its metadata.
     ///
     /// # Errors
