@@ -20,7 +20,7 @@ use crate::{
     adapter::AdapterError,
     model::{Epoch, PlayerId, RoomId},
     protocol::{AuthenticateInput, AuthenticateOutput, CallId, ErrorCode, LeaveRoomOutput, Packet, RoomMessage},
-    room::Connection,
+    room::{Connection, PlayerMessage},
 };
 
 /// One connection and its player; executes the player's calls.
@@ -63,7 +63,7 @@ impl Caller {
                 }
                 self.join(id, *input).await;
             }
-            Call::Reconnect { id, input } => self.reconnect(id, &input).await,
+            Call::Reconnect { id, input } => self.reconnect(id, input).await,
             Call::Leave { id } => self.leave_room(id).await,
             Call::List { id, input } => match list(&self.shared.manager, input).await {
                 Ok(page) => self.respond(id, &page),
@@ -164,7 +164,7 @@ impl Caller {
 
     async fn forward_to_room(&mut self, message: RoomMessage, memory: OwnedSemaphorePermit) {
         let in_room = match &mut self.seat {
-            Some(seat) => seat.say(message, Some(memory)).await,
+            Some(seat) => seat.send(PlayerMessage::new(message, Some(memory)), &self.shared.manager).await,
             None => false,
         };
         if !in_room {

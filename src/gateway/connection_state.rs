@@ -2,7 +2,10 @@
 
 use std::{
     pin::pin,
-    sync::atomic::{AtomicBool, AtomicU64, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -14,13 +17,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{
-    packets::Call,
-    seat::{Seat, SeatSender},
-};
+use super::{packets::Call, seat::Seat};
 use crate::{
     protocol::{Packet, RoomMessage},
-    room::{Connection, Outgoing},
+    room::{Connection, Outgoing, PlayerMessage, Session},
 };
 
 /// A player that answers no ping but is heard at so many looks, with such a time between them, lives too.
@@ -36,7 +36,7 @@ pub(super) struct ConnectionState {
     pub(super) heard: Mutex<Option<Instant>>,
     /// The straight way to the player's room; `None` while something waits in the queue or is carried out, since a message
     /// must not overtake that.
-    to_room: Mutex<Option<SeatSender>>,
+    to_room: Mutex<Option<Arc<dyn Session>>>,
     /// Whether messages were read that no room may ever get.
     pub(super) is_unsure: AtomicBool,
     /// How many signs of life were asked for. The ping that asks carries this number, and so does its answer.
@@ -104,8 +104,8 @@ impl ConnectionState {
     pub(super) fn open(&self, queued: &mpsc::Receiver<Waiting>, seat: Option<&Seat>) {
         let mut to_room = self.to_room.lock();
         if queued.is_empty() {
-            *to_room = seat.and_then(Seat::sender);
-            self.is_unsure.store(seat.is_some_and(Seat::has_dropped), Ordering::Release);
+            *to_room = seat.and_then(|seat| seat.session.clone());
+            self.is_unsure.store(seat.is_some_and(|seat| seat.has_dropped), Ordering::Release);
         }
     }
 
@@ -118,7 +118,7 @@ impl ConnectionState {
     /// Hands a message to the player's room; gives it back if it must wait.
     pub(super) fn say(&self, message: RoomMessage, memory: Option<OwnedSemaphorePermit>) -> Option<RoomMessage> {
         match (&*self.to_room.lock(), memory) {
-            (Some(way), Some(memory)) => way.send(message, memory),
+            (Some(session), memory @ Some(_)) => Some(session.try_send(PlayerMessage::new(message, memory))?.content),
             _ => Some(message),
         }
     }

@@ -1,4 +1,4 @@
-//! `JoinRoom`: from a player's call to a seat, here or relayed, or to a redirect.
+//! `JoinRoom` and `ReconnectRoom`: checks a player's call, hands it to the manager, and answers.
 
 use std::time::Duration;
 
@@ -8,76 +8,30 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     calls::Caller,
-    config::{DuplicateJoinPolicy, RedirectPolicy},
+    config::DuplicateJoinPolicy,
     packets::{JoinCheck, check_join},
+    route::Route,
     seat::Seat,
 };
 use crate::{
-    adapter::{Consistency, server_record},
-    model::{RoomId, RoomState},
+    model::RoomId,
     protocol::{
-        CallId, ErrorCode, JoinRoomInput, JoinRoomOutput, Packet, RedirectMessage, check_kept, message, values,
+        CallId, ErrorCode, JoinRoomInput, JoinRoomOutput, Packet, ReconnectRoomInput, RedirectMessage, check_kept,
+        message, values,
     },
     registry::{METADATA_BYTES_MAX, OPTIONS_BYTES_MAX},
-    relay::{Entered, Entry, Relay, RelayHost},
     room::{
-        DistributedRoomManager, JoinError, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder,
-        RoomBudget, joined_response, left_message,
+        EntryRequest, Join, JoinError, JoinRequest, JoinTarget, Redirect, Responder, RoomBudget, joined_response,
+        left_message,
     },
 };
 
 /// Player data may have one value for this many bytes of its limit: small objects take far more memory than text.
 const PLAYER_DATA_VALUE_BYTES: usize = 8;
-/// How many rooms may refuse a player who wants any room of a type, before it is told so.
-const REFUSALS_MAX: usize = 3;
 /// How many rooms a player may name that are not there before each further answer takes a while, so that nobody finds a
 /// private room by guessing.
 const MISSES_MAX: u32 = 5;
 const MISS_PAUSE: Duration = Duration::from_secs(1);
-/// How many other servers are asked for a seat, one after the other, while the room moves.
-pub(super) const HOPS_MAX: usize = 4;
-
-/// Where a call for a seat has led.
-#[derive(Debug)]
-pub(super) enum Arrival {
-    /// To the seat.
-    Seated,
-    /// To another server, to which the player is redirected.
-    Redirected(Redirect),
-    /// To another server, which says that the room is elsewhere: ask for it again.
-    Elsewhere(Redirect),
-    /// To another server, which cannot be reached from here.
-    NotReached(RelayHost, Redirect),
-    /// Nowhere.
-    Refused(JoinError),
-}
-
-/// Rooms for a player who wants any one of a type, after some have refused it.
-struct Others {
-    wanted: JoinTarget,
-    refused_by: Vec<RoomId>,
-    /// Whether the next one is a new room: if that refuses the player too, so would any other.
-    is_last: bool,
-}
-
-impl Others {
-    async fn next(
-        &mut self,
-        manager: &DistributedRoomManager,
-        refused_by: &RoomId,
-        budget: &RoomBudget,
-    ) -> Option<RoomId> {
-        let JoinTarget::Type { room_type, options, metadata } = &self.wanted else { return None };
-        self.refused_by.push(refused_by.clone());
-        if self.is_last || self.refused_by.len() > REFUSALS_MAX {
-            return None;
-        }
-        let other = manager.other_room(room_type, options, metadata, &self.refused_by, budget).await;
-        let (room_id, is_new) = other.ok()?;
-        self.is_last = is_new;
-        Some(room_id)
-    }
-}
 
 impl Caller {
     pub(super) async fn join(&mut self, id: CallId, input: JoinRoomInput) {
@@ -113,20 +67,67 @@ impl Caller {
         let before = self.set_seat_aside(input.room_id.as_ref()).filter(|_| is_in_room);
         let names_room = input.room_id.is_some();
         // A join by id can create a room only with a reservation, which may have expired.
-        let arrival = if input.watch || (names_room && input.reservation.is_none()) {
-            self.find_room(&id, input, &RoomBudget::Unlimited).await
-        } else {
-            let admission = self.shared.room_quota.admit(self.visitor.remote.ip()).await;
-            self.find_room(&id, input, &admission.budget).await
+        let may_create = !input.watch && (!names_room || input.reservation.is_some());
+        let admission =
+            if may_create { Some(self.shared.room_quota.admit(self.visitor.remote.ip()).await) } else { None };
+        let budget = admission.as_ref().map_or(RoomBudget::Unlimited, |admission| admission.budget.clone());
+        let outcome = match self.join_request(id.clone(), input, budget) {
+            Some(request) => Route::new(self, Some(&id)).enter(request).await,
+            None => Err(JoinError::Invalid("JoinRoom needs a roomType or a roomId".to_owned())),
         };
-        if names_room && matches!(arrival, Arrival::Refused(JoinError::NotFound(_))) {
-            self.missed().await;
+        drop(admission);
+        match &outcome {
+            Ok(_) => {
+                self.visitor.client_hash = 0;
+                histogram!("roomraft_gateway_join_seconds").record(began.elapsed());
+            }
+            Err(JoinError::NotFound(_)) if names_room => self.missed().await,
+            Err(_) => {}
         }
-        if matches!(arrival, Arrival::Seated | Arrival::Redirected(_)) {
-            histogram!("roomraft_gateway_join_seconds").record(began.elapsed());
-        }
-        self.answer(id, arrival);
+        self.answer(id, outcome);
         self.settle_seats(before).await;
+    }
+
+    /// Needs no login: the session token proves who the player is. If this connection already has a seat,
+    /// `duplicate_join_policy` applies as in a second join.
+    pub(super) async fn reconnect(&mut self, id: CallId, input: ReconnectRoomInput) {
+        // By another connection it may be in the very room that it comes back to.
+        if self.has_seat() && self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::Reject {
+            return self.fail(id, ErrorCode::InvalidRequest, "you are in a room already: leave it first");
+        }
+        self.connection.set_reads_compact(input.compact_state);
+        self.set_follows_redirects(input.reservations || input.unreachable.is_some());
+        let (connection, respond) = (self.connection.clone(), responder(id.clone()));
+        let request = EntryRequest::reconnect(input.session_token, input.unreachable, connection, respond);
+        let before = self.set_seat_aside(request.room_id().as_ref());
+        self.registered = self.registration();
+        let outcome = Route::new(self, Some(&id)).enter(request).await;
+        let is_seated = matches!(outcome, Ok(None));
+        self.answer(id, outcome);
+        self.settle_seats(before).await;
+        if is_seated {
+            self.turn_out_if_banned().await;
+        }
+    }
+
+    /// Takes this connection's seat out of use while it asks for one in `room_id`.
+    fn set_seat_aside(&mut self, room_id: Option<&RoomId>) -> Option<Seat> {
+        self.seat.take().inspect(|seat| seat.set_reentering(Some(&seat.joined.room_id) == room_id))
+    }
+
+    /// Leaves this connection with one seat: the new one if it has got one, else the one that was set aside.
+    async fn settle_seats(&mut self, before: Option<Seat>) {
+        let Some(mut before) = before else { return };
+        let Some(seat) = &mut self.seat else {
+            before.set_reentering(false);
+            return self.seat = Some(before);
+        };
+        let (old, new) = (&before.joined, &seat.joined);
+        if !old.is_watching() && old.room_id == new.room_id && old.player_id == new.player_id {
+            seat.resend(before.drain().await, &self.shared.manager).await;
+        } else {
+            before.leave("took another seat", &self.shared.manager).await;
+        }
     }
 
     /// Gives up the player's seat before a join, unless it is in the room that the join names.
@@ -141,8 +142,8 @@ impl Caller {
         }
     }
 
-    /// Asks for a seat, and again where the room has moved or another room would do.
-    async fn find_room(&mut self, id: &CallId, input: JoinRoomInput, budget: &RoomBudget) -> Arrival {
+    /// The request for the manager; `None` if the call names neither a room nor a type.
+    fn join_request(&mut self, id: CallId, input: JoinRoomInput, budget: RoomBudget) -> Option<EntryRequest> {
         self.connection.set_reads_compact(input.compact_state);
         let keeps_reservations = input.reservations || input.reservation.is_some();
         self.set_follows_redirects(keeps_reservations);
@@ -158,122 +159,22 @@ impl Caller {
                 JoinTarget::Type { room_type, options, metadata }
             }
         });
-        let names_room = input.room_id.is_some();
-        let mut reservation = input.reservation;
-        let Some(mut target) = input.room_id.map(JoinTarget::Room).or_else(|| by_type.clone()) else {
-            return Arrival::Refused(JoinError::Invalid("JoinRoom needs a roomType or a roomId".to_owned()));
-        };
         // Who was redirected to a room and also names the type wants any room of that type.
-        let wanted = by_type.filter(|_| !names_room || reservation.is_some()).unwrap_or_else(|| target.clone());
-        let mut others = Others { wanted, refused_by: Vec::new(), is_last: false };
-        let (began, mut hops) = (Instant::now(), 0);
-        loop {
-            let named = target.room_id().cloned();
-            let request = JoinRequest {
-                target,
-                reservation,
-                player_id: self.player_id.clone(),
-                player_data: input.player_data.clone(),
-                connection: self.connection.clone(),
-                respond: responder(id.clone()),
-                address_hash,
-                preferences: input.preferences.clone(),
-                watches: input.watch,
-            };
-            let player_id = self.player_id.clone();
-            let entry = |redirect: &Redirect| {
-                let (room_id, player_id) = (redirect.room_id.clone(), player_id.clone());
-                if input.watch {
-                    return Entry::Watch { room_id, player_id };
-                }
-                let (reservation, player_data) = (redirect.reservation, input.player_data.to_string());
-                Entry::Join { room_id, reservation, player_id, player_data, address_hash }
-            };
-            let arrival = self.seek_seat(request, budget, entry, id).await;
-            hops += 1;
-            let next = match (&arrival, named) {
-                (Arrival::Elsewhere(redirect), _) if hops < HOPS_MAX + REFUSALS_MAX => {
-                    Some((redirect.room_id.clone(), redirect.reservation))
-                }
-                (Arrival::Refused(JoinError::Refused { room_id, .. }), _) => {
-                    others.next(&self.shared.manager, room_id, budget).await.map(|other| (other, None))
-                }
-                (Arrival::NotReached(_, Redirect { room_id, reservation, .. }), _) => {
-                    self.wait_to_retry(&arrival, room_id, began).await.then(|| (room_id.clone(), *reservation))
-                }
-                (Arrival::Refused(JoinError::Unavailable(_)), Some(room_id))
-                    if self.state_of(&room_id).await == Some(RoomState::Orphaned) =>
-                {
-                    self.wait_to_retry(&arrival, &room_id, began).await.then_some((room_id, reservation))
-                }
-                _ => None,
-            };
-            let Some((room_id, held)) = next else { return arrival };
-            let has_waited = matches!(arrival, Arrival::NotReached(..) | Arrival::Refused(JoinError::Unavailable(_)));
-            (target, reservation) = if has_waited && !names_room && self.state_of(&room_id).await.is_none() {
-                // The room has ended with its server. Only the original request has the options and the filter for another.
-                (others.wanted.clone(), None)
-            } else {
-                (JoinTarget::Room(room_id), held)
-            };
-        }
-    }
-
-    /// One attempt to join: by the shortcut to a distant room if that works, otherwise through this server's manager.
-    async fn seek_seat(
-        &mut self,
-        request: JoinRequest,
-        budget: &RoomBudget,
-        entry: impl Fn(&Redirect) -> Entry,
-        id: &CallId,
-    ) -> Arrival {
-        if self.connection.is_carried()
-            && !request.watches
-            && let Some(room) = self
-                .shared
-                .shortcut
-                .guess(&self.shared.manager, &request.target, &request.player_id, &request.preferences)
-                .await
-        {
-            match self.arrive(Ok(JoinOutcome::Redirect(room)), &entry, Some(id)).await {
-                arrival @ (Arrival::Seated
-                | Arrival::Refused(JoinError::Refused { .. })
-                | Arrival::Elsewhere(Redirect { reservation: Some(_), .. })) => return arrival,
-                _ => self.shared.shortcut.pause(),
-            }
-        }
-        let named = request.target.room_id().cloned();
-        let may_rejoin = self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::AutoLeave;
-        let mut outcome = self.shared.manager.join_or_rejoin(request, may_rejoin, budget.clone()).await;
-        if let (Err(JoinError::NotFound(_)), Some(room_id)) = (&outcome, named)
-            && let Some(redirect) = self.appeal(&room_id).await
-        {
-            outcome = Ok(JoinOutcome::Redirect(redirect));
-        }
-        if outcome.is_ok() {
-            self.visitor.client_hash = 0;
-        }
-        self.arrive(outcome, entry, Some(id)).await
-    }
-
-    /// The redirect to the server of a room that is full or locked in the registry. Only that server knows whether the
-    /// player is in the room, or a seat is about to be free.
-    async fn appeal(&self, room_id: &RoomId) -> Option<Redirect> {
-        let manager = &self.shared.manager;
-        let redirect = manager.redirect_to_owner(room_id).await?;
-        let owner = server_record(manager.adapter().as_ref(), redirect.server_id.as_ref()?).await.ok()??;
-        if RelayHost::of(&owner).is_some_and(|host| !host.rejoins()) {
-            return None;
-        }
-        // An old client may follow a redirect by the room's type alone, and would end up in another room.
-        let is_useful = self.follows_redirects
-            || self.way(&redirect).await.is_some()
-            || manager.adapter().players(room_id).await.ok()?.contains(&self.player_id);
-        is_useful.then_some(redirect)
-    }
-
-    async fn state_of(&self, room_id: &RoomId) -> Option<RoomState> {
-        Some(self.shared.manager.adapter().room(room_id, Consistency::Local).await.ok()??.state)
+        let wanted = by_type.clone().filter(|_| input.room_id.is_none() || input.reservation.is_some());
+        let mut join = Join::new(JoinRequest {
+            target: input.room_id.map(JoinTarget::Room).or(by_type)?,
+            reservation: input.reservation,
+            player_id: self.player_id.clone(),
+            player_data: input.player_data,
+            connection: self.connection.clone(),
+            respond: responder(id),
+            address_hash,
+            preferences: input.preferences,
+            watches: input.watch,
+        });
+        join.may_rejoin = self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::AutoLeave;
+        (join.budget, join.wanted) = (budget, wanted);
+        Some(EntryRequest::join(join))
     }
 
     /// Why the player may join no room, if it may not.
@@ -299,83 +200,8 @@ impl Caller {
         }
     }
 
-    /// Takes the player back to the room that it was in, wherever that is; the player notices nothing.
-    pub(super) async fn go_back(&mut self, joined: &JoinedRoom) -> Arrival {
-        if !joined.is_watching() {
-            return self.take_seat_again(&joined.session_token, None, None).await;
-        }
-        let (room_id, player_id) = (joined.room_id.clone(), joined.player_id.clone());
-        let request = JoinRequest::new(JoinTarget::Room(room_id), player_id.clone(), self.connection.clone());
-        let outcome = self.shared.manager.join(JoinRequest { watches: true, ..request }).await;
-        let entry = |redirect: &Redirect| Entry::Watch { room_id: redirect.room_id.clone(), player_id };
-        self.arrive(outcome, entry, None).await
-    }
-
-    /// Asks for the seat of a session, wherever its room is. `call`: none if the player is to notice nothing.
-    pub(super) async fn take_seat_again(
-        &mut self,
-        session_token: &str,
-        unreachable: Option<&str>,
-        call: Option<&CallId>,
-    ) -> Arrival {
-        let respond = call.cloned().map_or_else(|| Box::new(|_: &JoinedRoom| None) as Responder, responder);
-        let connection = self.connection.clone();
-        let manager = &self.shared.manager;
-        let outcome = manager.reconnect_avoiding(session_token, unreachable, connection, respond).await;
-        let entry = |_: &Redirect| Entry::Return { session_token: session_token.to_owned() };
-        self.arrive(outcome, entry, call).await
-    }
-
-    /// Follows the manager's answer: sits down, or has the player relayed, or finds that it must be redirected.
-    async fn arrive(
-        &mut self,
-        outcome: Result<JoinOutcome, JoinError>,
-        entry: impl FnOnce(&Redirect) -> Entry,
-        call: Option<&CallId>,
-    ) -> Arrival {
-        let redirect = match outcome {
-            Ok(JoinOutcome::Joined(joined)) => {
-                self.player_id = joined.player_id.clone();
-                let seat = self.shared.manager.seat(&joined, self.connection.id());
-                let bound = self.connection.is_carried().then(|| self.shared.bound_here.token());
-                self.seat = Seat::here(joined, seat, bound, &self.connection);
-                return Arrival::Seated;
-            }
-            Ok(JoinOutcome::Redirect(redirect)) => redirect,
-            Err(error) => return Arrival::Refused(error),
-        };
-        let Some((relay, host)) = self.way(&redirect).await else {
-            if self.shared.config.redirect == RedirectPolicy::Never {
-                let problem = "the room is on a server that cannot be reached from here: try again shortly";
-                return Arrival::Refused(JoinError::Unavailable(problem.to_owned()));
-            }
-            return Arrival::Redirected(redirect);
-        };
-        let (room_id, call) = (&redirect.room_id, call.map(|call| json!(call).to_string()));
-        match relay.enter(&host, room_id, entry(&redirect), call, &self.connection).await {
-            Entered::Seated(seat, joined) => {
-                self.player_id = joined.player_id.clone();
-                self.seat = Some(Seat::there(joined, seat, host));
-                Arrival::Seated
-            }
-            Entered::Elsewhere(redirect) => Arrival::Elsewhere(redirect),
-            Entered::Refused(error) => Arrival::Refused(error),
-            Entered::NotReached => Arrival::NotReached(host, redirect),
-        }
-    }
-
-    /// How the player is relayed to the server of a redirect; `None` if it must follow the redirect itself.
-    async fn way(&self, redirect: &Redirect) -> Option<(Relay, RelayHost)> {
-        let relay = self.shared.relay.clone()?;
-        let (adapter, server_id) = (self.shared.manager.adapter(), redirect.server_id.as_ref()?);
-        let server = server_record(adapter.as_ref(), server_id).await.ok()??;
-        let host = RelayHost::of(&server)?;
-        let redirected = self.shared.config.redirect.redirects(self.follows_redirects, host.is_public());
-        (!redirected).then_some((relay, host))
-    }
-
     /// Notes whether the client follows redirects. The gateway brings others back to their rooms by itself.
-    pub(super) fn set_follows_redirects(&mut self, follows: bool) {
+    fn set_follows_redirects(&mut self, follows: bool) {
         self.follows_redirects = follows;
         let relay = self.shared.relay.as_ref();
         let carried = relay.is_some_and(|relay| !self.shared.config.redirect.redirects(follows, relay.is_public()));
@@ -383,16 +209,11 @@ impl Caller {
     }
 
     /// Sends a redirect or an error. The response to a successful join is sent by the room.
-    pub(super) fn answer(&self, id: CallId, arrival: Arrival) {
-        let failure = match arrival {
-            Arrival::Seated => return counter!("roomraft_gateway_joins_total").increment(1),
-            Arrival::Redirected(redirect) => return self.redirect(id, redirect),
-            Arrival::Elsewhere(_) => JoinError::Unavailable("the room is moving: try again".to_owned()),
-            Arrival::NotReached(_, redirect) if self.follows_redirects => return self.redirect(id, redirect),
-            Arrival::NotReached(host, _) => {
-                JoinError::Unavailable(format!("server {} has the room and does not answer: try again", host.server_id))
-            }
-            Arrival::Refused(failure) => failure,
+    fn answer(&self, id: CallId, outcome: Result<Option<Redirect>, JoinError>) {
+        let failure = match outcome {
+            Ok(None) => return counter!("roomraft_gateway_joins_total").increment(1),
+            Ok(Some(redirect)) => return self.redirect(id, redirect),
+            Err(failure) => failure,
         };
         let code = match &failure {
             JoinError::NotFound(_) => ErrorCode::NotFound,

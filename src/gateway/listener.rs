@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     relay::Relay,
-    room::{Connection, ConnectionId, DistributedRoomManager, Outgoing, Shortcut},
+    room::{Connection, ConnectionId, DistributedRoomManager, Outgoing},
 };
 
 /// How long a drained gateway waits until its players are back in their rooms.
@@ -125,7 +125,6 @@ impl BoundGateway {
             tasks,
             endings,
             bound_here,
-            shortcut: Shortcut::default(),
             relay,
             messages: counter!("roomraft_gateway_messages_total"),
             routes,

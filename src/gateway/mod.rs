@@ -11,7 +11,7 @@
 //! ```text
 //! accept ─ address_limit: how many from one address ─ proxy_header, address: who it is ─ web_origin ─ auth
 //!   └─► connection: one task for each player ◄─ calls ─ reader: another one ─ packets: what to do with a packet
-//!         ├─► calls ─► joining, reconnecting, seat       └─ messages ─► the player's room ─► socket
+//!         ├─► calls ─► joining ─► route, seat            └─ messages ─► the player's room ─► socket
 //!         └─► returning: the room has moved or lost its server
 //! ```
 //!
@@ -41,10 +41,10 @@ mod packet_rate;
 mod packets;
 mod proxy_header;
 mod reader;
-mod reconnecting;
 mod returning;
 mod room_info;
 mod room_quota;
+mod route;
 mod seat;
 mod shared;
 mod signed_tokens;

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     relay::Relay,
-    room::{Connection, ConnectionId, DistributedRoomManager, Shortcut},
+    room::{Connection, ConnectionId, DistributedRoomManager},
 };
 
 /// The most connections that end at the same time.
@@ -84,7 +84,6 @@ pub(super) struct Shared {
     pub(super) endings: Semaphore,
     /// Players that must be brought back to their rooms if these leave this server, and those that are on their way.
     pub(super) bound_here: TaskTracker,
-    pub(super) shortcut: Shortcut,
     /// The way to rooms of other servers; `None`: players are redirected there.
     pub(super) relay: Option<Relay>,
     /// Counts what players send.

@@ -10,13 +10,13 @@ use tokio_util::task::TaskTracker;
 use super::{
     frame::{Entry, VERSION},
     host::Host,
-    room_stream::RoomStream,
-    seat::{Entered, RelayedSeat},
+    room_stream::{RelayedPlayer, RoomStream},
+    session::RelayedSession,
 };
 use crate::{
     model::{Metadata, NodeId, RoomId, ServerId, ServerRegistration},
     quic::{ClusterSecurity, Endpoint, EndpointError, Identity, LinkLimits, Peer},
-    room::{Connection, DistributedRoomManager, JoinError},
+    room::{Attempt, Connection, DistributedRoomManager, Entered, JoinError, JoinOutcome, Redirect},
 };
 
 /// The attribute of a server's record that says where it takes relayed players. Older servers have none.
@@ -190,17 +190,22 @@ impl Relay {
     pub(crate) async fn enter(
         &self,
         host: &RelayHost,
-        room_id: &RoomId,
+        redirect: Redirect,
         entry: Entry,
         call: Option<String>,
         connection: &Connection,
-    ) -> Entered {
+    ) -> Result<Attempt, JoinError> {
         if host.version() < 2 && matches!(entry, Entry::Watch { .. }) {
             let problem = format!("server {} lets nobody watch yet: try again after its update", host.server_id);
-            return Entered::Refused(JoinError::NotFound(problem));
+            return Err(JoinError::NotFound(problem));
         }
         let reads_compact = host.version() > 1 && connection.reads_compact();
-        self.add_player(host, room_id, connection).enter(entry, call, reads_compact).await
+        let session = self.add_player(host, &redirect.room_id, connection);
+        Ok(match session.enter(entry, call, reads_compact).await.transpose()? {
+            Some(JoinOutcome::Joined(joined)) => Attempt::Entered(Entered::Seated(joined, Arc::new(session))),
+            Some(JoinOutcome::Redirect(redirect)) => Attempt::Elsewhere(redirect),
+            None => Attempt::NotReached(redirect),
+        })
     }
 
     /// Returns once the server answers.
@@ -226,12 +231,15 @@ impl Relay {
     }
 
     /// A place on the stream for this room. There is a new stream if there was none, or the last one is over.
-    fn add_player(&self, host: &RelayHost, room_id: &RoomId, connection: &Connection) -> RelayedSeat {
+    fn add_player(&self, host: &RelayHost, room_id: &RoomId, connection: &Connection) -> RelayedSession {
         let key = (host.server_id.clone(), room_id.clone());
+        let player = Arc::new(RelayedPlayer::new(connection.clone()));
         let mut room_streams = self.inner.room_streams.lock();
         loop {
-            if let Some(seat) = room_streams.get(&key).and_then(|stream| RelayedSeat::add_player(stream, connection)) {
-                return seat;
+            if let Some(stream) = room_streams.get(&key)
+                && let Some(number) = stream.add_player(Arc::clone(&player))
+            {
+                return RelayedSession { stream: Arc::clone(stream), number, player };
             }
             let (stream, to_send) = RoomStream::new();
             room_streams.insert(key.clone(), Arc::clone(&stream));

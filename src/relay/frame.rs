@@ -11,7 +11,7 @@ use crate::{
     codec,
     model::{PlayerId, RoomId, SeatId},
     quic::{FRAME_BYTES_MAX, QuicError, read_frame},
-    room::{JoinError, JoinedRoom, Outgoing, Redirect},
+    room::{Goal, JoinError, JoinedRoom, Outgoing, Redirect},
 };
 
 /// The version of these frames. Servers publish the newest that they read, and a gateway writes the older one of both.
@@ -41,6 +41,22 @@ pub(crate) enum Entry {
     Return { session_token: String },
     /// Only to watch.
     Watch { room_id: RoomId, player_id: PlayerId },
+}
+
+impl Entry {
+    /// What the server of a redirect is asked for.
+    pub(crate) fn of(goal: &Goal, redirect: &Redirect) -> Self {
+        let request = match goal {
+            Goal::Join(join) => &join.request,
+            Goal::Reconnect { token, .. } => return Self::Return { session_token: token.clone() },
+        };
+        let (room_id, player_id) = (redirect.room_id.clone(), request.player_id.clone());
+        if request.watches {
+            return Self::Watch { room_id, player_id };
+        }
+        let (player_data, address_hash) = (request.player_data.to_string(), request.address_hash);
+        Self::Join { room_id, reservation: redirect.reservation, player_id, player_data, address_hash }
+    }
 }
 
 /// From a gateway to a room's server.

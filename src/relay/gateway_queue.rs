@@ -2,7 +2,10 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -103,11 +106,30 @@ fn is_same(one: &Outgoing, other: &Outgoing) -> bool {
     }
 }
 
-impl SharedQueue for GatewayQueue {
-    fn send(&self, player: u32, message: Outgoing) -> bool {
-        let sent = self.waiting.lock().add_message(player, message);
-        self.changed.notify_one();
+/// One player's access to the queue.
+#[derive(Debug)]
+pub(super) struct PlayerQueue {
+    pub(super) queue: Arc<GatewayQueue>,
+    pub(super) player: u32,
+    /// How many of its messages the room has handled.
+    pub(super) handled: AtomicU64,
+}
+
+impl SharedQueue for PlayerQueue {
+    fn send(&self, message: Outgoing) -> bool {
+        let sent = self.queue.waiting.lock().add_message(self.player, message);
+        self.queue.changed.notify_one();
         sent
+    }
+
+    fn report_handled(&self, number: u64) {
+        self.handled.store(number, Ordering::Release);
+        let mut waiting = self.queue.waiting.lock();
+        let is_first = waiting.handled.is_empty();
+        waiting.handled.insert(self.player, number);
+        if is_first {
+            self.queue.changed.notify_one();
+        }
     }
 }
 
@@ -122,16 +144,6 @@ impl GatewayQueue {
         let mut waiting = self.waiting.lock();
         if !waiting.is_closed {
             waiting.frames.push_back(frame);
-            self.changed.notify_one();
-        }
-    }
-
-    /// Notes that the room has handled a player's messages up to this number.
-    pub(super) fn report(&self, player: u32, number: u64) {
-        let mut waiting = self.waiting.lock();
-        let is_first = waiting.handled.is_empty();
-        waiting.handled.insert(player, number);
-        if is_first {
             self.changed.notify_one();
         }
     }

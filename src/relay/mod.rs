@@ -6,8 +6,8 @@
 //! registry; whether it is relayed or redirected, the gateway too.
 //!
 //! ```text
-//! player ─ gateway ─ stream ═══ one QUIC stream for a gateway and a room ═══ host ─ room manager, room
-//!                     │ backlog: what the room has not handled yet            │ queue: what waits to be sent
+//! player ─ gateway ─ room_stream ═══ one QUIC stream for a gateway and a room ═══ host ─ room manager, room
+//!                     │ backlog: what the room has not handled yet                 │ gateway_queue: what waits to be sent
 //! ```
 //!
 //! - A message to several players of one gateway crosses once. The gateway always reads, so a player that does not is
@@ -20,7 +20,7 @@
 //! | to understand | read |
 //! |---|---|
 //! | what crosses | `frame` |
-//! | the gateway's side | `room_stream`, `seat`, `backlog`, `timing` |
+//! | the gateway's side | `room_stream`, `session`, `backlog`, `timing` |
 //! | the room's side | `host`, `gateway_queue` |
 
 mod backlog;
@@ -29,7 +29,7 @@ mod frame;
 mod gateway_queue;
 mod host;
 mod room_stream;
-mod seat;
+mod session;
 mod timing;
 
 pub(crate) use endpoint::RelayHost;
@@ -37,4 +37,3 @@ pub use endpoint::{Relay, RelayError, RelayOptions};
 #[cfg(feature = "internals")]
 pub(crate) use frame::DECODERS;
 pub(crate) use frame::Entry;
-pub(crate) use seat::{Entered, RelayedEnd, RelayedSeat, RelayedSender};

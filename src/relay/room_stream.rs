@@ -13,7 +13,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream};
 use tokio::{
-    sync::{Notify, OwnedSemaphorePermit, mpsc},
+    sync::{Notify, OwnedSemaphorePermit, SetOnce, mpsc, oneshot},
     time::timeout,
 };
 
@@ -26,7 +26,7 @@ use crate::{
     model::ServerId,
     protocol::message::{LEFT, ROOM_MESSAGE, UNCERTAIN},
     quic::Peer,
-    room::{Connection, JoinError, JoinedRoom, Outgoing, Redirect},
+    room::{Connection, JoinError, JoinOutcome, Outgoing, SeatEnd},
 };
 
 /// Roughly how many bytes are written at once.
@@ -34,18 +34,8 @@ const BATCH_BYTES: usize = 64 * 1024;
 /// How long to wait for a stream to a server that has as many as it takes.
 const STREAM_MAX: Duration = Duration::from_secs(2);
 
-/// What a player hears of its own seat, from the stream to the player's task.
-#[derive(Debug)]
-pub(super) enum News {
-    Entered(JoinedRoom),
-    Elsewhere(Redirect),
-    Refused(JoinError),
-    Left,
-    RoomMoved,
-    Replaced,
-    /// The stream is lost, or never came to be.
-    Lost,
-}
+/// What the room's server answers to a player who wants to come in.
+pub(super) type Answer = Result<JoinOutcome, JoinError>;
 
 /// A message to the room, as JSON text, with the part of its sender's memory that it takes until it is handled.
 pub(super) type SentMessage = (Bytes, Option<OwnedSemaphorePermit>);
@@ -61,7 +51,22 @@ pub(super) struct RelayedPlayer {
     /// seat from this one: the client must not get that `$left`.
     pub(super) is_reentering: AtomicBool,
     pub(super) timing: Timing,
-    pub(super) news: mpsc::UnboundedSender<News>,
+    pub(super) reply: Mutex<Option<oneshot::Sender<Answer>>>,
+    pub(super) end: SetOnce<SeatEnd>,
+}
+
+impl RelayedPlayer {
+    pub(super) fn new(connection: Connection) -> Self {
+        Self {
+            connection,
+            backlog: Mutex::new(Backlog::new()),
+            handled: Notify::new(),
+            is_reentering: AtomicBool::new(false),
+            timing: Timing::default(),
+            reply: Mutex::default(),
+            end: SetOnce::new(),
+        }
+    }
 }
 
 /// One stream to the server of a room, for all players of this gateway in that room. It ends with the last of them.
@@ -87,7 +92,7 @@ impl RoomStream {
         (Arc::new(Self { state: Mutex::new(state) }), to_send)
     }
 
-    /// Takes a player on, and gives it a number; `None` if the stream is over.
+    /// Adds a player, and gives it a number; `None` if the stream is over.
     pub(super) fn add_player(&self, relayed: Arc<RelayedPlayer>) -> Option<u32> {
         let mut state = self.state.lock();
         state.frames.as_ref()?;
@@ -97,7 +102,7 @@ impl RoomStream {
         Some(number)
     }
 
-    /// Lets a player go: it hears nothing more from here.
+    /// Removes a player: it gets nothing more from here.
     pub(super) fn leave(&self, player: u32) {
         self.send(ToHost::Gone { player });
         let mut state = self.state.lock();
@@ -141,8 +146,8 @@ impl RoomStream {
             if !uncertain.is_empty() {
                 relayed.connection.send(uncertain_message(&uncertain));
             }
-            // Nobody listens if the player has just left.
-            let _ = relayed.news.send(News::Lost);
+            // Only the first end counts.
+            let _ = relayed.end.set(SeatEnd::Lost);
         }
     }
 
@@ -173,7 +178,7 @@ impl RoomStream {
     }
 
     fn receive(&self, frame: ToGateway) {
-        let (player, news) = match frame {
+        match frame {
             ToGateway::Message { players, message } => {
                 let state = self.state.lock();
                 for relayed in players.iter().filter_map(|player| state.players.get(player)) {
@@ -183,7 +188,6 @@ impl RoomStream {
                     // A player whose queue is full is disconnected: the others go on.
                     relayed.connection.send(message.clone());
                 }
-                return;
             }
             ToGateway::Handled { counts } => {
                 for (player, number) in counts {
@@ -193,23 +197,31 @@ impl RoomStream {
                         relayed.handled.notify_one();
                     }
                 }
-                return;
             }
             ToGateway::RoomMoved { player, handled } => {
                 if let Some(relayed) = self.relayed(player) {
                     relayed.backlog.lock().room_moved(handled);
                 }
-                (player, News::RoomMoved)
+                self.end(player, SeatEnd::RoomMoved);
             }
-            ToGateway::Entered { player, joined } => (player, News::Entered(joined)),
-            ToGateway::Elsewhere { player, redirect } => (player, News::Elsewhere(redirect)),
-            ToGateway::Refused { player, error } => (player, News::Refused(error)),
-            ToGateway::Left { player } => (player, News::Left),
-            ToGateway::Replaced { player } => (player, News::Replaced),
-        };
-        if let Some(relayed) = self.relayed(player) {
+            ToGateway::Left { player } => self.end(player, SeatEnd::Left),
+            ToGateway::Replaced { player } => self.end(player, SeatEnd::Replaced),
+            ToGateway::Entered { player, joined } => self.answer(player, Ok(JoinOutcome::Joined(joined))),
+            ToGateway::Elsewhere { player, redirect } => self.answer(player, Ok(JoinOutcome::Redirect(redirect))),
+            ToGateway::Refused { player, error } => self.answer(player, Err(error)),
+        }
+    }
+
+    fn answer(&self, player: u32, answer: Answer) {
+        if let Some(reply) = self.relayed(player).and_then(|relayed| relayed.reply.lock().take()) {
             // Nobody listens if the player has just left.
-            let _ = relayed.news.send(news);
+            let _ = reply.send(answer);
+        }
+    }
+
+    fn end(&self, player: u32, end: SeatEnd) {
+        if let Some(relayed) = self.relayed(player) {
+            let _ = relayed.end.set(end);
         }
     }
 

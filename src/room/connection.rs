@@ -69,15 +69,17 @@ struct Inner {
 enum Queue {
     /// In a queue of its own, up to its socket.
     Own { messages: mpsc::Sender<Queued>, load: Arc<Load> },
-    /// In one for all players of a gateway elsewhere, where this one has a number.
+    /// In one for all players of a gateway elsewhere.
     #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only players of gateways are relayed"))]
-    Shared { queue: Arc<dyn SharedQueue>, player: u32 },
+    Shared(Arc<dyn SharedQueue>),
 }
 
-/// A send queue for several players, who are connected to another server.
+/// One player's access to the send queue for another server's gateway.
 pub(crate) trait SharedQueue: fmt::Debug + Send + Sync {
-    /// Queues a message for one of them; `false` if the queue is full or closed.
-    fn send(&self, player: u32, message: Outgoing) -> bool;
+    /// Queues a message; `false` if the queue is full or closed.
+    fn send(&self, message: Outgoing) -> bool;
+    /// Reports that the room has handled the player's messages up to this number.
+    fn report_handled(&self, number: u64);
 }
 
 /// A socket to which messages can be written without its connection's task.
@@ -163,10 +165,10 @@ impl Connection {
         (Self::on(Queue::Own { messages: queue, load }), sends)
     }
 
-    /// The connection of a player of another server's gateway, with the player's number in that gateway's queue.
+    /// The connection of a player of another server's gateway.
     #[cfg(feature = "gateway")]
-    pub(crate) fn shared(queue: Arc<dyn SharedQueue>, player: u32) -> Self {
-        Self::on(Queue::Shared { queue, player })
+    pub(crate) fn shared(queue: Arc<dyn SharedQueue>) -> Self {
+        Self::on(Queue::Shared(queue))
     }
 
     fn on(queue: Queue) -> Self {
@@ -194,12 +196,19 @@ impl Connection {
         }
         let sent = match &self.0.queue {
             Queue::Own { messages: queue, load } => load.send(queue, messages),
-            Queue::Shared { queue, player } => messages.iter().all(|message| queue.send(*player, message.clone())),
+            Queue::Shared(queue) => messages.iter().all(|message| queue.send(message.clone())),
         };
         if !sent {
             self.close();
         }
         sent
+    }
+
+    /// Tells the gateway of a relayed player that the room has handled its messages up to this number.
+    pub(crate) fn report_handled(&self, number: u64) {
+        if let Queue::Shared(queue) = &self.0.queue {
+            queue.report_handled(number);
+        }
     }
 
     /// Whether its messages do not share a queue with those to others.
@@ -249,7 +258,7 @@ impl Connection {
     fn load(&self) -> Option<&Load> {
         match &self.0.queue {
             Queue::Own { load, .. } => Some(load),
-            Queue::Shared { .. } => None,
+            Queue::Shared(_) => None,
         }
     }
 

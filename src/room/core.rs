@@ -211,7 +211,6 @@ impl RoomCore {
         self.state.lock().watchers.values().cloned().collect()
     }
 
-    #[cfg(feature = "gateway")]
     pub(crate) fn watcher_on(&self, connection: ConnectionId) -> Option<Player> {
         self.state.lock().watchers.get(&connection).cloned()
     }

@@ -5,14 +5,13 @@ use std::sync::Arc;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot, watch};
 
-#[cfg(feature = "gateway")]
-use super::player_message::PlayerMessage;
 use super::{
     ConnectionId, Player, RoomError,
     actor::{Leaver, MAILBOX_CAPACITY, RoomCommand, Stop},
     core::{Ended, RoomCore},
     effect::{Effect, Problem},
     migration::Forwarded,
+    player_message::PlayerMessage,
 };
 use crate::{
     model::{Epoch, Metadata, PlayerId, RoomId, RoomType},
@@ -155,7 +154,6 @@ impl RoomHandle {
 
     /// Puts a player's message into the mailbox; waits while that is full. Returns the message if the room takes none any
     /// more.
-    #[cfg(feature = "gateway")]
     pub(crate) async fn say(&self, player_id: PlayerId, message: PlayerMessage) -> Option<PlayerMessage> {
         match self.mailbox.send(RoomCommand::Message { player_id, message: Box::new(message) }).await {
             Err(mpsc::error::SendError(RoomCommand::Message { message, .. })) => Some(*message),
@@ -164,7 +162,6 @@ impl RoomHandle {
     }
 
     /// Puts a player's message into the mailbox; returns it if that is full, or the room takes none any more.
-    #[cfg(feature = "gateway")]
     pub(crate) fn try_say(&self, player_id: PlayerId, message: PlayerMessage) -> Option<PlayerMessage> {
         match self.mailbox.try_send(RoomCommand::Message { player_id, message: Box::new(message) }) {
             Err(
@@ -176,7 +173,6 @@ impl RoomHandle {
     }
 
     /// Returns once all is done that the room has begun, and the messages are sent; or the room has ended here.
-    #[cfg(feature = "gateway")]
     pub(crate) async fn settled(&self) {
         let (done, settled) = oneshot::channel();
         if self.command(RoomCommand::Settle { done }).await.is_err() || settled.await.is_err() {

@@ -5,7 +5,8 @@
 //! |---|---|
 //! | what a room is made of | `hooks`, `context`, `player`, `handlers`; what most games write instead: [`game`](crate::game) |
 //! | the task of one room | `actor` |
-//! | joins, redirects, restarts | `manager` |
+//! | joins, redirects, restarts | `entry_request`, `manager` |
+//! | a player's time in a room, and what is sent again after a move | `session`, `player_message` |
 //! | moves to another server | `migration` |
 //! | the built-in room | `relay` |
 //! | hooks that panic | `actor::panicked`, `restarts` |
@@ -18,6 +19,8 @@ mod connection;
 mod context;
 mod core;
 mod effect;
+#[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways relay players"))]
+mod entry_request;
 mod error;
 mod handle;
 mod handlers;
@@ -36,9 +39,9 @@ mod request;
 mod restarts;
 mod sampling;
 mod saver;
-#[cfg(feature = "gateway")]
-mod seat;
 mod services;
+#[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways use sessions"))]
+mod session;
 mod sessions;
 mod shared_values;
 mod stage;
@@ -59,30 +62,27 @@ pub(crate) use connection::{DirectSocket, Queued, SharedQueue, Written};
 pub use context::RoomContext;
 pub(crate) use context::Then;
 pub(crate) use effect::{Effect, HookWork, Problem};
+#[cfg(feature = "gateway")]
+pub(crate) use entry_request::{Attempt, Entered, EntryRequest, Goal, Join, NoGateway, PlayerGateway};
 pub use error::{JoinError, RoomError};
 pub use handle::RoomHandle;
 pub use handlers::MessageHandlers;
 pub use hooks::RoomHooks;
 pub(crate) use hooks::StateCheck;
-#[cfg(feature = "gateway")]
-pub(crate) use manager::Shortcut;
 pub use manager::{DistributedRoomManager, ManagerOptions, OrderError, RoomOrder};
 #[cfg(feature = "gateway")]
 pub(crate) use message::joined_response;
 pub(crate) use message::{left_message, patch_message, state_message};
+pub(crate) use migration::Forwarded;
 pub use migration::{DrainReport, DrainedRoom, MigrationError, RoomFate, RoomMoved};
-#[cfg(feature = "gateway")]
-pub(crate) use migration::{FORWARDED, Forwarded};
 pub use player::Player;
 #[cfg(feature = "gateway")]
-pub(crate) use player_message::{PlayerMessage, Tracker};
+pub(crate) use player_message::PlayerMessage;
 pub use relay::RelayRoom;
 pub use request::{GroupRequest, GroupSeats, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder};
 #[cfg(feature = "gateway")]
 pub(crate) use sampling::Sampling;
 #[cfg(feature = "gateway")]
-pub(crate) use seat::{RoomSeat, SeatEnd};
+pub(crate) use session::{SeatEnd, Session};
 pub(crate) use shared_values::SharedValues;
 pub(crate) use stage::{Stage, connect};
-#[cfg(feature = "gateway")]
-pub(crate) use token::SessionToken;

@@ -226,7 +226,6 @@ impl Player {
     }
 
     /// Cancelled when it has left the room, the room has ended here, or this connection has lost the seat but stays open.
-    #[cfg(feature = "gateway")]
     pub(crate) fn unseated(&self, connection: ConnectionId) -> CancellationToken {
         let state = self.inner.state.lock();
         if state.connection.as_ref().is_none_or(|present| present.id() == connection) {

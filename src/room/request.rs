@@ -180,7 +180,6 @@ impl fmt::Debug for JoinRequest {
     }
 }
 
-#[cfg(feature = "gateway")]
 impl JoinedRoom {
     /// Whether the player only watches.
     pub(crate) fn is_watching(&self) -> bool {

@@ -11,21 +11,21 @@ use serde_json::Value;
 use super::{
     DistributedRoomManager, Inner,
     codes::private_id,
-    joins::ATTEMPTS,
+    entry::ATTEMPTS,
     launch::options_text,
     refusal::{is_room_closed, refusal},
     repeated_groups::Tokens,
-    seats::{Found, Seeker},
+    seats::Found,
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, ServerList},
     clock::millis,
     model::{
         Metadata, NewRoom, PlayerId, Preferences, RoomId, RoomQuery, RoomRegistration, RoomType, RoomTypeSpec,
-        RoutingRequest, SeatId, SeatRelease, SeatTarget, ServerEpoch, ServerId,
+        RoutingRequest, SeatId, SeatRelease, SeatRequest, SeatTarget, ServerEpoch, ServerId,
     },
     registry::Rejection,
-    room::{GroupRequest, GroupSeats, JoinError, RoomBudget, token::SessionToken},
+    room::{GroupRequest, GroupSeats, JoinError, token::SessionToken},
     routing::Plan,
 };
 
@@ -49,28 +49,6 @@ impl DistributedRoomManager {
         let inner = Arc::clone(&self.inner);
         let seats = self.inner.tasks.spawn(async move { inner.reserve_group_once(request).await });
         seats.await.unwrap_or_else(|error| Err(JoinError::Internal(format!("the task of the group failed: {error}"))))
-    }
-}
-
-impl DistributedRoomManager {
-    /// A room for a player whom others have refused: an open one, or else a new one; with whether it is new.
-    #[cfg(feature = "gateway")]
-    pub(crate) async fn other_room(
-        &self,
-        room_type: &RoomType,
-        options: &Value,
-        metadata: &Metadata,
-        besides: &[RoomId],
-        budget: &RoomBudget,
-    ) -> Result<(RoomId, bool), JoinError> {
-        let wanted = GroupRequest { metadata: metadata.clone(), ..GroupRequest::new(room_type.clone(), Vec::new()) };
-        if let Some(room) = self.inner.room_for(&wanted, besides).await? {
-            return Ok((room.room_id, false));
-        }
-        budget.check()?;
-        let room = self.inner.place_room(&Preferences::default(), room_type, options, metadata, false).await?;
-        budget.record(&room.room_id);
-        Ok((room.room_id, true))
     }
 }
 
@@ -151,7 +129,7 @@ impl Inner {
     }
 
     /// An open room with enough free seats: one of this server, or else the oldest.
-    async fn room_for(
+    pub(super) async fn room_for(
         &self,
         request: &GroupRequest,
         besides: &[RoomId],
@@ -186,17 +164,18 @@ impl Inner {
         let mut failure = None;
         for player_id in players {
             let earlier = issued.get(player_id).and_then(|text| SessionToken::parse(text));
-            let seeker = Seeker {
-                server: server.clone(),
+            let token = earlier.map_or_else(|| SessionToken::random(SeatId::random()), |(_, token)| token);
+            let request = SeatRequest {
+                seat_id: token.seat_id(),
                 player_id: player_id.clone(),
+                target: SeatTarget::Room(room_id.clone()),
+                caller: server.clone(),
+                token: token.hash(),
+                hold_ms: millis(hold),
                 address_hash: 0,
-                budget: RoomBudget::Unlimited,
-                preferences: Preferences::default(),
-                hold,
-                token: earlier.map_or_else(|| SessionToken::random(SeatId::random()), |(_, token)| token),
             };
-            match self.reserve(&seeker, SeatTarget::Room(room_id.clone())).await {
-                Ok(Found::Here(grant, _)) => {
+            match self.reserve(request).await.map(|grant| Found::of(grant, server)) {
+                Ok(Found::Here(grant)) => {
                     here.push(grant.seat.seat_id);
                     self.ensure_running(server, &grant.room)?;
                 }
@@ -206,7 +185,7 @@ impl Inner {
                     break;
                 }
             }
-            tokens.insert(player_id.clone(), seeker.token.text(room_id));
+            tokens.insert(player_id.clone(), token.text(room_id));
         }
         // A seat on this server is joined at once; until its player comes, it is away.
         let away_ms = if failure.is_none() { millis(hold) } else { 0 };

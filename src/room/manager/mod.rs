@@ -8,7 +8,7 @@
 //! | to understand | read |
 //! |---|---|
 //! | start and stop; heartbeats | `lifecycle`; `heartbeats` |
-//! | joins and reconnects | `joins`, `seats`, `waitlist`, `returns` |
+//! | joins and reconnects | `entry`, then `round`, `joins`, `seats`, `waitlist`, `shortcut`, `returns` |
 //! | leaving | `players`, `remote_leave` |
 //! | private rooms, and seats for a group | `groups`, `repeated_groups`, `codes` |
 //! | events, and the comparison that finds missed ones | `events`, `reconcile` |
@@ -18,6 +18,7 @@
 
 mod codes;
 mod drain;
+mod entry;
 mod events;
 mod groups;
 mod heartbeats;
@@ -35,9 +36,9 @@ mod refusal;
 mod remote_leave;
 mod repeated_groups;
 mod returns;
+mod round;
 mod routes;
 mod seats;
-#[cfg(feature = "gateway")]
 mod shortcut;
 mod snapshots;
 mod table;
@@ -61,8 +62,7 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 pub use operators::{OrderError, RoomOrder};
 pub use options::ManagerOptions;
 use repeated_groups::RecentGroups;
-#[cfg(feature = "gateway")]
-pub(crate) use shortcut::Shortcut;
+use shortcut::ShortcutPause;
 use table::RoomTable;
 
 use super::{
@@ -118,6 +118,7 @@ struct Inner {
     services: Arc<Services>,
     table: Arc<RoomTable>,
     recent_groups: RecentGroups,
+    shortcut_pause: ShortcutPause,
     types: RwLock<BTreeMap<RoomType, Definition>>,
     types_changed: AtomicBool,
     phase: watch::Sender<Phase>,
@@ -167,6 +168,7 @@ impl DistributedRoomManager {
             services: Arc::new(services),
             table: Arc::default(),
             recent_groups: RecentGroups::default(),
+            shortcut_pause: ShortcutPause::default(),
             types: RwLock::default(),
             types_changed: AtomicBool::new(false),
             phase: watch::Sender::new(Phase::New),

@@ -1,21 +1,19 @@
 //! Calls for players that are in a room of this server: leave, disconnect, message.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::DistributedRoomManager;
+#[cfg(feature = "gateway")]
+use crate::model::SeatId;
 use crate::{
-    model::PlayerId,
+    model::{PlayerId, RoomId},
     protocol::RoomMessage,
     room::{
-        ConnectionId, RoomError,
+        ConnectionId, Forwarded, RoomError, RoomHandle,
         actor::{Leaver, RoomCommand},
+        migration::FORWARDED,
         player_message::PlayerMessage,
     },
-};
-#[cfg(feature = "gateway")]
-use crate::{
-    model::{RoomId, SeatId},
-    room::{JoinedRoom, RoomSeat},
 };
 
 impl DistributedRoomManager {
@@ -33,9 +31,14 @@ impl DistributedRoomManager {
     #[cfg(feature = "gateway")]
     pub(crate) async fn displace(&self, player_id: &PlayerId, connection: ConnectionId, except: Option<&RoomId>) {
         if let Some(room) = self.player_room(player_id).filter(|room| Some(room.id()) != except) {
-            room.take_out(player_id, Leaver::Newcomer(connection), "joined another room").await;
-            self.inner.services.releases.flush().await;
+            self.take_out(&room, player_id, Leaver::Newcomer(connection), "joined another room").await;
         }
+    }
+
+    /// Removes a player from a room, and returns once its seat is free in the registry.
+    pub(crate) async fn take_out(&self, room: &RoomHandle, player_id: &PlayerId, leaver: Leaver, reason: &str) {
+        room.take_out(player_id, leaver, reason).await;
+        self.inner.services.releases.flush().await;
     }
 
     /// Frees the seat that is held here for a player whom its gateway refuses.
@@ -58,21 +61,13 @@ impl DistributedRoomManager {
     /// [`RoomError::NotInRoom`], [`RoomError::Ended`]. Errors of the room's own hooks go to its `on_error`.
     pub async fn handle_message(&self, player_id: &PlayerId, message_type: &str, data: Value) -> Result<(), RoomError> {
         let room = self.player_room(player_id).ok_or(RoomError::NotInRoom)?;
-        let message = PlayerMessage::untracked(RoomMessage { message_type: message_type.to_owned(), data }, None);
+        let message = PlayerMessage::new(RoomMessage { message_type: message_type.to_owned(), data }, None);
         room.command(RoomCommand::Message { player_id: player_id.clone(), message: Box::new(message) }).await
     }
 
-    /// The seat of a player that has just joined, or its place as a watcher; `None` if the room has ended here already, or has let the player go.
-    #[cfg(feature = "gateway")]
-    pub(crate) fn seat(&self, joined: &JoinedRoom, connection: ConnectionId) -> Option<RoomSeat> {
-        let services = std::sync::Arc::clone(&self.inner.services);
-        if joined.is_watching() {
-            let room = self.room(&joined.room_id)?;
-            let watcher = room.core().watcher_on(connection)?;
-            return Some(RoomSeat::new(room, watcher, connection, services));
-        }
-        let room = self.player_room(&joined.player_id).filter(|room| *room.id() == joined.room_id)?;
-        let player = room.player(&joined.player_id)?;
-        Some(RoomSeat::new(room, player, connection, services))
+    /// Sends something to a room that has moved; `false` if that fails. The room drops it if the player has come back.
+    pub(crate) async fn forward(&self, room_id: &RoomId, item: Forwarded) -> bool {
+        let sent = self.send_to_remote_room(room_id, FORWARDED, json!(item), None).await;
+        sent.inspect_err(|error| tracing::debug!(room = %room_id, %error, "a message could not be forwarded")).is_ok()
     }
 }

@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 #[cfg(feature = "gateway")]
 use {
@@ -15,7 +14,7 @@ use {
 
 use super::{
     DistributedRoomManager, Inner, LEASE_PATIENCE,
-    joins::{ATTEMPTS, SharedResponder, await_join, enter_room, prepare_entry},
+    round::Round,
     seats::{Owner, redirect},
 };
 use crate::{
@@ -23,6 +22,7 @@ use crate::{
     room::{
         Connection, JoinError, JoinOutcome, Redirect, Responder, RoomHandle,
         actor::{Return, RoomCommand},
+        entry_request::{Attempt, Entered, EntryRequest, Requester},
         token::SessionToken,
     },
 };
@@ -71,11 +71,36 @@ impl DistributedRoomManager {
         connection: Connection,
         respond: Responder,
     ) -> Result<JoinOutcome, JoinError> {
-        let (inner, token, unreachable) =
-            (Arc::clone(&self.inner), token.to_owned(), unreachable.map(ToOwned::to_owned));
-        let respond = Arc::new(Mutex::new(Some(respond)));
-        let returning = async move { inner.reconnect(&token, unreachable.as_deref(), connection, respond).await };
-        await_join(self.inner.tasks.spawn(returning)).await
+        let request =
+            EntryRequest::reconnect(token.to_owned(), unreachable.map(ToOwned::to_owned), connection, respond);
+        self.enter_to_the_end(request).await
+    }
+
+    pub(super) async fn try_reconnect(
+        &self,
+        text: &str,
+        unreachable: Option<&str>,
+        player: &Requester,
+        round: &Round,
+    ) -> Result<Attempt, JoinError> {
+        let (inner, (room_id, token)) = (&self.inner, SessionToken::parse(text).ok_or_else(unknown)?);
+        let found = tokio::select! {
+            found = inner.wait_for_room(&round.server, &room_id, unreachable, round.began + TAKEOVER_WAIT) => found?,
+            () = player.connection.closed() => return Err(JoinError::Unavailable("the connection has ended".to_owned())),
+            () = inner.services.lease.over_for(LEASE_PATIENCE) => return Err(JoinError::Unavailable(NO_LEASE.to_owned())),
+        };
+        match found {
+            RoomLocation::Elsewhere(redirect) => {
+                let session_token = Some(text.to_owned());
+                Ok(Attempt::Entered(Entered::Redirected(Redirect { session_token, ..redirect })))
+            }
+            // It has ended here after its record was read. If it has moved, the next record says where.
+            RoomLocation::Here(None) => Ok(Attempt::RoomEnded(unknown())),
+            RoomLocation::Here(Some(room)) => {
+                let command = |entry| RoomCommand::Reconnect(Box::new(Return { entry }));
+                self.enter_room(&room, player, token, command, "the room is moving: try again").await
+            }
+        }
     }
 }
 
@@ -99,44 +124,6 @@ impl DistributedRoomManager {
 }
 
 impl Inner {
-    pub(super) async fn reconnect(
-        self: &Arc<Self>,
-        text: &str,
-        unreachable: Option<&str>,
-        connection: Connection,
-        respond: SharedResponder,
-    ) -> Result<JoinOutcome, JoinError> {
-        let server = self.require_serving().await?;
-        let (room_id, token) = SessionToken::parse(text).ok_or_else(unknown)?;
-        let deadline = Instant::now() + TAKEOVER_WAIT;
-        let mut refusal = JoinError::Unavailable("the room is moving: try again".to_owned());
-        for _ in 0..ATTEMPTS {
-            let found = tokio::select! {
-                found = self.wait_for_room(&server, &room_id, unreachable, deadline) => found?,
-                () = connection.closed() => return Err(JoinError::Unavailable("the connection has ended".to_owned())),
-                () = self.services.lease.over_for(LEASE_PATIENCE) => return Err(JoinError::Unavailable(NO_LEASE.to_owned())),
-            };
-            let room = match found {
-                RoomLocation::Elsewhere(redirect) => {
-                    let session_token = Some(text.to_owned());
-                    return Ok(JoinOutcome::Redirect(Redirect { session_token, ..redirect }));
-                }
-                // It has ended here after its record was read. If it has moved, the next record says where.
-                RoomLocation::Here(None) => {
-                    refusal = unknown();
-                    continue;
-                }
-                RoomLocation::Here(Some(room)) => room,
-            };
-            let (entry, answer) = prepare_entry(token.clone(), &connection, &respond);
-            let back = Box::new(Return { entry });
-            if let Some(joined) = enter_room(&room, RoomCommand::Reconnect(back), answer).await? {
-                return Ok(JoinOutcome::Joined(joined));
-            }
-        }
-        Err(refusal)
-    }
-
     /// Finds a session's room. Waits until `deadline` while no server runs it, or only the unreachable one.
     async fn wait_for_room(
         self: &Arc<Self>,

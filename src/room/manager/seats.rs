@@ -12,14 +12,13 @@ use super::{
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness},
-    clock::millis,
     model::{
-        Metadata, PlayerId, Preferences, RoomClaim, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomState,
-        RoomType, RoutingRequest, SeatConfirmation, SeatGrant, SeatId, SeatRequest, SeatState, SeatTarget, ServerEpoch,
-        ServerRegistration,
+        Metadata, RoomClaim, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomState, RoomType, RoutingRequest,
+        SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, SeatState, SeatTarget, ServerEpoch,
+        ServerRegistration, TokenHash,
     },
     registry::{Rejection, may_try},
-    room::{JoinError, JoinTarget, Redirect, RoomBudget, token::SessionToken},
+    room::{JoinError, JoinTarget, Redirect, entry_request::Join, token::SessionToken},
     routing::Plan,
     util::log_limit::log_limited,
 };
@@ -29,25 +28,21 @@ const TRIES: usize = 3;
 /// Time between attempts to find out whether a seat was granted.
 const SEAT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A player that looks for a seat.
-pub(super) struct Seeker {
-    pub(super) server: ServerEpoch,
-    pub(super) player_id: PlayerId,
-    pub(super) address_hash: u64,
-    pub(super) budget: RoomBudget,
-    pub(super) preferences: Preferences,
-    /// How long a seat on another server is held.
-    pub(super) hold: Duration,
-    /// The id of the seat that it asks for, and the secret that proves it; the same for every attempt.
-    pub(super) token: SessionToken,
-}
-
 /// Where a player's seat is.
 pub(super) enum Found {
     /// In a room of this server; the seat is joined.
-    Here(Box<SeatGrant>, SessionToken),
+    Here(Box<SeatGrant>),
     /// In a room of another server.
     Elsewhere(Redirect),
+}
+
+impl Found {
+    pub(super) fn of(grant: SeatGrant, caller: &ServerEpoch) -> Self {
+        if grant.room.server_id.as_ref() == Some(&caller.server_id) && grant.seat.state == SeatState::Joined {
+            return Self::Here(Box::new(grant));
+        }
+        Self::Elsewhere(redirect(&grant.room, Some(grant.seat.seat_id)))
+    }
 }
 
 /// Whether this server or another one owns a room, with the room's record.
@@ -58,23 +53,26 @@ pub(super) enum Owner {
 
 impl Inner {
     /// Takes a seat in the room, or in a room of the type, that the player asks for.
-    pub(super) async fn find_seat(
-        self: &Arc<Self>,
-        seeker: &Seeker,
-        target: &JoinTarget,
-        reservation: Option<SeatId>,
-    ) -> Result<Found, JoinError> {
-        match (target, reservation) {
-            (JoinTarget::Room(room_id), Some(seat_id)) => self.take_reserved(seeker, room_id, seat_id).await,
-            (JoinTarget::Room(room_id), None) => self.reserve_in(seeker, room_id).await,
-            (JoinTarget::Type { room_type, options, metadata }, _) => {
-                self.reserve_any(seeker, room_type, options, metadata).await
-            }
+    pub(super) async fn find_seat(self: &Arc<Self>, seat: &SeatRequest, join: &mut Join) -> Result<Found, JoinError> {
+        match (&join.request.target, join.request.reservation) {
+            (JoinTarget::Room(room_id), Some(seat_id)) => match self.take_reserved(seat, room_id, seat_id).await? {
+                Ok(found) => Ok(found),
+                Err(room_type) => {
+                    let any = JoinTarget::Type {
+                        room_type: room_type.clone(),
+                        options: Value::Null,
+                        metadata: Metadata::default(),
+                    };
+                    self.reserve_any(&SeatRequest { target: seat_target(&any), ..seat.clone() }, room_type, join).await
+                }
+            },
+            (JoinTarget::Room(room_id), None) => self.reserve_in(seat, room_id).await,
+            (JoinTarget::Type { room_type, .. }, _) => self.reserve_any(seat, room_type.clone(), join).await,
             (JoinTarget::Private { room_type, options, metadata }, _) => {
-                seeker.budget.check()?;
-                let room = self.place_room(&seeker.preferences, room_type, options, metadata, true).await?;
-                seeker.budget.record(&room.room_id);
-                let found = self.reserve_in(seeker, &room.room_id).await;
+                join.budget.check()?;
+                let room = self.place_room(&join.request.preferences, room_type, options, metadata, true).await?;
+                join.budget.record(&room.room_id);
+                let found = self.reserve_in(seat, &room.room_id).await;
                 if found.is_err() {
                     self.take_back(&room).await;
                 }
@@ -86,85 +84,74 @@ impl Inner {
     /// Takes a seat in any open room of a type, or in a new one.
     async fn reserve_any(
         self: &Arc<Self>,
-        seeker: &Seeker,
-        room_type: &RoomType,
-        options: &Value,
-        metadata: &Metadata,
+        seat: &SeatRequest,
+        room_type: RoomType,
+        join: &mut Join,
     ) -> Result<Found, JoinError> {
         // Nobody gets into just any private room, whatever it asks for.
         if room_type.is_private() {
             return Err(JoinError::NotFound("the private room is full, locked or gone".to_owned()));
         }
-        let request = RoutingRequest {
-            room_type: Some(room_type.clone()),
-            preferences: seeker.preferences.clone(),
-            ..RoutingRequest::new(seeker.player_id.clone())
-        };
-        let reserve = |plan| {
-            let (room_type, metadata, options) = (room_type.clone(), metadata.clone(), options_text(options));
-            let target = match plan {
-                Plan::Anywhere(candidates) => SeatTarget::Type { room_type, metadata, candidates, options },
-                Plan::Nearest(tiers) => SeatTarget::Nearest { room_type, metadata, tiers, options },
-            };
-            self.reserve(seeker, target)
-        };
-        if let Err(exhausted) = seeker.budget.check() {
+        let grant = if let Err(exhausted) = join.budget.check() {
             // Without candidate servers the registry finds an open room, but creates none.
-            return reserve(Plan::Anywhere(Vec::new())).await.map_err(|error| match error {
+            self.reserve(seat.clone()).await.map_err(|error| match error {
                 AdapterError::Rejected(Rejection::NoCapacity(_)) => exhausted,
                 error => refusal(&error),
-            });
+            })?
+        } else {
+            let request = RoutingRequest {
+                room_type: Some(room_type),
+                preferences: join.request.preferences.clone(),
+                ..RoutingRequest::new(seat.player_id.clone())
+            };
+            self.place(&request, |plan, _| self.reserve(with_plan(seat.clone(), plan))).await?
+        };
+        if grant.created {
+            join.budget.record(&grant.room.room_id);
         }
-        self.place(&request, |plan, _| reserve(plan)).await
+        Ok(Found::of(grant, &seat.caller))
     }
 
     /// Takes a seat in one room. A parked room is claimed first, here or by another server.
-    async fn reserve_in(self: &Arc<Self>, seeker: &Seeker, room_id: &RoomId) -> Result<Found, JoinError> {
-        match self.reserve(seeker, SeatTarget::Room(room_id.clone())).await {
-            Err(AdapterError::Rejected(Rejection::RoomParked(_))) => match self.owner(&seeker.server, room_id).await? {
+    async fn reserve_in(self: &Arc<Self>, seat: &SeatRequest, room_id: &RoomId) -> Result<Found, JoinError> {
+        match self.reserve_in_room(seat, room_id).await {
+            Err(AdapterError::Rejected(Rejection::RoomParked(_))) => match self.owner(&seat.caller, room_id).await? {
                 Owner::Elsewhere(record) => Ok(Found::Elsewhere(redirect(&record, None))),
-                Owner::Here(_) => {
-                    let again = self.reserve(seeker, SeatTarget::Room(room_id.clone())).await;
-                    again.map_err(|error| refusal(&error))
-                }
+                Owner::Here(_) => self.reserve_in_room(seat, room_id).await.map_err(|error| refusal(&error)),
             },
             outcome => outcome.map_err(|error| refusal(&error)),
         }
     }
 
-    /// Takes the seat that was held when the player was redirected. If that seat is gone, the player
-    /// gets another one: in that room, or else in any room of its type.
+    /// Takes the seat that was held when the player was redirected, or another one in that room if it is gone. The inner
+    /// error is the room's type, if the player needs another room.
     async fn take_reserved(
         self: &Arc<Self>,
-        seeker: &Seeker,
+        seat: &SeatRequest,
         room_id: &RoomId,
         seat_id: SeatId,
-    ) -> Result<Found, JoinError> {
-        let token = SessionToken::random(seat_id);
+    ) -> Result<Result<Found, RoomType>, JoinError> {
         // A room that runs here need not be looked up: the confirmation fails if another server owns it by now.
         if let Some(room) = self.table.room(room_id)
-            && let Some(grant) = self.confirm(room.core().room_epoch(), &token).await?
+            && let Some(grant) = self.confirm(room.core().room_epoch(), seat_id, seat.token).await?
         {
-            return Ok(Found::Here(Box::new(grant), token));
+            return Ok(Ok(Found::Here(Box::new(grant))));
         }
-        let room_type = match self.owner(&seeker.server, room_id).await {
-            Ok(Owner::Elsewhere(record)) => return Ok(Found::Elsewhere(redirect(&record, Some(seat_id)))),
-            Ok(Owner::Here(record)) => match self.confirm(record.room_epoch(), &token).await? {
-                Some(grant) => return Ok(Found::Here(Box::new(grant), token)),
+        let room_type = match self.owner(&seat.caller, room_id).await {
+            Ok(Owner::Elsewhere(record)) => return Ok(Ok(Found::Elsewhere(redirect(&record, Some(seat_id))))),
+            Ok(Owner::Here(record)) => match self.confirm(record.room_epoch(), seat_id, seat.token).await? {
+                Some(grant) => return Ok(Ok(Found::Here(Box::new(grant)))),
                 None => record.room_type,
             },
             Err(JoinError::NotFound(_)) => {
                 let servers = self.server_list(Freshness::Cached).await?;
-                let room_type = type_of(room_id, &servers).ok_or_else(|| room_not_open(room_id))?;
-                return self.reserve_any(seeker, &room_type, &Value::Null, &Metadata::default()).await;
+                return type_of(room_id, &servers).map(Err).ok_or_else(|| room_not_open(room_id));
             }
             Err(error) => return Err(error),
         };
-        match self.reserve(seeker, SeatTarget::Room(room_id.clone())).await {
-            Err(error) if is_room_closed(&error) => {
-                self.reserve_any(seeker, &room_type, &Value::Null, &Metadata::default()).await
-            }
-            outcome => outcome.map_err(|error| refusal(&error)),
+        match self.reserve_in_room(seat, room_id).await {
+            Err(error) if is_room_closed(&error) => Ok(Err(room_type)),
+            outcome => outcome.map(Ok).map_err(|error| refusal(&error)),
         }
     }
 
@@ -172,25 +159,30 @@ impl Inner {
     /// that the seat is only held.
     pub(super) async fn cancel_reservation(self: &Arc<Self>, room_id: &RoomId, seat_id: SeatId) {
         if let Some(room) = self.table.room(room_id)
-            && let Ok(Some(_)) = self.confirm(room.core().room_epoch(), &SessionToken::random(seat_id)).await
+            && let Ok(Some(_)) =
+                self.confirm(room.core().room_epoch(), seat_id, SessionToken::random(seat_id).hash()).await
         {
-            self.give_back(Some((room_id.clone(), seat_id)));
+            self.give_back(room_id.clone(), seat_id);
             self.services.releases.flush().await;
         }
     }
 
+    /// Frees a seat that nobody will take.
+    pub(super) fn give_back(&self, room_id: RoomId, seat_id: SeatId) {
+        self.services.releases.release(SeatRelease { room_id, seat_id, away_ms: 0 });
+    }
+
+    pub(super) async fn reserve_in_room(
+        self: &Arc<Self>,
+        seat: &SeatRequest,
+        room_id: &RoomId,
+    ) -> AdapterResult<Found> {
+        let grant = self.reserve(SeatRequest { target: SeatTarget::Room(room_id.clone()), ..seat.clone() }).await?;
+        Ok(Found::of(grant, &seat.caller))
+    }
+
     /// Takes a seat with one command of the registry.
-    pub(super) async fn reserve(self: &Arc<Self>, seeker: &Seeker, target: SeatTarget) -> AdapterResult<Found> {
-        let token = seeker.token.clone();
-        let request = SeatRequest {
-            seat_id: token.seat_id(),
-            player_id: seeker.player_id.clone(),
-            target,
-            caller: seeker.server.clone(),
-            token: token.hash(),
-            hold_ms: millis(seeker.hold),
-            address_hash: seeker.address_hash,
-        };
+    pub(super) async fn reserve(self: &Arc<Self>, request: SeatRequest) -> AdapterResult<SeatGrant> {
         let answer = self.retry(|| self.adapter.reserve_seat(request.clone())).await;
         if let Err(AdapterError::Timeout(_)) = &answer {
             self.free_unconfirmed_seat(move |adapter| {
@@ -198,17 +190,7 @@ impl Inner {
                 async move { adapter.reserve_seat(request).await }
             });
         }
-        let grant = answer.inspect_err(|error| self.check_registration_after(error))?;
-        if grant.created {
-            seeker.budget.record(&grant.room.room_id);
-        }
-        let here = grant.room.server_id.as_ref() == Some(&seeker.server.server_id);
-        if here && grant.seat.state == SeatState::Joined {
-            // A seat that was held for a player from the same address keeps its id.
-            let token = token.on_seat(grant.seat.seat_id);
-            return Ok(Found::Here(Box::new(grant), token));
-        }
-        Ok(Found::Elsewhere(redirect(&grant.room, Some(grant.seat.seat_id))))
+        answer.inspect_err(|error| self.check_registration_after(error))
     }
 
     /// Sends a command, and repeats it while its outcome is unknown.
@@ -241,7 +223,7 @@ impl Inner {
                     Err(error) if error.is_temporary() => {}
                     Err(_) => return,
                     Ok(grant) => {
-                        return inner.give_back(Some((grant.room.room_id, grant.seat.seat_id)));
+                        return inner.give_back(grant.room.room_id, grant.seat.seat_id);
                     }
                 }
             }
@@ -249,8 +231,13 @@ impl Inner {
     }
 
     /// Turns a held seat into a joined one; `None` if the seat is gone, or the room has another epoch by now.
-    async fn confirm(self: &Arc<Self>, room: RoomEpoch, token: &SessionToken) -> Result<Option<SeatGrant>, JoinError> {
-        let confirmation = SeatConfirmation { room, seat_id: token.seat_id(), token: token.hash() };
+    async fn confirm(
+        self: &Arc<Self>,
+        room: RoomEpoch,
+        seat_id: SeatId,
+        token: TokenHash,
+    ) -> Result<Option<SeatGrant>, JoinError> {
+        let confirmation = SeatConfirmation { room, seat_id, token };
         match self.retry(|| self.adapter.confirm_seat(confirmation.clone())).await {
             Ok(grant) => Ok(Some(grant)),
             Err(error) if is_seat_lost(&error) => Ok(None),
@@ -329,6 +316,26 @@ impl Inner {
         }
         Ok(record)
     }
+}
+
+/// What the registry is asked for; without candidate servers, since those are the router's.
+pub(super) fn seat_target(target: &JoinTarget) -> SeatTarget {
+    match target {
+        JoinTarget::Room(room_id) => SeatTarget::Room(room_id.clone()),
+        JoinTarget::Type { room_type, options, metadata } | JoinTarget::Private { room_type, options, metadata } => {
+            let (room_type, metadata, options) = (room_type.clone(), metadata.clone(), options_text(options));
+            SeatTarget::Type { room_type, metadata, candidates: Vec::new(), options }
+        }
+    }
+}
+
+fn with_plan(seat: SeatRequest, plan: Plan) -> SeatRequest {
+    let SeatTarget::Type { room_type, metadata, options, .. } = seat.target else { return seat };
+    let target = match plan {
+        Plan::Anywhere(candidates) => SeatTarget::Type { room_type, metadata, candidates, options },
+        Plan::Nearest(tiers) => SeatTarget::Nearest { room_type, metadata, tiers, options },
+    };
+    SeatRequest { target, ..seat }
 }
 
 pub(super) fn redirect(record: &RoomRegistration, reservation: Option<SeatId>) -> Redirect {

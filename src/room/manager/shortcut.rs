@@ -9,11 +9,14 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{DistributedRoomManager, seats::redirect};
+use super::{Inner, seats::redirect};
 use crate::{
     adapter::Consistency,
     model::{PlayerId, Preferences, RoomQuery, RoutingRequest},
-    room::{JoinTarget, Redirect},
+    room::{
+        JoinError, JoinRequest, JoinTarget, Redirect,
+        entry_request::{Attempt, Entered, EntryRequest, Goal, PlayerGateway},
+    },
     routing::Plan,
 };
 
@@ -26,30 +29,44 @@ const OPEN_ROOMS_MAX: usize = 32;
 /// How long guessing pauses after a wrong guess, or after finding all servers near.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// Guesses the rooms of one gateway's players.
-#[derive(Debug, Default)]
-pub(crate) struct Shortcut {
-    paused_at: Mutex<Option<Instant>>,
-}
+/// When guessing was last paused.
+pub(super) type ShortcutPause = Mutex<Option<Instant>>;
 
-impl Shortcut {
-    /// The open room on another server in which the registry would most likely seat this player.
-    pub(crate) async fn guess(
+impl Inner {
+    /// Has the player relayed to its most likely room; `None` if the usual way must be taken.
+    pub(super) async fn try_shortcut(
         &self,
-        manager: &DistributedRoomManager,
-        target: &JoinTarget,
-        player_id: &PlayerId,
-        preferences: &Preferences,
-    ) -> Option<Redirect> {
-        let JoinTarget::Type { room_type, metadata, .. } = target else { return None };
-        if room_type.is_private() || !self.is_worthwhile(manager) {
+        request: &mut EntryRequest,
+        gateway: &mut dyn PlayerGateway,
+    ) -> Option<Result<Attempt, JoinError>> {
+        let Goal::Join(join) = &request.goal else { return None };
+        let JoinRequest { target, player_id, preferences, watches: false, .. } = &join.request else { return None };
+        if !request.player.connection.is_carried() {
             return None;
         }
-        let inner = &manager.inner;
+        let room = self.guess(target, player_id, preferences).await?;
+        let attempt = gateway.relay(&mut request.goal, room).await;
+        let was_right = matches!(
+            attempt,
+            Ok(Attempt::Entered(Entered::Seated(..)) | Attempt::Elsewhere(Redirect { reservation: Some(_), .. }))
+                | Err(JoinError::Refused { .. })
+        );
+        if !was_right {
+            self.pause_shortcut();
+        }
+        was_right.then_some(attempt)
+    }
+
+    /// The open room on another server in which the registry would most likely seat this player.
+    async fn guess(&self, target: &JoinTarget, player_id: &PlayerId, preferences: &Preferences) -> Option<Redirect> {
+        let JoinTarget::Type { room_type, metadata, .. } = target else { return None };
+        if room_type.is_private() || !self.is_worth_a_guess() {
+            return None;
+        }
         // The usual path refuses a player who is in a room here, or is joining one.
-        let _joining = inner.services.sessions.begin(player_id).ok()?;
-        let own = inner.require_accepting().await.ok()?.server_id;
-        let servers = inner.adapter.servers(Consistency::Local).await.ok()?;
+        let _joining = self.services.sessions.begin(player_id).ok()?;
+        let own = self.require_accepting().await.ok()?.server_id;
+        let servers = self.adapter.servers(Consistency::Local).await.ok()?;
         if servers.iter().map(|server| u64::from(server.room_count)).sum::<u64>() > ROOMS_MAX {
             return None;
         }
@@ -63,10 +80,10 @@ impl Shortcut {
             limit: Some(OPEN_ROOMS_MAX),
             ..RoomQuery::default()
         };
-        if !inner.adapter.rooms(&open(Some(own)), Consistency::Local).await.ok()?.is_empty() {
+        if !self.adapter.rooms(&open(Some(own)), Consistency::Local).await.ok()?.is_empty() {
             return None;
         }
-        let rooms = inner.adapter.rooms(&open(None), Consistency::Local).await.ok()?;
+        let rooms = self.adapter.rooms(&open(None), Consistency::Local).await.ok()?;
         let is_online = |owner| servers.iter().any(|server| server.server_id == owner);
         let room = rooms.into_iter().find(|room| room.server_id.clone().is_some_and(is_online))?;
         let routing = RoutingRequest {
@@ -75,24 +92,24 @@ impl Shortcut {
             ..RoutingRequest::new(player_id.clone())
         };
         // A router that goes by nearness prefers a new room nearby to an open one far away.
-        if !matches!(inner.plan(routing, &servers), Plan::Anywhere(_)) {
-            self.pause();
+        if !matches!(self.plan(routing, &servers), Plan::Anywhere(_)) {
+            self.pause_shortcut();
             return None;
         }
         Some(redirect(&room, None))
     }
 
-    pub(crate) fn pause(&self) {
-        *self.paused_at.lock() = Some(Instant::now());
+    fn pause_shortcut(&self) {
+        *self.shortcut_pause.lock() = Some(Instant::now());
     }
 
-    fn is_worthwhile(&self, manager: &DistributedRoomManager) -> bool {
-        if self.paused_at.lock().is_some_and(|at| at.elapsed() < PAUSE) {
+    fn is_worth_a_guess(&self) -> bool {
+        if self.shortcut_pause.lock().is_some_and(|at| at.elapsed() < PAUSE) {
             return false;
         }
-        let is_distant = manager.adapter().round_trips().values().any(|round_trip| *round_trip > ROUND_TRIP_MIN);
+        let is_distant = self.adapter.round_trips().values().any(|round_trip| *round_trip > ROUND_TRIP_MIN);
         if !is_distant {
-            self.pause();
+            self.pause_shortcut();
         }
         is_distant
     }

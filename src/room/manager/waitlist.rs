@@ -11,11 +11,11 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::{
     Inner,
     refusal::{is_room_closed, refusal, room_not_open},
-    seats::{Found, Seeker},
+    seats::Found,
 };
 use crate::{
     adapter::Consistency,
-    model::SeatTarget,
+    model::SeatRequest,
     room::{JoinError, RoomHandle},
 };
 
@@ -64,7 +64,7 @@ impl Inner {
     /// Takes a seat in a room of this server after the registry has refused one, if one becomes free.
     pub(super) async fn wait_for_seat(
         self: &Arc<Self>,
-        seeker: &Seeker,
+        seat: &SeatRequest,
         room: &RoomHandle,
     ) -> Result<Found, JoinError> {
         let (began, closed) = (Instant::now(), || room_not_open(room.id()));
@@ -77,7 +77,7 @@ impl Inner {
                 Some(false) => {}
                 None => *progress = Some(Instant::now()),
             }
-            if let Some(found) = self.reserve_if_open(seeker, room).await? {
+            if let Some(found) = self.reserve_if_open(seat, room).await? {
                 *progress = Some(Instant::now());
                 return Ok(found);
             }
@@ -87,14 +87,18 @@ impl Inner {
     }
 
     /// Reads the record first, since a refused command costs a commit too.
-    async fn reserve_if_open(self: &Arc<Self>, seeker: &Seeker, room: &RoomHandle) -> Result<Option<Found>, JoinError> {
+    async fn reserve_if_open(
+        self: &Arc<Self>,
+        seat: &SeatRequest,
+        room: &RoomHandle,
+    ) -> Result<Option<Found>, JoinError> {
         self.services.releases.flush().await;
         let record = self.adapter.room(room.id(), Consistency::Local).await.map_err(|error| refusal(&error))?;
         let record = record.ok_or_else(|| room_not_open(room.id()))?;
         if record.is_locked || !record.has_space() {
             return Ok(None);
         }
-        match self.reserve(seeker, SeatTarget::Room(record.room_id)).await {
+        match self.reserve_in_room(seat, &record.room_id).await {
             Err(error) if is_room_closed(&error) => Ok(None),
             found => found.map(Some).map_err(|error| refusal(&error)),
         }

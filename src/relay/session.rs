@@ -1,0 +1,96 @@
+//! A relayed player's session, as its gateway has it.
+
+use std::sync::{Arc, atomic::Ordering};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use tokio::sync::oneshot;
+
+use super::{
+    frame::{Entry, ToHost},
+    room_stream::{Answer, RelayedPlayer, RoomStream},
+};
+use crate::room::{PlayerMessage, SeatEnd, Session};
+
+/// A player in a room of another server. The room hears that the player is gone when this is dropped.
+pub(crate) struct RelayedSession {
+    pub(super) stream: Arc<RoomStream>,
+    /// The player's number on the stream.
+    pub(super) number: u32,
+    pub(super) player: Arc<RelayedPlayer>,
+}
+
+impl RelayedSession {
+    /// Asks the room to let the player in; `None` if its server is lost or the player's connection ends before the answer.
+    /// Without a `call` the gateway brings the player back, and still has messages to deliver after that end.
+    pub(super) async fn enter(&self, entry: Entry, call: Option<String>, reads_compact: bool) -> Option<Answer> {
+        let (player, has_call, (reply, answer)) = (self.number, call.is_some(), oneshot::channel());
+        *self.player.reply.lock() = Some(reply);
+        self.stream.send(ToHost::Enter { player, entry, call });
+        if reads_compact {
+            self.stream.send(ToHost::ReadsCompact { player });
+        }
+        tokio::select! {
+            biased;
+            answer = answer => answer.ok(),
+            _ = self.player.end.wait() => None,
+            () = self.player.connection.closed(), if has_call => None,
+        }
+    }
+}
+
+#[async_trait]
+impl Session for RelayedSession {
+    fn try_send(&self, message: PlayerMessage) -> Option<PlayerMessage> {
+        let text = Bytes::from(serde_json::to_vec(&message.content).ok()?);
+        let mut backlog = self.player.backlog.lock();
+        let number = backlog.say((text.clone(), message.memory))?;
+        self.player.timing.said(number);
+        self.stream.send(ToHost::Say { player: self.number, number, message: text });
+        None
+    }
+
+    async fn send(&self, message: PlayerMessage) -> Result<(), SeatEnd> {
+        self.try_send(message);
+        Ok(())
+    }
+
+    async fn leave(&self, _: &str) -> SeatEnd {
+        self.stream.send(ToHost::Leave { player: self.number });
+        self.ended().await
+    }
+
+    async fn ended(&self) -> SeatEnd {
+        *self.player.end.wait().await
+    }
+
+    fn has_unhandled(&self) -> bool {
+        !self.player.backlog.lock().is_empty()
+    }
+
+    async fn drained(&self) -> Option<SeatEnd> {
+        while self.has_unhandled() {
+            tokio::select! {
+                end = self.ended() => return Some(end),
+                () = self.player.handled.notified() => {}
+            }
+        }
+        None
+    }
+
+    fn take_unhandled(&self) -> Vec<PlayerMessage> {
+        let parse = |(text, memory): (Bytes, _)| Some(PlayerMessage::new(serde_json::from_slice(&text).ok()?, memory));
+        let rest = self.player.backlog.lock().take_rest();
+        rest.into_iter().filter_map(parse).collect()
+    }
+
+    fn set_reentering(&self, is_reentering: bool) {
+        self.player.is_reentering.store(is_reentering, Ordering::Release);
+    }
+}
+
+impl Drop for RelayedSession {
+    fn drop(&mut self) {
+        self.stream.leave(self.number);
+    }
+}

@@ -1,0 +1,145 @@
+//! The one loop that brings a player into a room: to join, to watch or to reconnect, here or on another server.
+//!
+//! `joins` and `returns` each make a single attempt. The player's gateway relays, and says how long its client can wait.
+
+use std::panic::AssertUnwindSafe;
+
+use futures_util::FutureExt;
+
+use super::{DistributedRoomManager, Inner, round::Round};
+use crate::{
+    adapter::Consistency,
+    model::{RoomId, RoomState},
+    room::{
+        JoinError, JoinOutcome,
+        entry_request::{Attempt, Entered, EntryRequest, Goal, NoGateway, PlayerGateway},
+    },
+};
+
+/// How many rooms may end before they let a player in.
+pub(super) const ATTEMPTS: usize = 4;
+/// How many times another server may say that the room has moved on.
+const HOPS_MAX: usize = 7;
+
+impl DistributedRoomManager {
+    /// Gets a player a seat, a redirect or a refusal. Only a reconnect or a watcher's request may be cancelled.
+    pub(crate) async fn enter(
+        &self,
+        mut request: EntryRequest,
+        gateway: &mut dyn PlayerGateway,
+    ) -> Result<Entered, JoinError> {
+        let (inner, mut round, mut hops) = (&self.inner, None, 0);
+        loop {
+            let (error, may_wait) = match self.attempt(&mut request, &mut round, gateway).await {
+                Ok(Attempt::Entered(entered)) => return Ok(entered),
+                Ok(Attempt::RoomEnded(_)) => continue,
+                Ok(Attempt::Elsewhere(redirect)) => {
+                    request.aim_at(redirect.room_id, redirect.reservation);
+                    hops += 1;
+                    if hops < HOPS_MAX {
+                        continue;
+                    }
+                    (JoinError::Unavailable("the room is moving: try again".to_owned()), !request.is_join_call())
+                }
+                Ok(Attempt::NotReached(redirect)) => {
+                    let server = redirect.server_id.map_or(redirect.address, |server_id| server_id.to_string());
+                    request.aim_at(redirect.room_id, redirect.reservation);
+                    (
+                        JoinError::Unavailable(format!("server {server} has the room and does not answer: try again")),
+                        true,
+                    )
+                }
+                Err(JoinError::Refused { room_id, reason }) => {
+                    let Goal::Join(join) = &mut request.goal else {
+                        return Err(JoinError::Refused { room_id, reason });
+                    };
+                    let other = inner.other_room(join, &room_id).await.ok_or(JoinError::Refused { room_id, reason })?;
+                    request.aim_at(other, None);
+                    continue;
+                }
+                Err(error @ JoinError::Unavailable(_)) if request.is_join_call() => {
+                    let room_id = request.room_id();
+                    (error, inner.state_of(room_id.as_ref()).await == Some(RoomState::Orphaned))
+                }
+                Err(error @ JoinError::Unavailable(_)) => (error, true),
+                Err(error) => return Err(error),
+            };
+            let Some(room_id) = request.room_id().filter(|_| may_wait) else { return Err(error) };
+            if !gateway.wait_to_retry(&room_id).await {
+                return Err(error);
+            }
+            if request.is_join_call() && inner.state_of(Some(&room_id)).await.is_none() {
+                request.start_over();
+            }
+        }
+    }
+
+    /// The same without a gateway, in a task of its own: it completes even if this future is dropped.
+    pub(super) async fn enter_to_the_end(&self, request: EntryRequest) -> Result<JoinOutcome, JoinError> {
+        let manager = self.clone();
+        let task = self.inner.tasks.spawn(async move { manager.enter(request, &mut NoGateway).await });
+        match task.await.map_err(|error| JoinError::Internal(format!("the task of the join failed: {error}")))?? {
+            Entered::Seated(joined, _) => Ok(JoinOutcome::Joined(joined)),
+            Entered::Redirected(redirect) => Ok(JoinOutcome::Redirect(redirect)),
+        }
+    }
+
+    /// One attempt: by the shortcut to a distant room if that works, otherwise here, and then at the server of a redirect.
+    async fn attempt(
+        &self,
+        request: &mut EntryRequest,
+        round: &mut Option<Round>,
+        gateway: &mut dyn PlayerGateway,
+    ) -> Result<Attempt, JoinError> {
+        let inner = &self.inner;
+        if round.is_none()
+            && let Some(attempt) = inner.try_shortcut(request, gateway).await
+        {
+            return attempt;
+        }
+        // A stop waits for it. Routers and adapters may be the game's own, so it may panic.
+        let here = inner.tasks.track_future(AssertUnwindSafe(self.attempt_here(request, round)).catch_unwind()).await;
+        let redirect = match here.unwrap_or_else(|_| Err(JoinError::Internal("the join has panicked".to_owned()))) {
+            Ok(Attempt::Entered(Entered::Redirected(redirect))) => redirect,
+            Err(error @ JoinError::NotFound(_)) if request.is_join_call() => match request.room_id() {
+                Some(room_id) => gateway.appeal(&room_id).await.ok_or(error)?,
+                None => return Err(error),
+            },
+            attempt => return attempt,
+        };
+        gateway.relay(&mut request.goal, redirect).await
+    }
+
+    /// Leaves a round in `kept` if, and only if, a room has ended and another attempt is to follow.
+    async fn attempt_here(&self, request: &mut EntryRequest, kept: &mut Option<Round>) -> Result<Attempt, JoinError> {
+        let (inner, EntryRequest { goal, player, .. }) = (&self.inner, request);
+        let mut round = match kept.take() {
+            Some(round) => round,
+            None => inner.begin_round(goal).await?,
+        };
+        let attempt = match goal {
+            Goal::Join(join) if join.request.watches => self.try_watch(join, player, &round.server).await,
+            Goal::Join(join) => self.try_join(join, player, &mut round).await,
+            Goal::Reconnect { token, unreachable } => {
+                self.try_reconnect(token, unreachable.as_deref(), player, &round).await
+            }
+        };
+        round.attempts += 1;
+        let attempt = match attempt {
+            Ok(Attempt::RoomEnded(_)) if round.attempts < ATTEMPTS => {
+                *kept = Some(round);
+                return attempt;
+            }
+            Ok(Attempt::RoomEnded(error)) => Err(error),
+            attempt => attempt,
+        };
+        inner.end_round(round, matches!(attempt, Err(JoinError::Refused { .. }))).await;
+        attempt
+    }
+}
+
+impl Inner {
+    async fn state_of(&self, room_id: Option<&RoomId>) -> Option<RoomState> {
+        Some(self.adapter.room(room_id?, Consistency::Local).await.ok()??.state)
+    }
+}
