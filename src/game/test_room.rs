@@ -345,7 +345,7 @@ impl<R: Room> TestRoom<R> {
                     }
                 }
                 // The room itself knows its changes already, and there is no other room to send anything to.
-                Effect::Update(_) | Effect::Errand(_) | Effect::SaveAgain => {}
+                Effect::Update(_) | Effect::SendToRoom(_) | Effect::SaveAgain => {}
             }
         }
         if self.do_work() {

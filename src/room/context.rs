@@ -11,7 +11,7 @@ use super::{
     actor::is_loss,
     config::check_metadata,
     core::RoomCore,
-    effect::{Effect, Effects, Errand, HookWork, Problem},
+    effect::{Effect, Effects, HookWork, MessageToRoom, Problem},
     message::{binary_message, check_relayable, game_message, short_name},
     saver::Saver,
 };
@@ -198,7 +198,7 @@ impl RoomContext {
                 report_unsent(&effects, &room_id, &message_type, &error);
             }
         };
-        self.effect(Effect::Errand(Errand { to, send: Box::pin(send) }));
+        self.effect(Effect::SendToRoom(MessageToRoom { to, send: Box::pin(send) }));
     }
 
     /// What the program has given all rooms with [`share`](super::DistributedRoomManager::share), such as a database.

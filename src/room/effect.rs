@@ -28,7 +28,7 @@ pub(crate) enum Effect {
     /// Something is done beside the room.
     Work(HookWork),
     /// A message goes to another room, even if this one has ended.
-    Errand(Errand),
+    SendToRoom(MessageToRoom),
     /// The room's author is told of a problem.
     Report(Problem, RoomError),
     /// The backend has lost the last snapshot.
@@ -104,13 +104,13 @@ impl fmt::Debug for HookWork {
 }
 
 /// A message to another room, whose outcome the sender does not need.
-pub(crate) struct Errand {
+pub(crate) struct MessageToRoom {
     pub(crate) to: RoomId,
     pub(crate) send: BoxFuture<'static, ()>,
 }
 
-impl fmt::Debug for Errand {
+impl fmt::Debug for MessageToRoom {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Errand").field("to", &self.to).finish_non_exhaustive()
+        f.debug_struct("MessageToRoom").field("to", &self.to).finish_non_exhaustive()
     }
 }

@@ -9,7 +9,7 @@
 //! | a player's time in a room, and what is sent again after a move | `session`, `player_message` |
 //! | moves to another server | `migration` |
 //! | the built-in room | `relay` |
-//! | hooks that panic | `actor::panicked`, `restarts` |
+//! | hooks that panic | `actor::after_panic`, `restarts` |
 //! | what keeps a crowd of rooms from filling consensus or the log | `turns`, `releases`, `tally` |
 
 mod actor;

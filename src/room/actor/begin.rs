@@ -45,15 +45,15 @@ impl RoomActor {
     pub(super) async fn begin(&mut self, start: Start) -> Result<(), Ended> {
         self.wait_for_lease().await?;
         self.core().outbox.cork();
-        let mut stop = self.inlets.stop.clone();
+        let mut stop = self.receivers.stop.clone();
         let made = tokio::select! {
             made = self.create_or_restore(start) => made,
             // A room that has not started yet has nothing to save.
             stop = wait_for_stop(&mut stop) => Err(stop.into()),
         };
         made?;
-        while let Ok(effect) = self.inlets.effects.try_recv() {
-            self.carry_out(effect).await;
+        while let Ok(effect) = self.receivers.effects.try_recv() {
+            self.apply_effect(effect).await;
         }
         if let Some(ended) = self.ending.take() {
             return Err(ended);
@@ -157,7 +157,7 @@ impl RoomActor {
 
     async fn mark_live(&mut self, update: RoomUpdate) -> Result<(), Ended> {
         let (adapter, room) = (std::sync::Arc::clone(&self.services.adapter), self.core().room_epoch());
-        let mut stop = self.inlets.stop.clone();
+        let mut stop = self.receivers.stop.clone();
         let declared = tokio::select! {
             declared = retried(|| adapter.update_room(&room, update.clone())) => declared,
             stop = wait_for_stop(&mut stop) => return Err(stop.into()),

@@ -5,7 +5,7 @@ use std::fmt;
 use serde_json::Value;
 use tokio::sync::oneshot;
 
-use super::departing::MoveOrder;
+use super::move_out::MoveOrder;
 use crate::{
     model::{PlayerId, SeatId},
     room::{
@@ -38,7 +38,7 @@ pub(crate) enum RoomCommand {
     /// Save the state now.
     Save { reply: oneshot::Sender<Result<u64, RoomError>> },
     /// Move to another server.
-    Depart(Box<MoveOrder>),
+    MoveOut(Box<MoveOrder>),
 }
 
 /// By whom a player leaves.
@@ -98,7 +98,7 @@ impl fmt::Debug for RoomCommand {
             Self::Forwarded(_) => "Forwarded",
             Self::Settle { .. } => "Settle",
             Self::Save { .. } => "Save",
-            Self::Depart(_) => "Depart",
+            Self::MoveOut(_) => "MoveOut",
         })
     }
 }

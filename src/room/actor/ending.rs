@@ -53,7 +53,7 @@ impl RoomActor {
             Ended::Disposed(reason) => {
                 self.show_last_state().await;
                 self.call_last_hooks(reason, false).await;
-                self.begin_last_errands();
+                self.send_last_room_messages();
                 self.unregister(reason).await;
             }
             Ended::Failed(reason) => {
@@ -77,9 +77,9 @@ impl RoomActor {
 
     /// Gives the messages that the room has not come to back to those who can send them elsewhere.
     async fn return_messages(&mut self) {
-        self.inlets.mailbox.close();
+        self.receivers.mailbox.close();
         // Waits for those that are just being sent.
-        while let Some(command) = self.inlets.mailbox.recv().await {
+        while let Some(command) = self.receivers.mailbox.recv().await {
             if let RoomCommand::Message { message, .. } = command {
                 message.give_back();
             }

@@ -19,8 +19,8 @@ use crate::{
 
 impl RoomActor {
     /// A player joins. In the registry its seat is joined already.
-    pub(super) async fn join(&mut self, arrival: PlayerJoin) {
-        let PlayerJoin { player_id, data, entry } = arrival;
+    pub(super) async fn join(&mut self, join: PlayerJoin) {
+        let PlayerJoin { player_id, data, entry } = join;
         // If the player still has an older seat here, it left without notice and has joined again.
         self.leave(&player_id, Leaver::Newcomer(entry.connection.id()), "joined again").await;
         let player = self.add_player(player_id, entry.seat_id, data, &entry);

@@ -11,23 +11,23 @@
 //! do not block the loop: they run as *work*, and their answers come back as items of the same loop.
 //! The lease is checked before each item, and again before messages are sent to players.
 
-mod arriving;
+mod after_panic;
 mod begin;
 mod command;
-mod departing;
 mod ending;
-mod errands;
 mod errors;
 mod event_order;
 mod guard;
 mod joining;
 mod leaving;
 mod lost_room;
-mod panicked;
+mod move_in;
+mod move_out;
+mod patches;
+mod room_messages;
 mod saving_first;
-mod showing;
+mod spectators;
 mod timers;
-mod watching;
 mod work;
 
 use std::{
@@ -42,15 +42,15 @@ use tokio::{
     time::Instant,
 };
 
-pub(crate) use arriving::{FormerOwner, leave_to_others};
 pub(crate) use begin::Start;
 pub(crate) use command::{Leaver, PlayerJoin, Return, RoomCommand, SeatEntry, Stop};
-pub(crate) use departing::MoveOrder;
-use errands::Errands;
 use event_order::EventOrder;
 use guard::{HookOf, guard};
+pub(crate) use move_in::{FormerOwner, leave_to_others};
+pub(crate) use move_out::MoveOrder;
+use patches::PatchSchedule;
+use room_messages::RoomMessages;
 use saving_first::SavingFirst;
-use showing::Showing;
 use timers::{Timer, Timers};
 use work::Done;
 pub(crate) use work::is_loss;
@@ -83,9 +83,9 @@ pub(crate) struct RoomActor {
     context: RoomContext,
     handle: RoomHandle,
     services: Arc<Services>,
-    inlets: RoomReceivers,
+    receivers: RoomReceivers,
     timers: Timers,
-    showing: Showing,
+    patch_schedule: PatchSchedule,
     event_order: EventOrder,
     saving_first: SavingFirst,
     /// Calls to the registry and work of hooks under way, and connections that may close.
@@ -98,10 +98,10 @@ pub(crate) struct RoomActor {
     update: RoomUpdate,
     /// Whether it is locked for everybody outside: without what a hook has asked for and is not let out yet.
     is_locked: bool,
-    errands: Errands,
+    room_messages: RoomMessages,
     pending: Pending,
     /// A move that waits until the work of the hooks is done.
-    departure: Option<MoveOrder>,
+    postponed_move: Option<MoveOrder>,
     /// Not disposed of while empty, because it still waits for its first player.
     keeps_empty: bool,
     /// Until then a restored room may be empty, so that players without a kept seat can find it again too.
@@ -144,10 +144,10 @@ impl RoomActor {
         context: RoomContext,
         handle: RoomHandle,
         services: Arc<Services>,
-        inlets: RoomReceivers,
+        receivers: RoomReceivers,
     ) -> Self {
         let timers = Timers::new(handle.core().config.tick_rate, services.snapshot_interval);
-        let showing = Showing::new(room.shows_state(), &handle.core().config);
+        let patch_schedule = PatchSchedule::new(room.shows_state(), &handle.core().config);
         if room.shows_state() {
             handle.core().outbox.set_awaiting_state(false);
         }
@@ -157,9 +157,9 @@ impl RoomActor {
             context,
             handle,
             services,
-            inlets,
+            receivers,
             timers,
-            showing,
+            patch_schedule,
             event_order: EventOrder::default(),
             saving_first: SavingFirst::default(),
             work: FuturesUnordered::new(),
@@ -167,9 +167,9 @@ impl RoomActor {
             returning: BTreeSet::new(),
             update: RoomUpdate::default(),
             is_locked,
-            errands: Errands::default(),
+            room_messages: RoomMessages::default(),
             pending: Pending::default(),
-            departure: None,
+            postponed_move: None,
             keeps_empty: false,
             kept_until: None,
             ending: None,
@@ -192,14 +192,14 @@ impl RoomActor {
     async fn serve(&mut self, is_new: bool) -> Ended {
         self.timers.start(is_new);
         // One future for the whole time: to ask anew each time takes longer than most hooks.
-        let mut stop = self.inlets.stop.clone();
+        let mut stop = self.receivers.stop.clone();
         let mut stopped = pin!(wait_for_stop(&mut stop));
         loop {
             if let Err(ended) = self.finish_hook().await {
                 return ended;
             }
-            if let Some(departure) = self.due_departure() {
-                Box::pin(self.depart(departure)).await;
+            if let Some(order) = self.due_move() {
+                Box::pin(self.move_out(order)).await;
                 continue;
             }
             let item = self.next(stopped.as_mut()).await;
@@ -218,8 +218,8 @@ impl RoomActor {
     async fn finish(&mut self, stop: Stop) -> Ended {
         if stop == Stop::Park {
             // Commands from before the stop still count; new ones are refused.
-            self.inlets.mailbox.close();
-            while let Some(command) = self.inlets.mailbox.recv().await {
+            self.receivers.mailbox.close();
+            while let Some(command) = self.receivers.mailbox.recv().await {
                 if let Err(ended) = self.wait_for_lease().await {
                     return ended;
                 }
@@ -229,7 +229,7 @@ impl RoomActor {
                     return ended;
                 }
             }
-            if let Err(error) = self.quiesce(Instant::now() + self.services.work_patience).await {
+            if let Err(error) = self.wait_until_idle(Instant::now() + self.services.work_patience).await {
                 if let Some(ended) = self.ending.take() {
                     return ended;
                 }
@@ -244,8 +244,8 @@ impl RoomActor {
         if let Some(panicked) = self.ending.take_if(|ended| matches!(ended, Ended::Panicked(_))) {
             return Err(panicked);
         }
-        while let Ok(effect) = self.inlets.effects.try_recv() {
-            self.carry_out(effect).await;
+        while let Ok(effect) = self.receivers.effects.try_recv() {
+            self.apply_effect(effect).await;
         }
         if let Some(ended) = self.ending.take() {
             return Err(ended);
@@ -283,7 +283,7 @@ impl RoomActor {
         let mut stood_still = false;
         loop {
             // A server that has registered again has a new lease, but no longer its old rooms.
-            if let Some(stop @ Stop::Abandon(_)) = &*self.inlets.stop.borrow() {
+            if let Some(stop @ Stop::Abandon(_)) = &*self.receivers.stop.borrow() {
                 return Err(stop.clone().into());
             }
             if self.services.lease.may_act() {
@@ -295,7 +295,7 @@ impl RoomActor {
             stood_still = true;
             tokio::select! {
                 () = self.services.lease.renewed() => {}
-                stop = wait_for_abandon(&mut self.inlets.stop) => return Err(stop.into()),
+                stop = wait_for_abandon(&mut self.receivers.stop) => return Err(stop.into()),
             }
         }
     }
@@ -307,7 +307,7 @@ impl RoomActor {
         self.timers.grace =
             self.away.iter().filter(|(seat, _)| !self.returning.contains(seat)).map(|(_, due)| *due).min();
         let may_go_on = !self.waits_for_save();
-        let RoomReceivers { mailbox, effects, stop: _ } = &mut self.inlets;
+        let RoomReceivers { mailbox, effects, stop: _ } = &mut self.receivers;
         let item = tokio::select! {
             biased;
             stop = stopped => Item::Stop(stop),
@@ -330,20 +330,20 @@ impl RoomActor {
     async fn handle_item(&mut self, item: Item) {
         match item {
             Item::Stop(stop) => self.ending = Some(stop.into()),
-            Item::Effect(effect) => self.carry_out(effect).await,
+            Item::Effect(effect) => self.apply_effect(effect).await,
             Item::Done(done) => Box::pin(self.handle_done(done)).await,
             Item::Timer(Timer::Tick) => {
                 let dt = self.timers.since_last_tick();
                 let outcome =
                     guard(HookOf(self.handle.room_type(), "on_tick"), self.room.on_tick(&mut self.context, dt)).await;
-                self.showing.ticked();
+                self.patch_schedule.ticked();
                 self.check(outcome).await;
             }
             Item::Timer(Timer::Snapshot) => self.save_if_changed().await,
             Item::Timer(Timer::Grace) => self.remove_expired().await,
             Item::Timer(Timer::Vacancy) => self.ask_vacancy(),
             // After each item the state is shown and messages are sent, if it is time.
-            Item::Timer(Timer::Show | Timer::Flush) => {}
+            Item::Timer(Timer::Patch | Timer::Flush) => {}
             Item::Command(command) => self.handle_command(command).await,
         }
     }
@@ -354,8 +354,8 @@ impl RoomActor {
             self.flush_events().await;
         }
         match command {
-            RoomCommand::Join(arrival) => self.join(*arrival).await,
-            RoomCommand::Watch(arrival) => self.let_watch(*arrival),
+            RoomCommand::Join(join) => self.join(*join).await,
+            RoomCommand::Watch(join) => self.let_watch(*join),
             RoomCommand::Reconnect(back) => self.ask_reconnect(*back),
             RoomCommand::Disconnected { player_id, connection } => self.disconnected(&player_id, connection).await,
             RoomCommand::Leave { player_id, leaver, reason, done } => {
@@ -378,7 +378,7 @@ impl RoomActor {
                 let _ = reply.send(outcome);
             }
             // In a box, as in `run`.
-            RoomCommand::Depart(departure) => Box::pin(self.depart(*departure)).await,
+            RoomCommand::MoveOut(order) => Box::pin(self.move_out(*order)).await,
         }
     }
 
@@ -398,7 +398,7 @@ impl RoomActor {
         self.check(outcome).await;
     }
 
-    async fn carry_out(&mut self, effect: Effect) {
+    async fn apply_effect(&mut self, effect: Effect) {
         match effect {
             Effect::Remove { player_id, reason } => {
                 self.dismiss_watching(&player_id, &reason);
@@ -412,7 +412,7 @@ impl RoomActor {
             }
             Effect::Save => self.saving_first.is_wanted = true,
             Effect::Work(work) => self.saving_first.asked.work.push(work),
-            Effect::Errand(errand) => self.saving_first.asked.errands.push(errand),
+            Effect::SendToRoom(message) => self.saving_first.asked.room_messages.push(message),
             Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
             Effect::Report(_, error) => self.check(Err(error)).await,
             Effect::SaveAgain => self.save_again().await,

@@ -24,7 +24,7 @@ use crate::{
     room::{
         Player, RoomError,
         core::Ended,
-        effect::{Effect, Errand, HookWork, Problem},
+        effect::{Effect, HookWork, MessageToRoom, Problem},
         saver::UnsavedSnapshot,
     },
     util::log_limit::log_limited,
@@ -59,7 +59,7 @@ pub(super) struct Asked {
     /// Its outcome comes back to the room.
     pub(super) work: Vec<HookWork>,
     /// Messages to other rooms, sent whatever becomes of this one.
-    pub(super) errands: Vec<Errand>,
+    pub(super) room_messages: Vec<MessageToRoom>,
     /// Changes of the room's record.
     pub(super) update: RoomUpdate,
 }
@@ -67,7 +67,7 @@ pub(super) struct Asked {
 impl Asked {
     fn add(&mut self, newer: Self) {
         self.work.extend(newer.work);
-        self.errands.extend(newer.errands);
+        self.room_messages.extend(newer.room_messages);
         self.update = merged(std::mem::take(&mut self.update), newer.update);
     }
 }
@@ -223,7 +223,7 @@ impl RoomActor {
 
     fn begin_asked(&mut self, asked: Asked) {
         self.change_record(asked.update);
-        self.errands.begin(asked.errands, &self.handle.core().effects);
+        self.room_messages.send(asked.room_messages, &self.handle.core().effects);
         for work in asked.work {
             self.begin_work(work);
         }
@@ -236,10 +236,10 @@ impl RoomActor {
     }
 
     /// Sends what the room's last hooks had to say to other rooms. Nothing else that they have asked for matters any more.
-    pub(super) fn begin_last_errands(&mut self) {
-        while let Ok(effect) = self.inlets.effects.try_recv() {
+    pub(super) fn send_last_room_messages(&mut self) {
+        while let Ok(effect) = self.receivers.effects.try_recv() {
             match effect {
-                Effect::Errand(errand) => self.saving_first.asked.errands.push(errand),
+                Effect::SendToRoom(message) => self.saving_first.asked.room_messages.push(message),
                 Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
                 Effect::Report(_, error) => {
                     log_limited!(warn, room = %self.core().room_id, %error, "a room's last hooks failed");
@@ -247,7 +247,8 @@ impl RoomActor {
                 _ => {}
             }
         }
-        self.errands.begin(std::mem::take(&mut self.saving_first.asked.errands), &self.handle.core().effects);
+        self.room_messages
+            .send(std::mem::take(&mut self.saving_first.asked.room_messages), &self.handle.core().effects);
     }
 
     /// Gives the saves that are under way some time, before the room ends for good.

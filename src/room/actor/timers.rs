@@ -23,7 +23,7 @@ pub(super) enum Timer {
     /// The room may be empty.
     Vacancy,
     /// Players may be shown what has changed.
-    Show,
+    Patch,
     /// Messages have waited for others long enough.
     Flush,
 }
@@ -40,7 +40,7 @@ pub(super) struct Timers {
     /// When to ask whether every seat is free.
     pub(super) vacancy: Option<Instant>,
     /// When to show players what has changed.
-    pub(super) show: Option<Instant>,
+    pub(super) patch: Option<Instant>,
     /// When to send the messages that wait for others.
     pub(super) flush: Option<Instant>,
     tick_period: Option<Duration>,
@@ -56,7 +56,7 @@ impl Timers {
             saves_soon: false,
             grace: None,
             vacancy: None,
-            show: None,
+            patch: None,
             flush: None,
             tick_period: (tick_rate > 0).then(|| Duration::from_secs(1) / tick_rate.max(1)),
             snapshot_period: (!snapshot_interval.is_zero()).then_some(snapshot_interval),
@@ -113,7 +113,7 @@ impl Timers {
             }
             () = until(self.grace) => Timer::Grace,
             () = until(self.vacancy) => Timer::Vacancy,
-            () = until(self.show) => Timer::Show,
+            () = until(self.patch) => Timer::Patch,
             () = until(self.flush) => Timer::Flush,
         }
     }

@@ -76,7 +76,7 @@ impl Inner {
         let handle = RoomHandle::new(Arc::clone(&core), mailbox_sender, Arc::new(stop_sender));
         let saver = Saver::new(Arc::clone(&services.adapter), record.snapshot_version);
         let context = RoomContext::new(Arc::clone(&core), saver);
-        let inlets = RoomReceivers { mailbox, effects, stop };
+        let receivers = RoomReceivers { mailbox, effects, stop };
         let start = how_to_start(record);
         let exit = ExitGuard { table: Arc::clone(&self.table), core };
         let task_handle = handle.clone();
@@ -103,7 +103,7 @@ impl Inner {
                 }
                 return;
             };
-            RoomActor::new(room, context, task_handle, services, inlets).run(start).await;
+            RoomActor::new(room, context, task_handle, services, receivers).run(start).await;
             let starts_again = matches!(exit.core.ended.get(), Some(Ended::Panicked(_)));
             let is_orderly = matches!(exit.core.ended.get(), Some(Ended::Disposed(_) | Ended::Moved(_)));
             drop(exit);

@@ -46,8 +46,8 @@ impl Inner {
         let deadline = Instant::now() + self.options.migration_timeout;
         let players = room.player_count();
         let (reply, answer) = oneshot::channel();
-        let departure = Box::new(MoveOrder { server, target: target.clone(), deadline, insists_at: None, reply });
-        let ordered = timeout_at(deadline, room.command(RoomCommand::Depart(departure))).await;
+        let order = Box::new(MoveOrder { server, target: target.clone(), deadline, forced_at: None, reply });
+        let ordered = timeout_at(deadline, room.command(RoomCommand::MoveOut(order))).await;
         ordered.map_err(|_| too_late())?.map_err(|_| not_here())?;
         let answer = timeout_at(deadline + MARGIN, answer).await.map_err(|_| too_late())?;
         let frozen = answer.map_err(|_| not_here())??;

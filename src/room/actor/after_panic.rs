@@ -11,8 +11,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{
     RoomActor, Stop,
-    arriving::park_failed,
     begin::MOVE_GRACE,
+    move_in::park_failed,
     saving_first::LAST_MAX,
     wait_for_stop,
     work::{Done, Vacancy, is_vacant, merged},
@@ -29,7 +29,7 @@ impl RoomActor {
         self.core().outbox.drop_held();
         self.finish_writing().await;
         self.core().lock(self.is_locked);
-        if !self.context.saver.has_saved() || self.is_deserted().await {
+        if !self.context.saver.has_saved() || self.is_unused().await {
             return Ended::Disposed(reason);
         }
         let Some(pause) = self.services.restarts.admit(&self.core().room_id, Instant::now()) else {
@@ -41,7 +41,7 @@ impl RoomActor {
         };
         tokio::select! {
             biased;
-            stop = wait_for_stop(&mut self.inlets.stop) => return match stop {
+            stop = wait_for_stop(&mut self.receivers.stop) => return match stop {
                 Stop::Park => self.give_up().await,
                 stop => stop.into(),
             },
@@ -62,7 +62,7 @@ impl RoomActor {
     }
 
     /// Whether nobody would miss the room: it would have ended soon.
-    async fn is_deserted(&mut self) -> bool {
+    async fn is_unused(&mut self) -> bool {
         let waits = self.keeps_empty || self.kept_until.is_some_and(|until| until > Instant::now());
         if waits || !self.core().config.auto_dispose || self.core().player_count() > 0 {
             return false;

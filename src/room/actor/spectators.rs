@@ -5,8 +5,8 @@ use crate::room::{JoinError, JoinedRoom, Player, core::Ended, message::left_mess
 
 impl RoomActor {
     /// Lets somebody watch, if there is a place.
-    pub(super) fn let_watch(&mut self, arrival: PlayerJoin) {
-        let PlayerJoin { player_id, data, entry } = arrival;
+    pub(super) fn let_watch(&mut self, join: PlayerJoin) {
+        let PlayerJoin { player_id, data, entry } = join;
         let SeatEntry { seat_id, connection, respond, reply, .. } = entry;
         let core = self.handle.core();
         let identity = Identity { id: player_id.clone(), room_id: core.room_id.clone(), seat_id, data };

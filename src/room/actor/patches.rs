@@ -13,7 +13,7 @@ use crate::room::{Problem, RoomConfig};
 
 /// When the state is shown next.
 #[derive(Debug)]
-pub(super) enum Showing {
+pub(super) enum PatchSchedule {
     /// The room shows none.
     Never,
     /// After every so many ticks, since that is when things move.
@@ -22,7 +22,7 @@ pub(super) enum Showing {
     From { every: Duration, next: Instant },
 }
 
-impl Showing {
+impl PatchSchedule {
     pub(super) fn new(shows_state: bool, config: &RoomConfig) -> Self {
         let rate = config.patch_rate.max(1);
         if !shows_state {
@@ -66,16 +66,16 @@ impl Showing {
 impl RoomActor {
     /// Shows players what the last hooks have changed, if it is time. The messages are held back like those of a hook.
     pub(super) async fn show_state(&mut self) {
-        if matches!(self.showing, Showing::Never) {
+        if matches!(self.patch_schedule, PatchSchedule::Never) {
             return;
         }
-        self.timers.show = None;
+        self.timers.patch = None;
         if !self.saving_first.can_show() {
             // The answer of the save leads here again.
             return self.core().outbox.set_awaiting_state(true);
         }
         let now = Instant::now();
-        if self.showing.is_due(now, &mut self.timers.show) {
+        if self.patch_schedule.is_due(now, &mut self.timers.patch) {
             self.show_now().await;
         } else if !self.core().outbox.has_events() {
             self.release_events();
@@ -91,7 +91,7 @@ impl RoomActor {
         self.saving_first.is_fresh
             || self.saving_first.is_shown_anew
             || self.core().is_moving()
-            || self.inlets.mailbox.is_closed()
+            || self.receivers.mailbox.is_closed()
             || self.core().outbox.is_full()
     }
 
@@ -101,7 +101,7 @@ impl RoomActor {
             match self.event_order.next_step(now) {
                 Step::Show => return self.show_now().await,
                 Step::WaitUntil(time) => {
-                    self.timers.show = Some(self.timers.show.map_or(time, |patch| patch.min(time)));
+                    self.timers.patch = Some(self.timers.patch.map_or(time, |patch| patch.min(time)));
                     return self.core().outbox.set_awaiting_state(true);
                 }
                 Step::Compare => {}
@@ -160,20 +160,20 @@ mod tests {
     fn a_room_with_ticks_shows_its_state_after_them_and_any_other_at_its_rate() {
         let now = Instant::now();
         let mut timer = None;
-        let mut ticking = Showing::new(true, &RoomConfig::new().tick_rate(50));
+        let mut ticking = PatchSchedule::new(true, &RoomConfig::new().tick_rate(50));
         let shown = (0..9).filter(|_| {
             ticking.ticked();
             ticking.is_due(now, &mut timer)
         });
         assert_eq!((shown.count(), timer), (3, None), "each third tick: 17 times a second, not more than 20");
 
-        let mut calm = Showing::new(true, &RoomConfig::new());
+        let mut calm = PatchSchedule::new(true, &RoomConfig::new());
         let later = Instant::now();
         assert!(calm.is_due(later, &mut timer), "at once after a quiet time");
         assert!(!calm.is_due(later, &mut timer));
         let next = timer.expect("it will be shown");
         assert_eq!(next - later, Duration::from_millis(50));
         assert!(calm.is_due(next, &mut timer) && timer.is_none());
-        assert!(!Showing::new(false, &RoomConfig::new()).is_due(later, &mut timer));
+        assert!(!PatchSchedule::new(false, &RoomConfig::new()).is_due(later, &mut timer));
     }
 }

@@ -33,7 +33,7 @@ use crate::{
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a frozen room waits for what it has begun. If the work of its hooks takes longer, it goes on and moves afterwards.
 const FROZEN_FOR_WORK_MAX: Duration = Duration::from_millis(500);
-/// The same for the one attempt in the midst of the time, for rooms whose hooks always have work under way.
+/// The same for the one attempt halfway to the deadline, for rooms whose hooks always have work under way.
 const FROZEN_AT_LAST_MAX: Duration = Duration::from_secs(2);
 
 /// A request to move a room to another server.
@@ -44,44 +44,43 @@ pub(crate) struct MoveOrder {
     /// After it the room continues here, if it still can.
     pub(crate) deadline: Instant,
     /// When the room freezes whatever is under way; set once it went on for that.
-    pub(crate) insists_at: Option<Instant>,
+    pub(crate) forced_at: Option<Instant>,
     pub(crate) reply: oneshot::Sender<Result<Duration, MigrationError>>,
 }
 
 impl MoveOrder {
-    fn insists(&self) -> bool {
-        self.insists_at.is_some_and(|at| at <= Instant::now())
+    fn is_forced(&self) -> bool {
+        self.forced_at.is_some_and(|at| at <= Instant::now())
     }
 }
 
 impl RoomActor {
     /// The order to move that has waited for what was under way, once nothing is, or it has waited for long.
-    pub(super) fn due_departure(&mut self) -> Option<MoveOrder> {
+    pub(super) fn due_move(&mut self) -> Option<MoveOrder> {
         let is_idle = !self.pending.any() && !self.saving_first.is_saving();
-        self.departure.take_if(|departure| is_idle || departure.insists())
+        self.postponed_move.take_if(|order| is_idle || order.is_forced())
     }
 
     /// Moves the room; returns when it is decided where the room continues, or that it moves later.
-    pub(super) async fn depart(&mut self, mut departure: MoveOrder) {
+    pub(super) async fn move_out(&mut self, mut order: MoveOrder) {
         let frozen = Instant::now();
-        if departure.deadline <= frozen {
-            let _ = departure.reply.send(Err(MigrationError::TimedOut(self.core().room_id.clone())));
+        if order.deadline <= frozen {
+            let _ = order.reply.send(Err(MigrationError::TimedOut(self.core().room_id.clone())));
             return;
         }
-        if departure.reply.is_closed() {
+        if order.reply.is_closed() {
             return;
         }
-        let insists = departure.insists();
+        let is_forced = order.is_forced();
         self.core().set_moving(true);
-        let outcome = self.hand_over(&departure).await;
+        let outcome = self.hand_over(&order).await;
         self.core().set_moving(false);
         self.timers.go_on();
         let now = Instant::now();
-        if matches!(outcome, Err(MigrationError::TimedOut(_))) && now < departure.deadline {
-            let midst = now + (departure.deadline - now) / 2;
-            departure.insists_at =
-                Some(if insists { departure.deadline } else { departure.insists_at.unwrap_or(midst) });
-            self.departure = Some(departure);
+        if matches!(outcome, Err(MigrationError::TimedOut(_))) && now < order.deadline {
+            let halfway = now + (order.deadline - now) / 2;
+            order.forced_at = Some(if is_forced { order.deadline } else { order.forced_at.unwrap_or(halfway) });
+            self.postponed_move = Some(order);
             return;
         }
         let outcome = outcome.map(|owner| {
@@ -89,23 +88,23 @@ impl RoomActor {
             frozen.elapsed()
         });
         // The caller may have stopped waiting.
-        let _ = departure.reply.send(outcome);
+        let _ = order.reply.send(outcome);
     }
 
-    async fn hand_over(&mut self, departure: &MoveOrder) -> Result<RoomRegistration, MigrationError> {
-        let limit = if departure.insists() { FROZEN_AT_LAST_MAX } else { FROZEN_FOR_WORK_MAX };
-        self.quiesce(departure.deadline.min(Instant::now() + limit)).await?;
+    async fn hand_over(&mut self, order: &MoveOrder) -> Result<RoomRegistration, MigrationError> {
+        let limit = if order.is_forced() { FROZEN_AT_LAST_MAX } else { FROZEN_FOR_WORK_MAX };
+        self.wait_until_idle(order.deadline.min(Instant::now() + limit)).await?;
         crash_point("migration::frozen").await;
         let version = self.save_now().await.map_err(|error| self.not_saved(error))?;
         crash_point("migration::saved").await;
         let offered = self.core().room_epoch();
-        self.offer(departure, &offered, version).await?;
+        self.offer(order, &offered, version).await?;
         crash_point("migration::offered").await;
-        self.await_outcome(departure, &offered, version).await
+        self.await_outcome(order, &offered, version).await
     }
 
     /// Waits for the calls to the registry that are under way, so that none of them comes after the offer.
-    pub(super) async fn quiesce(&mut self, deadline: Instant) -> Result<(), MigrationError> {
+    pub(super) async fn wait_until_idle(&mut self, deadline: Instant) -> Result<(), MigrationError> {
         loop {
             if let Err(ended) = self.finish_hook().await {
                 self.ending = Some(ended);
@@ -147,12 +146,12 @@ impl RoomActor {
     }
 
     /// Offers the room. Without a clear refusal the offer may have succeeded: the record will show it.
-    async fn offer(&mut self, departure: &MoveOrder, room: &RoomEpoch, version: u64) -> Result<(), MigrationError> {
-        let patience = departure.deadline.saturating_duration_since(Instant::now());
+    async fn offer(&mut self, order: &MoveOrder, room: &RoomEpoch, version: u64) -> Result<(), MigrationError> {
+        let patience = order.deadline.saturating_duration_since(Instant::now());
         let ttl_ms = millis(patience).max(1);
-        let offer = RoomOffer { room: room.clone(), target: departure.target.clone(), version, ttl_ms };
+        let offer = RoomOffer { room: room.clone(), target: order.target.clone(), version, ttl_ms };
         let mut in_doubt = false;
-        while Instant::now() < departure.deadline {
+        while Instant::now() < order.deadline {
             match self.services.adapter.offer_room(offer.clone()).await {
                 Err(error @ AdapterError::Rejected(_)) if !in_doubt => return Err(MigrationError::Refused(error)),
                 Err(AdapterError::Timeout(_)) => in_doubt = true,
@@ -166,7 +165,7 @@ impl RoomActor {
     /// Waits until the record says where the room continues.
     async fn await_outcome(
         &mut self,
-        departure: &MoveOrder,
+        order: &MoveOrder,
         offered: &RoomEpoch,
         version: u64,
     ) -> Result<RoomRegistration, MigrationError> {
@@ -174,8 +173,8 @@ impl RoomActor {
         loop {
             let core = Arc::clone(self.handle.core_arc());
             let stirred = core.stirred.notified();
-            let late = departure.deadline <= Instant::now();
-            let frozen_room = FrozenRoom { own: &departure.server.server_id, offered, version, late };
+            let late = order.deadline <= Instant::now();
+            let frozen_room = FrozenRoom { own: &order.server.server_id, offered, version, late };
             match self.services.adapter.room(&core.room_id, Consistency::Linearizable).await {
                 Ok(record) => match (frozen_room.next_step(record.as_ref()), record) {
                     (NextStep::Wait, _) => {}
@@ -187,9 +186,9 @@ impl RoomActor {
                         if room.epoch != offered.epoch {
                             "it could not run the room".clone_into(&mut reason);
                         }
-                        if let Some(kept) = self.reclaim(departure, &room, version, late).await? {
+                        if let Some(kept) = self.reclaim(order, &room, version, late).await? {
                             self.continue_here(&kept, &room != offered).await;
-                            return Err(MigrationError::NotTaken { target: departure.target.clone(), reason });
+                            return Err(MigrationError::NotTaken { target: order.target.clone(), reason });
                         }
                     }
                     (NextStep::Gone(reason), _) => return Err(self.lost(reason)),
@@ -201,7 +200,7 @@ impl RoomActor {
             tokio::select! {
                 () = stirred => {}
                 () = tokio::time::sleep(POLL_INTERVAL) => {}
-                stop = wait_for_abandon(&mut self.inlets.stop) => {
+                stop = wait_for_abandon(&mut self.receivers.stop) => {
                     self.ending = Some(stop.into());
                     return Err(MigrationError::Lost("this server is no longer registered in the cluster".to_owned()));
                 }
@@ -212,12 +211,12 @@ impl RoomActor {
     /// Claims the room back. `None` if the record must be read again.
     async fn reclaim(
         &mut self,
-        departure: &MoveOrder,
+        order: &MoveOrder,
         room: &RoomEpoch,
         version: u64,
         late: bool,
     ) -> Result<Option<RoomRegistration>, MigrationError> {
-        let claim = RoomClaim { claimant: departure.server.clone(), room: room.clone() };
+        let claim = RoomClaim { claimant: order.server.clone(), room: room.clone() };
         match self.services.adapter.claim_room(claim).await {
             Ok(kept) if kept.snapshot_version == Some(version) => Ok(Some(kept)),
             // This server owns the room, but must restore it from the other one's newer snapshot.
@@ -262,8 +261,8 @@ impl RoomActor {
 
     /// Forwards the mailbox to the room's new owner, in order, then redirects the players.
     pub(super) async fn forward_to_new_owner(&mut self, owner: &RoomRegistration) {
-        self.inlets.mailbox.close();
-        while let Some(command) = self.inlets.mailbox.recv().await {
+        self.receivers.mailbox.close();
+        while let Some(command) = self.receivers.mailbox.recv().await {
             self.forward(command).await;
         }
         for player in self.core().players().into_iter().filter(|player| !player.is_carried()) {
@@ -294,7 +293,7 @@ impl RoomActor {
             | RoomCommand::Save { .. }
             | RoomCommand::Settle { .. }
             | RoomCommand::Disconnected { .. }
-            | RoomCommand::Depart(_) => return,
+            | RoomCommand::MoveOut(_) => return,
             RoomCommand::Leave { player_id, reason, .. } => Forwarded::Leave { player_id, reason },
             RoomCommand::Forwarded(item) => item,
         };

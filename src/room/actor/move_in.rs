@@ -23,7 +23,7 @@ const OFFER: Duration = Duration::from_secs(5);
 /// Time between two reads of the room's record; an event causes one at once.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The server that an arriving room came from.
+/// The server that a moved room came from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FormerOwner {
     pub(crate) from: ServerId,

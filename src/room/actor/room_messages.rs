@@ -6,7 +6,7 @@ use tokio::{sync::Semaphore, task::JoinHandle};
 
 use crate::{
     model::RoomId,
-    room::effect::{Effects, Errand, Problem},
+    room::effect::{Effects, MessageToRoom, Problem},
     util::log_limit::log_limited,
 };
 
@@ -15,7 +15,7 @@ const WAITING_MAX: usize = 1_000;
 
 /// What is on its way to each room.
 #[derive(Debug, Default)]
-pub(super) struct Errands {
+pub(super) struct RoomMessages {
     under_way: BTreeMap<RoomId, Queue>,
 }
 
@@ -25,11 +25,11 @@ struct Queue {
     last: JoinHandle<()>,
 }
 
-impl Errands {
+impl RoomMessages {
     /// Sends them in their order, whatever becomes of this room.
-    pub(super) fn begin(&mut self, errands: Vec<Errand>, effects: &Effects) {
+    pub(super) fn send(&mut self, room_messages: Vec<MessageToRoom>, effects: &Effects) {
         self.under_way.retain(|_, queue| !queue.last.is_finished());
-        for Errand { to, send } in errands {
+        for MessageToRoom { to, send } in room_messages {
             let before = self.under_way.remove(&to);
             let places = before
                 .as_ref()
@@ -65,7 +65,7 @@ mod tests {
     #[tokio::test]
     async fn a_message_that_takes_long_holds_up_only_those_to_the_same_room() {
         let (tell, mut told) = mpsc::unbounded_channel();
-        let errand = |to: &str, text: &'static str, gate: Option<oneshot::Receiver<()>>| {
+        let message = |to: &str, text: &'static str, gate: Option<oneshot::Receiver<()>>| {
             let tell = tell.clone();
             let send = async move {
                 if let Some(gate) = gate {
@@ -73,13 +73,13 @@ mod tests {
                 }
                 let _ = tell.send(text);
             };
-            Errand { to: RoomId::new(to).expect("an id"), send: send.boxed() }
+            MessageToRoom { to: RoomId::new(to).expect("an id"), send: send.boxed() }
         };
         let (open, gate) = oneshot::channel();
         let effects = Effects::new(mpsc::unbounded_channel().0);
-        let mut errands = Errands::default();
-        errands.begin(vec![errand("lobby", "won", Some(gate)), errand("lobby", "over", None)], &effects);
-        errands.begin(vec![errand("lobby", "closed", None), errand("other", "hello", None)], &effects);
+        let mut room_messages = RoomMessages::default();
+        room_messages.send(vec![message("lobby", "won", Some(gate)), message("lobby", "over", None)], &effects);
+        room_messages.send(vec![message("lobby", "closed", None), message("other", "hello", None)], &effects);
         assert_eq!(told.recv().await, Some("hello"));
         let _ = open.send(());
         for expected in ["won", "over", "closed"] {
