@@ -8,10 +8,10 @@ use serde_json::Value;
 
 use super::{
     Connection, Outgoing, Player, RoomError, RoomHooks,
-    actor::is_loss,
     config::check_metadata,
     core::RoomCore,
     effect::{Effect, Effects, HookWork, MessageToRoom, Problem},
+    error::is_loss,
     message::{binary_message, check_relayable, game_message, short_name},
     saver::Saver,
 };

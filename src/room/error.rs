@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{adapter::AdapterError, model::RoomId};
+use crate::{adapter::AdapterError, model::RoomId, registry::Rejection};
 
 /// An error of a room: what its hooks return, and what [`on_error`](super::RoomHooks::on_error) gets.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -90,4 +90,14 @@ pub enum JoinError {
         /// What it says.
         reason: String,
     },
+}
+
+/// Whether the error says that this server no longer owns the room.
+pub(crate) fn is_loss(error: &AdapterError) -> bool {
+    matches!(
+        error,
+        AdapterError::Fenced { .. }
+            | AdapterError::Disconnected
+            | AdapterError::Rejected(Rejection::RoomUnknown(_) | Rejection::ServerUnknown(_))
+    )
 }

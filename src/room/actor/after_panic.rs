@@ -12,10 +12,11 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::{
     RoomActor, Stop,
     begin::MOVE_GRACE,
+    command::{Done, Vacancy},
     move_in::park_failed,
-    saving_first::LAST_MAX,
+    record::{is_vacant, merged},
+    saving::LAST_MAX,
     wait_for_stop,
-    work::{Done, Vacancy, is_vacant, merged},
 };
 use crate::{clock::millis, model::RoomUpdate, room::core::Ended};
 

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::{
     FormerOwner, RoomActor,
     guard::{HookOf, guard_for},
-    wait_for_stop, work,
+    is_loss, wait_for_stop,
 };
 use crate::{
     adapter::AdapterResult,
@@ -165,7 +165,7 @@ impl RoomActor {
         match declared {
             Ok(()) => Ok(()),
             // If the cluster cannot be reached for long, that says nothing about the room.
-            Err(error) if work::is_loss(&error) || error.is_temporary() => Err(Ended::Lost(error.to_string())),
+            Err(error) if is_loss(&error) || error.is_temporary() => Err(Ended::Lost(error.to_string())),
             Err(error) => Err(Ended::Failed(error.to_string())),
         }
     }

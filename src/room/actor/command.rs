@@ -1,16 +1,17 @@
-//! What a room's task receives: commands, effects of hooks, requests to end.
+//! What a room's task receives: commands, outcomes of its background work, requests to end.
 
-use std::fmt;
+use std::{any::Any, fmt};
 
 use serde_json::Value;
 use tokio::sync::oneshot;
 
 use super::move_out::MoveOrder;
 use crate::{
-    model::{PlayerId, SeatId},
+    adapter::AdapterResult,
+    model::{PlayerId, RoomUpdate, SeatGrant, SeatId},
     room::{
         Connection, ConnectionId, JoinError, JoinedRoom, Responder, RoomError, migration::Forwarded,
-        player_message::PlayerMessage, token::SessionToken,
+        player_message::PlayerMessage, saver::UnsavedSnapshot, token::SessionToken,
     },
 };
 
@@ -72,6 +73,42 @@ pub(crate) struct SeatEntry {
     pub(crate) connection: Connection,
     pub(crate) respond: Responder,
     pub(crate) reply: oneshot::Sender<Result<JoinedRoom, JoinError>>,
+}
+
+/// An answer of the registry, or the end of a connection.
+pub(super) enum Done {
+    /// The answer to an update of the room's record.
+    Updated { update: RoomUpdate, answer: AdapterResult<()> },
+    /// A periodic snapshot that the backend has stored, or why it has not.
+    Saved(AdapterResult<Box<UnsavedSnapshot>>),
+    /// The answer to a player that reconnects.
+    Returned(Box<Returned>),
+    /// A player's connection is closed, or the player has left.
+    Closed { player_id: PlayerId, connection: Connection },
+    /// Whether every seat is free.
+    Vacant(AdapterResult<Vacancy>),
+    /// The same as `Saved` for a save that others wait for.
+    SavedFirst(AdapterResult<Box<UnsavedSnapshot>>),
+    /// What the work of a hook gave.
+    Worked(Result<Box<dyn Any + Send>, RoomError>),
+}
+
+/// The registry's answer to a player that reconnects.
+pub(super) struct Returned {
+    pub(super) entry: SeatEntry,
+    /// Whether the room knew the player when the registry was asked.
+    pub(super) was_here: bool,
+    pub(super) answer: AdapterResult<SeatGrant>,
+}
+
+/// Whether a room's seats are free.
+pub(super) enum Vacancy {
+    /// All are, and none can be taken any more: the room is locked.
+    Free,
+    /// Some are not.
+    Taken,
+    /// Some are not, and the room is locked: they were taken just before that.
+    TakenAndLocked,
 }
 
 /// How a room is to end.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{
     RoomActor, RoomCommand,
     guard::{HookOf, guard, guard_for},
-    leave_to_others, work,
+    is_loss, leave_to_others,
 };
 use crate::{
     adapter::AdapterError,
@@ -193,7 +193,7 @@ impl RoomActor {
             drop(turn);
             match answer {
                 Err(error) if error.is_temporary() => tokio::time::sleep(RETRY).await,
-                Err(error) if work::is_loss(&error) => return,
+                Err(error) if is_loss(&error) => return,
                 Err(error) => return log_limited!(error, room = %room.room_id, %error, "the room was not unregistered"),
                 Ok(()) => return,
             }

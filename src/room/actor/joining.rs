@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use super::{
     Leaver, PlayerJoin, Return, RoomActor, SeatEntry,
+    command::{Done, Returned},
     guard::{HookOf, guard},
-    work::{Done, Returned},
 };
 use crate::{
     adapter::AdapterError,

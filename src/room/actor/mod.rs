@@ -24,11 +24,11 @@ mod lost_room;
 mod move_in;
 mod move_out;
 mod patches;
+mod record;
 mod room_messages;
-mod saving_first;
+mod saving;
 mod spectators;
 mod timers;
-mod work;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -43,21 +43,21 @@ use tokio::{
 };
 
 pub(crate) use begin::Start;
+use command::Done;
 pub(crate) use command::{Leaver, PlayerJoin, Return, RoomCommand, SeatEntry, Stop};
 use event_order::EventOrder;
-use guard::{HookOf, guard};
+use guard::{HookOf, guard, guard_call};
 pub(crate) use move_in::{FormerOwner, leave_to_others};
 pub(crate) use move_out::MoveOrder;
 use patches::PatchSchedule;
 use room_messages::RoomMessages;
-use saving_first::SavingFirst;
+use saving::SavingFirst;
 use timers::{Timer, Timers};
-use work::Done;
-pub(crate) use work::is_loss;
 
 use super::{
     RoomContext, RoomHandle, RoomHooks,
     core::{Ended, RoomCore},
+    error::is_loss,
     services::Services,
 };
 use crate::{
@@ -348,6 +348,29 @@ impl RoomActor {
         }
     }
 
+    async fn handle_done(&mut self, done: Done) {
+        match done {
+            Done::Updated { update, answer } => self.updated(update, answer),
+            Done::Saved(answer) => self.saved(answer).await,
+            Done::Returned(returned) => self.finish_reconnect(*returned).await,
+            // The player may have left, and have come back with the same connection.
+            Done::Closed { player_id, connection } if connection.is_closed() => {
+                // Through the mailbox, so that the player's last messages are handled first.
+                self.handle.disconnected(&player_id, connection.id());
+            }
+            Done::Closed { .. } => {}
+            Done::Vacant(answer) => self.vacant(&answer),
+            Done::SavedFirst(answer) => self.saved_first(answer).await,
+            Done::Worked(outcome) => {
+                self.pending.work -= 1;
+                let (room, context) = (&mut self.room, &mut self.context);
+                let name = HookOf(self.handle.room_type(), "on_work_done");
+                let done = outcome.and_then(|outcome| guard_call(name, || room.on_work_done(context, outcome))?);
+                self.check(done).await;
+            }
+        }
+    }
+
     async fn handle_command(&mut self, command: RoomCommand) {
         if matches!(command, RoomCommand::Leave { .. } | RoomCommand::Settle { .. }) {
             // A player that leaves gets nothing afterwards.
@@ -408,7 +431,7 @@ impl RoomActor {
             Effect::Dispose { reason } => self.ending = Some(Ended::Disposed(reason)),
             Effect::Update(update) => {
                 let older = std::mem::take(&mut self.saving_first.asked.update);
-                self.saving_first.asked.update = work::merged(older, update);
+                self.saving_first.asked.update = record::merged(older, update);
             }
             Effect::Save => self.saving_first.is_wanted = true,
             Effect::Work(work) => self.saving_first.asked.work.push(work),

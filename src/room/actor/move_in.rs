@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{RoomActor, work};
+use super::{RoomActor, is_loss};
 use crate::{
     adapter::{AdapterError, Consistency},
     clock::millis,
@@ -96,7 +96,7 @@ pub(super) async fn park_failed(services: &Services, core: &RoomCore, reason: St
                 return Ended::Parked;
             }
             Err(error) if error.is_temporary() => tokio::time::sleep(POLL_INTERVAL).await,
-            Err(error) if work::is_loss(&error) => return Ended::Lost(error.to_string()),
+            Err(error) if is_loss(&error) => return Ended::Lost(error.to_string()),
             Err(_) => return Ended::Failed(reason),
         }
     }

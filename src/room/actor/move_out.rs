@@ -12,7 +12,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{Leaver, RoomActor, RoomCommand, wait_for_abandon, work};
+use super::{Leaver, RoomActor, RoomCommand, is_loss, wait_for_abandon};
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency},
     clock::millis,
@@ -135,7 +135,7 @@ impl RoomActor {
     fn not_saved(&mut self, error: RoomError) -> MigrationError {
         match error {
             RoomError::NothingToSave => MigrationError::NothingToSave(self.core().room_id.clone()),
-            RoomError::Save(error) if work::is_loss(&error) => self.lost(error.to_string()),
+            RoomError::Save(error) if is_loss(&error) => self.lost(error.to_string()),
             error => MigrationError::Save(error),
         }
     }
@@ -194,7 +194,7 @@ impl RoomActor {
                     (NextStep::Gone(reason), _) => return Err(self.lost(reason)),
                     (NextStep::Moved, None) => return Err(self.lost("the room was disposed of".to_owned())),
                 },
-                Err(error) if work::is_loss(&error) => return Err(self.lost(error.to_string())),
+                Err(error) if is_loss(&error) => return Err(self.lost(error.to_string())),
                 Err(error) => tracing::debug!(room = %core.room_id, %error, "not known yet where the room continues"),
             }
             tokio::select! {

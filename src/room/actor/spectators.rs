@@ -1,6 +1,6 @@
 //! Those who only watch the room. They have no seats: neither the registry nor the room's hooks know of them.
 
-use super::{PlayerJoin, RoomActor, SeatEntry, work::Done};
+use super::{Done, PlayerJoin, RoomActor, SeatEntry};
 use crate::room::{JoinError, JoinedRoom, Player, core::Ended, message::left_message, player::Identity};
 
 impl RoomActor {

@@ -8,14 +8,18 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use futures_util::StreamExt;
+use serde_json::Value;
 use tokio::{
     sync::oneshot,
     time::{Instant, timeout_at},
 };
+use tokio_util::task::AbortOnDropHandle;
 
 use super::{
-    RoomActor,
-    work::{Done, in_own_task, is_loss, merged},
+    Done, RoomActor,
+    guard::{HookOf, guard_call},
+    is_loss,
+    record::{in_own_task, merged},
 };
 use crate::{
     adapter::{AdapterError, AdapterResult},
@@ -92,6 +96,70 @@ impl SavingFirst {
 }
 
 impl RoomActor {
+    /// Writes a snapshot if the state has changed since the last one; the room does not wait for it.
+    pub(super) async fn save_if_changed(&mut self) {
+        if self.pending.save || self.saving_first.is_saving() {
+            // What is being written may be older than what has changed.
+            return self.timers.save_soon();
+        }
+        let state = match self.state() {
+            Ok(Some(state)) => state,
+            Ok(None) => return,
+            Err(error) => return self.check_once(Problem::Snapshot, Err(error)).await,
+        };
+        match self.context.saver.take(self.handle.core(), state) {
+            Err(error) => self.check(Err(error)).await,
+            Ok(Err(_unchanged)) => self.core().effects.resolve(&Problem::Snapshot),
+            Ok(Ok(taken)) => {
+                self.pending.save = true;
+                let (services, core) = (Arc::clone(&self.services), Arc::clone(self.handle.core_arc()));
+                let write = async move {
+                    let _turn = services.turns.snapshot(taken.size()).await;
+                    taken.write(&*services.adapter, &core).await.map(|()| Box::new(taken))
+                };
+                self.work.push(Box::pin(async move { Done::Saved(in_own_task(write).await) }));
+            }
+        }
+    }
+
+    /// Replaces a snapshot that the backend has lost. If that fails, the next comparison with the registry asks again.
+    pub(super) async fn save_again(&mut self) {
+        if self.pending.save || self.saving_first.is_saving() || !self.core().begun.is_cancelled() {
+            return;
+        }
+        log_limited!(warn, room = %self.core().room_id, "the backend has lost a room's snapshot: saving it again");
+        self.context.saver.invalidate();
+        self.save_if_changed().await;
+    }
+
+    pub(super) async fn saved(&mut self, answer: AdapterResult<Box<UnsavedSnapshot>>) {
+        self.pending.save = false;
+        match answer {
+            Ok(taken) => {
+                self.context.saver.keep(*taken);
+                self.core().effects.resolve(&Problem::Snapshot);
+            }
+            Err(error) if is_loss(&error) => self.ending = Some(Ended::Lost(error.to_string())),
+            // A later one is saved already.
+            Err(AdapterError::Rejected(Rejection::SnapshotOutdated { .. })) => {}
+            Err(error @ (AdapterError::TooLarge { .. } | AdapterError::Rejected(Rejection::Invalid(_)))) => {
+                self.check_once(Problem::Snapshot, Err(RoomError::Save(error))).await;
+            }
+            Err(error) => log_limited!(warn, room = %self.core().room_id, %error, "a snapshot was not saved"),
+        }
+    }
+
+    /// Writes a snapshot and waits until the backend has stored it.
+    pub(super) async fn save_now(&mut self) -> Result<u64, RoomError> {
+        let state = self.state()?;
+        self.context.keep(state).await
+    }
+
+    /// The room's present state, as its `save` gives it.
+    pub(super) fn state(&self) -> Result<Option<Value>, RoomError> {
+        guard_call(HookOf(self.handle.room_type(), "save"), || self.room.try_save(&self.context))?
+    }
+
     /// Whether the room must wait until a save is done.
     pub(super) fn waits_for_save(&self) -> bool {
         let Some(first) = self.saving_first.waiting.front() else { return false };
@@ -227,6 +295,14 @@ impl RoomActor {
         for work in asked.work {
             self.begin_work(work);
         }
+    }
+
+    /// Begins work of a hook. It ends together with the room.
+    fn begin_work(&mut self, work: HookWork) {
+        self.pending.work += 1;
+        let task = AbortOnDropHandle::new(tokio::spawn(work.0));
+        let outcome = async { task.await.map_err(|error| RoomError::Panicked(format!("in work of a hook: {error}"))) };
+        self.work.push(Box::pin(async { Done::Worked(outcome.await) }));
     }
 
     /// Has the room's record changed, soon.

@@ -1,0 +1,137 @@
+//! Keeps the room's record in the registry up to date, and asks whether its seats are free. The room does not wait for either.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{Done, RoomActor, command::Vacancy, is_loss};
+use crate::{
+    adapter::{AdapterError, AdapterResult, Consistency},
+    model::{RoomState, RoomUpdate},
+    registry::Rejection,
+    room::{
+        core::{Ended, RoomCore},
+        services::Services,
+    },
+    util::log_limit::log_limited,
+};
+
+/// How long to wait before a failed update is sent again.
+const RETRY: Duration = Duration::from_millis(250);
+/// How long to wait before the registry is asked again whether every seat is free.
+const VACANCY_RETRY: Duration = Duration::from_secs(1);
+
+impl RoomActor {
+    /// Sends pending changes to the registry, one update at a time.
+    pub(super) fn push_update(&mut self) {
+        if self.pending.update || self.pending.vacancy || self.update == RoomUpdate::default() {
+            return;
+        }
+        self.pending.update = true;
+        let update = std::mem::take(&mut self.update);
+        let (services, room) = (Arc::clone(&self.services), self.core().room_epoch());
+        self.work.push(Box::pin(async move {
+            let answer = services.adapter.update_room(&room, update.clone()).await;
+            if answer.as_ref().is_err_and(AdapterError::is_temporary) {
+                tokio::time::sleep(RETRY).await;
+            }
+            Done::Updated { update, answer }
+        }));
+    }
+
+    pub(super) fn updated(&mut self, update: RoomUpdate, answer: AdapterResult<()>) {
+        self.pending.update = false;
+        match answer {
+            Ok(()) => {}
+            Err(error) if error.is_temporary() => {
+                let newer = std::mem::take(&mut self.update);
+                self.update = merged(update, newer);
+            }
+            Err(error) if is_loss(&error) => self.ending = Some(Ended::Lost(error.to_string())),
+            Err(error) => log_limited!(error, room = %self.core().room_id, %error, "the room's update was refused"),
+        }
+    }
+
+    /// Asks the registry whether every seat is free.
+    pub(super) fn ask_vacancy(&mut self) {
+        self.timers.vacancy = Some(Instant::now() + VACANCY_RETRY);
+        if self.pending.vacancy || self.pending.update || !self.returning.is_empty() {
+            return;
+        }
+        self.pending.vacancy = true;
+        let (services, core) = (Arc::clone(&self.services), Arc::clone(self.handle.core_arc()));
+        let ask = async move { is_vacant(&services, &core).await };
+        self.work.push(Box::pin(async move { Done::Vacant(in_own_task(ask).await) }));
+    }
+
+    pub(super) fn vacant(&mut self, answer: &AdapterResult<Vacancy>) {
+        self.pending.vacancy = false;
+        match answer {
+            Ok(Vacancy::Free) if self.core().player_count() == 0 => {
+                self.ending = Some(Ended::Disposed("the last player has left".to_owned()));
+            }
+            Ok(Vacancy::Taken) => {}
+            Err(error) if is_loss(error) => self.ending = Some(Ended::Lost(error.to_string())),
+            Ok(_) | Err(_) => {
+                // The room may have been locked only for the count: restore the lock as the game has set it.
+                self.update.is_locked.get_or_insert(self.is_locked);
+            }
+        }
+    }
+}
+
+/// Runs calls in a task of their own. They go on while a hook of this room runs, so that a slow room does not keep the
+/// others from their turns.
+pub(super) async fn in_own_task<T: Send + 'static>(
+    calls: impl Future<Output = AdapterResult<T>> + Send + 'static,
+) -> AdapterResult<T> {
+    // Ended together with the room.
+    let task = AbortOnDropHandle::new(tokio::spawn(calls));
+    task.await.unwrap_or_else(|error| Err(AdapterError::Unavailable(format!("a task of the room has failed: {error}"))))
+}
+
+/// Whether every seat is free and stays free: the room is locked before the final count, so that
+/// no player can take a seat between that count and the room's end.
+pub(super) async fn is_vacant(services: &Services, core: &RoomCore) -> AdapterResult<Vacancy> {
+    services.releases.flush().await;
+    let _turn = services.turns.ending().await;
+    if !seats_free(services, core).await? {
+        return Ok(Vacancy::Taken);
+    }
+    let lock = RoomUpdate { is_locked: Some(true), ..RoomUpdate::default() };
+    services.adapter.update_room(&core.room_epoch(), lock).await?;
+    let free = seats_free(services, core).await?;
+    Ok(if free { Vacancy::Free } else { Vacancy::TakenAndLocked })
+}
+
+async fn seats_free(services: &Services, core: &RoomCore) -> AdapterResult<bool> {
+    match services.adapter.room(&core.room_id, Consistency::Linearizable).await? {
+        Some(record) if record.epoch == core.epoch() => Ok(record.seat_count == 0),
+        _ => Err(AdapterError::Rejected(Rejection::RoomUnknown(core.room_id.clone()))),
+    }
+}
+
+/// Merges two updates; if both set a field, the newer one counts.
+pub(super) fn merged(older: RoomUpdate, newer: RoomUpdate) -> RoomUpdate {
+    let state: Option<RoomState> = newer.state.or(older.state);
+    RoomUpdate {
+        is_locked: newer.is_locked.or(older.is_locked),
+        metadata: newer.metadata.or(older.metadata),
+        max_players: newer.max_players.or(older.max_players),
+        state,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_two_updates_the_newer_counts_field_by_field() {
+        let older = RoomUpdate { is_locked: Some(true), max_players: Some(4), ..RoomUpdate::default() };
+        let newer = RoomUpdate { is_locked: Some(false), ..RoomUpdate::default() };
+        let both = merged(older, newer);
+        assert_eq!((both.is_locked, both.max_players, both.metadata), (Some(false), Some(4), None));
+    }
+}
