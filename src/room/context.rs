@@ -11,12 +11,11 @@ use super::{
     config::check_metadata,
     core::RoomCore,
     effect::{Effect, Effects, HookWork, MessageToRoom, Problem},
-    error::is_loss,
     message::{binary_message, check_relayable, game_message, short_name},
-    saver::Saver,
+    saves::Saves,
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult},
+    adapter::{AdapterError, AdapterResult, DistributedAdapter},
     clock::Clock,
     model::{Metadata, PlayerId, RoomId, RoomType, RoomUpdate},
     protocol::check_readable,
@@ -34,13 +33,14 @@ pub(crate) type Then<R> = Box<dyn FnOnce(&mut R, &mut RoomContext) + Send>;
 /// [limit](crate::guide::rooms#limits).
 #[derive(Debug)]
 pub struct RoomContext {
-    core: Arc<RoomCore>,
-    pub(crate) saver: Saver,
+    pub(super) core: Arc<RoomCore>,
+    pub(super) adapter: Arc<dyn DistributedAdapter>,
+    pub(super) saves: Saves,
 }
 
 impl RoomContext {
-    pub(crate) fn new(core: Arc<RoomCore>, saver: Saver) -> Self {
-        Self { core, saver }
+    pub(super) fn new(core: Arc<RoomCore>, adapter: Arc<dyn DistributedAdapter>) -> Self {
+        Self { saves: Saves::new(core.saved_version()), core, adapter }
     }
 
     /// The room's id.
@@ -182,8 +182,7 @@ impl RoomContext {
     /// those that this room has sent it before, unless one of the two moves meanwhile. Each waits for the one before it, for
     /// about a round trip to the cluster's leader. Of more than 1,000 that wait for one room, the newest are dropped.
     pub fn send_to_room(&self, room_id: &RoomId, message_type: &str, data: &(impl Serialize + ?Sized)) {
-        let (adapter, room_id, message_type) =
-            (Arc::clone(self.saver.adapter()), room_id.clone(), message_type.to_owned());
+        let (adapter, room_id, message_type) = (Arc::clone(&self.adapter), room_id.clone(), message_type.to_owned());
         let (effects, attempt) = (self.effects().clone(), self.core.outbox.join_attempt());
         let data = match remote_data(data) {
             Ok(data) => data,
@@ -224,18 +223,7 @@ impl RoomContext {
     pub fn save_now<R: RoomHooks>(&mut self, room: &R) -> impl Future<Output = Result<u64, RoomError>> + Send {
         // The state is taken before the first await, so that a room need not be `Sync`.
         let state = room.save();
-        self.keep(state)
-    }
-
-    pub(crate) async fn keep(&mut self, state: Option<Value>) -> Result<u64, RoomError> {
-        let state = state.ok_or(RoomError::NothingToSave)?;
-        let outcome = self.saver.save(&self.core, state).await;
-        if let Err(RoomError::Save(error)) = &outcome
-            && is_loss(error)
-        {
-            self.effect(Effect::Lost { reason: error.to_string() });
-        }
-        outcome
+        self.save_state(state)
     }
 
     /// Sends the same message to several connections.

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | what a room is made of | `hooks`, `context`, `player`, `handlers`; what most games write instead: [`game`](crate::game) |
 //! | the task of one room | `actor` |
+//! | when a room is saved, and what waits for it | `saves`, `actor::saving`, `outbox` |
 //! | joins, redirects, restarts | `entry_request`, `manager` |
 //! | a player's time in a room, and what is sent again after a move | `session`, `player_message` |
 //! | moves to another server | `migration` |
@@ -38,7 +39,7 @@ mod releases;
 mod request;
 mod restarts;
 mod sampling;
-mod saver;
+mod saves;
 mod services;
 #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways use sessions"))]
 mod session;

@@ -7,7 +7,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::{
     Connection, Player, RoomConfig, RoomContext, SendQueue, core::RoomCore, effect::Effect,
-    lease_deadline::LeaseDeadline, outbox::Outbox, player::Identity, saver::Saver, shared_values::SharedValues,
+    lease_deadline::LeaseDeadline, outbox::Outbox, player::Identity, shared_values::SharedValues,
 };
 use crate::{
     adapter::MemoryAdapter,
@@ -36,7 +36,7 @@ impl Stage {
         // There is no lease, so that it never ends.
         let outbox = Arc::new(Outbox::new(Arc::new(LeaseDeadline::new(clock.clone()))));
         let core = Arc::new(RoomCore::new(&record, config, clock, shared, outbox, asked));
-        let context = RoomContext::new(Arc::clone(&core), Saver::new(Arc::new(MemoryAdapter::default()), None));
+        let context = RoomContext::new(Arc::clone(&core), Arc::new(MemoryAdapter::default()));
         Ok(Self { context, core, effects, seats: 0 })
     }
 

@@ -4,21 +4,22 @@
 //! starts again as soon as a player comes back, or the server finds that it does not run. Its players come back as after a
 //! crash of the server. If that happens too often, the room is kept for a newer release of the game.
 
-use std::sync::Arc;
-
-use futures_util::StreamExt;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{
     RoomActor, Stop,
     begin::MOVE_GRACE,
-    command::{Done, Vacancy},
+    command::Vacancy,
     move_in::park_failed,
     record::{is_vacant, merged},
     saving::LAST_MAX,
     wait_for_stop,
 };
-use crate::{clock::millis, model::RoomUpdate, room::core::Ended};
+use crate::{
+    clock::millis,
+    model::RoomUpdate,
+    room::{core::Ended, saves::Step},
+};
 
 impl RoomActor {
     /// Decides how the room ends here. `reason`: the panic.
@@ -29,8 +30,8 @@ impl RoomActor {
         // What the failed hook has sent is rolled back with the state.
         self.core().outbox.drop_held();
         self.finish_writing().await;
-        self.core().lock(self.is_locked);
-        if !self.context.saver.has_saved() || self.is_unused().await {
+        self.core().lock(self.record.is_locked);
+        if self.context.saves.stored_version().is_none() || self.is_unused().await {
             return Ended::Disposed(reason);
         }
         let Some(pause) = self.services.restarts.admit(&self.core().room_id, Instant::now()) else {
@@ -50,7 +51,7 @@ impl RoomActor {
         }
         // This belongs to what was saved. If it fails, the room's next update comes too late for it, as after a crash.
         let is_locked = Some(self.core().is_locked());
-        let update = merged(RoomUpdate { is_locked, ..RoomUpdate::default() }, std::mem::take(&mut self.update));
+        let update = merged(RoomUpdate { is_locked, ..RoomUpdate::default() }, std::mem::take(&mut self.record.update));
         let room = self.core().room_epoch();
         let told = self.services.adapter.update_room(&room, update);
         let _ = timeout_at(Instant::now() + LAST_MAX, told).await;
@@ -64,39 +65,22 @@ impl RoomActor {
 
     /// Whether nobody would miss the room: it would have ended soon.
     async fn is_unused(&mut self) -> bool {
-        let waits = self.keeps_empty || self.kept_until.is_some_and(|until| until > Instant::now());
+        let waits =
+            self.keep_empty.for_first_player || self.keep_empty.until.is_some_and(|until| until > Instant::now());
         if waits || !self.core().config.auto_dispose || self.core().player_count() > 0 {
             return false;
         }
-        let (services, core) = (Arc::clone(&self.services), Arc::clone(self.handle.core_arc()));
-        matches!(is_vacant(&services, &core).await, Ok(Vacancy::Free))
+        matches!(is_vacant(&self.services, self.handle.core()).await, Ok(Vacancy::Free))
     }
 
     /// Waits for the snapshots that are being written: the room is to go on from the last one. What waits for a later one is
     /// lost, with the state that it came from.
     async fn finish_writing(&mut self) {
         let deadline = Instant::now() + LAST_MAX;
-        let mut saves_first = self.saving_first.is_saving();
-        while self.pending.save || saves_first {
-            let Ok(Some(done)) = timeout_at(deadline, self.work.next()).await else { return };
-            match done {
-                Done::Saved(answer) => {
-                    self.pending.save = false;
-                    if let Ok(taken) = answer {
-                        self.context.saver.keep(*taken);
-                    }
-                }
-                Done::SavedFirst(answer) => {
-                    saves_first = false;
-                    if let Ok(taken) = answer {
-                        self.context.saver.keep(*taken);
-                        if self.services.lease.may_act() {
-                            self.release_first();
-                        }
-                    }
-                }
-                _ => {}
-            }
+        while self.context.saves.is_writing() {
+            let Some(mut steps) = self.next_write(deadline).await else { return };
+            steps.retain(|step| matches!(step, Step::Release) && self.services.lease.may_act());
+            self.perform(steps).await;
         }
     }
 }

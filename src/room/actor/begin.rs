@@ -59,14 +59,14 @@ impl RoomActor {
             return Err(ended);
         }
         self.wait_for_lease().await?;
-        self.begin_or_keep();
-        let mut update = std::mem::take(&mut self.update);
+        self.queue_output();
+        let mut update = std::mem::take(&mut self.record.update);
         update.state = Some(RoomState::Live);
-        if self.former_owner.is_some() {
+        if self.transfer.former_owner.is_some() {
             crash_point("migration::restored").await;
         }
         self.mark_live(update).await?;
-        (self.former_owner, self.restoring) = (None, false);
+        (self.transfer.former_owner, self.transfer.is_restoring) = (None, false);
         self.core().begun.cancel();
         self.services.tally.started();
         if self.core().player_count() == 0 {
@@ -84,10 +84,10 @@ impl RoomActor {
                 self.check_started(outcome).await
             }
             Start::Restore { former_owner, has_failed, keeps_empty } => {
-                (self.former_owner, self.restoring) = (former_owner, true);
+                (self.transfer.former_owner, self.transfer.is_restoring) = (former_owner, true);
                 let snapshot = self.load().await?;
                 if let Some(former_owner) =
-                    self.former_owner.as_ref().filter(|former_owner| snapshot.version < former_owner.version)
+                    self.transfer.former_owner.as_ref().filter(|former_owner| snapshot.version < former_owner.version)
                 {
                     let (found, offered) = (snapshot.version, former_owner.version);
                     return Err(Ended::Failed(format!("its snapshot has version {found}, but {offered} was offered")));
@@ -99,7 +99,7 @@ impl RoomActor {
                 // Nobody could join a locked one.
                 self.keep_while_empty(keeps_empty && !was_joined && !self.core().is_locked());
                 self.expect_players(&snapshot, has_failed);
-                self.context.saver.restored(&snapshot);
+                self.context.saves.restored(&snapshot);
                 let hook = self.room.restore(&mut self.context, snapshot.state);
                 let outcome = guard_for(HookOf(self.handle.room_type(), "restore"), BEGIN_LIMIT, hook).await;
                 self.check_started(outcome).await
@@ -142,16 +142,16 @@ impl RoomActor {
             let player = Player::new(identity, std::sync::Arc::clone(&core.outbox), core.effects.clone());
             player.await_return();
             core.insert(player);
-            self.away.insert(kept.seat_id, due);
+            self.absent.away.insert(kept.seat_id, due);
         }
-        self.kept_until = Some(Instant::now() + wait);
+        self.keep_empty.until = Some(Instant::now() + wait);
     }
 
     /// Has the room wait for its first player. Nobody finds a private one by chance, so that waits for some time only.
     fn keep_while_empty(&mut self, waits: bool) {
-        self.keeps_empty = waits && !self.core().is_private;
+        self.keep_empty.for_first_player = waits && !self.core().is_private;
         if waits && self.core().is_private {
-            self.kept_until = Some(Instant::now() + RESTORED_WAIT);
+            self.keep_empty.until = Some(Instant::now() + RESTORED_WAIT);
         }
     }
 

@@ -10,8 +10,11 @@ use crate::{
     adapter::AdapterResult,
     model::{PlayerId, RoomUpdate, SeatGrant, SeatId},
     room::{
-        Connection, ConnectionId, JoinError, JoinedRoom, Responder, RoomError, migration::Forwarded,
-        player_message::PlayerMessage, saver::UnsavedSnapshot, token::SessionToken,
+        Connection, ConnectionId, JoinError, JoinedRoom, Responder, RoomError,
+        migration::Forwarded,
+        player_message::PlayerMessage,
+        saves::{Reason, Unsaved},
+        token::SessionToken,
     },
 };
 
@@ -79,16 +82,14 @@ pub(crate) struct SeatEntry {
 pub(super) enum Done {
     /// The answer to an update of the room's record.
     Updated { update: RoomUpdate, answer: AdapterResult<()> },
-    /// A periodic snapshot that the backend has stored, or why it has not.
-    Saved(AdapterResult<Box<UnsavedSnapshot>>),
+    /// A snapshot that the backend has stored, or why it has not.
+    Written(Reason, AdapterResult<Box<Unsaved>>),
     /// The answer to a player that reconnects.
     Returned(Box<Returned>),
     /// A player's connection is closed, or the player has left.
     Closed { player_id: PlayerId, connection: Connection },
     /// Whether every seat is free.
     Vacant(AdapterResult<Vacancy>),
-    /// The same as `Saved` for a save that others wait for.
-    SavedFirst(AdapterResult<Box<UnsavedSnapshot>>),
     /// What the work of a hook gave.
     Worked(Result<Box<dyn Any + Send>, RoomError>),
 }

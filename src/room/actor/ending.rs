@@ -2,15 +2,18 @@
 
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::{
     RoomActor, RoomCommand,
-    guard::{HookOf, guard, guard_for},
+    guard::{HookOf, guard_for},
     is_loss, leave_to_others,
+    saving::LAST_MAX,
 };
 use crate::{
     adapter::AdapterError,
     model::{RoomState, RoomUpdate},
-    room::{RoomError, core::Ended, message::left_message},
+    room::{Effect, Problem, RoomError, core::Ended, message::left_message},
     util::log_limit::log_limited,
 };
 
@@ -32,8 +35,8 @@ impl RoomActor {
         }
         let ended = match ended {
             Ended::Parked => self.park().await,
-            Ended::Failed(reason) | Ended::Panicked(reason) if self.restoring => {
-                let former_owner = self.former_owner.take();
+            Ended::Failed(reason) | Ended::Panicked(reason) if self.transfer.is_restoring => {
+                let former_owner = self.transfer.former_owner.take();
                 leave_to_others(&self.services, self.core(), former_owner, reason).await
             }
             Ended::Panicked(reason) => self.after_panic(reason).await,
@@ -75,6 +78,31 @@ impl RoomActor {
         self.forget_players();
     }
 
+    /// Gives the saves that output waits for some time, before the room ends for good.
+    async fn finish_saving(&mut self) {
+        let deadline = Instant::now() + LAST_MAX;
+        while self.context.saves.is_holding() && self.ending.is_none() {
+            let Some(steps) = self.next_write(deadline).await else { return };
+            self.perform(steps).await;
+        }
+    }
+
+    /// Sends what the room's last hooks had to say to other rooms. Nothing else that they have asked for matters any more.
+    fn send_last_room_messages(&mut self) {
+        let mut messages = std::mem::take(&mut self.output.last_hook.room_messages);
+        while let Ok(effect) = self.receivers.effects.try_recv() {
+            match effect {
+                Effect::SendToRoom(message) => messages.push(message),
+                Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
+                Effect::Report(_, error) => {
+                    log_limited!(warn, room = %self.core().room_id, %error, "a room's last hooks failed");
+                }
+                _ => {}
+            }
+        }
+        self.output.room_messages.send(messages, &self.handle.core().effects);
+    }
+
     /// Gives the messages that the room has not come to back to those who can send them elsewhere.
     async fn return_messages(&mut self) {
         self.receivers.mailbox.close();
@@ -102,7 +130,7 @@ impl RoomActor {
     /// answers: the caller that ended the room limits the time.
     pub(super) async fn give_up(&mut self) -> Ended {
         // A change that is still on its way does not arrive any more.
-        let is_changing = self.pending.update || self.pending.vacancy || self.update.is_locked.is_some();
+        let is_changing = self.record.is_busy || self.record.update.is_locked.is_some();
         let is_locked = is_changing.then(|| self.core().is_locked());
         let parked = RoomUpdate { state: Some(RoomState::Parked), is_locked, ..RoomUpdate::default() };
         let room = self.core().room_epoch();
@@ -121,10 +149,11 @@ impl RoomActor {
         loop {
             match self.save_now().await {
                 Ok(_) => {
-                    self.release_all();
+                    let steps = self.context.saves.release_all();
+                    self.perform(steps).await;
                     return Ok(());
                 }
-                Err(RoomError::NothingToSave) if !self.saving_first.is_saving() => return Ok(()),
+                Err(RoomError::NothingToSave) if !self.context.saves.is_holding() => return Ok(()),
                 Err(RoomError::Save(error)) if error.is_temporary() => tokio::time::sleep(RETRY).await,
                 Err(error) => return Err(error),
             }
@@ -151,16 +180,10 @@ impl RoomActor {
         )
         .await;
         if let Err(error) = outcome {
-            let room = &mut self.room;
-            let context = &mut self.context;
-            let hook = Box::pin(async move {
-                room.on_error(context, &error).await;
-                Ok(())
-            });
             // The room ends in any case.
-            let _ = guard(HookOf(self.handle.room_type(), "on_error"), hook).await;
+            let _ = self.call_on_error(&error).await;
         }
-        self.send_held_messages();
+        self.core().outbox.uncork();
     }
 
     fn tell_players(&self, reason: &str, can_reconnect: bool) {
@@ -170,10 +193,6 @@ impl RoomActor {
         for player in players {
             player.send_outgoing(&told);
         }
-        self.send_held_messages();
-    }
-
-    fn send_held_messages(&self) {
         self.core().outbox.uncork();
     }
 

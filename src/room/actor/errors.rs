@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use futures_util::FutureExt;
 use parking_lot::Mutex;
 
 use super::{
@@ -19,21 +20,15 @@ impl RoomActor {
     pub(super) async fn check(&mut self, outcome: Result<(), RoomError>) {
         let Err(error) = outcome else { return };
         if error.is_fatal() {
-            self.context.saver.end();
+            self.context.saves.end();
         }
-        let (room, context) = (&mut self.room, &mut self.context);
-        let told = &error;
-        let hook = Box::pin(async move {
-            room.on_error(context, told).await;
-            Ok(())
-        });
-        let handled = guard(HookOf(self.handle.room_type(), "on_error"), hook).await;
+        let handled = self.call_on_error(&error).await;
         let fatal = [Some(&error), handled.as_ref().err()].into_iter().flatten().find(|error| error.is_fatal());
         if let Some(fatal) = fatal {
             let (room, room_type) = (&self.core().room_id, self.handle.room_type());
             log_limited!(error, %room, %room_type, error = %fatal, "a hook has panicked");
             metrics::counter!("roomraft_room_panics_total").increment(1);
-            self.context.saver.end();
+            self.context.saves.end();
             // What has ended for good must not start again.
             if !matches!(self.ending, Some(Ended::Disposed(_))) {
                 self.ending = Some(Ended::Panicked(fatal.to_string()));
@@ -41,7 +36,12 @@ impl RoomActor {
         }
     }
 
-    /// The same for a step that the room repeats by itself: after an error, the next is reported only after a success.
+    pub(super) async fn call_on_error(&mut self, error: &RoomError) -> Result<(), RoomError> {
+        let hook = async { self.room.on_error(&mut self.context, error).await };
+        guard(HookOf(self.handle.room_type(), "on_error"), Box::pin(hook.map(Ok))).await
+    }
+
+    /// Like [`check`](Self::check), for a step that the room repeats by itself: after an error, the next is reported only after a success.
     pub(super) async fn check_once(&mut self, problem: Problem, outcome: Result<(), RoomError>) {
         match outcome {
             Ok(()) => self.core().effects.resolve(&problem),

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{
-    Leaver, PlayerJoin, Return, RoomActor, SeatEntry,
+    KeepEmpty, Leaver, PlayerJoin, Return, RoomActor, SeatEntry,
     command::{Done, Returned},
     guard::{HookOf, guard},
 };
@@ -30,7 +30,7 @@ impl RoomActor {
         self.core().outbox.end_join(outcome.is_ok());
         match outcome {
             Ok(()) => {
-                if self.context.saver.is_light() {
+                if self.context.saves.is_small() {
                     self.timers.save_soon();
                 }
                 self.watch_connection(&player, entry.connection.clone());
@@ -44,7 +44,7 @@ impl RoomActor {
     pub(super) fn ask_reconnect(&mut self, back: Return) {
         let entry = back.entry;
         let seat_id = entry.seat_id;
-        if !self.returning.insert(seat_id) {
+        if !self.absent.returning.insert(seat_id) {
             let busy = "this session is being resumed by another connection: try again".to_owned();
             let _ = entry.reply.send(Err(JoinError::Unavailable(busy)));
             return;
@@ -66,7 +66,7 @@ impl RoomActor {
     /// Handles the registry's answer to [`ask_reconnect`](Self::ask_reconnect).
     pub(super) async fn finish_reconnect(&mut self, returned: Returned) {
         let Returned { entry, was_here, answer } = returned;
-        self.returning.remove(&entry.seat_id);
+        self.absent.returning.remove(&entry.seat_id);
         let present = self.core().player_on_seat(entry.seat_id);
         match (answer, present) {
             (Ok(_), Some(player)) => self.resume(player, entry).await,
@@ -93,7 +93,7 @@ impl RoomActor {
             let _ = entry.reply.send(Err(JoinError::Unavailable("the connection has ended".to_owned())));
             return;
         }
-        self.away.remove(&entry.seat_id);
+        self.absent.away.remove(&entry.seat_id);
         let text = entry.token.text(&self.core().room_id);
         let older = player.connect(entry.connection.clone(), text);
         let is_new = older.as_ref().is_none_or(|older| older.id() != entry.connection.id());
@@ -153,8 +153,7 @@ impl RoomActor {
     /// Sends the response to a player that is in the room now; the messages of the hook come after it.
     async fn send_response(&mut self, player: &Player, entry: SeatEntry) {
         self.core().set_joined();
-        self.keeps_empty = false;
-        self.kept_until = None;
+        self.keep_empty = KeepEmpty::default();
         if let Err(ended) = self.wait_for_lease().await {
             // No answer is given: the caller then looks up where the room is now.
             self.ending = Some(ended);

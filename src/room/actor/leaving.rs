@@ -22,7 +22,7 @@ impl RoomActor {
         if grace.is_zero() {
             return self.remove(player_id, "disconnected").await;
         }
-        self.away.insert(player.seat_id(), Instant::now() + grace);
+        self.absent.away.insert(player.seat_id(), Instant::now() + grace);
         self.keep_seat_of_away(player.seat_id());
         let outcome = guard(
             HookOf(self.handle.room_type(), "on_player_disconnected"),
@@ -34,7 +34,7 @@ impl RoomActor {
 
     /// Tells the registry to keep the seat of a player that is away; not while the player is reconnecting.
     pub(super) fn keep_seat_of_away(&mut self, seat_id: SeatId) {
-        if self.away.contains_key(&seat_id) && !self.returning.contains(&seat_id) {
+        if self.absent.away.contains_key(&seat_id) && !self.absent.returning.contains(&seat_id) {
             self.release(seat_id, millis(self.core().config.reconnect_grace));
         }
     }
@@ -42,10 +42,9 @@ impl RoomActor {
     /// Removes the players that did not reconnect in time.
     pub(super) async fn remove_expired(&mut self) {
         let now = Instant::now();
-        let late = self.away.iter().filter(|(seat, due)| **due <= now && !self.returning.contains(seat));
-        let late: Vec<SeatId> = late.map(|(seat, _)| *seat).collect();
-        for seat_id in late {
-            self.away.remove(&seat_id);
+        let late: Vec<_> = self.absent.deadlines().filter(|(_, due)| *due <= now).collect();
+        for (seat_id, _) in late {
+            self.absent.away.remove(&seat_id);
             if let Some(player) = self.core().player_on_seat(seat_id) {
                 self.remove(player.id(), "did not come back in time").await;
             }
@@ -90,7 +89,7 @@ impl RoomActor {
     pub(super) async fn remove(&mut self, player_id: &PlayerId, reason: &str) {
         let Some(player) = self.core().remove(player_id) else { return };
         self.services.sessions.remove(player_id, self.core());
-        self.away.remove(&player.seat_id());
+        self.absent.away.remove(&player.seat_id());
         self.free(player.seat_id());
         let outcome =
             guard(HookOf(self.handle.room_type(), "on_leave"), self.room.on_leave(&mut self.context, &player, reason))
@@ -107,7 +106,7 @@ impl RoomActor {
     /// Sets the timer that checks whether the room is empty.
     pub(super) fn schedule_vacancy_check(&mut self) {
         let now = Instant::now();
-        let due = self.kept_until.unwrap_or(now).max(now);
+        let due = self.keep_empty.until.unwrap_or(now).max(now);
         self.timers.vacancy.get_or_insert(due);
     }
 

@@ -45,13 +45,12 @@ use tokio::{
 pub(crate) use begin::Start;
 use command::Done;
 pub(crate) use command::{Leaver, PlayerJoin, Return, RoomCommand, SeatEntry, Stop};
-use event_order::EventOrder;
 use guard::{HookOf, guard, guard_call};
 pub(crate) use move_in::{FormerOwner, leave_to_others};
 pub(crate) use move_out::MoveOrder;
-use patches::PatchSchedule;
-use room_messages::RoomMessages;
-use saving::SavingFirst;
+use patches::Patches;
+use record::Record;
+use saving::Output;
 use timers::{Timer, Timers};
 
 use super::{
@@ -61,7 +60,7 @@ use super::{
     services::Services,
 };
 use crate::{
-    model::{PlayerId, RoomUpdate, SeatId},
+    model::{PlayerId, SeatId},
     protocol::RoomMessage,
     room::effect::{Effect, Problem},
     util::log_limit::log_limited,
@@ -85,48 +84,50 @@ pub(crate) struct RoomActor {
     services: Arc<Services>,
     receivers: RoomReceivers,
     timers: Timers,
-    patch_schedule: PatchSchedule,
-    event_order: EventOrder,
-    saving_first: SavingFirst,
+    patches: Patches,
+    output: Output,
+    record: Record,
+    absent: AbsentPlayers,
+    keep_empty: KeepEmpty,
+    transfer: Transfer,
     /// Calls to the registry and work of hooks under way, and connections that may close.
     work: FuturesUnordered<BoxFuture<'static, Done>>,
-    /// Seats of players that are not connected, with the end of their grace periods.
-    away: BTreeMap<SeatId, Instant>,
-    /// Seats of players that are reconnecting, while the registry checks their tokens.
-    returning: BTreeSet<SeatId>,
-    /// Changes of the room's record that are not sent to the registry yet.
-    update: RoomUpdate,
-    /// Whether it is locked for everybody outside: without what a hook has asked for and is not let out yet.
-    is_locked: bool,
-    room_messages: RoomMessages,
-    pending: Pending,
-    /// A move that waits until the work of the hooks is done.
-    postponed_move: Option<MoveOrder>,
-    /// Not disposed of while empty, because it still waits for its first player.
-    keeps_empty: bool,
-    /// Until then a restored room may be empty, so that players without a kept seat can find it again too.
-    kept_until: Option<Instant>,
     ending: Option<Ended>,
+}
+
+/// The seats of players that are not connected.
+#[derive(Default)]
+struct AbsentPlayers {
+    /// With the end of their grace periods.
+    away: BTreeMap<SeatId, Instant>,
+    /// Those that are reconnecting, while the registry checks their tokens.
+    returning: BTreeSet<SeatId>,
+}
+
+impl AbsentPlayers {
+    /// When each seat is given up; not while its player is reconnecting.
+    fn deadlines(&self) -> impl Iterator<Item = (SeatId, Instant)> {
+        self.away.iter().map(|(seat, due)| (*seat, *due)).filter(|(seat, _)| !self.returning.contains(seat))
+    }
+}
+
+/// Why the room is not disposed of while it is empty.
+#[derive(Default)]
+struct KeepEmpty {
+    for_first_player: bool,
+    /// Set for a restored room, so that players without a kept seat can find it again too.
+    until: Option<Instant>,
+}
+
+/// The room's way from or to another server.
+#[derive(Default)]
+struct Transfer {
+    /// Set until a room that comes from a snapshot runs: whatever goes wrong, the snapshot is kept.
+    is_restoring: bool,
     /// The server that it came from, until it is live here.
     former_owner: Option<FormerOwner>,
-    /// Set until a room that comes from a snapshot runs: whatever goes wrong, the snapshot is kept.
-    restoring: bool,
-}
-
-/// Which calls to the registry are under way; at most one of each kind.
-#[derive(Default)]
-struct Pending {
-    update: bool,
-    save: bool,
-    vacancy: bool,
-    /// How much work of hooks is under way.
-    work: usize,
-}
-
-impl Pending {
-    fn any(&self) -> bool {
-        self.update || self.save || self.vacancy || self.work > 0
-    }
+    /// A move that waits until the work of the hooks is done.
+    postponed: Option<MoveOrder>,
 }
 
 /// What a room's loop handles next.
@@ -146,35 +147,25 @@ impl RoomActor {
         services: Arc<Services>,
         receivers: RoomReceivers,
     ) -> Self {
-        let timers = Timers::new(handle.core().config.tick_rate, services.snapshot_interval);
-        let patch_schedule = PatchSchedule::new(room.shows_state(), &handle.core().config);
+        let core = handle.core();
         if room.shows_state() {
-            handle.core().outbox.set_awaiting_state(false);
+            core.outbox.set_awaiting_state(false);
         }
-        let is_locked = handle.core().is_locked();
         Self {
+            timers: Timers::new(core.config.tick_rate, services.snapshot_interval),
+            patches: Patches::new(room.shows_state(), &core.config),
+            output: Output::default(),
+            record: Record { is_locked: core.is_locked(), ..Record::default() },
+            absent: AbsentPlayers::default(),
+            keep_empty: KeepEmpty::default(),
+            transfer: Transfer::default(),
+            work: FuturesUnordered::new(),
+            ending: None,
             room,
             context,
             handle,
             services,
             receivers,
-            timers,
-            patch_schedule,
-            event_order: EventOrder::default(),
-            saving_first: SavingFirst::default(),
-            work: FuturesUnordered::new(),
-            away: BTreeMap::new(),
-            returning: BTreeSet::new(),
-            update: RoomUpdate::default(),
-            is_locked,
-            room_messages: RoomMessages::default(),
-            pending: Pending::default(),
-            postponed_move: None,
-            keeps_empty: false,
-            kept_until: None,
-            ending: None,
-            former_owner: None,
-            restoring: false,
         }
     }
 
@@ -251,13 +242,14 @@ impl RoomActor {
             return Err(ended);
         }
         self.wait_for_lease().await?;
-        self.save_if_wanted().await;
+        let steps = self.context.saves.hook_returned(Instant::now);
+        self.perform(steps).await;
         self.show_state().await;
         if let Some(ended) = self.ending.take() {
             return Err(ended);
         }
         self.send_messages();
-        self.begin_or_keep();
+        self.queue_output();
         self.push_update();
         Ok(())
     }
@@ -301,12 +293,11 @@ impl RoomActor {
     }
 
     async fn next(&mut self, stopped: Pin<&mut impl Future<Output = Stop>>) -> Item {
-        if self.core().player_count() > 0 || self.keeps_empty || !self.core().config.auto_dispose {
+        if self.core().player_count() > 0 || self.keep_empty.for_first_player || !self.core().config.auto_dispose {
             self.timers.vacancy = None;
         }
-        self.timers.grace =
-            self.away.iter().filter(|(seat, _)| !self.returning.contains(seat)).map(|(_, due)| *due).min();
-        let may_go_on = !self.waits_for_save();
+        self.timers.grace = self.absent.deadlines().map(|(_, due)| due).min();
+        let may_go_on = !self.context.saves.must_pause(Instant::now, || self.core().outbox.unsaved_bytes());
         let RoomReceivers { mailbox, effects, stop: _ } = &mut self.receivers;
         let item = tokio::select! {
             biased;
@@ -336,10 +327,10 @@ impl RoomActor {
                 let dt = self.timers.since_last_tick();
                 let outcome =
                     guard(HookOf(self.handle.room_type(), "on_tick"), self.room.on_tick(&mut self.context, dt)).await;
-                self.patch_schedule.ticked();
+                self.patches.schedule.ticked();
                 self.check(outcome).await;
             }
-            Item::Timer(Timer::Snapshot) => self.save_if_changed().await,
+            Item::Timer(Timer::Snapshot) => self.perform(self.context.saves.interval_passed()).await,
             Item::Timer(Timer::Grace) => self.remove_expired().await,
             Item::Timer(Timer::Vacancy) => self.ask_vacancy(),
             // After each item the state is shown and messages are sent, if it is time.
@@ -351,7 +342,10 @@ impl RoomActor {
     async fn handle_done(&mut self, done: Done) {
         match done {
             Done::Updated { update, answer } => self.updated(update, answer),
-            Done::Saved(answer) => self.saved(answer).await,
+            Done::Written(reason, answer) => {
+                let steps = self.context.saves.written(reason, answer);
+                self.perform(steps).await;
+            }
             Done::Returned(returned) => self.finish_reconnect(*returned).await,
             // The player may have left, and have come back with the same connection.
             Done::Closed { player_id, connection } if connection.is_closed() => {
@@ -360,9 +354,8 @@ impl RoomActor {
             }
             Done::Closed { .. } => {}
             Done::Vacant(answer) => self.vacant(&answer),
-            Done::SavedFirst(answer) => self.saved_first(answer).await,
             Done::Worked(outcome) => {
-                self.pending.work -= 1;
+                self.output.running_work -= 1;
                 let (room, context) = (&mut self.room, &mut self.context);
                 let name = HookOf(self.handle.room_type(), "on_work_done");
                 let done = outcome.and_then(|outcome| guard_call(name, || room.on_work_done(context, outcome))?);
@@ -430,12 +423,12 @@ impl RoomActor {
             Effect::Lost { reason } => self.ending = Some(Ended::Lost(reason)),
             Effect::Dispose { reason } => self.ending = Some(Ended::Disposed(reason)),
             Effect::Update(update) => {
-                let older = std::mem::take(&mut self.saving_first.asked.update);
-                self.saving_first.asked.update = record::merged(older, update);
+                let older = std::mem::take(&mut self.output.last_hook.update);
+                self.output.last_hook.update = record::merged(older, update);
             }
-            Effect::Save => self.saving_first.is_wanted = true,
-            Effect::Work(work) => self.saving_first.asked.work.push(work),
-            Effect::SendToRoom(message) => self.saving_first.asked.room_messages.push(message),
+            Effect::Save => self.context.saves.request(),
+            Effect::Work(work) => self.output.last_hook.work.push(work),
+            Effect::SendToRoom(message) => self.output.last_hook.room_messages.push(message),
             Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
             Effect::Report(_, error) => self.check(Err(error)).await,
             Effect::SaveAgain => self.save_again().await,

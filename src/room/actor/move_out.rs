@@ -57,8 +57,12 @@ impl MoveOrder {
 impl RoomActor {
     /// The order to move that has waited for what was under way, once nothing is, or it has waited for long.
     pub(super) fn due_move(&mut self) -> Option<MoveOrder> {
-        let is_idle = !self.pending.any() && !self.saving_first.is_saving();
-        self.postponed_move.take_if(|order| is_idle || order.is_forced())
+        let is_idle = self.is_idle();
+        self.transfer.postponed.take_if(|order| is_idle || order.is_forced())
+    }
+
+    fn is_idle(&self) -> bool {
+        !self.record.is_busy && !self.context.saves.is_writing() && self.output.running_work == 0
     }
 
     /// Moves the room; returns when it is decided where the room continues, or that it moves later.
@@ -80,7 +84,7 @@ impl RoomActor {
         if matches!(outcome, Err(MigrationError::TimedOut(_))) && now < order.deadline {
             let halfway = now + (order.deadline - now) / 2;
             order.forced_at = Some(if is_forced { order.deadline } else { order.forced_at.unwrap_or(halfway) });
-            self.postponed_move = Some(order);
+            self.transfer.postponed = Some(order);
             return;
         }
         let outcome = outcome.map(|owner| {
@@ -110,11 +114,7 @@ impl RoomActor {
                 self.ending = Some(ended);
                 return Err(MigrationError::NotHere(self.core().room_id.clone()));
             }
-            let idle = !self.pending.any()
-                && !self.saving_first.is_saving()
-                && self.returning.is_empty()
-                && self.update == RoomUpdate::default();
-            if idle {
+            if self.is_idle() && self.absent.returning.is_empty() && self.record.update == RoomUpdate::default() {
                 break;
             }
             match timeout_at(deadline, self.work.next()).await {

@@ -6,10 +6,26 @@ use tokio::time::Instant;
 
 use super::{
     RoomActor,
-    event_order::Step,
+    event_order::{EventOrder, Step},
     guard::{HookOf, guard_call},
 };
 use crate::room::{Problem, RoomConfig};
+
+/// What decides when the next patch is sent.
+#[derive(Debug)]
+pub(super) struct Patches {
+    pub(super) schedule: PatchSchedule,
+    event_order: EventOrder,
+    /// Whether players may have missed changes of the state that they were to be shown.
+    pub(super) needs_full_state: bool,
+}
+
+impl Patches {
+    pub(super) fn new(shows_state: bool, config: &RoomConfig) -> Self {
+        let schedule = PatchSchedule::new(shows_state, config);
+        Self { schedule, event_order: EventOrder::default(), needs_full_state: false }
+    }
+}
 
 /// When the state is shown next.
 #[derive(Debug)]
@@ -66,16 +82,16 @@ impl PatchSchedule {
 impl RoomActor {
     /// Shows players what the last hooks have changed, if it is time. The messages are held back like those of a hook.
     pub(super) async fn show_state(&mut self) {
-        if matches!(self.patch_schedule, PatchSchedule::Never) {
+        if matches!(self.patches.schedule, PatchSchedule::Never) {
             return;
         }
         self.timers.patch = None;
-        if !self.saving_first.can_show() {
+        if self.context.saves.is_holding() && !self.context.saves.is_fresh() {
             // The answer of the save leads here again.
             return self.core().outbox.set_awaiting_state(true);
         }
         let now = Instant::now();
-        if self.patch_schedule.is_due(now, &mut self.timers.patch) {
+        if self.patches.schedule.is_due(now, &mut self.timers.patch) {
             self.show_now().await;
         } else if !self.core().outbox.has_events() {
             self.release_events();
@@ -88,8 +104,8 @@ impl RoomActor {
 
     /// Whether the events cannot wait for the next patch: they belong to a save, the room is leaving, or there are too many.
     fn is_urgent(&self) -> bool {
-        self.saving_first.is_fresh
-            || self.saving_first.is_shown_anew
+        self.context.saves.is_fresh()
+            || self.patches.needs_full_state
             || self.core().is_moving()
             || self.receivers.mailbox.is_closed()
             || self.core().outbox.is_full()
@@ -98,7 +114,7 @@ impl RoomActor {
     /// Releases the events if the players have the current state, and otherwise has them wait.
     async fn order_events(&mut self, now: Instant) {
         loop {
-            match self.event_order.next_step(now) {
+            match self.patches.event_order.next_step(now) {
                 Step::Show => return self.show_now().await,
                 Step::WaitUntil(time) => {
                     self.timers.patch = Some(self.timers.patch.map_or(time, |patch| patch.min(time)));
@@ -111,7 +127,7 @@ impl RoomActor {
                     Ok(check) => check,
                     Err(panic) => return self.check(Err(panic)).await,
                 };
-            self.event_order.compared(now, &check, now.elapsed());
+            self.patches.event_order.compared(now, &check, now.elapsed());
             if !check.has_changed {
                 return if check.has_new_viewers { self.show_now().await } else { self.release_events() };
             }
@@ -130,12 +146,12 @@ impl RoomActor {
     }
 
     pub(super) fn release_events(&mut self) {
-        self.event_order.released();
+        self.patches.event_order.released();
         self.core().outbox.set_awaiting_state(false);
     }
 
     async fn show_now(&mut self) {
-        let anew = std::mem::take(&mut self.saving_first.is_shown_anew);
+        let anew = std::mem::take(&mut self.patches.needs_full_state);
         let shown =
             guard_call(HookOf(self.handle.room_type(), "view"), || self.room.show_state(&mut self.context, anew));
         self.release_events();
@@ -146,7 +162,7 @@ impl RoomActor {
     pub(super) async fn show_last_state(&mut self) {
         if self.room.shows_state() {
             // What was shown last may have been dropped with what could not be saved.
-            self.saving_first.is_shown_anew = true;
+            self.patches.needs_full_state = true;
             self.show_now().await;
         }
     }

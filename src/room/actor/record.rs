@@ -8,7 +8,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{Done, RoomActor, command::Vacancy, is_loss};
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency},
-    model::{RoomState, RoomUpdate},
+    model::RoomUpdate,
     registry::Rejection,
     room::{
         core::{Ended, RoomCore},
@@ -22,14 +22,32 @@ const RETRY: Duration = Duration::from_millis(250);
 /// How long to wait before the registry is asked again whether every seat is free.
 const VACANCY_RETRY: Duration = Duration::from_secs(1);
 
+/// The room's record in the registry, as this server wants it.
+#[derive(Debug, Default)]
+pub(super) struct Record {
+    /// Changes that are not sent yet.
+    pub(super) update: RoomUpdate,
+    /// Whether it is locked for everybody outside: without what a hook has asked for and is not let out yet.
+    pub(super) is_locked: bool,
+    /// Whether an update or a count of the seats is in flight; both may change the lock, so they take turns.
+    pub(super) is_busy: bool,
+}
+
+impl Record {
+    pub(super) fn change(&mut self, update: RoomUpdate) {
+        self.is_locked = update.is_locked.unwrap_or(self.is_locked);
+        self.update = merged(std::mem::take(&mut self.update), update);
+    }
+}
+
 impl RoomActor {
     /// Sends pending changes to the registry, one update at a time.
     pub(super) fn push_update(&mut self) {
-        if self.pending.update || self.pending.vacancy || self.update == RoomUpdate::default() {
+        if self.record.is_busy || self.record.update == RoomUpdate::default() {
             return;
         }
-        self.pending.update = true;
-        let update = std::mem::take(&mut self.update);
+        self.record.is_busy = true;
+        let update = std::mem::take(&mut self.record.update);
         let (services, room) = (Arc::clone(&self.services), self.core().room_epoch());
         self.work.push(Box::pin(async move {
             let answer = services.adapter.update_room(&room, update.clone()).await;
@@ -41,12 +59,12 @@ impl RoomActor {
     }
 
     pub(super) fn updated(&mut self, update: RoomUpdate, answer: AdapterResult<()>) {
-        self.pending.update = false;
+        self.record.is_busy = false;
         match answer {
             Ok(()) => {}
             Err(error) if error.is_temporary() => {
-                let newer = std::mem::take(&mut self.update);
-                self.update = merged(update, newer);
+                let newer = std::mem::take(&mut self.record.update);
+                self.record.update = merged(update, newer);
             }
             Err(error) if is_loss(&error) => self.ending = Some(Ended::Lost(error.to_string())),
             Err(error) => log_limited!(error, room = %self.core().room_id, %error, "the room's update was refused"),
@@ -56,17 +74,17 @@ impl RoomActor {
     /// Asks the registry whether every seat is free.
     pub(super) fn ask_vacancy(&mut self) {
         self.timers.vacancy = Some(Instant::now() + VACANCY_RETRY);
-        if self.pending.vacancy || self.pending.update || !self.returning.is_empty() {
+        if self.record.is_busy || !self.absent.returning.is_empty() {
             return;
         }
-        self.pending.vacancy = true;
+        self.record.is_busy = true;
         let (services, core) = (Arc::clone(&self.services), Arc::clone(self.handle.core_arc()));
         let ask = async move { is_vacant(&services, &core).await };
         self.work.push(Box::pin(async move { Done::Vacant(in_own_task(ask).await) }));
     }
 
     pub(super) fn vacant(&mut self, answer: &AdapterResult<Vacancy>) {
-        self.pending.vacancy = false;
+        self.record.is_busy = false;
         match answer {
             Ok(Vacancy::Free) if self.core().player_count() == 0 => {
                 self.ending = Some(Ended::Disposed("the last player has left".to_owned()));
@@ -75,7 +93,7 @@ impl RoomActor {
             Err(error) if is_loss(error) => self.ending = Some(Ended::Lost(error.to_string())),
             Ok(_) | Err(_) => {
                 // The room may have been locked only for the count: restore the lock as the game has set it.
-                self.update.is_locked.get_or_insert(self.is_locked);
+                self.record.update.is_locked.get_or_insert(self.record.is_locked);
             }
         }
     }
@@ -114,12 +132,11 @@ async fn seats_free(services: &Services, core: &RoomCore) -> AdapterResult<bool>
 
 /// Merges two updates; if both set a field, the newer one counts.
 pub(super) fn merged(older: RoomUpdate, newer: RoomUpdate) -> RoomUpdate {
-    let state: Option<RoomState> = newer.state.or(older.state);
     RoomUpdate {
         is_locked: newer.is_locked.or(older.is_locked),
         metadata: newer.metadata.or(older.metadata),
         max_players: newer.max_players.or(older.max_players),
-        state,
+        state: newer.state.or(older.state),
     }
 }
 

@@ -19,7 +19,6 @@ use crate::{
         actor::{FormerOwner, MAILBOX_CAPACITY, RoomActor, RoomReceivers, Start, leave_to_others},
         core::{Ended, RoomCore},
         outbox::Outbox,
-        saver::Saver,
     },
     util::log_limit::log_limited,
 };
@@ -74,8 +73,7 @@ impl Inner {
         let core = RoomCore::new(record, definition.config, clock, shared, outbox, effects_sender);
         let core = Arc::new(core);
         let handle = RoomHandle::new(Arc::clone(&core), mailbox_sender, Arc::new(stop_sender));
-        let saver = Saver::new(Arc::clone(&services.adapter), record.snapshot_version);
-        let context = RoomContext::new(Arc::clone(&core), saver);
+        let context = RoomContext::new(Arc::clone(&core), Arc::clone(&services.adapter));
         let receivers = RoomReceivers { mailbox, effects, stop };
         let start = how_to_start(record);
         let exit = ExitGuard { table: Arc::clone(&self.table), core };

@@ -1,0 +1,307 @@
+//! Decides when a room's snapshots are written, and what may leave the room meanwhile.
+//!
+//! Pure: `actor::saving` passes in states, answers and the time, and performs the steps that it gets back.
+//!
+//! | save | who waits | begins |
+//! |---|---|---|
+//! | periodic | nobody | only while nothing is in flight |
+//! | requested, by `ctx.save()` | the room's output | at once, or after the requested save that is in flight |
+//! | awaited, by `save_now`, a move or a stop | the room | at once |
+//!
+//! Output waits in two batches at most: the first for the requested save that is in flight, the second for the one after it.
+
+#[cfg(test)]
+mod tests;
+
+use std::{collections::VecDeque, time::Duration};
+
+use tokio::time::Instant;
+
+use super::{RoomError, error::is_loss};
+use crate::{
+    adapter::{AdapterError, AdapterResult},
+    model::RoomSnapshot,
+    registry::Rejection,
+};
+
+/// The largest snapshot that is written more often than usual.
+const SMALL_BYTES: usize = 64 * 1024;
+/// The room pauses when so much output is held, or for so long.
+const HELD_BYTES_MAX: usize = 4 * 1024 * 1024;
+const HELD_MAX: Duration = Duration::from_secs(2);
+
+/// The saves of one room.
+#[derive(Debug, Default)]
+pub(super) struct Saves {
+    /// The newest version that was handed to the backend.
+    version: u64,
+    /// The newest snapshot that the backend has stored: its version and its content.
+    stored: Option<(u64, Vec<u8>)>,
+    /// At most one of each. Awaited saves are not listed: their callers may cancel them.
+    in_flight: Vec<Reason>,
+    /// Since when each batch of output is held.
+    held: VecDeque<Instant>,
+    /// Whether the last hook has asked for a save.
+    is_requested: bool,
+    /// Whether the state was taken for a requested save since the last hook.
+    is_fresh: bool,
+    /// Whether a hook has panicked: the state may be half changed, and is not saved any more.
+    is_over: bool,
+}
+
+/// Why a snapshot is written while the room goes on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reason {
+    Periodic,
+    Requested,
+}
+
+/// A snapshot that the backend has not stored yet.
+#[derive(Debug)]
+pub(super) struct Unsaved {
+    pub(super) snapshot: RoomSnapshot,
+    /// What is compared to find changes.
+    pub(super) content: Vec<u8>,
+    is_retry: bool,
+}
+
+/// What the room's task does next.
+#[derive(Debug)]
+pub(super) enum Step {
+    /// Take the state and call [`Saves::taken`].
+    Take(Reason),
+    /// Write it in the background and call [`Saves::written`].
+    Write(Reason, Box<Unsaved>),
+    /// Begin a new batch, with the last hook's output.
+    Hold,
+    /// Let the first batch out.
+    Release,
+    /// Drop all batches and tell the game: they would not be true after a restore.
+    Discard { error: RoomError, with_last_hook: bool },
+    /// Bring the next periodic save forward.
+    Postpone,
+    /// Tell the game how a periodic save has ended.
+    Report(Result<(), RoomError>),
+    /// Log the failure; the next periodic save tries again.
+    Warn(AdapterError),
+    /// This server no longer owns the room.
+    Lost(AdapterError),
+}
+
+/// What an awaited save does next.
+#[derive(Debug)]
+pub(super) enum Awaited {
+    /// Nothing has changed, but Redis may have lost the snapshot in a failover: read the record and call [`Saves::verified`].
+    Verify(Box<Unsaved>),
+    /// Write it and call [`Saves::written_now`].
+    Write(Box<Unsaved>),
+    Stored(u64),
+}
+
+impl Saves {
+    /// `version`: of the snapshot that the room's record names; 0 if there is none.
+    pub(super) fn new(version: u64) -> Self {
+        Self { version, ..Self::default() }
+    }
+
+    /// Continues from the stored snapshot that the room is restored from.
+    pub(super) fn restored(&mut self, snapshot: &RoomSnapshot) {
+        self.version = self.version.max(snapshot.version);
+        self.stored = content(snapshot).ok().map(|content| (snapshot.version, content));
+    }
+
+    /// The newest snapshot that the backend has stored.
+    pub(super) fn stored_version(&self) -> Option<u64> {
+        self.stored.as_ref().map(|(version, _)| *version)
+    }
+
+    /// Whether the room costs little to save.
+    pub(super) fn is_small(&self) -> bool {
+        self.stored.as_ref().is_none_or(|(_, content)| content.len() <= SMALL_BYTES)
+    }
+
+    pub(super) fn is_writing(&self) -> bool {
+        !self.in_flight.is_empty()
+    }
+
+    /// Whether output waits for a requested save.
+    pub(super) fn is_holding(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Whether a patch that is made now shows exactly the state of a requested save.
+    pub(super) fn is_fresh(&self) -> bool {
+        self.is_fresh
+    }
+
+    /// Whether the room must wait until a save is done. The arguments are evaluated only while output is held.
+    pub(super) fn must_pause(&self, now: impl FnOnce() -> Instant, held_bytes: impl FnOnce() -> usize) -> bool {
+        self.held.front().is_some_and(|since| now() > *since + HELD_MAX || held_bytes() > HELD_BYTES_MAX)
+    }
+
+    /// A hook has called `ctx.save()`.
+    pub(super) fn request(&mut self) {
+        self.is_requested = true;
+    }
+
+    /// A hook has panicked.
+    pub(super) fn end(&mut self) {
+        self.is_over = true;
+    }
+
+    /// A hook has returned, and nothing of its output has left yet.
+    pub(super) fn hook_returned(&mut self, now: impl FnOnce() -> Instant) -> Vec<Step> {
+        match (std::mem::take(&mut self.is_requested), self.held.len()) {
+            (true, 0) => vec![Step::Take(Reason::Requested)],
+            (true, 1) => {
+                self.held.push_back(now());
+                vec![Step::Hold]
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// The last hook's output has left, or is in the last batch. The state may change from now on.
+    pub(super) fn output_queued(&mut self) {
+        self.is_fresh = false;
+    }
+
+    /// A periodic save is due.
+    pub(super) fn interval_passed(&self) -> Vec<Step> {
+        // What is in flight may be older than the state.
+        vec![if self.is_writing() { Step::Postpone } else { Step::Take(Reason::Periodic) }]
+    }
+
+    /// The backend has lost the stored snapshot: it is written again even if nothing has changed.
+    pub(super) fn snapshot_lost(&mut self) -> Vec<Step> {
+        self.version += 1;
+        self.interval_passed()
+    }
+
+    /// The answer to [`Step::Take`]. The snapshot gets its version here.
+    pub(super) fn taken(
+        &mut self,
+        reason: Reason,
+        snapshot: Result<RoomSnapshot, RoomError>,
+        now: Instant,
+    ) -> Vec<Step> {
+        let unsaved = snapshot.and_then(|snapshot| self.unsaved(snapshot));
+        let changed = unsaved.map(|unsaved| self.stored_as(&unsaved).is_none().then_some(unsaved));
+        let begins_batch = reason == Reason::Requested && !self.is_holding() && !matches!(changed, Ok(None));
+        self.held.extend(begins_batch.then_some(now));
+        self.is_fresh |= reason == Reason::Requested && changed.is_ok();
+        let step = match (reason, changed) {
+            (_, Ok(Some(unsaved))) => {
+                self.in_flight.push(reason);
+                Step::Write(reason, self.numbered(unsaved))
+            }
+            (Reason::Periodic, Err(RoomError::NothingToSave)) => return Vec::new(),
+            (Reason::Periodic, outcome) => Step::Report(outcome.map(drop)),
+            (Reason::Requested, Ok(None)) => return self.release_all(),
+            (Reason::Requested, Err(error)) => self.discard(error, begins_batch),
+        };
+        begins_batch.then_some(Step::Hold).into_iter().chain([step]).collect()
+    }
+
+    /// The answer to [`Step::Write`].
+    pub(super) fn written(&mut self, reason: Reason, answer: AdapterResult<Box<Unsaved>>) -> Vec<Step> {
+        self.in_flight.retain(|other| *other != reason);
+        let step = match (reason, answer.map(|unsaved| self.store(*unsaved))) {
+            (_, Err(error)) if is_loss(&error) => return vec![Step::Lost(error)],
+            (Reason::Requested, Ok(_)) => self.held.pop_front().map(|_| Step::Release),
+            (Reason::Requested, Err(error)) if self.skip_outdated(&error) => None,
+            (Reason::Requested, Err(error)) => Some(self.discard(RoomError::Save(error), false)),
+            (Reason::Periodic, Ok(_)) => Some(Step::Report(Ok(()))),
+            // A later one is stored already.
+            (Reason::Periodic, Err(AdapterError::Rejected(Rejection::SnapshotOutdated { .. }))) => None,
+            (Reason::Periodic, Err(error)) => Some(match error {
+                AdapterError::TooLarge { .. } | AdapterError::Rejected(Rejection::Invalid(_)) => {
+                    Step::Report(Err(RoomError::Save(error)))
+                }
+                _ => Step::Warn(error),
+            }),
+        };
+        let next = (reason == Reason::Requested && self.is_holding()).then_some(Step::Take(reason));
+        step.into_iter().chain(next).collect()
+    }
+
+    /// The present state is stored: everything may leave.
+    pub(super) fn release_all(&mut self) -> Vec<Step> {
+        self.held.drain(..).map(|_| Step::Release).collect()
+    }
+
+    /// Begins an awaited save.
+    pub(super) fn save_now(&mut self, snapshot: RoomSnapshot) -> Result<Awaited, RoomError> {
+        let unsaved = self.unsaved(snapshot)?;
+        let is_changed = self.stored_as(&unsaved).is_none();
+        Ok(if is_changed { Awaited::Write(self.numbered(unsaved)) } else { Awaited::Verify(unsaved) })
+    }
+
+    /// The answer to [`Awaited::Verify`]: the version that the room's record names.
+    pub(super) fn verified(&mut self, unsaved: Box<Unsaved>, recorded: Option<u64>) -> Awaited {
+        match self.stored_as(&unsaved) {
+            Some(version) if recorded == Some(version) => Awaited::Stored(version),
+            _ => Awaited::Write(self.numbered(unsaved)),
+        }
+    }
+
+    /// The answer to [`Awaited::Write`].
+    pub(super) fn written_now(
+        &mut self,
+        mut unsaved: Box<Unsaved>,
+        answer: AdapterResult<()>,
+    ) -> Result<Awaited, RoomError> {
+        match answer {
+            Ok(()) => Ok(Awaited::Stored(self.store(*unsaved))),
+            Err(error) if !unsaved.is_retry && self.skip_outdated(&error) => {
+                unsaved.is_retry = true;
+                Ok(Awaited::Write(self.numbered(unsaved)))
+            }
+            Err(error) => Err(RoomError::Save(error)),
+        }
+    }
+
+    fn unsaved(&self, snapshot: RoomSnapshot) -> Result<Box<Unsaved>, RoomError> {
+        if self.is_over {
+            return Err(RoomError::Ended);
+        }
+        Ok(Box::new(Unsaved { content: content(&snapshot)?, snapshot, is_retry: false }))
+    }
+
+    /// The version under which the same content is stored; `None` if the state is dirty.
+    fn stored_as(&self, unsaved: &Unsaved) -> Option<u64> {
+        // What was handed to the backend after it may be stored as well, and would then be newer.
+        let (version, stored) = self.stored.as_ref()?;
+        (*version == self.version && *stored == unsaved.content).then_some(*version)
+    }
+
+    fn numbered(&mut self, mut unsaved: Box<Unsaved>) -> Box<Unsaved> {
+        self.version += 1;
+        unsaved.snapshot.version = self.version;
+        unsaved
+    }
+
+    fn store(&mut self, unsaved: Unsaved) -> u64 {
+        let version = unsaved.snapshot.version;
+        if self.stored_version() < Some(version) {
+            self.stored = Some((version, unsaved.content));
+        }
+        version
+    }
+
+    /// Whether the backend has a newer version, perhaps an earlier owner's. The next one is then numbered above it.
+    fn skip_outdated(&mut self, error: &AdapterError) -> bool {
+        let AdapterError::Rejected(Rejection::SnapshotOutdated { kept, .. }) = error else { return false };
+        self.version = self.version.max(*kept);
+        true
+    }
+
+    fn discard(&mut self, error: RoomError, with_last_hook: bool) -> Step {
+        self.held.clear();
+        Step::Discard { error, with_last_hook }
+    }
+}
+
+fn content(snapshot: &RoomSnapshot) -> serde_json::Result<Vec<u8>> {
+    serde_json::to_vec(&(&snapshot.state, &snapshot.players, snapshot.was_joined))
+}
