@@ -52,13 +52,7 @@ impl RoomActor {
             stop = wait_for_stop(&mut stop) => Err(stop.into()),
         };
         made?;
-        while let Ok(effect) = self.receivers.effects.try_recv() {
-            self.apply_effect(effect).await;
-        }
-        if let Some(ended) = self.ending.take() {
-            return Err(ended);
-        }
-        self.wait_for_lease().await?;
+        self.apply_effects().await?;
         self.queue_output();
         let mut update = std::mem::take(&mut self.record.update);
         update.state = Some(RoomState::Live);

@@ -1,6 +1,6 @@
 //! What a room's task receives: commands, outcomes of its background work, requests to end.
 
-use std::{any::Any, fmt};
+use std::any::Any;
 
 use serde_json::Value;
 use tokio::sync::oneshot;
@@ -121,22 +121,4 @@ pub(crate) enum Stop {
     Park,
     /// This server no longer owns it: nothing more is written.
     Abandon(String),
-}
-
-impl fmt::Debug for RoomCommand {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Join(_) => "Join",
-            Self::Watch(_) => "Watch",
-            Self::Reconnect(_) => "Reconnect",
-            Self::Disconnected { .. } => "Disconnected",
-            Self::Leave { .. } => "Leave",
-            Self::Message { .. } => "Message",
-            Self::Remote { .. } => "Remote",
-            Self::Forwarded(_) => "Forwarded",
-            Self::Settle { .. } => "Settle",
-            Self::Save { .. } => "Save",
-            Self::MoveOut(_) => "MoveOut",
-        })
-    }
 }

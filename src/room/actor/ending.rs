@@ -173,12 +173,8 @@ impl RoomActor {
             }
             self.check(outcome).await;
         }
-        let outcome = guard_for(
-            HookOf(self.handle.room_type(), "on_dispose"),
-            HOOK_LIMIT,
-            self.room.on_dispose(&mut self.context),
-        )
-        .await;
+        let hook = self.room.on_dispose(&mut self.context);
+        let outcome = guard_for(HookOf(self.handle.room_type(), "on_dispose"), HOOK_LIMIT, hook).await;
         if let Err(error) = outcome {
             // The room ends in any case.
             let _ = self.call_on_error(&error).await;

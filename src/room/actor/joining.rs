@@ -71,7 +71,9 @@ impl RoomActor {
         match (answer, present) {
             (Ok(_), Some(player)) => self.resume(player, entry).await,
             // It joined after the last snapshot, so the restored room does not know it: it joins again on its seat.
-            (Ok(grant), None) if !was_here => self.join_again(grant.seat.player_id, entry).await,
+            (Ok(grant), None) if !was_here => {
+                self.join(PlayerJoin { player_id: grant.seat.player_id, data: Value::Null, entry }).await;
+            }
             (Ok(_), None) => {
                 self.free(entry.seat_id);
                 let _ = entry.reply.send(Err(session_over()));
@@ -104,20 +106,13 @@ impl RoomActor {
             player.unseat(&older);
         }
         self.services.sessions.enter_room(player.id(), self.handle.clone());
-        let outcome = guard(
-            HookOf(self.handle.room_type(), "on_player_reconnected"),
-            self.room.on_player_reconnected(&mut self.context, &player),
-        )
-        .await;
+        let hook = self.room.on_player_reconnected(&mut self.context, &player);
+        let outcome = guard(HookOf(self.handle.room_type(), "on_player_reconnected"), hook).await;
         if is_new {
             self.watch_connection(&player, entry.connection.clone());
         }
         self.send_response(&player, entry).await;
         self.check(outcome).await;
-    }
-
-    async fn join_again(&mut self, player_id: PlayerId, entry: SeatEntry) {
-        self.join(PlayerJoin { player_id, data: Value::Null, entry }).await;
     }
 
     async fn refuse_reconnect(&mut self, entry: SeatEntry, error: AdapterError, present: Option<Player>) {
@@ -173,7 +168,7 @@ impl RoomActor {
 
     /// Has the room notice by itself that a player's connection ends: the code that closes it may not know the player's id
     /// here yet. Once for each connection, however often the player resumes its session on it.
-    fn watch_connection(&self, player: &Player, connection: Connection) {
+    pub(super) fn watch_connection(&self, player: &Player, connection: Connection) {
         let (player_id, closing) = (player.id().clone(), player.closing(connection.clone()));
         self.work.push(Box::pin(async move {
             closing.await;

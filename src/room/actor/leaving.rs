@@ -24,11 +24,8 @@ impl RoomActor {
         }
         self.absent.away.insert(player.seat_id(), Instant::now() + grace);
         self.keep_seat_of_away(player.seat_id());
-        let outcome = guard(
-            HookOf(self.handle.room_type(), "on_player_disconnected"),
-            self.room.on_player_disconnected(&mut self.context, &player),
-        )
-        .await;
+        let hook = self.room.on_player_disconnected(&mut self.context, &player);
+        let outcome = guard(HookOf(self.handle.room_type(), "on_player_disconnected"), hook).await;
         self.check(outcome).await;
     }
 

@@ -174,21 +174,20 @@ impl RoomActor {
         let is_new = matches!(start, Start::Create { .. });
         // What is large and soon over is in a box, or each room would take twice the memory.
         let ended = match Box::pin(self.begin(start)).await {
-            Ok(()) => self.serve(is_new).await,
+            Ok(()) => self.serve(is_new).await.map_or_else(|ended| ended, Ended::from),
             Err(ended) => ended,
         };
         Box::pin(self.end(ended)).await;
     }
 
-    async fn serve(&mut self, is_new: bool) -> Ended {
+    /// Runs the room until it is told to stop; an error if it ends otherwise.
+    async fn serve(&mut self, is_new: bool) -> Result<Stop, Ended> {
         self.timers.start(is_new);
         // One future for the whole time: to ask anew each time takes longer than most hooks.
         let mut stop = self.receivers.stop.clone();
         let mut stopped = pin!(wait_for_stop(&mut stop));
         loop {
-            if let Err(ended) = self.finish_hook().await {
-                return ended;
-            }
+            self.finish_hook().await?;
             if let Some(order) = self.due_move() {
                 Box::pin(self.move_out(order)).await;
                 continue;
@@ -197,37 +196,29 @@ impl RoomActor {
             if let Item::Stop(stop) = item {
                 return Box::pin(self.finish(stop)).await;
             }
-            if let Err(ended) = self.wait_for_lease().await {
-                return ended;
-            }
+            self.wait_for_lease().await?;
             self.core().outbox.cork();
             self.handle_item(item).await;
         }
     }
 
     /// Handles what is still in the mailbox if the room is to be parked, and waits for what its hooks have begun.
-    async fn finish(&mut self, stop: Stop) -> Ended {
+    async fn finish(&mut self, stop: Stop) -> Result<Stop, Ended> {
         if stop == Stop::Park {
             // Commands from before the stop still count; new ones are refused.
             self.receivers.mailbox.close();
             while let Some(command) = self.receivers.mailbox.recv().await {
-                if let Err(ended) = self.wait_for_lease().await {
-                    return ended;
-                }
+                self.wait_for_lease().await?;
                 self.core().outbox.cork();
                 self.handle_command(command).await;
-                if let Err(ended) = self.finish_hook().await {
-                    return ended;
-                }
+                self.finish_hook().await?;
             }
             if let Err(error) = self.wait_until_idle(Instant::now() + self.services.work_patience).await {
-                if let Some(ended) = self.ending.take() {
-                    return ended;
-                }
+                self.ending.take().map_or(Ok(()), Err)?;
                 log_limited!(warn, room = %self.core().room_id, %error, "the room is parked without waiting for the work of its hooks any longer");
             }
         }
-        stop.into()
+        Ok(stop)
     }
 
     /// Carries out the effects of the last hook, then sends its messages, unless they must wait for a save.
@@ -235,19 +226,11 @@ impl RoomActor {
         if let Some(panicked) = self.ending.take_if(|ended| matches!(ended, Ended::Panicked(_))) {
             return Err(panicked);
         }
-        while let Ok(effect) = self.receivers.effects.try_recv() {
-            self.apply_effect(effect).await;
-        }
-        if let Some(ended) = self.ending.take() {
-            return Err(ended);
-        }
-        self.wait_for_lease().await?;
+        self.apply_effects().await?;
         let steps = self.context.saves.hook_returned(Instant::now);
         self.perform(steps).await;
         self.show_state().await;
-        if let Some(ended) = self.ending.take() {
-            return Err(ended);
-        }
+        self.ending.take().map_or(Ok(()), Err)?;
         self.send_messages();
         self.queue_output();
         self.push_update();
@@ -386,13 +369,12 @@ impl RoomActor {
             }
             RoomCommand::Forwarded(item) => self.handle_forwarded(item).await,
             RoomCommand::Remote { message_type, data, player_id } => {
-                self.deliver_remote(&message_type, data, player_id).await;
+                let hook = self.room.on_remote_message(&mut self.context, &message_type, data, player_id.as_ref());
+                let outcome = guard(HookOf(self.handle.room_type(), "on_remote_message"), hook).await;
+                self.check(outcome).await;
             }
             RoomCommand::Settle { done } => self.settle(done),
-            RoomCommand::Save { reply } => {
-                let outcome = self.save_now().await;
-                let _ = reply.send(outcome);
-            }
+            RoomCommand::Save { reply } => _ = reply.send(self.save_now().await),
             // In a box, as in `run`.
             RoomCommand::MoveOut(order) => Box::pin(self.move_out(*order)).await,
         }
@@ -400,18 +382,18 @@ impl RoomActor {
 
     async fn deliver(&mut self, player_id: &PlayerId, message_type: &str, data: serde_json::Value) {
         let Some(player) = self.core().player(player_id) else { return };
-        let outcome = guard(
-            HookOf(self.handle.room_type(), "on_message"),
-            self.room.on_message(&mut self.context, &player, message_type, data),
-        )
-        .await;
+        let hook = self.room.on_message(&mut self.context, &player, message_type, data);
+        let outcome = guard(HookOf(self.handle.room_type(), "on_message"), hook).await;
         self.check(outcome).await;
     }
 
-    async fn deliver_remote(&mut self, message_type: &str, data: serde_json::Value, player_id: Option<PlayerId>) {
-        let hook = self.room.on_remote_message(&mut self.context, message_type, data, player_id.as_ref());
-        let outcome = guard(HookOf(self.handle.room_type(), "on_remote_message"), hook).await;
-        self.check(outcome).await;
+    /// Applies all effects of the last hook. Afterwards the room has not ended, and the lease runs.
+    async fn apply_effects(&mut self) -> Result<(), Ended> {
+        while let Ok(effect) = self.receivers.effects.try_recv() {
+            self.apply_effect(effect).await;
+        }
+        self.ending.take().map_or(Ok(()), Err)?;
+        self.wait_for_lease().await
     }
 
     async fn apply_effect(&mut self, effect: Effect) {

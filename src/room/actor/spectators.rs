@@ -1,6 +1,6 @@
 //! Those who only watch the room. They have no seats: neither the registry nor the room's hooks know of them.
 
-use super::{Done, PlayerJoin, RoomActor, SeatEntry};
+use super::{PlayerJoin, RoomActor, SeatEntry};
 use crate::room::{JoinError, JoinedRoom, Player, core::Ended, message::left_message, player::Identity};
 
 impl RoomActor {
@@ -23,7 +23,7 @@ impl RoomActor {
         }
         let joined = JoinedRoom {
             room_id: core.room_id.clone(),
-            player_id: player_id.clone(),
+            player_id,
             session_token: String::new(),
             shows_state: self.room.shows_state(),
         };
@@ -31,11 +31,7 @@ impl RoomActor {
             connection.send(response);
         }
         let _ = reply.send(Ok(joined));
-        let closing = watcher.closing(connection.clone());
-        self.work.push(Box::pin(async move {
-            closing.await;
-            Done::Closed { player_id, connection }
-        }));
+        self.watch_connection(&watcher, connection);
     }
 
     /// Tells those who watch that the room has ended here, except those whose gateways follow it to its next server.
