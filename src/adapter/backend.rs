@@ -11,8 +11,8 @@ use bytes::Bytes;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    AdapterError, AdapterResult, Consistency, DistributedAdapter, EventFilter, EventHub, EventStream, HeldLock, Lease,
-    Totals, outcome,
+    AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub, EventStream,
+    HeldLock, Lease, Totals, outcome,
 };
 use crate::{
     clock::{Clock, millis},
@@ -77,6 +77,12 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     }
     /// Renews a registered server's lease, and returns what it was granted.
     async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease>;
+    /// For this crate's own backends: a witness says that a server's process has ended.
+    #[doc(hidden)]
+    async fn take_death_report(&self, _report: DeathReport) -> AdapterResult<()> {
+        Ok(())
+    }
+
     /// The time of each server's last heartbeat in milliseconds since 1970, as far as known.
     async fn last_heartbeats(&self, consistency: Consistency) -> AdapterResult<BTreeMap<ServerId, u64>>;
     /// Whether the cluster uses the second format of commands; it never goes back.
@@ -167,6 +173,10 @@ impl<B: RegistryBackend> DistributedAdapter for B {
 
     fn display_time_ms(&self, stamp_ms: u64) -> u64 {
         self.wall_ms_of(stamp_ms)
+    }
+
+    async fn report_death(&self, report: DeathReport) -> AdapterResult<()> {
+        self.take_death_report(report).await
     }
 
     async fn register_server(&self, server: NewServer) -> AdapterResult<Epoch> {

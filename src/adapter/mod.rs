@@ -6,6 +6,7 @@
 
 mod backend;
 mod carry_over;
+mod death_report;
 mod error;
 mod events;
 mod former_paths;
@@ -24,6 +25,9 @@ pub(crate) use backend::{decode_snapshot, encode_snapshot};
 #[cfg(feature = "cli")]
 pub(crate) use carry_over::Carrier;
 pub use carry_over::{CarriedOver, carry_over};
+pub(crate) use death_report::{DeathReport, WITNESSED};
+#[cfg(any(feature = "quic", feature = "redis"))]
+pub(crate) use death_report::{REPORT_LIFETIME, WITNESSES};
 pub use error::AdapterError;
 pub use events::{EVENT_BYTES_KEPT, EVENTS_KEPT, EventFilter, EventHub, EventItem, EventStream};
 /// Deprecated path: import it from [`raft`](crate::raft).
@@ -39,7 +43,9 @@ pub(crate) use leases::LeaseTable;
 pub use memory::{MemoryAdapter, MemoryOptions};
 #[cfg(feature = "gateway")]
 pub(crate) use remote::server_record;
-pub(crate) use remote::{CLAIM_REQUEST, Freshness, RemoteRegistry, ServerList, own_events, server_list};
+pub(crate) use remote::{
+    CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, RemoteRegistry, ServerList, own_events, server_list,
+};
 
 use crate::model::{
     DistributedEvent, Epoch, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId, Revision, RoomClaim, RoomEpoch,
@@ -124,6 +130,12 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     #[doc(hidden)]
     fn remote_registry(&self) -> Option<&dyn RemoteRegistry> {
         None
+    }
+
+    /// For this crate's own backends: a witness says that a server's process has ended.
+    #[doc(hidden)]
+    async fn report_death(&self, _report: DeathReport) -> AdapterResult<()> {
+        Ok(())
     }
 
     /// Registers a server as online, with a new lease. If the id was registered already, the rooms of the older epoch

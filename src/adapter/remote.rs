@@ -13,6 +13,12 @@ use crate::model::{ServerId, ServerRegistration};
 /// The kind of the event by which a remote registry asks a server to claim rooms that have no owner.
 pub(crate) const CLAIM_REQUEST: &str = "roomraft:claim";
 
+/// The kind of the event by which it tells a large fleet that rooms of a dead server have a new owner.
+pub(crate) const CLAIMED: &str = "roomraft:claimed";
+
+/// The kind of the event by which it asks a server that was reported dead for a heartbeat.
+pub(crate) const HEARTBEAT_REQUEST: &str = "roomraft:heartbeat";
+
 /// The servers that are online, in order of their ids. Their `last_heartbeat` may be old.
 pub(crate) type ServerList = Arc<Vec<ServerRegistration>>;
 

@@ -24,7 +24,7 @@ use super::{
     timing::FixedTimeouts,
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, EventHub, Lease, RegistryBackend, SnapshotTerms},
+    adapter::{AdapterError, AdapterResult, Consistency, DeathReport, EventHub, Lease, RegistryBackend, SnapshotTerms},
     clock::Clock,
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
     registry::{Format, Operation, Registry, Rejection, Reply},
@@ -343,6 +343,10 @@ impl RegistryBackend for RaftAdapter {
                 Err(AdapterError::Unavailable(format!("the leader answered a heartbeat by {other:?}")))
             }
         }
+    }
+
+    async fn take_death_report(&self, report: DeathReport) -> AdapterResult<()> {
+        self.front()?.report_death(report.server).await
     }
 
     async fn last_heartbeats(&self, consistency: Consistency) -> AdapterResult<BTreeMap<ServerId, u64>> {

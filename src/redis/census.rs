@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 /// Up to this size, work that involves every server is cheap enough: exact shares of orphaned rooms, and telling all
 /// servers of each migration.
-const SMALL_FLEET_MAX: u32 = 16;
+pub(super) const SMALL_FLEET_MAX: u32 = 16;
 /// How many servers of a fleet check for deadlines in each turn, on average.
 const TICKING_SERVERS: f64 = 3.0;
 /// The longest time between two comparisons of a server's rooms with the registry.

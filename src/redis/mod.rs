@@ -32,6 +32,7 @@ mod cluster;
 mod connection;
 mod connection_thread;
 mod core;
+mod death_reports;
 mod directory;
 mod eviction;
 mod failure;
@@ -82,8 +83,8 @@ pub(crate) use self::{
 };
 use crate::{
     adapter::{
-        AdapterError, AdapterResult, Consistency, DistributedAdapter, EventFilter, EventHub, EventStream, Freshness,
-        HeldLock, Lease, RemoteRegistry, ServerList, Totals, decode_snapshot, encode_snapshot,
+        AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub, EventStream,
+        Freshness, HeldLock, Lease, RemoteRegistry, ServerList, Totals, decode_snapshot, encode_snapshot,
     },
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
@@ -224,6 +225,10 @@ impl DistributedAdapter for RedisAdapter {
 
     fn remote_registry(&self) -> Option<&dyn RemoteRegistry> {
         Some(self)
+    }
+
+    async fn report_death(&self, report: DeathReport) -> AdapterResult<()> {
+        self.core.report_death(&report).await
     }
 
     async fn register_server(&self, server: NewServer) -> AdapterResult<Epoch> {

@@ -8,6 +8,7 @@ use tokio::time::timeout;
 use super::{
     answer::Answer,
     arguments::{Arguments, arguments, call_name, number},
+    census::SMALL_FLEET_MAX,
     core::{Core, NAMING_MS},
     keys::ShardName,
     records, scripts,
@@ -96,10 +97,20 @@ impl Core {
     /// Finds the ownerless rooms in all shards, and claims the claimant's share.
     pub(super) async fn claim_orphans(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
         limits::claimed_types(claim.room_types.len())?;
+        for _ in 0..SMALL_FLEET_MAX {
+            if let Some(taken) = self.claim_once(claim).await? {
+                return Ok(taken);
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    /// `None` if other servers were first to claim all the rooms that were chosen.
+    async fn claim_once(&self, claim: &OrphanClaim) -> AdapterResult<Option<Vec<RoomRegistration>>> {
         let is_large = self.census().is_large();
         let ownerless = self.ownerless(claim, if is_large { 1 } else { CLAIMED_ROOMS_MAX }).await?;
         let claimed = if is_large {
-            self.claim_shares(&ownerless, claim).await
+            self.claim_shares(&ownerless, claim).await.map(Some)
         } else {
             self.claim_from(&ownerless, claim).await
         };
@@ -116,35 +127,40 @@ impl Core {
         let mut taken = Vec::new();
         for shard in shards {
             let call = arguments!({ "op": "claim_share", "limit": limit - taken.len() });
-            taken.extend(self.claim_in(shard, &claim.claimant, call).await?);
+            taken.extend(self.claim_in(shard, &claim.claimant, call).await?.unwrap_or_default());
         }
         Ok(taken)
     }
 
+    /// `None` if the shard does not answer.
     async fn claim_in(
         &self,
         shard: &ShardName,
         claimant: &ServerEpoch,
         mut call: Arguments,
-    ) -> AdapterResult<Vec<RoomRegistration>> {
+    ) -> AdapterResult<Option<Vec<RoomRegistration>>> {
         call.extend(
             arguments!({ "once": call_name(), "caller": claimant.server_id, "epoch": number(claimant.epoch.0) }),
         );
         match self.shard_call(&scripts::CLAIMS, shard, call, &[]).await {
-            Ok(mut answer) => answer.list()?.each(|answer| records::room(&answer.fields()?)),
+            Ok(mut answer) => answer.list()?.each(|answer| records::room(&answer.fields()?)).map(Some),
             // Its rooms wait for the next call; those of the other shards do not.
             Err(error) if is_of_one_shard(&error) => {
                 tracing::debug!(%shard, %error, "no room was claimed there");
-                Ok(Vec::new())
+                Ok(None)
             }
             Err(error) => Err(error),
         }
     }
 
     /// Chooses the claimant's rooms by the registry's rule, and claims these.
-    async fn claim_from(&self, ownerless: &Ownerless, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
+    async fn claim_from(
+        &self,
+        ownerless: &Ownerless,
+        claim: &OrphanClaim,
+    ) -> AdapterResult<Option<Vec<RoomRegistration>>> {
         if ownerless.count == 0 {
-            return Ok(Vec::new());
+            return Ok(Some(Vec::new()));
         }
         let servers = self.server_views(Consistency::Linearizable).await?;
         let Some(claimant) = servers.iter().find(|server| is_registered_as(server, &claim.claimant)) else {
@@ -154,15 +170,20 @@ impl Core {
         let limit = limit.min(CLAIMED_ROOMS_MAX);
         let share = fair_share(&servers, claimant, &claim.room_types, ownerless.count);
         let chosen = choose(ownerless, limit, share);
-        let mut taken = Vec::new();
+        let (mut taken, mut all_answered) = (Vec::new(), true);
         for (shard, rooms) in group_by_shard(&chosen)? {
             let call = arguments!({ "op": "claim_these", "rooms": rooms });
-            taken.extend(self.claim_in(&shard, &claim.claimant, call).await?);
+            let claimed = self.claim_in(&shard, &claim.claimant, call).await?;
+            all_answered &= claimed.is_some();
+            taken.extend(claimed.unwrap_or_default());
+        }
+        if taken.is_empty() && !chosen.is_empty() && all_answered {
+            return Ok(None);
         }
         let order: BTreeMap<RoomId, usize> =
             chosen.iter().enumerate().filter_map(|(place, one)| Some((one.room_id().ok()?, place))).collect();
         taken.sort_by_key(|room| order.get(&room.room_id).copied());
-        Ok(taken)
+        Ok(Some(taken))
     }
 
     /// Counts the ownerless rooms, and lists up to `listed` of each kind from each shard.

@@ -65,7 +65,7 @@ impl Core {
     }
 
     /// A server's record and the shards that have, or had, a copy of it.
-    async fn record_of(&self, server_id: &ServerId) -> AdapterResult<(Fields, Vec<ShardName>)> {
+    pub(super) async fn record_of(&self, server_id: &ServerId) -> AdapterResult<(Fields, Vec<ShardName>)> {
         let mut answer = self.servers_call(&arguments!({ "op": "pending", "caller": server_id })).await?;
         let (record, shards) = (answer.fields()?, answer.texts()?);
         Ok((record, shards.iter().map(|name| ShardName::stored(name)).collect()))

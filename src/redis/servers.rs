@@ -100,7 +100,7 @@ impl Core {
     }
 }
 
-fn server_arguments(operation: &str, server: &ServerEpoch) -> Arguments {
+pub(super) fn server_arguments(operation: &str, server: &ServerEpoch) -> Arguments {
     arguments!({
         "op": operation,
         "caller": server.server_id,

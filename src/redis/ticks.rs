@@ -93,7 +93,7 @@ impl Core {
         finished.and(ticked)
     }
 
-    async fn in_shards(&self, shards: &[ShardName], call: Arguments) -> AdapterResult<()> {
+    pub(super) async fn in_shards(&self, shards: &[ShardName], call: Arguments) -> AdapterResult<()> {
         let calls = shards.iter().map(|shard| self.shard_plain(&scripts::READS, shard, call.clone()));
         join_all(calls).await.into_iter().try_for_each(|answer| answer.map(drop))
     }

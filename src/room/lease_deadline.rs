@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::clock::Clock;
@@ -21,6 +22,8 @@ pub(crate) struct LeaseDeadline {
     /// In nanoseconds; [`NO_LEASE`] until the first lease: no room runs before that.
     deadline: AtomicU64,
     extended: Notify,
+    /// Heartbeats that were sent before this time extend nothing. Held while the deadline is changed.
+    revoked_at: Mutex<Duration>,
     /// Whether this server stands still, as in a test of a process that is stopped.
     is_held: AtomicBool,
 }
@@ -29,7 +32,8 @@ const NO_LEASE: u64 = u64::MAX;
 
 impl LeaseDeadline {
     pub(crate) fn new(clock: Clock) -> Self {
-        Self { clock, deadline: AtomicU64::new(NO_LEASE), extended: Notify::new(), is_held: AtomicBool::new(false) }
+        let (extended, revoked_at, is_held) = Default::default();
+        Self { clock, deadline: AtomicU64::new(NO_LEASE), extended, revoked_at, is_held }
     }
 
     /// Whether the lease still runs.
@@ -45,11 +49,24 @@ impl LeaseDeadline {
 
     /// Extends the lease: a heartbeat that was sent at `sent` was acknowledged.
     pub(crate) fn extend(&self, sent: Duration, lease: Duration) {
+        let revoked_at = self.revoked_at.lock();
+        if sent < *revoked_at {
+            return;
+        }
         // One tenth is a margin for the difference between two machines' clocks.
         let until = u64::try_from((sent + lease / 10 * 9).as_nanos()).unwrap_or(NO_LEASE - 1);
         let later = |deadline| (deadline == NO_LEASE || deadline < until).then_some(until);
         if self.deadline.fetch_update(Ordering::AcqRel, Ordering::Acquire, later).is_ok() {
             self.extended.notify_waiters();
+        }
+    }
+
+    /// Ends the lease now. Only a heartbeat that is sent from now on renews it.
+    pub(crate) fn revoke(&self) {
+        let mut revoked_at = self.revoked_at.lock();
+        *revoked_at = self.clock.boot();
+        if self.deadline().is_some() {
+            self.deadline.fetch_min(u64::try_from(revoked_at.as_nanos()).unwrap_or(NO_LEASE - 1), Ordering::AcqRel);
         }
     }
 
@@ -99,5 +116,18 @@ mod tests {
         assert!(!lease.may_act());
         lease.extend(Duration::from_secs(10), Duration::from_millis(500));
         assert!(!lease.may_act(), "an older heartbeat shortens nothing and lengthens nothing");
+    }
+
+    #[test]
+    fn a_revoked_lease_is_renewed_only_by_a_later_heartbeat() {
+        let clock = Clock::manual(10_000);
+        let (lease, sent) = (LeaseDeadline::new(clock.clone()), clock.boot());
+        lease.extend(sent, Duration::from_secs(30));
+        clock.advance(Duration::from_millis(1));
+        lease.revoke();
+        lease.extend(sent, Duration::from_secs(30));
+        assert!(!lease.may_act());
+        lease.extend(clock.boot(), Duration::from_secs(30));
+        assert!(lease.may_act());
     }
 }

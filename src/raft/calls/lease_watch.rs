@@ -2,7 +2,7 @@
 //!
 //! Pure: the caller passes in the times, all on the leader's own clock. A server is expired only if it was silent for
 //! its whole lease while the leader could have heard it. A leader that was slow, paused or cut off heard nobody, so it
-//! starts every lease anew.
+//! starts every lease anew. The exception is a server whose witnesses have seen its process end.
 //!
 //! The nodes of a cluster may be set to leases of different lengths, for example while they restart one by one with
 //! another setting, and the length follows the network's latency. So the members agree in the log on the longest lease that
@@ -10,7 +10,8 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use crate::{adapter::LeaseTable, model::ServerEpoch};
+use super::death_tally::DeathTally;
+use crate::{adapter::LeaseTable, model::ServerEpoch, raft::types::NodeNumber};
 
 /// The leases as one leader sees them.
 #[derive(Debug)]
@@ -29,13 +30,18 @@ pub(in crate::raft) struct LeaseWatch {
     /// The servers whose expiry was proposed in this term. It may still be committed, whatever became of the proposal,
     /// so their leases are not renewed any more.
     ending: BTreeSet<ServerEpoch>,
+    /// The same for those that are expired on the word of their witnesses.
+    witnessed: BTreeSet<ServerEpoch>,
+    /// Kept across terms, and while this node does not lead.
+    deaths: DeathTally,
 }
 
 impl LeaseWatch {
     /// `heartbeat` is the time between the leader's own heartbeats: a quorum cannot answer more often.
     pub(in crate::raft) fn new(length: Duration, heartbeat: Duration) -> Self {
         let (table, ending) = (LeaseTable::new(length), BTreeSet::new());
-        Self { length, heartbeat, term: None, since: Duration::ZERO, answered: None, table, ending }
+        let (witnessed, deaths) = Default::default();
+        Self { length, heartbeat, term: None, since: Duration::ZERO, answered: None, table, ending, witnessed, deaths }
     }
 
     pub(in crate::raft) fn length(&self) -> Duration {
@@ -77,9 +83,10 @@ impl LeaseWatch {
     /// acknowledged then.
     #[must_use]
     pub(in crate::raft) fn renew(&mut self, server: &ServerEpoch, arrived: Duration, seen_ms: u64) -> bool {
-        if self.ending.contains(server) {
+        if self.ending.contains(server) || self.witnessed.contains(server) {
             return false;
         }
+        self.deaths.refute(server, arrived);
         self.table.renew(server, arrived, seen_ms);
         true
     }
@@ -100,7 +107,10 @@ impl LeaseWatch {
             (self.term, self.since, self.answered) = (Some(term), now, None);
             self.table = LeaseTable::new(self.length);
             self.ending.clear();
+            self.witnessed.clear();
         }
+        self.witnessed.extend(self.deaths.known(now).cloned());
+        self.witnessed.retain(|server| registered.contains(server));
         self.table.set_length(self.length.max(limit));
         let before = self.answered.take();
         let answered = answered.filter(|answered| now.saturating_sub(*answered) <= self.silence_max());
@@ -113,7 +123,22 @@ impl LeaseWatch {
         self.ending.retain(|server| registered.contains(server));
         self.table.watch(registered, now);
         self.ending.extend(self.table.ended(now));
-        self.ending.iter().cloned().collect()
+        self.ending.difference(&self.witnessed).cloned().collect()
+    }
+
+    /// The servers to expire on the word of their witnesses, as of the last look.
+    pub(in crate::raft) fn witnessed(&self) -> Vec<ServerEpoch> {
+        self.witnessed.iter().cloned().collect()
+    }
+
+    /// Counts a witness's report. Returns whether the server's end is known now.
+    pub(in crate::raft) fn report(&mut self, server: &ServerEpoch, witness: NodeNumber, now: Duration) -> bool {
+        self.deaths.report(server, witness, now)
+    }
+
+    /// The servers whose end is known, registered or not.
+    pub(in crate::raft) fn known_ends(&mut self, now: Duration) -> impl Iterator<Item = &ServerEpoch> {
+        self.deaths.known(now)
     }
 
     /// When the next lease ends.
@@ -161,6 +186,19 @@ mod tests {
         let mut watch = watch();
         let expired = (10_000..).step_by(50).find(|now| look(&mut watch, *now, 60));
         assert_eq!(expired, Some(10_000 + LEASE));
+    }
+
+    #[test]
+    fn an_end_that_a_follower_knows_is_proposed_as_soon_as_it_leads() {
+        let mut watch = watch();
+        watch.report(&server(), 7, at(10_000));
+        watch.report(&server(), 8, at(10_001));
+        watch.rest();
+        assert_eq!(watch.look(2, at(10_020), None, at(LEASE), [server()].into()), []);
+        assert_eq!(watch.witnessed(), [server()]);
+        assert!(!watch.renew(&server(), at(10_021), 1), "its expiry may be committed");
+        watch.look(2, at(10_030), None, at(LEASE), [ServerEpoch { epoch: Epoch(2), ..server() }].into());
+        assert_eq!(watch.witnessed(), [], "a later registration is not affected");
     }
 
     #[test]

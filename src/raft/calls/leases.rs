@@ -12,14 +12,17 @@ use std::{
     time::Duration,
 };
 
+use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::{
+    sync::Notify,
     task::JoinSet,
     time::{sleep, timeout},
 };
 
 use super::{applied::has_applied, leader::Leader, lease_watch::LeaseWatch, route::COMMIT_MAX};
 use crate::{
+    adapter::WITNESSED,
     clock::{Clock, millis},
     model::{ServerEpoch, ServerId, ServerRegistration, ServerStatus},
     raft::{
@@ -27,6 +30,7 @@ use crate::{
         peers::messages::ApplicationRefusal,
         storage::{RaftHandle, state::shared_registry::SharedRegistry},
         timing::Timing,
+        types::NodeNumber,
     },
     registry::{Format, Operation, Registry, Rejection, Reply},
 };
@@ -57,6 +61,8 @@ pub(in crate::raft) struct Leases {
     clock: Clock,
     timing: Timing,
     watch: Mutex<LeaseWatch>,
+    /// The end of a server has become known.
+    reported: Notify,
 }
 
 impl Leases {
@@ -69,7 +75,16 @@ impl Leases {
     ) -> Self {
         let timeouts = timing.current();
         let watch = Mutex::new(LeaseWatch::new(timeouts.lease, timeouts.raft.heartbeat));
-        Self { raft, registry, leader, clock, timing, watch }
+        Self { raft, registry, leader, clock, timing, watch, reported: Notify::new() }
+    }
+
+    /// Counts a witness's report that a server's process has ended. Returns whether that end is known now.
+    pub(super) fn report(&self, server: &ServerEpoch, witness: NodeNumber) -> bool {
+        let is_known = self.watch.lock().report(server, witness, self.clock.boot());
+        if is_known {
+            self.reported.notify_one();
+        }
+        is_known
     }
 
     /// Renews the lease of a server.
@@ -106,10 +121,13 @@ impl Leases {
     /// Proposes commands for ended leases and registry deadlines whenever this node leads; never ends. It goes on
     /// looking while they are committed: that takes as long as the disks need.
     pub(in crate::raft) async fn run(self: Arc<Self>) {
-        let mut proposed = JoinSet::new();
+        let (mut proposed, mut metrics) = (JoinSet::new(), self.raft.metrics());
         loop {
             self.leader.observe_time();
-            let pause = match self.leader.term() {
+            drop(metrics.borrow_and_update());
+            let term = self.leader.term();
+            let awaits_election = term.is_none() && self.knows_of_an_end();
+            let pause = match term {
                 None => {
                     self.watch.lock().rest();
                     LOOK_EVERY
@@ -128,9 +146,17 @@ impl Leases {
             };
             tokio::select! {
                 Some(_) = proposed.join_next() => {}
+                () = self.reported.notified() => {}
+                Ok(()) = metrics.changed(), if awaits_election => {}
                 () = sleep(pause) => {}
             }
         }
+    }
+
+    /// Whether a server is still registered whose end is known.
+    fn knows_of_an_end(&self) -> bool {
+        let is_registered = |server: &ServerEpoch| self.registry.read(|registry| refusal(registry, server).is_none());
+        self.watch.lock().known_ends(self.clock.boot()).any(is_registered)
     }
 
     /// The operations that are due now.
@@ -150,6 +176,9 @@ impl Leases {
         let reason = || format!("no heartbeat within its lease of {} ms", length.as_millis());
         let ended = watch.look(term, boot, answered, limit.unwrap_or(length), alive).into_iter();
         let expired = ended.map(|server| Operation::ExpireServer { server, reason: reason() });
+        let witnessed = watch.witnessed().into_iter();
+        let expired =
+            expired.chain(witnessed.map(|server| Operation::ExpireServer { server, reason: WITNESSED.into() }));
         let limit = limit.and_then(|limit| watch.next_limit(limit, boot));
         let limited = limit.map(|limit| Operation::LimitLeases { lease_ms: millis(limit) });
         expired.chain(limited).chain(tick.then_some(Operation::Tick)).collect()

@@ -9,6 +9,8 @@
 
 mod applied;
 pub(in crate::raft) mod cluster_clock;
+mod death_reports;
+mod death_tally;
 pub(in crate::raft) mod event_codec;
 pub(in crate::raft) mod event_queues;
 pub(in crate::raft) mod formats;
@@ -46,7 +48,7 @@ use super::{
     heartbeats::Urgency,
     member::{RaftNode, service::PeerHandler},
     peers::messages::{ApplicationRefusal, ApplicationRequest, ApplicationResponse, ReadIndex},
-    storage::state::shared_registry::SharedRegistry,
+    storage::{RaftHandle, state::shared_registry::SharedRegistry},
     types::NodeNumber,
 };
 use crate::{
@@ -135,9 +137,11 @@ impl RaftCalls {
     fn start_here(node: RaftNode, hub: EventHub, clock: &Clock, times: CallTimeouts, format_max: Format) -> Self {
         let (raft, registry) = (node.raft().clone(), node.registry().clone());
         let leader = Arc::new(Leader::new(raft.clone(), registry.clone(), clock.clone(), node.heartbeats().clone()));
-        let leases = Leases::new(raft, registry.clone(), Arc::clone(&leader), clock.clone(), node.timing().clone());
+        let leases =
+            Leases::new(raft.clone(), registry.clone(), Arc::clone(&leader), clock.clone(), node.timing().clone());
         let leases = Arc::new(leases);
-        let handler = RequestHandler { leader: Arc::clone(&leader), leases: Arc::clone(&leases), hub: hub.clone() };
+        let handler =
+            RequestHandler { raft, leader: Arc::clone(&leader), leases: Arc::clone(&leases), hub: hub.clone() };
         node.serve(Arc::new(handler));
         let formats = formats::keep_newest(node.clone(), Arc::clone(&leader), format_max);
         let route = Arc::new(Route { node: node.clone(), leader, answer_max: times.answer_max });
@@ -269,6 +273,16 @@ impl RaftCalls {
         }
     }
 
+    /// Tells the voters that this node has witnessed the end of a server's process.
+    ///
+    /// # Errors
+    /// `Unavailable` where no voter takes the report.
+    pub(in crate::raft) async fn report_death(&self, server: ServerEpoch) -> AdapterResult<()> {
+        let (node, leases) = (self.node().clone(), Arc::clone(&self.shared.leases));
+        let sent = self.node().runtime().spawn(async move { death_reports::send(&node, &leases, &server).await });
+        sent.await.map_err(|_| AdapterError::Unavailable("the node was stopped".to_owned()))?
+    }
+
     /// When each server's last heartbeat came, in milliseconds since 1970, as the leader knows it.
     ///
     /// # Errors
@@ -331,11 +345,12 @@ impl RaftCalls {
                 let mut last = ApplicationRefusal::NotLeader { leader: None };
                 let tries = async {
                     loop {
+                        let tried = route.node.leader();
                         match attempt().await {
                             Ok(answer) => return answer,
                             Err(refusal) => last = refusal,
                         }
-                        route.back_off().await;
+                        route.back_off(tried).await;
                     }
                 };
                 timeout(call_max, tries).await.map_err(|_| AdapterError::Unavailable(last.to_string()))
@@ -380,6 +395,7 @@ fn to_response(outcome: Result<Vec<Reply>, ApplicationRefusal>) -> ApplicationRe
 /// Handles requests of other nodes. It holds no [`RaftNode`]: the node holds it, and neither would be dropped.
 #[derive(Debug)]
 struct RequestHandler {
+    raft: RaftHandle,
     leader: Arc<Leader>,
     leases: Arc<Leases>,
     hub: EventHub,
@@ -387,7 +403,7 @@ struct RequestHandler {
 
 #[async_trait]
 impl PeerHandler for RequestHandler {
-    async fn handle(&self, _: NodeNumber, request: ApplicationRequest) -> ApplicationResponse {
+    async fn handle(&self, from: NodeNumber, request: ApplicationRequest) -> ApplicationResponse {
         match request {
             ApplicationRequest::Forward(batch) => {
                 // The node that asked waits no longer than this.
@@ -408,6 +424,9 @@ impl PeerHandler for RequestHandler {
             ApplicationRequest::LastHeartbeats => {
                 ApplicationResponse::LastHeartbeats(self.leases.last_heartbeats().into_iter().collect())
             }
+            ApplicationRequest::ReportDeath(server) => ApplicationResponse::ReportReceipt(
+                death_reports::receive(&self.raft, &self.leases, &server, from).await,
+            ),
             ApplicationRequest::Publish(events) => {
                 self.hub.publish(events.iter().filter_map(|event| decode_event(event)));
                 ApplicationResponse::Done

@@ -264,6 +264,7 @@ async fn send_until_answered(route: Arc<Route>, frame: Vec<Numbered>) -> Vec<u64
         let before: Vec<bool> =
             unanswered.iter().map(|numbered| numbered.waiting.sent.swap(true, Ordering::Relaxed)).collect();
         let batch = Batch::new(unanswered.iter().map(|numbered| &numbered.waiting.proposal));
+        let tried = route.node.leader();
         let outcome = match batch {
             Ok(batch) => route.propose(batch).await,
             Err(error) => Err(ApplicationRefusal::NotReady(error.to_string())),
@@ -284,7 +285,7 @@ async fn send_until_answered(route: Arc<Route>, frame: Vec<Numbered>) -> Vec<u64
                 }
             }
         }
-        route.back_off().await;
+        route.back_off(tried).await;
     }
 }
 

@@ -46,15 +46,16 @@ impl Reads {
         let mut reason = format!("no leader within {} ms", deadline.as_millis());
         let tries = async {
             let committed = loop {
+                let tried = self.route.node.leader();
                 match self.rounds.join().await {
                     Ok(committed) => break committed,
                     Err(error) => reason = error,
                 }
-                self.route.back_off().await;
+                self.route.back_off(tried).await;
             };
             "this node has not applied yet what the leader has committed".clone_into(&mut reason);
             while !has_applied(self.route.node.raft(), self.route.node.registry(), committed, deadline).await {
-                self.route.back_off().await;
+                self.route.back_off(self.route.node.leader()).await;
             }
         };
         let ended = timeout_at(end, tries).await;

@@ -79,7 +79,7 @@ impl Route {
                 if let Some(found) = answer.ok().and_then(|response| read(response).ok()) {
                     return found;
                 }
-                self.back_off().await;
+                self.back_off(self.node.leader()).await;
             }
         };
         let mut found: FuturesUnordered<_> = self.node.other_voters().into_iter().map(ask).collect();
@@ -106,9 +106,24 @@ impl Route {
     }
 
     /// Waits for a short, random time before the next try, so that callers that failed together do not retry together.
-    pub(in crate::raft) async fn back_off(&self) {
+    /// The wait ends once there is another leader than `tried`, the one that was known before the last try.
+    pub(in crate::raft) async fn back_off(&self, tried: Option<NodeNumber>) {
         let pause = Duration::from_millis(rand::rng().random_range(20..50));
-        sleep(pause).await;
+        tokio::select! {
+            biased;
+            () = self.other_leader(tried) => {}
+            () = sleep(pause) => {}
+        }
+    }
+
+    /// Never returns once consensus has stopped.
+    async fn other_leader(&self, than: Option<NodeNumber>) {
+        let mut metrics = self.node.raft().metrics();
+        while metrics.borrow_and_update().current_leader.is_none_or(|leader| Some(leader) == than) {
+            if metrics.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
     }
 
     async fn leader_changes(&self, from: NodeNumber) {

@@ -17,7 +17,7 @@ pub(in crate::raft) mod voter;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
-use openraft::{Instant as _, async_runtime::WatchReceiver};
+use openraft::{Instant as _, async_runtime::WatchReceiver, raft::TransferLeaderRequest};
 use parking_lot::Mutex;
 use tokio::{
     sync::{oneshot, watch},
@@ -40,7 +40,7 @@ use super::{
     },
     storage::{RaftHandle, state::shared_registry::SharedRegistry},
     timing::{FixedTimeouts, Timing},
-    types::{Member, NodeNumber},
+    types::{Member, NodeNumber, TypeConfig},
 };
 use crate::{adapter::EventHub, quic::ClusterId, registry::ProposerId, util::threads::OwnThread};
 
@@ -282,6 +282,17 @@ impl RaftNode {
             Ok(PeerResponse::Application(response)) => Ok(response),
             Ok(_) => Err(AskError::Unknown(format!("{address} sent an unexpected response"))),
             Err(error) => Err(ask_error(&error)),
+        }
+    }
+
+    /// Asks a voter, which may be this node, to call an election. If that fails, the election timeout starts one.
+    pub(in crate::raft) async fn ask_to_lead(&self, request: TransferLeaderRequest<TypeConfig>) {
+        let (Parts { raft, links, timing, .. }, voter) = (&self.shared.parts, *request.to_node_id());
+        if voter == *raft.node_id() {
+            let _ = raft.handle_transfer_leader(request).await;
+        } else {
+            let (address, request) = (links.address_of(voter, ""), PeerRequest::TransferLeader((&request).into()));
+            let _ = links.ask(&address, Some(voter), request, timing.current().raft.request).await;
         }
     }
 

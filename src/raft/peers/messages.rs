@@ -118,6 +118,9 @@ pub enum ApplicationRequest {
     Publish(Vec<Vec<u8>>),
     /// Ask when each server's last heartbeat came. Answered by `LastHeartbeats`.
     LastHeartbeats,
+    /// The sender has witnessed the end of this server's process. Answered by `ReportReceipt`. Older releases refuse it as
+    /// malformed.
+    ReportDeath(ServerEpoch),
 }
 
 /// The answer to an [`ApplicationRequest`].
@@ -135,6 +138,23 @@ pub enum ApplicationResponse {
     LastHeartbeats(Vec<(ServerId, u64)>),
     /// A server's lease was renewed and lasts so many milliseconds, from when the heartbeat was sent.
     Lease(u64),
+    /// A witness's report was counted.
+    ReportReceipt(ReportReceipt),
+}
+
+/// A voter's answer to a witness.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportReceipt {
+    /// Whether enough witnesses agree.
+    pub(in crate::raft) is_known: bool,
+    /// The last entry of its log.
+    pub(in crate::raft) last: Option<WireLogId>,
+}
+
+impl ReportReceipt {
+    pub(in crate::raft) fn last_log_id(self) -> Option<LogId> {
+        self.last.map(Into::into)
+    }
 }
 
 /// How far a node must have applied the log before it answers a read.

@@ -179,7 +179,9 @@ local function claim_share()
       room_ids[#room_ids + 1] = id_of(entries[i])
     end
   end
-  return claim_rooms(room_ids)
+  local reply = claim_rooms(room_ids)
+  pass_claims_on(#reply[2])
+  return reply
 end
 
 local operations = {

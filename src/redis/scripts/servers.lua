@@ -8,6 +8,8 @@
 --   shards     set     every shard
 --   called     string  the time of the last call, with CALLED_MARK unless a handle of format 5 made it
 --   late       zset    servers by the time of their last heartbeat that came late
+--   reports:ID@EPOCH
+--              zset    the witnesses of the end of that server's process, by the time when they asked it for a heartbeat
 --   legacy     string  exists while handles of format 5 use the registry
 --   changed    zset    server ids by the stamp of their record's last change or deletion, for OFFLINE_MS
 --   pending    hash    notes of work that is still to be done in the shards: sweeps, which remove the rooms of an
@@ -282,6 +284,39 @@ local function heartbeat()
   return { 'OK', census() }
 end
 
+-- The record that a witness reports, unless that registration is over.
+local function reported_record()
+  local record = read_hash(record_key(call.caller))
+  return record and record.epoch == call.epoch and record.status ~= 'offline' and record or nil
+end
+
+-- Asks a server for a heartbeat. Replies with the time, or with nothing if there is nobody to ask.
+local function suspect()
+  local record = reported_record()
+  if not record then
+    return { 'OK', '' }
+  end
+  redis.call('PUBLISH', call.channel .. ':' .. record.node .. ':rooms', event('roomraft:heartbeat', call.caller, nil, '{}'))
+  return { 'OK', text(now) }
+end
+
+-- Counts a witness's report, and takes the server offline if enough are recent and no heartbeat came after them.
+local function witness()
+  local record = reported_record()
+  if not record then
+    return { 'OK', '' }
+  end
+  local reports = base .. 'reports:' .. call.caller .. '@' .. call.epoch
+  redis.call('ZADD', reports, call.asked, call.witness)
+  redis.call('PEXPIRE', reports, call.lifetime_ms)
+  local since = math.max(tonumber(record.seen), now - call.lifetime_ms)
+  if redis.call('ZCOUNT', reports, '(' .. text(since), '+inf') < call.needed then
+    return { 'OK', '' }
+  end
+  take_offline(call.caller, record, call.reason)
+  return { 'OK', 'ended' }
+end
+
 local function present()
   present_record()
   return { 'OK' }
@@ -381,6 +416,7 @@ end
 local operations = {
   register = register, unregister = unregister, update = update, heartbeat = heartbeat, locate = locate, present = present,
   list = list, records = records, changes = changes, pending = pending, swept = swept, copied = copied, agree = agree,
+  suspect = suspect, witness = witness,
 }
 
 return answer(function()

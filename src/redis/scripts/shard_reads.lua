@@ -118,6 +118,11 @@ local function tick()
   return set_audience()
 end
 
+local function hurry()
+  hurry_claims()
+  return { 'OK' }
+end
+
 -- The players with a seat in a room, joined or away.
 local function players()
   local list = {}
@@ -131,7 +136,7 @@ end
 
 local operations = {
   room = room, players = players, find = find, rooms = rooms, counts = counts, loads = loads, older = older,
-  totals = totals, audience = set_audience, tick = tick,
+  totals = totals, audience = set_audience, tick = tick, hurry = hurry,
 }
 
 return answer(function()

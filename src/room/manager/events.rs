@@ -11,7 +11,9 @@ use super::{
     reconcile::PERIOD,
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, CLAIM_REQUEST, Consistency, EventItem, own_events},
+    adapter::{
+        AdapterError, AdapterResult, CLAIM_REQUEST, CLAIMED, Consistency, EventItem, HEARTBEAT_REQUEST, own_events,
+    },
     model::{DistributedEvent, EventKind, EventPayload, RoomId},
     room::migration::FORWARDED,
 };
@@ -53,6 +55,9 @@ impl Inner {
         if matches!(event.kind, EventKind::RoomMigrated | EventKind::RoomDisposed | EventKind::ServerOffline) {
             self.handovers.send_replace(());
         }
+        if event.kind == EventKind::ServerOffline {
+            self.on_server_offline(event);
+        }
         match (&event.kind, &event.room_id) {
             (EventKind::RoomCreated, Some(room_id)) if event.server_id.as_ref() == Some(&self.options.server_id) => {
                 if let Err(error) = self.start_placed_room(room_id, Consistency::Local).await {
@@ -83,6 +88,8 @@ impl Inner {
             // A remote registry asks only as many servers as it needs.
             (EventKind::ServerOffline, _) if self.adapter.remote_registry().is_none() => self.wake.notify_one(),
             (EventKind::Custom(kind), _) if kind == CLAIM_REQUEST => self.claim_now.notify_one(),
+            (EventKind::Custom(kind), _) if kind == CLAIMED => self.handovers.send_replace(()),
+            (EventKind::Custom(kind), _) if kind == HEARTBEAT_REQUEST => self.heartbeat_now.notify_one(),
             #[cfg(feature = "gateway")]
             (EventKind::Custom(kind), _) if kind == super::remote_leave::LEAVE => self.carry_out_leave(&event.payload),
             (EventKind::Custom(kind), _) if kind == KICK => {

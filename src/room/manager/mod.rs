@@ -8,6 +8,7 @@
 //! | to understand | read |
 //! |---|---|
 //! | start and stop; heartbeats | `lifecycle`; `heartbeats` |
+//! | servers that are reported dead, this one included | `deaths` |
 //! | joins and reconnects | `entry`, then `round`, `joins`, `seats`, `waitlist`, `shortcut`, `returns` |
 //! | leaving | `players`, `remote_leave` |
 //! | private rooms, and seats for a group | `groups`, `repeated_groups`, `codes` |
@@ -17,6 +18,7 @@
 //! | orders of operators, kicks and bans | `operators` |
 
 mod codes;
+mod deaths;
 mod drain;
 mod entry;
 mod events;
