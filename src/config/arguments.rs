@@ -285,6 +285,11 @@ pub(crate) struct NodeArguments {
     /// Take over rooms that have lost their server [default: true]
     #[arg(long, env = "ROOMRAFT_ENABLE_FAILOVER", value_name = "BOOL")]
     pub(crate) enable_failover: Option<bool>,
+    /// Have two other servers watch this process over TCP, so that its rooms are taken over as soon as it ends, not when
+    /// its lease does. A firewall that resets connections can imitate that end; on redis, requires a cluster secret
+    /// [default: false]
+    #[arg(long, env = "ROOMRAFT_FAST_FAILOVER", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(crate) fast_failover: Option<bool>,
     /// How to handle a second join on one connection: auto-leave or reject [default: auto-leave]
     #[arg(long, env = "ROOMRAFT_DUPLICATE_JOIN_POLICY", value_name = "POLICY")]
     pub(crate) duplicate_join_policy: Option<String>,

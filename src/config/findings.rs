@@ -1,6 +1,6 @@
 //! What is noticed while the configuration is read, before there is a log.
 
-use super::{ConfigError, NodeArguments, SettingFlaw, environment::ignored_variables, split};
+use super::{Backend, ConfigError, NodeArguments, SettingFlaw, environment::ignored_variables, split};
 use crate::certificate::CertificateFile;
 
 /// What a node reports or refuses when it starts.
@@ -30,6 +30,19 @@ impl Findings {
         }
         let all = SettingFlaw::in_arguments(given).into_iter().chain(SettingFlaw::in_tokens());
         self.warnings.extend(all.filter(|flaw| !self.flaws.contains(flaw)).map(|flaw| flaw.warning()));
+    }
+
+    /// Whether fast failover is asked for and possible.
+    pub(super) fn check_fast_failover(&mut self, given: &NodeArguments, backend: &Backend, has_relay: bool) -> bool {
+        let is_wanted = given.fast_failover == Some(true);
+        if is_wanted && !has_relay {
+            let why = match backend {
+                Backend::Memory(_) => "the memory backend has no other servers",
+                _ => "on redis it needs a cluster secret (--secret-file). Until then failover waits for the lease",
+            };
+            self.warnings.push(format!("--fast-failover has no effect: {why}"));
+        }
+        is_wanted && has_relay
     }
 
     /// Adds the findings to an error, which they may have caused.

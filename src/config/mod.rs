@@ -66,6 +66,8 @@ pub(crate) struct NodeConfig {
     pub(crate) rooms_per_address: Option<usize>,
     /// How players of other servers come into the rooms of this one; `None` if they are redirected.
     pub(crate) relay: Option<RelayOptions>,
+    /// Whether other servers watch this process.
+    pub(crate) fast_failover: bool,
     pub(crate) ops: SocketAddr,
     /// Names by which operators may call the listener.
     pub(crate) ops_hosts: Vec<String>,
@@ -184,6 +186,7 @@ impl NodeConfig {
         let mut gateway = gateway(given)?;
         let backend = backend(given, &server_id, &mut findings)?;
         let relay = relay(given, &backend)?;
+        let fast_failover = findings.check_fast_failover(given, &backend, relay.is_some());
         if given.player_data_bytes_max.is_none() {
             let snapshot = match &backend {
                 Backend::Raft(config, _) => config.snapshots.room_bytes_max,
@@ -201,6 +204,7 @@ impl NodeConfig {
             rooms,
             backend,
             relay,
+            fast_failover,
             manager: given.manager_options(server_id, &gateway)?,
             gateway,
             log_format: choice(

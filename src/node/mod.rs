@@ -223,6 +223,7 @@ async fn server(config: &NodeConfig, setup: Setup, adapter: Arc<dyn DistributedA
         .duplicate_join_policy(config.gateway.duplicate_join_policy)
         .gateway(config.gateway.clone())
         .adapter(adapter)
+        .fast_failover(config.fast_failover)
         .distributed(config.manager.clone());
     if let Some(relay) = &config.relay {
         builder = builder.relay(relay.clone());

@@ -33,6 +33,7 @@ pub struct ServerBuilder {
     adapter: Option<Arc<dyn DistributedAdapter>>,
     options: ManagerOptions,
     relay: Option<RelayOptions>,
+    fast_failover: bool,
     rooms_per_address: Option<usize>,
 }
 
@@ -49,6 +50,7 @@ impl Default for ServerBuilder {
             adapter: None,
             options: ManagerOptions::default(),
             relay: None,
+            fast_failover: false,
             rooms_per_address: None,
         }
     }
@@ -127,6 +129,15 @@ impl ServerBuilder {
         self
     }
 
+    /// Has two other servers watch this process, so that its rooms are taken over as soon as it ends, not when its lease
+    /// does. This weakens a guarantee: a firewall that resets connections can imitate that end. It needs the
+    /// [`relay`](Self::relay), whose address it also uses for TCP, and the Raft or Redis backend. Default off.
+    #[must_use]
+    pub fn fast_failover(mut self, enabled: bool) -> Self {
+        self.fast_failover = enabled;
+        self
+    }
+
     /// TLS and the limits of players' connections. Its `listen` and `duplicate_join_policy` are ignored.
     #[must_use]
     pub fn gateway(mut self, config: GatewayConfig) -> Self {
@@ -161,6 +172,9 @@ impl ServerBuilder {
         let relay = self.relay.map(|relay| Relay::bind(&relay, &options.server_id, is_public)).transpose()?;
         if let Some(relay) = &relay {
             options.metadata = relay.publish(&options.metadata);
+        }
+        if self.fast_failover && relay.is_none() {
+            tracing::warn!("fast failover has no effect without `ServerBuilder::relay`: failover waits for the lease");
         }
         if options.server_port == 0 {
             options.server_port = address.port();
