@@ -18,6 +18,7 @@
 //! server   config       | the game server to embed, in one piece · a node's flags, variables and file
 //! gateway  ops          | players' WebSockets · health, status and metrics for operators
 //! relay                 | carries packets between players' gateways and the servers of their rooms
+//! partners              | the two servers that each server stays connected to
 //! game                  | the Room trait that a game implements · who sees what of its state · rooms in tests
 //! contract              | the test suite that every backend passes
 //! room                  | the hooks of a room · one task for each room · players · the room manager
@@ -97,6 +98,12 @@ pub mod model;
 pub mod node;
 #[cfg(feature = "gateway")]
 pub mod ops;
+// For the simulation; it may change with any release.
+#[cfg(all(feature = "quic", feature = "internals"))]
+#[doc(hidden)]
+pub mod partners;
+#[cfg(all(feature = "gateway", not(feature = "internals")))]
+mod partners;
 mod platform;
 pub mod prelude;
 pub mod protocol;

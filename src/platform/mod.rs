@@ -14,4 +14,4 @@ use unix as system;
 #[cfg(windows)]
 use windows as system;
 
-pub(crate) use self::system::{RAFT_UNSUPPORTED, allow_rebind, boot_time, files, process, signals};
+pub(crate) use self::system::{RAFT_UNSUPPORTED, allow_rebind, boot_time, files, machine_name, process, signals};

@@ -1,6 +1,12 @@
 //! This server's socket for relayed players, and the way to those of the other servers.
 
-use std::{collections::HashMap, fmt, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    fmt,
+    net::SocketAddr,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -15,6 +21,8 @@ use super::{
 };
 use crate::{
     model::{Metadata, NodeId, RoomId, ServerId, ServerRegistration},
+    partners::{self, Partners},
+    platform::machine_name,
     quic::{ClusterSecurity, Endpoint, EndpointError, Identity, LinkLimits, Peer},
     room::{Attempt, Connection, DistributedRoomManager, Entered, JoinError, JoinOutcome, Redirect},
 };
@@ -133,6 +141,8 @@ struct Inner {
     room_streams: Mutex<HashMap<(ServerId, RoomId), Arc<RoomStream>>>,
     /// The tasks of all streams, in both directions.
     streams: TaskTracker,
+    /// They use the same socket.
+    partners: OnceLock<Partners>,
 }
 
 struct KnownPeer {
@@ -157,7 +167,8 @@ impl Relay {
             None => SocketAddr::new(bound.ip(), port).to_string(),
         };
         let (peers, room_streams, streams) = (Mutex::default(), Mutex::default(), TaskTracker::new());
-        let inner = Arc::new(Inner { endpoint, address, public, peers, room_streams, streams });
+        let partners = OnceLock::new();
+        let inner = Arc::new(Inner { endpoint, address, public, peers, room_streams, streams, partners });
         let relay = Arc::downgrade(&inner);
         tokio::spawn(async move {
             while relay.upgrade().inspect(|inner| inner.forget_idle_peers()).is_some() {
@@ -167,11 +178,12 @@ impl Relay {
         Ok(Self { inner })
     }
 
-    /// Adds to a server's attributes where it takes relayed players.
+    /// Adds to a server's attributes where it takes relayed players and the streams of partners.
     pub(crate) fn publish(&self, metadata: &Metadata) -> Metadata {
         let Inner { address, public, .. } = &*self.inner;
         let own =
             serde_json::json!(Attribute { address: address.clone(), version: VERSION, public: *public, rejoins: true });
+        let metadata = partners::Attribute::publish(address, machine_name(), metadata);
         metadata.entries().clone().into_iter().chain([(ATTRIBUTE.to_owned(), own)]).collect()
     }
 
@@ -183,7 +195,10 @@ impl Relay {
     /// Lets the players of other servers into the rooms of this one. `leaves_first`: one who is in a room here by another
     /// connection leaves it to join one; else the join is refused.
     pub(crate) fn serve(&self, manager: DistributedRoomManager, leaves_first: bool) {
-        self.inner.endpoint.serve(Arc::new(Host { manager, leaves_first, streams: self.inner.streams.clone() }));
+        let partners = Partners::start(self.inner.endpoint.clone(), manager.clone());
+        let partners = partners.map(|partners| self.inner.partners.get_or_init(|| partners).clone());
+        let host = Host { manager, leaves_first, streams: self.inner.streams.clone(), partners };
+        self.inner.endpoint.serve(Arc::new(host));
     }
 
     /// Brings a player into a room of another server.
@@ -224,6 +239,9 @@ impl Relay {
     /// Ends every connection to other servers, once nobody is relayed any more: neither players of this gateway, nor others
     /// to rooms of this server.
     pub(crate) async fn close(&self) {
+        if let Some(partners) = self.inner.partners.get() {
+            partners.close();
+        }
         self.inner.streams.close();
         // A server that does not answer notices the end by itself.
         let _ = timeout(CLOSE_TIMEOUT, self.inner.streams.wait()).await;

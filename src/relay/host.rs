@@ -20,6 +20,7 @@ use super::{
     gateway_queue::{GatewayQueue, PlayerQueue},
 };
 use crate::{
+    partners::{Kind, Partners},
     protocol::CallId,
     quic::{Hello, QuicError, StreamHandler},
     room::{
@@ -35,17 +36,23 @@ pub(super) struct Host {
     pub(super) leaves_first: bool,
     /// The streams.
     pub(super) streams: TaskTracker,
+    /// They get the streams that are not of gateways.
+    pub(super) partners: Option<Partners>,
 }
 
 #[async_trait]
 impl StreamHandler for Host {
     async fn handle(&self, from: Hello, mut send: SendStream, mut receive: RecvStream) {
+        let Ok(Some(Opening { version })) = read(&mut receive).await else { return };
+        if let (Some(kind), Some(partners)) = (Kind::from_number(version), &self.partners) {
+            return partners.serve(kind, from, send, receive).await;
+        }
         let _open = self.streams.token();
         let (manager, leaves_first) = (self.manager.clone(), self.leaves_first);
         let players = RemotePlayers { manager, leaves_first, queue: Arc::default(), present: Mutex::default() };
         tokio::select! {
             () = players.queue.write_to(&mut send) => {}
-            ended = players.receive(&mut receive) => {
+            ended = players.receive(version, &mut receive) => {
                 if let Err(error) = ended {
                     tracing::debug!(gateway = %from.server_id, %error, "the stream of a gateway was lost");
                 }
@@ -72,15 +79,11 @@ struct RemotePlayer {
 }
 
 impl RemotePlayers {
-    async fn receive(&self, stream: &mut RecvStream) -> Result<(), QuicError> {
-        let version = match read::<Opening>(stream).await? {
-            Some(Opening { version: version @ 1..=VERSION }) => version,
-            Some(Opening { version }) => {
-                let problem = format!("frames of version {version}, this server reads up to {VERSION}");
-                return Err(QuicError::Malformed(problem));
-            }
-            None => return Ok(()),
-        };
+    async fn receive(&self, version: u32, stream: &mut RecvStream) -> Result<(), QuicError> {
+        if !(1..=VERSION).contains(&version) {
+            let problem = format!("frames of version {version}, this server reads up to {VERSION}");
+            return Err(QuicError::Malformed(problem));
+        }
         while let Some(frame) = read(stream).await? {
             match frame {
                 ToHost::Enter { player, entry, call } => self.let_in(player, entry, call, version),

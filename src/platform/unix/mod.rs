@@ -22,6 +22,12 @@ pub(crate) fn boot_time() -> Duration {
     read_clock(clock)
 }
 
+/// The same for all processes and containers on one running kernel. On Linux only.
+pub(crate) fn machine_name() -> Option<String> {
+    let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    boot_id.get(..8).map(str::to_owned)
+}
+
 /// Lets a restarted server bind its port while old connections are still in `TIME_WAIT`.
 pub(crate) fn allow_rebind(socket: &TcpSocket) -> io::Result<()> {
     socket.set_reuseaddr(true)

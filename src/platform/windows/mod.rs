@@ -22,6 +22,10 @@ pub(crate) fn boot_time() -> Duration {
     Duration::from_hours(1) + START.elapsed()
 }
 
+pub(crate) fn machine_name() -> Option<String> {
+    None
+}
+
 /// Windows allows this by default. Its `SO_REUSEADDR` would let a second server bind a port that is in use.
 pub(crate) fn allow_rebind(_: &TcpSocket) -> io::Result<()> {
     Ok(())

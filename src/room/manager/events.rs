@@ -25,11 +25,15 @@ impl Inner {
                 Ok(mut events) => {
                     // The comparison finds what happened before the subscription.
                     self.wake.notify_one();
+                    self.pass_on(&EventItem::Lagged);
                     loop {
                         let item = tokio::select! {
                             () = self.cancel.cancelled() => return,
                             item = events.next() => item,
                         };
+                        if let Some(item) = &item {
+                            self.pass_on(item);
+                        }
                         match item {
                             Some(EventItem::Event(event)) => self.on_event(&event).await,
                             // After a failover of Redis, all servers get this at once.
@@ -45,6 +49,17 @@ impl Inner {
                 () = self.cancel.cancelled() => {}
                 () = tokio::time::sleep(PERIOD) => {}
             }
+        }
+    }
+
+    /// Passes on what may concern the list of servers.
+    fn pass_on(&self, item: &EventItem) {
+        let is_about_server = |kind: &EventKind| {
+            matches!(kind, EventKind::ServerOnline | EventKind::ServerOffline | EventKind::ServerDraining)
+        };
+        if !matches!(item, EventItem::Event(event) if !is_about_server(&event.kind)) {
+            // A server without partners has no reader.
+            let _ = self.server_events.send(item.clone());
         }
     }
 

@@ -58,7 +58,7 @@ use std::{
 
 use parking_lot::{Mutex, RwLock};
 use serde_json::Value;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, broadcast, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 pub use operators::{OrderError, RoomOrder};
@@ -78,7 +78,7 @@ use super::{
     turns::Turns,
 };
 use crate::{
-    adapter::{AdapterResult, Consistency, DistributedAdapter},
+    adapter::{AdapterResult, Consistency, DistributedAdapter, EventItem},
     model::{PlayerId, RoomId, RoomQuery, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
 };
 
@@ -86,6 +86,8 @@ use crate::{
 const LEASE_PATIENCE: Duration = Duration::from_millis(500);
 /// How long a room that is to be parked waits for the work of its hooks at most.
 const WORK_PATIENCE: Duration = Duration::from_secs(5);
+/// How many events about servers are kept for a slow reader.
+const SERVER_EVENTS_KEPT: usize = 256;
 
 type Factory = Arc<dyn Fn() -> Box<dyn RoomHooks> + Send + Sync>;
 
@@ -135,6 +137,8 @@ struct Inner {
     claim_now: Notify,
     /// Signals that a room moved or ended, or that a server went offline.
     handovers: watch::Sender<()>,
+    /// The events about servers.
+    server_events: broadcast::Sender<EventItem>,
     /// Sends the next heartbeat at once: the registration may be over.
     heartbeat_now: Notify,
     /// Held during a drain, so that only one runs.
@@ -180,6 +184,7 @@ impl DistributedRoomManager {
             comparison_due: AtomicBool::new(false),
             claim_now: Notify::new(),
             handovers: watch::Sender::new(()),
+            server_events: broadcast::Sender::new(SERVER_EVENTS_KEPT),
             heartbeat_now: Notify::new(),
             draining: tokio::sync::Mutex::default(),
             cancel: CancellationToken::new(),
@@ -246,6 +251,12 @@ impl DistributedRoomManager {
     /// This server's current registration; `None` while it is not registered.
     pub fn server_epoch(&self) -> Option<ServerEpoch> {
         self.inner.server.borrow().clone()
+    }
+
+    /// The events about servers. [`EventItem::Lagged`] comes at the start, and when some may have been missed.
+    #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
+    pub(crate) fn server_events(&self) -> broadcast::Receiver<EventItem> {
+        self.inner.server_events.subscribe()
     }
 
     /// The servers that are online.

@@ -16,7 +16,7 @@ use quinn::AsyncUdpSocket;
 use rand::{Rng, rngs::StdRng};
 use roomraft::raft::internals::Machine as Seam;
 
-use crate::network::Network;
+use crate::network::{Network, address};
 
 /// What is not written at once, on a real disk, is written in units of so many bytes.
 const SECTOR: usize = 512;
@@ -131,7 +131,7 @@ impl Seam for Machine {
     fn socket(&self, _: SocketAddr) -> Arc<dyn AsyncUdpSocket> {
         // The log was just opened, and with that everything in it was synced.
         self.disk.lock().synced = lengths(&self.folder);
-        self.network.socket(self.node)
+        self.network.socket(address(self.node))
     }
 
     fn sync_log(&self) -> BoxFuture<'static, io::Result<()>> {

@@ -21,6 +21,10 @@ use crate::world::World;
 /// The most datagrams that wait for a node that does not read; the system's buffers are limited, too.
 const WAITING_MAX: usize = 2_000;
 
+/// The ports of a node: for Raft, and for its server's partners.
+const RAFT_PORT: u16 = 7400;
+const PARTNERS_PORT: u16 = 7401;
+
 /// How one direction between two nodes is at present.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Link {
@@ -42,8 +46,8 @@ pub(crate) const GOOD: Link = Link { cuts: 0, lost: 0.0, doubled: 0.0, delay_us:
 
 #[derive(Debug)]
 struct Datagram {
-    from: usize,
-    to: usize,
+    from: SocketAddr,
+    to: SocketAddr,
     ecn: Option<EcnCodepoint>,
     bytes: Vec<u8>,
 }
@@ -62,13 +66,18 @@ struct State {
     /// By the time of arrival in microseconds, and a number.
     travelling: BTreeMap<(u64, u64), Datagram>,
     sent: u64,
-    sockets: BTreeMap<usize, Arc<Socket>>,
+    sockets: BTreeMap<SocketAddr, Arc<Socket>>,
 }
 
 /// The address of a node.
 pub(crate) fn address(node: usize) -> SocketAddr {
     let host = u8::try_from(node + 1).unwrap_or(u8::MAX);
-    SocketAddr::from(([10, 0, 0, host], 7400))
+    SocketAddr::from(([10, 0, 0, host], RAFT_PORT))
+}
+
+/// The address of a node's server, for its partners.
+pub(crate) fn partners_address(node: usize) -> SocketAddr {
+    SocketAddr::new(address(node).ip(), PARTNERS_PORT)
 }
 
 fn node_at(address: SocketAddr) -> usize {
@@ -85,16 +94,16 @@ impl Network {
         Self { world, state: Mutex::new(state) }
     }
 
-    /// A new socket for a node. The socket that it had before gets nothing any more.
-    pub(crate) fn socket(self: &Arc<Self>, node: usize) -> Arc<Socket> {
-        let socket = Arc::new(Socket { node, network: Arc::clone(self), inbox: Mutex::default() });
-        self.state.lock().sockets.insert(node, Arc::clone(&socket));
+    /// A new socket at an address. The socket that had it before gets nothing any more.
+    pub(crate) fn socket(self: &Arc<Self>, address: SocketAddr) -> Arc<Socket> {
+        let socket = Arc::new(Socket { address, network: Arc::clone(self), inbox: Mutex::default() });
+        self.state.lock().sockets.insert(address, Arc::clone(&socket));
         socket
     }
 
     /// The node is gone, and with it what has arrived and was not read.
     pub(crate) fn unplug(&self, node: usize) {
-        self.state.lock().sockets.remove(&node);
+        self.state.lock().sockets.retain(|address, _| node_at(*address) != node);
     }
 
     pub(crate) fn change(&self, from: usize, to: usize, change: impl FnOnce(&mut Link)) {
@@ -113,22 +122,23 @@ impl Network {
                 let State { travelling, links, sockets, .. } = &mut *state;
                 let Some(next) = travelling.first_entry().filter(|next| next.key().0 <= now_us) else { return };
                 let datagram = next.remove();
-                let cut = links.get(&(datagram.from, datagram.to)).is_some_and(|link| link.cuts > 0);
+                let cut = links.get(&(node_at(datagram.from), node_at(datagram.to))).is_some_and(|link| link.cuts > 0);
                 let socket = sockets.get(&datagram.to).filter(|_| !cut).cloned();
                 socket.map(|socket| (socket, datagram))
             };
             if let Some((socket, datagram)) = arrived {
-                self.world.trace("arrived", &[datagram.from as u64, datagram.to as u64, datagram.bytes.len() as u64]);
+                let numbers = [node_at(datagram.from), node_at(datagram.to), datagram.bytes.len()];
+                self.world.trace("arrived", &numbers.map(|number| number as u64));
                 socket.take(datagram);
             }
         }
     }
 
-    fn send(&self, from: usize, transmit: &Transmit<'_>) {
-        let to = node_at(transmit.destination);
+    fn send(&self, from: SocketAddr, transmit: &Transmit<'_>) {
+        let to = transmit.destination;
         let now_us = self.world.now_ms() * 1_000;
         let mut state = self.state.lock();
-        let link = state.links.get(&(from, to)).copied().unwrap_or(GOOD);
+        let link = state.links.get(&(node_at(from), node_at(to))).copied().unwrap_or(GOOD);
         let copies = if link.cuts > 0 || state.dice.random_bool(link.lost) {
             0
         } else {
@@ -144,10 +154,10 @@ impl Network {
     }
 }
 
-/// One node's socket.
+/// One socket of a node.
 #[derive(Debug)]
 pub(crate) struct Socket {
-    node: usize,
+    address: SocketAddr,
     network: Arc<Network>,
     inbox: Mutex<Inbox>,
 }
@@ -178,7 +188,7 @@ impl AsyncUdpSocket for Socket {
     }
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
-        self.network.send(self.node, transmit);
+        self.network.send(self.address, transmit);
         Ok(())
     }
 
@@ -194,8 +204,7 @@ impl AsyncUdpSocket for Socket {
             let Some(datagram) = inbox.arrived.pop_front() else { break };
             let length = datagram.bytes.len().min(buffer.len());
             buffer[..length].copy_from_slice(&datagram.bytes[..length]);
-            *meta =
-                RecvMeta { addr: address(datagram.from), len: length, stride: length, ecn: datagram.ecn, dst_ip: None };
+            *meta = RecvMeta { addr: datagram.from, len: length, stride: length, ecn: datagram.ecn, dst_ip: None };
             count += 1;
         }
         if count > 0 {
@@ -206,7 +215,7 @@ impl AsyncUdpSocket for Socket {
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
-        Ok(address(self.node))
+        Ok(self.address)
     }
 
     fn may_fragment(&self) -> bool {

@@ -13,14 +13,23 @@ use parking_lot::Mutex;
 use roomraft::{
     adapter::{AdapterError, DistributedAdapter, EventFilter, EventItem},
     clock::Clock,
-    model::{DistributedEvent, EventKind, EventPayload, ServerId},
-    quic::ClusterSecurity,
+    model::{DistributedEvent, EventKind, EventPayload, Metadata, NodeId, ServerId},
+    partners::{Attribute, Partners},
+    quic::{ClusterSecurity, Endpoint, Identity},
     raft::{RaftAdapter, RaftConfig, RaftOptions, SnapshotLimits},
     room::{DistributedRoomManager, ManagerOptions, RoomConfig},
 };
 use tokio::sync::Notify;
 
-use crate::{chance, hall::Hall, lock_user, machine::Machine, network::address, node::Common, world::World};
+use crate::{
+    chance,
+    hall::Hall,
+    lock_user,
+    machine::Machine,
+    network::{address, partners_address},
+    node::Common,
+    world::World,
+};
 
 /// The room types: one whose rooms end when they are empty, and one whose rooms stay.
 pub(crate) const TYPES: [&str; 2] = ["match", "town"];
@@ -44,6 +53,7 @@ pub(crate) struct Server {
     pub(crate) world: Arc<World>,
     pub(crate) adapter: Arc<RaftAdapter>,
     pub(crate) manager: DistributedRoomManager,
+    pub(crate) partners: Partners,
     pub(crate) seed: u64,
     stopping: Notify,
     ended: Mutex<Option<String>>,
@@ -56,6 +66,9 @@ impl Server {
         let Setup { node, common, clock, data_dir, machine, seed } = setup;
         let name = ServerId::new(format!("s{node}")).expect("a valid name");
         let security = ClusterSecurity::Secret(common.secret);
+        let identity = Identity::new(NodeId(seed), name.clone(), None);
+        let endpoint = Endpoint::on(common.network.socket(partners_address(node)), identity, &security);
+        let endpoint = endpoint.expect("a usable secret");
         let mut config = RaftConfig::new(name.clone(), data_dir, security);
         config.listen = address(node);
         config.peers = (0..common.nodes).map(|node| address(node).to_string()).collect();
@@ -68,18 +81,21 @@ impl Server {
             server_address: format!("s{node}"),
             server_port: 1,
             snapshot_interval: Duration::from_secs(2),
+            metadata: Attribute::publish(&partners_address(node).to_string(), None, &Metadata::EMPTY),
             release: 1,
             clock,
             ..ManagerOptions::default()
         };
         let shared: Arc<dyn DistributedAdapter> = Arc::clone(&adapter) as _;
         let manager = DistributedRoomManager::new(shared, options);
+        let partners = Partners::start(endpoint.clone(), manager.clone()).expect("the attribute is published");
+        endpoint.serve(Arc::new(partners.clone()));
         Arc::new_cyclic(|server| {
             for room_type in TYPES {
                 define(&manager, room_type, server);
             }
             let (stopping, ended, locked_ms) = (Notify::new(), Mutex::new(None), AtomicU64::new(0));
-            Self { node, world: common.world, adapter, manager, seed, stopping, ended, locked_ms }
+            Self { node, world: common.world, adapter, manager, partners, seed, stopping, ended, locked_ms }
         })
     }
 
@@ -91,6 +107,7 @@ impl Server {
             () = self.stopping.notified() => {
                 // What does not come to an end in time is ended by the lease.
                 let _ = self.manager.stop(true).await;
+                self.partners.close();
                 let _ = self.adapter.disconnect().await;
                 STOPPED.to_owned()
             }

@@ -1,0 +1,36 @@
+//! What a server says in its record so that others can choose it as a partner.
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::Metadata;
+
+/// The attribute's name. Servers of older releases have none, so they get no stream that they cannot read.
+const NAME: &str = "partner";
+/// The version of the streams between partners.
+const VERSION: u32 = 1;
+
+/// Where a server takes the streams of partners.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Attribute {
+    /// `host:port`, for QUIC.
+    pub(crate) address: String,
+    /// The newest version that it reads.
+    version: u32,
+    /// The same for all servers on one machine.
+    pub(super) machine: String,
+}
+
+impl Attribute {
+    /// Adds the attribute to a server's others. Without a name for the `machine`, the host in `address` stands for it.
+    pub fn publish(address: &str, machine: Option<String>, metadata: &Metadata) -> Metadata {
+        let host = || address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
+        let own = Self { address: address.to_owned(), version: VERSION, machine: machine.unwrap_or_else(host) };
+        metadata.entries().clone().into_iter().chain([(NAME.to_owned(), serde_json::json!(own))]).collect()
+    }
+
+    /// `None` if the server cannot be a partner.
+    pub(crate) fn of(metadata: &Metadata) -> Option<Self> {
+        Self::deserialize(metadata.value(NAME)?).ok()
+    }
+}

@@ -1,0 +1,145 @@
+//! Which servers are the partners of a server. Pure.
+//!
+//! Servers stand on a ring, by a hash of their ids. A server considers the next few on the ring, near ones first, and
+//! prefers those on other machines. So each is chosen by about two others, and one that comes or goes changes the choice
+//! of its neighbours only. Servers of different releases must compute the same order.
+
+use sha2::{Digest, Sha256};
+
+use super::Attribute;
+use crate::{
+    model::{Epoch, Metadata, Place, ServerEpoch, ServerRegistration},
+    room::ManagerOptions,
+};
+
+/// How many partners a server has.
+pub(super) const PARTNERS: usize = 2;
+/// How many servers it considers. This limits how many choose the only server on another machine.
+const CONSIDERED: usize = 8;
+/// Distances count in steps of this size, in kilometres.
+const DISTANCE_STEP_KM: f64 = 100.0;
+
+/// A server that can be a partner.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Member {
+    pub(super) server: ServerEpoch,
+    pub(super) attribute: Attribute,
+    place: Place,
+    ring_position: u64,
+}
+
+impl Member {
+    pub(super) fn of(server: &ServerRegistration) -> Option<Self> {
+        Self::new(server.server_epoch(), &server.metadata)
+    }
+
+    /// This server, whatever its epoch.
+    pub(super) fn own(options: &ManagerOptions) -> Option<Self> {
+        let server = ServerEpoch { server_id: options.server_id.clone(), epoch: Epoch(0) };
+        Self::new(server, &options.place.written_to(&options.metadata))
+    }
+
+    fn new(server: ServerEpoch, metadata: &Metadata) -> Option<Self> {
+        let (attribute, place) = (Attribute::of(metadata)?, Place::of(metadata));
+        Some(Self { ring_position: stable_hash(&[server.server_id.as_str()]), server, attribute, place })
+    }
+
+    pub(super) fn shares_machine_with(&self, other: &Self) -> bool {
+        self.attribute.machine == other.attribute.machine
+    }
+
+    /// In steps: none within a region, the most if it is unknown.
+    fn distance_to(&self, other: &Self) -> f64 {
+        if self.place.region.is_some() && self.place.region == other.place.region {
+            return 0.0;
+        }
+        let points = self.place.coordinates.zip(other.place.coordinates);
+        points.map_or(f64::INFINITY, |(here, there)| 1.0 + (here.distance_km(there) / DISTANCE_STEP_KM).floor())
+    }
+}
+
+#[cfg(test)]
+impl Member {
+    pub(super) fn sample(name: &str, machine: &str, region: Option<&str>) -> Self {
+        let metadata = Attribute::publish("host:1", Some(machine.to_owned()), &Metadata::EMPTY);
+        let place = Place { region: region.map(str::to_owned), coordinates: None };
+        let server = ServerEpoch { server_id: name.parse().unwrap(), epoch: Epoch(1) };
+        Self::new(server, &place.written_to(&metadata)).unwrap()
+    }
+}
+
+/// The servers that `own` considers, the best first. The first [`PARTNERS`] are its partners.
+pub(super) fn ranking<'a>(own: &Member, members: &'a [Member]) -> Vec<&'a Member> {
+    let others = members.iter().filter(|other| other.server.server_id != own.server.server_id);
+    let mut others: Vec<_> = others
+        .map(|other| (own.distance_to(other), other.ring_position.wrapping_sub(own.ring_position), other))
+        .collect();
+    others.sort_by(|a, b| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1)));
+    let mut ranked: Vec<_> = others.into_iter().take(CONSIDERED).map(|(_, _, other)| other).collect();
+    ranked.sort_by_key(|other| own.shares_machine_with(other));
+    ranked
+}
+
+/// The same on every machine and in every release.
+pub(super) fn stable_hash(parts: &[&str]) -> u64 {
+    let digest = parts.iter().fold(Sha256::new(), |hash, part| hash.chain_update(part).chain_update([0])).finalize();
+    digest.first_chunk().copied().map_or(0, u64::from_be_bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fleet(size: usize, machine: impl Fn(usize) -> usize) -> Vec<Member> {
+        (0..size).map(|n| Member::sample(&format!("s{n}"), &machine(n).to_string(), None)).collect()
+    }
+
+    fn partners<'a>(own: &Member, fleet: &'a [Member]) -> Vec<&'a Member> {
+        ranking(own, fleet).into_iter().take(PARTNERS).collect()
+    }
+
+    fn most_chosen(fleet: &[Member]) -> usize {
+        let chosen: Vec<_> = fleet.iter().flat_map(|own| partners(own, fleet)).collect();
+        assert_eq!(chosen.len(), fleet.len() * PARTNERS);
+        fleet.iter().map(|member| chosen.iter().filter(|one| **one == member).count()).max().unwrap()
+    }
+
+    #[test]
+    fn a_server_is_chosen_by_two_others_in_a_fleet_of_any_size() {
+        assert_eq!([3, 10, 100].map(|size| most_chosen(&fleet(size, |n| n))), [PARTNERS; 3]);
+    }
+
+    #[test]
+    fn the_only_server_on_another_machine_is_not_everybodys_partner() {
+        assert_eq!(most_chosen(&fleet(100, |n| usize::from(n == 0))), CONSIDERED);
+    }
+
+    #[test]
+    fn partners_are_on_other_machines() {
+        let fleet = fleet(9, |n| n % 3);
+        assert!(fleet.iter().all(|own| partners(own, &fleet).iter().all(|other| !own.shares_machine_with(other))));
+    }
+
+    #[test]
+    fn partners_are_in_the_same_region_as_far_as_it_has_servers() {
+        let region = |n: usize| if n < 2 { "small" } else { ["east", "west"][n % 2] };
+        let fleet: Vec<_> =
+            (0..30).map(|n| Member::sample(&format!("s{n}"), &n.to_string(), Some(region(n)))).collect();
+        let near = |own: &Member| partners(own, &fleet).iter().filter(|other| other.place == own.place).count();
+        assert_eq!(fleet.iter().map(near).collect::<Vec<_>>(), [vec![1; 2], vec![2; 28]].concat());
+    }
+
+    #[test]
+    fn a_server_that_goes_changes_only_the_choice_of_those_that_had_chosen_it() {
+        let before = fleet(100, |n| n % 20);
+        let (gone, after) = before.split_first().unwrap();
+        for own in after.iter().filter(|own| !partners(own, &before).contains(&gone)) {
+            assert_eq!(partners(own, &before), partners(own, after));
+        }
+    }
+
+    #[test]
+    fn the_ring_is_the_same_in_every_release() {
+        assert_eq!(stable_hash(&["s1"]), 0xaa54_c8e4_24fb_8595);
+    }
+}

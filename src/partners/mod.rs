@@ -1,0 +1,136 @@
+//! The two other servers that this server stays connected to, so that they can stand in for it.
+//!
+//! Each server chooses its partners by a pure function of the list of servers. Nothing is recorded: after its death, any
+//! server computes which ones they were. The list is read only when a server comes or goes, and a server has as many
+//! connections in a fleet of 100 as in one of 3. They use the relay's UDP socket.
+//!
+//! | to understand | read |
+//! |---|---|
+//! | which servers can be partners; which are chosen | `attribute`; `choice` |
+//! | which servers there are, and which have ended lately | `roster`, `following` |
+//! | one partner; the streams to it | `partner`; `stream` |
+#![cfg_attr(
+    not(feature = "internals"),
+    allow(unreachable_pub, dead_code, reason = "the simulation gets this module by the feature `internals`")
+)]
+
+mod attribute;
+mod choice;
+mod following;
+mod partner;
+mod roster;
+mod stream;
+#[cfg(test)]
+mod tests;
+
+use std::{fmt, sync::Arc};
+
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use quinn::{RecvStream, SendStream};
+use tokio::{sync::watch, time::Instant};
+use tokio_util::sync::CancellationToken;
+
+pub use attribute::Attribute;
+use choice::Member;
+pub use partner::Partner;
+use roster::Roster;
+pub use stream::Kind;
+
+use crate::{
+    model::ServerRegistration,
+    quic::{Endpoint, Hello, StreamHandler},
+    room::DistributedRoomManager,
+};
+
+/// This server's side of all partnerships. Cheap to clone.
+#[derive(Clone)]
+pub struct Partners {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    endpoint: Endpoint,
+    manager: DistributedRoomManager,
+    roster: Mutex<Roster>,
+    /// Held while the list of servers is read, so that no list replaces a newer one.
+    reading: tokio::sync::Mutex<()>,
+    chosen: watch::Sender<Vec<Partner>>,
+    closed: CancellationToken,
+}
+
+impl Partners {
+    /// Chooses partners whenever the manager is registered, until [`close`](Self::close). The caller serves the endpoint.
+    /// `None` if the manager's attributes lack the [`Attribute`].
+    pub fn start(endpoint: Endpoint, manager: DistributedRoomManager) -> Option<Self> {
+        let roster = Mutex::new(Roster::new(Member::own(manager.options())?, Instant::now()));
+        let events = manager.server_events();
+        let (chosen, closed) = (watch::Sender::default(), CancellationToken::new());
+        let reading = tokio::sync::Mutex::default();
+        let partners = Self { inner: Arc::new(Inner { endpoint, manager, roster, reading, chosen, closed }) };
+        partners.spawn(partners.clone().follow_servers(events));
+        Some(partners)
+    }
+
+    /// The partners that this server has chosen, the best first.
+    pub fn chosen(&self) -> watch::Receiver<Vec<Partner>> {
+        self.inner.chosen.subscribe()
+    }
+
+    /// Any other server; it is dialled at its first use. `None` if it cannot be a partner.
+    pub fn reach(&self, server: &ServerRegistration) -> Option<Partner> {
+        Member::of(server).map(|member| self.partner(member))
+    }
+
+    /// The other servers that may have been partners of a server that has ended lately.
+    pub async fn of_ended_servers(&self) -> Vec<Partner> {
+        // The event about the end may still be on its way.
+        if let Err(error) = self.read_servers().await {
+            tracing::debug!(%error, "the servers could not be read: the last list is used");
+        }
+        let members = self.inner.roster.lock().partners_of_ended(Instant::now());
+        members.into_iter().map(|member| self.partner(member)).collect()
+    }
+
+    /// Ends its tasks and dismisses its partners.
+    pub fn close(&self) {
+        self.inner.closed.cancel();
+    }
+
+    /// Serves a stream that another server has opened, after its first frame.
+    pub(crate) async fn serve(&self, kind: Kind, from: Hello, mut send: SendStream, _receive: RecvStream) {
+        let served = match kind {
+            Kind::Ping => stream::write(&mut send, &()).await,
+        };
+        if let Err(error) = served {
+            tracing::debug!(server = %from.server_id, ?kind, %error, "the stream of a partner was lost");
+        }
+    }
+
+    /// The chosen partner, with its open connection, if the member is one.
+    fn partner(&self, member: Member) -> Partner {
+        let chosen = self.inner.chosen.borrow().iter().find(|partner| *partner.server() == member.server).cloned();
+        chosen.unwrap_or_else(|| Partner::new(&self.inner.endpoint, member, self.inner.closed.child_token()))
+    }
+
+    /// Runs a task until the close.
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        tokio::spawn(self.inner.closed.clone().run_until_cancelled_owned(task));
+    }
+}
+
+/// For an endpoint that carries nothing else.
+#[async_trait]
+impl StreamHandler for Partners {
+    async fn handle(&self, from: Hello, send: SendStream, mut receive: RecvStream) {
+        if let Some(kind) = stream::read(&mut receive).await.ok().flatten().and_then(Kind::from_number) {
+            self.serve(kind, from, send, receive).await;
+        }
+    }
+}
+
+impl fmt::Debug for Partners {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Partners").field("chosen", &*self.inner.chosen.borrow()).finish_non_exhaustive()
+    }
+}

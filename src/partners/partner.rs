@@ -1,0 +1,104 @@
+//! Another server, and the connection to it.
+
+use std::{fmt, sync::Arc, time::Duration};
+
+use quinn::{RecvStream, SendStream};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::{Attribute, Kind, choice::Member, stream};
+use crate::{
+    model::ServerEpoch,
+    quic::{Endpoint, Peer, QuicError},
+};
+
+/// Time between two checks that the connection is open.
+const CONNECTION_CHECK: Duration = Duration::from_millis(500);
+
+/// One registration of another server. Cheap to clone; the connection ends with the last clone and its streams.
+#[derive(Clone)]
+pub struct Partner {
+    member: Arc<Member>,
+    peer: Peer,
+    dismissed: CancellationToken,
+}
+
+impl Partner {
+    pub(super) fn new(endpoint: &Endpoint, member: Member, dismissed: CancellationToken) -> Self {
+        let label = format!("the --relay port of server {}", member.server.server_id);
+        let peer = Peer::labelled(endpoint.clone(), &member.attribute.address, label);
+        Self { member: Arc::new(member), peer, dismissed }
+    }
+
+    /// Its id and epoch.
+    pub fn server(&self) -> &ServerEpoch {
+        &self.member.server
+    }
+
+    /// What it has published.
+    pub fn attribute(&self) -> &Attribute {
+        &self.member.attribute
+    }
+
+    /// The smoothed round-trip time; `None` without a connection.
+    pub fn round_trip(&self) -> Option<Duration> {
+        self.peer.round_trip()
+    }
+
+    /// Opens a stream. Dials the server if there is no connection.
+    ///
+    /// # Errors
+    /// [`QuicError`] of the dial, or if another server has its address now.
+    pub async fn open(&self, kind: Kind) -> Result<(SendStream, RecvStream), QuicError> {
+        let found = self.peer.hello().await?.server_id;
+        if found != self.server().server_id {
+            let address = self.peer.address().to_owned();
+            return Err(QuicError::Unreachable { address, reason: format!("server {found} has this address") });
+        }
+        let (mut send, receive) = self.peer.stream().await?;
+        stream::write(&mut send, &kind.number()).await?;
+        Ok((send, receive))
+    }
+
+    /// Returns once the server has answered.
+    ///
+    /// # Errors
+    /// [`QuicError`] if it cannot be reached, or ends the stream.
+    pub async fn ping(&self) -> Result<(), QuicError> {
+        let (_send, mut receive) = self.open(Kind::Ping).await?;
+        stream::expect(&mut receive).await
+    }
+
+    /// Returns once this server has chosen another one in its place, or stops.
+    pub async fn dismissed(&self) {
+        self.dismissed.cancelled().await;
+    }
+
+    pub(super) fn dismiss(&self) {
+        self.dismissed.cancel();
+    }
+
+    /// Keeps the connection open until the dismissal: a handshake would delay a takeover.
+    pub(super) async fn stay_connected(self) {
+        let dial = async {
+            loop {
+                // The peer logs why a dial fails.
+                let _ = self.peer.hello().await;
+                sleep(CONNECTION_CHECK).await;
+            }
+        };
+        self.dismissed.run_until_cancelled(dial).await;
+    }
+}
+
+impl PartialEq for Partner {
+    fn eq(&self, other: &Self) -> bool {
+        self.server() == other.server()
+    }
+}
+
+impl fmt::Debug for Partner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Partner").field("server", self.server()).field("peer", &self.peer).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,129 @@
+//! The servers that can be partners, and those that have ended lately. Pure.
+//!
+//! A claimed room does not say who its owner was. So whoever takes rooms over asks the partners of every server that has
+//! ended lately, which is nearly always one.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::choice::{Member, PARTNERS, ranking};
+use crate::model::ServerId;
+
+/// How long after the end of a server's registration its partners are asked.
+pub(super) const ASKED_FOR: Duration = Duration::from_mins(1);
+/// How long a server is remembered after it has left the list. It may be draining, and die much later.
+const REMEMBERED_FOR: Duration = Duration::from_hours(1);
+/// How many are asked for one server: more than it had, since it may not have known of servers that have just come.
+const ASKED: usize = PARTNERS + 2;
+
+#[derive(Debug)]
+pub(super) struct Roster {
+    own: Member,
+    online: Vec<Member>,
+    /// Servers that have left the list without unregistering, each with the time of the last sign of that.
+    left: Vec<(Member, Instant)>,
+}
+
+impl Roster {
+    /// This server counts as ended itself: it may be the restart of a process that has died.
+    pub(super) fn new(own: Member, now: Instant) -> Self {
+        Self { left: vec![(own.clone(), now)], own, online: Vec::new() }
+    }
+
+    /// Takes the present list of servers that are online.
+    pub(super) fn update(&mut self, online: Vec<Member>, now: Instant) {
+        let before = std::mem::replace(&mut self.online, online);
+        self.left.retain(|(_, since)| now - *since < REMEMBERED_FOR);
+        for member in before {
+            if self.online.iter().all(|present| present.server != member.server) {
+                self.left.retain(|(earlier, _)| earlier.server.server_id != member.server.server_id);
+                self.left.push((member, now));
+            }
+        }
+    }
+
+    /// A server's registration has ended without its consent.
+    pub(super) fn note_expired(&mut self, server_id: &ServerId, now: Instant) {
+        for (_, since) in self.left.iter_mut().filter(|(member, _)| member.server.server_id == *server_id) {
+            *since = now;
+        }
+    }
+
+    /// A server has unregistered: it leaves no rooms behind.
+    pub(super) fn note_unregistered(&mut self, server_id: &ServerId) {
+        self.online.retain(|member| member.server.server_id != *server_id);
+        self.left.retain(|(member, _)| member.server.server_id != *server_id);
+    }
+
+    pub(super) fn own_partners(&self) -> Vec<Member> {
+        ranking(&self.own, &self.online).into_iter().take(PARTNERS).cloned().collect()
+    }
+
+    /// The other servers that may have been partners of one that has ended lately.
+    pub(super) fn partners_of_ended(&self, now: Instant) -> Vec<Member> {
+        let ended = self.left.iter().filter(|(_, since)| now - *since < ASKED_FOR);
+        let asked: Vec<_> = ended.flat_map(|(ended, _)| ranking(ended, &self.online).into_iter().take(ASKED)).collect();
+        let is_other = |member: &&Member| member.server.server_id != self.own.server.server_id;
+        self.online.iter().filter(is_other).filter(|member| asked.contains(member)).cloned().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Epoch;
+
+    fn fleet(size: usize) -> Vec<Member> {
+        (0..size).map(|n| Member::sample(&format!("s{n}"), &n.to_string(), None)).collect()
+    }
+
+    /// The roster of the first server, long after its start.
+    fn settled(fleet: &[Member]) -> (Roster, Instant) {
+        let start = Instant::now();
+        let mut roster = Roster::new(fleet[0].clone(), start);
+        roster.update(fleet.to_vec(), start);
+        assert_eq!(roster.partners_of_ended(start + ASKED_FOR), []);
+        (roster, start + ASKED_FOR)
+    }
+
+    fn asks_partners_of(roster: &Roster, ended: &Member, fleet: &[Member], now: Instant) -> bool {
+        let asked = roster.partners_of_ended(now);
+        let is_asked = |partner: &&Member| asked.contains(partner) || **partner == fleet[0];
+        asked.len() <= ASKED && ranking(ended, fleet).iter().take(PARTNERS).all(is_asked)
+    }
+
+    #[test]
+    fn the_partners_of_a_dead_server_are_found_although_two_servers_have_just_come() {
+        let all = fleet(22);
+        for dead in &all[1..20] {
+            let (mut roster, now) = settled(&all[..20]);
+            roster.update(all.iter().filter(|member| *member != dead).cloned().collect(), now);
+            assert!(asks_partners_of(&roster, dead, &all[..20], now));
+        }
+    }
+
+    #[test]
+    fn a_server_that_restarts_at_once_has_ended_for_itself_and_for_others() {
+        let (before, mut after) = (fleet(100), fleet(100));
+        after[7].server.epoch = Epoch(2);
+        let (mut other, now) = settled(&before);
+        other.update(after.clone(), now);
+        let mut restarted = Roster::new(after[7].clone(), now);
+        restarted.update(after, now);
+        assert!([other, restarted].iter().all(|roster| asks_partners_of(roster, &before[7], &before, now)));
+    }
+
+    #[test]
+    fn a_server_that_dies_late_in_its_drain_has_ended_and_one_that_unregisters_has_not() {
+        let all = fleet(100);
+        let (mut roster, now) = settled(&all);
+        roster.update(all[..98].to_vec(), now);
+        roster.note_unregistered(&all[98].server.server_id);
+        let later = now + ASKED_FOR * 5;
+        roster.note_expired(&all[98].server.server_id, later);
+        assert_eq!(roster.partners_of_ended(later), []);
+        roster.note_expired(&all[99].server.server_id, later);
+        assert!(asks_partners_of(&roster, &all[99], &all[..98], later));
+    }
+}

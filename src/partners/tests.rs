@@ -1,0 +1,53 @@
+//! Servers in one process, on the memory backend and loopback.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::time::timeout;
+
+use super::{Attribute, Partner, Partners};
+use crate::{
+    adapter::{DistributedAdapter, MemoryAdapter},
+    model::{Metadata, NewServer, NodeId, ServerId},
+    quic::{ClusterSecret, ClusterSecurity, Endpoint, Identity},
+    room::{DistributedRoomManager, ManagerOptions},
+};
+
+const PATIENCE: Duration = Duration::from_secs(30);
+
+async fn start(name: &str, adapter: &Arc<MemoryAdapter>) -> Partners {
+    let server_id = ServerId::new(name).unwrap();
+    let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests").unwrap());
+    let identity = Identity::new(NodeId(rand::random()), server_id.clone(), None);
+    let endpoint = Endpoint::bind("127.0.0.1:0".parse().unwrap(), identity, &security).unwrap();
+    let metadata = Attribute::publish(&endpoint.local_addr().unwrap().to_string(), None, &Metadata::EMPTY);
+    let options = ManagerOptions { server_id, metadata, ..ManagerOptions::default() };
+    let manager = DistributedRoomManager::new(Arc::clone(adapter) as _, options);
+    let partners = Partners::start(endpoint.clone(), manager.clone()).unwrap();
+    endpoint.serve(Arc::new(partners.clone()));
+    manager.start().await.unwrap();
+    partners
+}
+
+async fn chosen(of: &Partners, names: &[&str]) -> Vec<Partner> {
+    let has = |chosen: &[Partner], name: &str| chosen.iter().any(|one| one.server().server_id.as_str() == name);
+    let mut chosen = of.chosen();
+    let all = chosen.wait_for(|chosen| chosen.len() == names.len() && names.iter().all(|name| has(chosen, name)));
+    timeout(PATIENCE, all).await.unwrap().unwrap().clone()
+}
+
+#[tokio::test]
+async fn partners_follow_the_servers_that_come_and_go_and_are_never_of_an_older_release() {
+    let adapter = Arc::new(MemoryAdapter::default());
+    let (one, two) = (start("one", &adapter).await, start("two", &adapter).await);
+    adapter.register_server(NewServer::new(ServerId::new("older").unwrap(), "older", 1)).await.unwrap();
+    let first = chosen(&one, &["two"]).await.remove(0);
+    first.ping().await.unwrap();
+    assert!(first.round_trip().is_some());
+
+    let three = start("three", &adapter).await;
+    chosen(&three, &["one", "two"]).await;
+    chosen(&one, &["two", "three"]).await;
+    two.inner.manager.stop(true).await.unwrap();
+    chosen(&one, &["three"]).await;
+    timeout(PATIENCE, first.dismissed()).await.unwrap();
+}
