@@ -129,7 +129,13 @@ mod util;
 #[doc(hidden)]
 pub fn decoders() -> impl Iterator<Item = (&'static str, codec::Decoder)> {
     let config: (_, fn(&[u8]) -> _) = ("configuration", config::decode);
-    raft::internals::DECODERS.iter().chain(gateway::decoders::DECODERS).chain(relay::DECODERS).copied().chain([config])
+    raft::internals::DECODERS
+        .iter()
+        .chain(gateway::decoders::DECODERS)
+        .chain(relay::DECODERS)
+        .chain(partners::WITNESS_DECODERS)
+        .copied()
+        .chain([config])
 }
 
 /// For the game's own routes beside the players: the version whose types the server takes.

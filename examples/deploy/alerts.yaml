@@ -56,7 +56,14 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} was declared dead while it ran, and its rooms were taken over"
-          action: "It was paused, cut off or overloaded for longer than --lease-ms"
+          action: "It was paused, cut off or overloaded for longer than --lease-ms. With --fast-failover, a firewall may have reset its connections"
+      - alert: RoomraftNoWitnesses
+        expr: roomraft_witnesses < 2
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has --fast-failover but too few witnesses: a failover would wait for its lease"
+          action: "Its log says why. It needs two other servers, and its --relay port open for TCP"
       - alert: RoomraftElections
         expr: max_over_time(roomraft_raft_term[10m]) - min_over_time(roomraft_raft_term[10m]) > 5
         labels: { severity: ticket }

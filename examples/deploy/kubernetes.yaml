@@ -76,6 +76,9 @@ spec:
               value: /secret/secret
             - name: ROOMRAFT_ADVERTISE
               value: $(POD).roomraft-nodes:7400
+            # Relayed players and room copies over UDP. With ROOMRAFT_FAST_FAILOVER, a network policy must allow TCP too.
+            - name: ROOMRAFT_RELAY
+              value: 0.0.0.0:7401
             # The first three found the cluster; later ones ask these to join.
             - name: ROOMRAFT_PEERS
               value: roomraft-0.roomraft-nodes:7400,roomraft-1.roomraft-nodes:7400,roomraft-2.roomraft-nodes:7400

@@ -25,7 +25,13 @@ pub(crate) use backend::{decode_snapshot, encode_snapshot};
 #[cfg(feature = "cli")]
 pub(crate) use carry_over::Carrier;
 pub use carry_over::{CarriedOver, carry_over};
-pub(crate) use death_report::{DeathReport, WITNESSED};
+// For tests; it may change with any release.
+#[cfg(feature = "internals")]
+#[doc(hidden)]
+pub use death_report::DeathReport;
+#[cfg(not(feature = "internals"))]
+pub(crate) use death_report::DeathReport;
+pub(crate) use death_report::WITNESSED;
 #[cfg(any(feature = "quic", feature = "redis"))]
 pub(crate) use death_report::{REPORT_LIFETIME, WITNESSES};
 pub use error::AdapterError;

@@ -2,7 +2,7 @@
 //!
 //! - **Write a game:** [`first_game`], [`rooms`], [`testing`], [`browser`], [`logins`], [`protocol`](crate::protocol)
 //! - **Use the library:** [`embedding`], [`own_adapter`]
-//! - **Plan a cluster:** [`guarantees`], [`backends`], [`sizing`], [`routing`], [`limits`]
+//! - **Plan a cluster:** [`guarantees`], [`fast_failover`], [`backends`], [`sizing`], [`routing`], [`limits`]
 //! - **Run it:** [`settings`], [`certificates`], [`deployment`], [`redis_setup`], [`operation`], [`monitoring`], [`emergencies`], [`upgrades`]
 //! - **Read the source:** [`architecture`]
 
@@ -23,6 +23,6 @@ macro_rules! pages {
 }
 
 pages! {
-    architecture backends browser certificates deployment embedding emergencies first_game guarantees limits logins
-    monitoring operation own_adapter redis_setup rooms routing settings sizing testing upgrades
+    architecture backends browser certificates deployment embedding emergencies fast_failover first_game guarantees
+    limits logins monitoring operation own_adapter redis_setup rooms routing settings sizing testing upgrades
 }

@@ -21,7 +21,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 const SECONDS: [f64; 13] = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0];
 
 /// The counters without labels. They are there from the start with 0: otherwise Prometheus would not see the first event.
-const COUNTERS: [(&str, &str); 12] = [
+const COUNTERS: [(&str, &str); 15] = [
     ("roomraft_gateway_joins_total", "Players that got a seat, or came back to theirs"),
     ("roomraft_gateway_redirects_total", "Players that were sent to another server"),
     ("roomraft_gateway_messages_total", "Packets from players"),
@@ -29,6 +29,9 @@ const COUNTERS: [(&str, &str); 12] = [
     ("roomraft_rooms_failed_total", "Rooms that could not be restored; they are kept with the reason"),
     ("roomraft_room_panics_total", "Panics in the game's code; each room goes on from its last snapshot"),
     ("roomraft_registrations_lost_total", "How often this server was declared dead while it ran"),
+    ("roomraft_deaths_reported_total", "Ends of other servers' processes that this server reported as a witness"),
+    ("roomraft_witness_false_alarms_total", "TCP connections to watched servers that were closed without such an end"),
+    ("roomraft_witness_pauses_total", "How often this server paused its rooms because it had lost its witnesses"),
     ("roomraft_events_undelivered_total", "Events that did not reach another node"),
     ("roomraft_peer_connections_refused_total", "Connections of other nodes that were refused"),
     ("roomraft_peer_streams_failed_total", "Streams of other nodes that ended early"),
@@ -48,6 +51,7 @@ pub fn install_metrics() -> bool {
             describe_gauge!("roomraft_rooms", "Rooms, in the cluster and on this server");
             describe_gauge!("roomraft_failed_rooms", "Rooms that several servers could not restore");
             describe_gauge!("roomraft_players", "Players, in the cluster and on this server");
+            describe_gauge!("roomraft_witnesses", "Servers that watch this process; fast failover needs 2");
             describe_gauge!("roomraft_quorum", "Whether the backend answers (1) or not (0)");
             describe_gauge!("roomraft_ready", "Whether players can be sent here (1) or not (0)");
             describe_gauge!("roomraft_certificate_expiry_timestamp_seconds", "When a certificate in use expires");

@@ -9,6 +9,7 @@
 //! | which servers can be partners; which are chosen | `attribute`; `choice` |
 //! | which servers there are, and which have ended lately | `roster`, `following` |
 //! | one partner; the streams to it | `partner`; `stream` |
+//! | how partners notice the end of a process | `witness` |
 #![cfg_attr(
     not(feature = "internals"),
     allow(unreachable_pub, dead_code, reason = "the simulation gets this module by the feature `internals`")
@@ -22,8 +23,12 @@ mod roster;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod witness;
 
-use std::{fmt, sync::Arc};
+use std::{
+    fmt,
+    sync::{Arc, OnceLock},
+};
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
@@ -36,6 +41,11 @@ use choice::Member;
 pub use partner::Partner;
 use roster::Roster;
 pub use stream::Kind;
+#[cfg(feature = "internals")]
+pub(crate) use witness::DECODERS as WITNESS_DECODERS;
+pub use witness::Tcp;
+#[cfg(feature = "internals")]
+pub use witness::{Listener, Socket};
 
 use crate::{
     model::ServerRegistration,
@@ -57,6 +67,7 @@ struct Inner {
     reading: tokio::sync::Mutex<()>,
     chosen: watch::Sender<Vec<Partner>>,
     closed: CancellationToken,
+    tcp: OnceLock<Arc<dyn Tcp>>,
 }
 
 impl Partners {
@@ -67,7 +78,9 @@ impl Partners {
         let events = manager.server_events();
         let (chosen, closed) = (watch::Sender::default(), CancellationToken::new());
         let reading = tokio::sync::Mutex::default();
-        let partners = Self { inner: Arc::new(Inner { endpoint, manager, roster, reading, chosen, closed }) };
+        let partners = Self {
+            inner: Arc::new(Inner { endpoint, manager, roster, reading, chosen, closed, tcp: OnceLock::new() }),
+        };
         partners.spawn(partners.clone().follow_servers(events));
         Some(partners)
     }
@@ -98,8 +111,9 @@ impl Partners {
     }
 
     /// Serves a stream that another server has opened, after its first frame.
-    pub(crate) async fn serve(&self, kind: Kind, from: Hello, mut send: SendStream, _receive: RecvStream) {
+    pub(crate) async fn serve(&self, kind: Kind, from: Hello, mut send: SendStream, mut receive: RecvStream) {
         let served = match kind {
+            Kind::Witness => self.witness(&from, &mut send, &mut receive).await,
             Kind::Ping => stream::write(&mut send, &()).await,
         };
         if let Err(error) = served {

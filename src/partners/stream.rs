@@ -15,10 +15,12 @@ use crate::{
 pub enum Kind {
     /// Is answered at once, with an empty value.
     Ping = 1000,
+    /// The sender asks to be watched.
+    Witness = 1100,
 }
 
 impl Kind {
-    const ALL: &[Self] = &[Self::Ping];
+    const ALL: &[Self] = &[Self::Ping, Self::Witness];
 
     pub(crate) fn from_number(number: u32) -> Option<Self> {
         Self::ALL.iter().copied().find(|kind| kind.number() == number)

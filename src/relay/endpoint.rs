@@ -201,6 +201,11 @@ impl Relay {
         self.inner.endpoint.serve(Arc::new(host));
     }
 
+    /// `None` before [`serve`](Self::serve).
+    pub(crate) fn partners(&self) -> Option<&Partners> {
+        self.inner.partners.get()
+    }
+
     /// Brings a player into a room of another server.
     pub(crate) async fn enter(
         &self,

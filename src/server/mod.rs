@@ -48,6 +48,8 @@ pub struct Server {
     routes: Mutex<Option<Router>>,
     gateway: Mutex<GatewayState>,
     relay: Option<Relay>,
+    /// Where witnesses connect; `None` without fast failover.
+    watched_at: Option<SocketAddr>,
 }
 
 /// The state of the gateway.
@@ -185,6 +187,9 @@ impl Server {
                 let (manager, hooks) = (self.manager.clone(), self.hooks.clone());
                 if let Some(relay) = &self.relay {
                     relay.serve(manager.clone(), bound.leaves_first());
+                    if let Some((partners, listen)) = relay.partners().zip(self.watched_at) {
+                        partners.appoint_witnesses(listen);
+                    }
                 }
                 let bound = bound.with_routes(self.routes.lock().take());
                 *state = GatewayState::Open(Arc::new(bound.serve(manager, Arc::clone(&self.authenticator), hooks)));

@@ -70,9 +70,7 @@ impl Inner {
         if matches!(event.kind, EventKind::RoomMigrated | EventKind::RoomDisposed | EventKind::ServerOffline) {
             self.handovers.send_replace(());
         }
-        if event.kind == EventKind::ServerOffline {
-            self.on_server_offline(event);
-        }
+        self.on_server_event(event);
         match (&event.kind, &event.room_id) {
             (EventKind::RoomCreated, Some(room_id)) if event.server_id.as_ref() == Some(&self.options.server_id) => {
                 if let Err(error) = self.start_placed_room(room_id, Consistency::Local).await {

@@ -47,7 +47,7 @@ mod table;
 mod waitlist;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     sync::{
         Arc,
@@ -79,7 +79,7 @@ use super::{
 };
 use crate::{
     adapter::{AdapterResult, Consistency, DistributedAdapter, EventItem},
-    model::{PlayerId, RoomId, RoomQuery, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
+    model::{PlayerId, RoomId, RoomQuery, RoomRegistration, RoomType, ServerEpoch, ServerId, ServerRegistration},
 };
 
 /// How long players wait for this server's lease after its end. Soon after that, others take over its rooms.
@@ -141,6 +141,8 @@ struct Inner {
     server_events: broadcast::Sender<EventItem>,
     /// Sends the next heartbeat at once: the registration may be over.
     heartbeat_now: Notify,
+    /// The servers whose process seems to have ended, and which the registry still lists.
+    suspects: Mutex<BTreeSet<ServerId>>,
     /// Held during a drain, so that only one runs.
     draining: tokio::sync::Mutex<()>,
     cancel: CancellationToken,
@@ -186,6 +188,7 @@ impl DistributedRoomManager {
             handovers: watch::Sender::new(()),
             server_events: broadcast::Sender::new(SERVER_EVENTS_KEPT),
             heartbeat_now: Notify::new(),
+            suspects: Mutex::default(),
             draining: tokio::sync::Mutex::default(),
             cancel: CancellationToken::new(),
             tasks: TaskTracker::new(),

@@ -68,7 +68,11 @@ impl Inner {
             request.preferences.round_trips = self.own_round_trips();
         }
         let draw = Draw { turn: self.turn.fetch_add(1, Ordering::Relaxed), entropy: rand::random() };
-        router.plan(&request, servers, own, draw)
+        if self.suspects.lock().is_empty() {
+            return router.plan(&request, servers, own, draw);
+        }
+        let alive: Vec<_> = servers.iter().filter(|server| !self.is_suspect(&server.server_id)).cloned().collect();
+        router.plan(&request, &alive, own, draw)
     }
 
     /// For players that sent no round trips: they are assumed to be near this server.

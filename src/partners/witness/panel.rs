@@ -1,0 +1,45 @@
+//! A watched server's count of its witnesses, and of those that it has lost.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::{
+    adapter::{REPORT_LIFETIME, WITNESSES},
+    model::ServerId,
+};
+
+/// How far apart two losses may be whose witnesses' reports count together. A server notices a cut a second late.
+const TOGETHER: Duration = REPORT_LIFETIME.saturating_mul(2);
+
+/// Pure: the caller passes in the time.
+#[derive(Debug, Default)]
+pub(super) struct Panel {
+    pub(super) watching: usize,
+    /// The witnesses whose watch has lately ended without a farewell: each may have reported this server.
+    lost: Vec<(ServerId, Instant)>,
+}
+
+impl Panel {
+    /// Notes a lost witness. Returns whether enough are lost to end this server's registration.
+    pub(super) fn lose(&mut self, witness: &ServerId, now: Instant) -> bool {
+        self.lost.retain(|(other, at)| other != witness && now - *at <= TOGETHER);
+        self.lost.push((witness.clone(), now));
+        self.lost.len() >= WITNESSES
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_two_witnesses_that_are_lost_together_put_the_registration_in_doubt() {
+        let [one, two] = ["one", "two"].map(|name| ServerId::new(name).unwrap());
+        let (mut panel, now) = (Panel::default(), Instant::now());
+        assert!(!panel.lose(&one, now));
+        assert!(!panel.lose(&one, now));
+        assert!(!panel.lose(&two, now + TOGETHER * 2));
+        assert!(panel.lose(&one, now + TOGETHER * 3));
+    }
+}

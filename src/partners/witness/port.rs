@@ -1,0 +1,143 @@
+//! The TCP port of a watched server. It keeps only connections that present a nonce which was issued over QUIC.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tokio::{
+    sync::oneshot,
+    time::{sleep, timeout},
+};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{
+    line::Line,
+    messages::{ACCEPTED, CONNECT_MAX, Nonce, OTHER_PROCESS, SAME_PROCESS},
+    tcp::{Listener, Socket},
+};
+
+/// The most connections that have not sent a nonce yet. A further one closes the oldest.
+const PENDING_MAX: usize = 16;
+/// The wait after a connection could not be accepted, as when the process has no file descriptor left.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// The nonces of one process.
+pub(super) struct Port {
+    process: [u8; 8],
+    issued: Mutex<BTreeMap<Nonce, oneshot::Sender<Line>>>,
+}
+
+impl Port {
+    pub(super) fn new() -> Arc<Self> {
+        Arc::new(Self { process: rand::random(), issued: Mutex::default() })
+    }
+
+    /// A nonce, and the connection that presents it. The nonce is valid once, and only until the receiver is dropped.
+    pub(super) fn issue(&self) -> (Nonce, oneshot::Receiver<Line>) {
+        let (mut nonce, (sender, line)) = (rand::random::<Nonce>(), oneshot::channel());
+        nonce[..self.process.len()].copy_from_slice(&self.process);
+        let mut issued = self.issued.lock();
+        issued.retain(|_, sender| !sender.is_closed());
+        issued.insert(nonce, sender);
+        (nonce, line)
+    }
+
+    /// Never ends.
+    pub(super) async fn serve(self: Arc<Self>, mut listener: Box<dyn Listener>) {
+        let mut pending: VecDeque<AbortOnDropHandle<_>> = VecDeque::new();
+        loop {
+            let Ok(socket) = listener.accept().await else {
+                sleep(ACCEPT_PAUSE).await;
+                continue;
+            };
+            pending.retain(|task| !task.is_finished());
+            if pending.len() == PENDING_MAX {
+                pending.pop_front();
+            }
+            let admitted = timeout(CONNECT_MAX, Arc::clone(&self).admit(socket));
+            pending.push_back(AbortOnDropHandle::new(tokio::spawn(admitted)));
+        }
+    }
+
+    async fn admit(self: Arc<Self>, mut socket: Box<dyn Socket>) {
+        let mut nonce = Nonce::default();
+        for byte in &mut nonce {
+            let Ok(received) = socket.receive().await else { return };
+            *byte = received;
+        }
+        match self.issued.lock().remove(&nonce).filter(|sender| !sender.is_closed()) {
+            Some(sender) => {
+                socket.send_now(ACCEPTED);
+                drop(sender.send(Line(socket)));
+            }
+            None if nonce.starts_with(&self.process) => socket.send_now(SAME_PROCESS),
+            None => socket.send_now(OTHER_PROCESS),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::{
+            line::LineEnd,
+            tcp::{SystemTcp, Tcp},
+        },
+        *,
+    };
+
+    async fn open() -> (Arc<Port>, String) {
+        let (port, listener) = (Port::new(), SystemTcp.listen("127.0.0.1:0".parse().unwrap()).await.unwrap());
+        let address = format!("127.0.0.1:{}", listener.port());
+        tokio::spawn(Arc::clone(&port).serve(listener));
+        (port, address)
+    }
+
+    async fn present(address: &str, nonce: &Nonce) -> (u8, Line) {
+        let mut socket = SystemTcp.connect(address).await.unwrap();
+        socket.send(nonce).await.unwrap();
+        (socket.receive().await.unwrap(), Line(socket))
+    }
+
+    #[tokio::test]
+    async fn a_nonce_is_taken_once_and_only_while_it_is_awaited() {
+        let (port, address) = open().await;
+        let ((nonce, _line), (withdrawn, _)) = (port.issue(), port.issue());
+        assert_eq!(present(&address, &nonce).await.0, ACCEPTED);
+        assert_eq!(present(&address, &nonce).await.0, SAME_PROCESS);
+        assert_eq!(present(&address, &withdrawn).await.0, SAME_PROCESS);
+        let (answer, mut refused) = present(&address, &Port::new().issue().0).await;
+        assert_eq!((answer, refused.ended().await), (OTHER_PROCESS, LineEnd::Closed));
+    }
+
+    #[tokio::test]
+    async fn a_task_that_panics_does_not_look_like_the_end_of_its_process() {
+        let (port, address) = open().await;
+        let (nonce, line) = port.issue();
+        let (_, mut witness) = present(&address, &nonce).await;
+        let holder = tokio::spawn(async move {
+            let _line = line.await;
+            panic!("a bug");
+        });
+        assert!(holder.await.is_err());
+        assert_eq!(witness.ended().await, LineEnd::Released);
+    }
+
+    #[tokio::test]
+    async fn silent_connections_are_closed_and_keep_no_witness_out() {
+        let (port, address) = open().await;
+        let mut silent = Vec::new();
+        for _ in 0..PENDING_MAX {
+            silent.push(SystemTcp.connect(&address).await.unwrap());
+        }
+        let (nonce, _line) = port.issue();
+        assert_eq!(present(&address, &nonce).await.0, ACCEPTED);
+        let _ = silent[0].send(&nonce).await;
+        assert!(silent[0].receive().await.is_err(), "the oldest one has made room");
+        let newest = timeout(CONNECT_MAX * 10, silent[PENDING_MAX - 1].receive()).await;
+        assert!(newest.expect("its deadline closes it").is_err());
+    }
+}

@@ -1,0 +1,123 @@
+//! The TCP connections between a server and its witnesses, behind traits that a simulation implements too.
+
+use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use socket2::{SockRef, TcpKeepalive};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, TcpStream},
+};
+
+use crate::partners::Partners;
+
+/// After this idle time the kernel sends a keep-alive, so that NAT and firewalls do not forget the connection.
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
+
+/// A machine's TCP.
+#[async_trait]
+pub trait Tcp: Send + Sync + 'static {
+    /// Listens on an address; port 0 takes a free one.
+    async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>>;
+    /// Connects to `host:port`. Fails with `ConnectionRefused` if no process listens there.
+    async fn connect(&self, address: &str) -> io::Result<Box<dyn Socket>>;
+}
+
+/// A listening socket.
+#[async_trait]
+pub trait Listener: Send + Sync {
+    /// Its port.
+    fn port(&self) -> u16;
+    /// The next connection.
+    async fn accept(&mut self) -> io::Result<Box<dyn Socket>>;
+}
+
+/// A connection; dropping it closes it.
+#[async_trait]
+pub trait Socket: Send + Sync {
+    /// The address of the other end.
+    fn peer(&self) -> SocketAddr;
+    /// Sends a few bytes.
+    async fn send(&mut self, bytes: &[u8]) -> io::Result<()>;
+    /// Sends one byte without a runtime. The send buffer of an idle connection has room for it.
+    fn send_now(&self, byte: u8);
+    /// The next byte; an error also at the end of the connection. Cancel safe.
+    async fn receive(&mut self) -> io::Result<u8>;
+}
+
+impl Partners {
+    /// Replaces the system's TCP. It must be called before the server registers.
+    #[cfg(feature = "internals")]
+    pub fn use_tcp(&self, tcp: Arc<dyn Tcp>) {
+        self.inner.tcp.get_or_init(|| tcp);
+    }
+
+    pub(super) fn tcp(&self) -> &dyn Tcp {
+        self.inner.tcp.get_or_init(|| Arc::new(SystemTcp)).as_ref()
+    }
+}
+
+/// Its sockets are closed on `exec`, so programs that the game starts do not keep them open.
+pub(super) struct SystemTcp;
+
+struct SystemListener {
+    listener: TcpListener,
+    port: u16,
+}
+
+struct SystemSocket {
+    stream: TcpStream,
+    peer: SocketAddr,
+}
+
+#[async_trait]
+impl Tcp for SystemTcp {
+    async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
+        let listener = TcpListener::bind(address).await?;
+        Ok(Box::new(SystemListener { port: listener.local_addr()?.port(), listener }))
+    }
+
+    async fn connect(&self, address: &str) -> io::Result<Box<dyn Socket>> {
+        SystemSocket::boxed(TcpStream::connect(address).await?)
+    }
+}
+
+#[async_trait]
+impl Listener for SystemListener {
+    fn port(&self) -> u16 {
+        self.port
+    }
+
+    async fn accept(&mut self) -> io::Result<Box<dyn Socket>> {
+        SystemSocket::boxed(self.listener.accept().await?.0)
+    }
+}
+
+impl SystemSocket {
+    fn boxed(stream: TcpStream) -> io::Result<Box<dyn Socket>> {
+        // A farewell must leave before the close, even if the byte before it is not acknowledged yet.
+        stream.set_nodelay(true)?;
+        SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEP_ALIVE))?;
+        Ok(Box::new(Self { peer: stream.peer_addr()?, stream }))
+    }
+}
+
+#[async_trait]
+impl Socket for SystemSocket {
+    fn peer(&self) -> SocketAddr {
+        self.peer
+    }
+
+    async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.stream.write_all(bytes).await
+    }
+
+    fn send_now(&self, byte: u8) {
+        // This fails only if the connection is over already.
+        let _ = SockRef::from(&self.stream).send(&[byte]);
+    }
+
+    async fn receive(&mut self) -> io::Result<u8> {
+        self.stream.read_u8().await
+    }
+}

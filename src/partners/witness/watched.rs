@@ -1,0 +1,222 @@
+//! A watched server's side: it keeps each partner appointed as a witness of its present registration.
+
+use std::{
+    collections::BTreeMap,
+    net::SocketAddr,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use metrics::{counter, gauge};
+use quinn::SendStream;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
+use tokio_util::task::AbortOnDropHandle;
+use tracing::{debug, info, warn};
+
+use super::{
+    line::LineEnd,
+    messages::{Appointment, FromWitness, ToWitness},
+    panel::Panel,
+    port::Port,
+};
+use crate::{
+    adapter::WITNESSES,
+    model::ServerEpoch,
+    partners::{Attribute, Kind, Partner, Partners, stream},
+    quic::QuicError,
+    room::DistributedRoomManager,
+    util::log_limit::log_limited,
+};
+
+/// The first wait before a witness is appointed again. It doubles while TCP fails or watches end early.
+const RETRY_MIN: Duration = Duration::from_millis(100);
+const RETRY_MAX: Duration = Duration::from_secs(30);
+/// A watch that has lasted so long did not end early.
+const STEADY: Duration = Duration::from_secs(2);
+/// Time between two updates of the round trip.
+const ROUND_TRIP_EVERY: Duration = Duration::from_secs(1);
+/// How long a registered server may have too few witnesses before it says so.
+const SHORTAGE_MAX: Duration = Duration::from_secs(5);
+
+struct Watched {
+    manager: DistributedRoomManager,
+    port: Arc<Port>,
+    /// `host:port`, for the witnesses.
+    address: String,
+    panel: watch::Sender<Panel>,
+    /// Whether the log says that the port cannot be reached.
+    said_blocked: AtomicBool,
+}
+
+/// Counts a witness until it is dropped.
+struct Counted<'a>(&'a watch::Sender<Panel>);
+
+impl Partners {
+    /// Has the partners watch this process, until the close. `listen` is the address of the QUIC socket as it was
+    /// configured: TCP takes the same port, or a free one if that is 0.
+    pub fn appoint_witnesses(&self, listen: SocketAddr) {
+        self.spawn(self.clone().be_watched(listen));
+    }
+
+    async fn be_watched(self, listen: SocketAddr) {
+        gauge!("roomraft_witnesses").set(0);
+        let manager = self.inner.manager.clone();
+        let Some(Attribute { address, .. }) = Attribute::of(&manager.options().metadata) else { return };
+        let listener = match self.tcp().listen(listen).await {
+            Ok(listener) => listener,
+            Err(error) => {
+                return warn!("fast failover cannot listen on TCP {listen}: {error}. Failover waits for the lease");
+            }
+        };
+        let address = match address.rsplit_once(':') {
+            Some((host, _)) if listen.port() == 0 => format!("{host}:{}", listener.port()),
+            _ => address,
+        };
+        let (panel, said_blocked) = Default::default();
+        let watched = Arc::new(Watched { manager, port: Port::new(), address, panel, said_blocked });
+        tokio::join!(Arc::clone(&watched.port).serve(listener), watched.follow(self.chosen()), watched.log_shortages());
+    }
+}
+
+impl Watched {
+    /// Keeps one task for each partner and this server's present registration.
+    async fn follow(self: &Arc<Self>, mut chosen: watch::Receiver<Vec<Partner>>) {
+        let (mut registration, mut tasks) = (self.manager.registrations(), BTreeMap::new());
+        loop {
+            let (own, partners) = (registration.borrow_and_update().clone(), chosen.borrow_and_update().clone());
+            let mut before = std::mem::take(&mut tasks);
+            for (own, partner) in own.iter().flat_map(|own| partners.iter().map(move |partner| (own, partner))) {
+                let key = (own.epoch, partner.server().clone());
+                let start = || tokio::spawn(Arc::clone(self).keep_appointed(own.clone(), partner.clone()));
+                let task = before.remove(&key).unwrap_or_else(|| AbortOnDropHandle::new(start()));
+                tasks.insert(key, task);
+            }
+            drop(before);
+            tokio::select! {
+                Ok(()) = registration.changed() => {}
+                Ok(()) = chosen.changed() => {}
+                else => return,
+            }
+        }
+    }
+
+    async fn keep_appointed(self: Arc<Self>, own: ServerEpoch, partner: Partner) {
+        let mut pause = RETRY_MIN;
+        loop {
+            match self.appoint(&own, &partner).await {
+                Ok(lasted) if lasted < STEADY => pause = (pause * 2).min(RETRY_MAX),
+                Ok(_) => pause = RETRY_MIN,
+                Err(error) => debug!(witness = %partner.server().server_id, %error, "a witness was not appointed"),
+            }
+            sleep(pause).await;
+        }
+    }
+
+    /// One watch. Returns how long it has lasted: zero if the witness could not connect.
+    async fn appoint(&self, own: &ServerEpoch, partner: &Partner) -> Result<Duration, QuicError> {
+        let (mut send, mut receive) = partner.open(Kind::Witness).await?;
+        let ((nonce, line), address) = (self.port.issue(), self.address.clone());
+        let appointment = Appointment { server: own.clone(), address, nonce, round_trip_us: round_trip_us(partner) };
+        stream::write(&mut send, &appointment).await?;
+        let mut said = pin!(stream::expect(&mut receive));
+        let mut line = tokio::select! {
+            biased;
+            Ok(line) = line => line,
+            message = &mut said => {
+                if let FromWitness::Unreachable(reason) = message? {
+                    self.log_blocked(partner, &reason);
+                }
+                return Ok(Duration::ZERO);
+            }
+        };
+        let (_counted, began) = (Counted::new(&self.panel), Instant::now());
+        let is_released = tokio::select! {
+            biased;
+            end = line.ended() => end == LineEnd::Released,
+            _ = said => false,
+            _ = send_round_trips(&mut send, partner) => false,
+        };
+        if !is_released {
+            self.lose(partner);
+        }
+        // If the stream is lost, the heartbeat after the loss speaks for this server.
+        let _ = stream::write(&mut send, &ToWitness::Alive).await;
+        Ok(began.elapsed())
+    }
+
+    fn lose(&self, witness: &Partner) {
+        let mut is_in_doubt = false;
+        self.panel.send_modify(|panel| is_in_doubt = panel.lose(&witness.server().server_id, Instant::now()));
+        if is_in_doubt {
+            self.manager.pause_until_confirmed();
+            counter!("roomraft_witness_pauses_total").increment(1);
+            log_limited!(warn, "this server has lost its witnesses: its rooms pause until its lease is confirmed");
+        }
+    }
+
+    fn log_blocked(&self, witness: &Partner, reason: &str) {
+        let (witness, address) = (&witness.server().server_id, &self.address);
+        if !self.said_blocked.swap(true, Ordering::Relaxed) {
+            warn!(
+                reason,
+                "server {witness} cannot connect to TCP {address}: open that port for fast failover. Until then failover \
+                 waits for the lease"
+            );
+        }
+    }
+
+    /// Says when this server has enough witnesses, and when it has had too few for a while.
+    async fn log_shortages(&self) {
+        let (mut panel, mut registration) = (self.panel.subscribe(), self.manager.registrations());
+        let mut said_enough = None;
+        while registration.wait_for(Option::is_some).await.is_ok() {
+            let is_enough = timeout(SHORTAGE_MAX, panel.wait_for(|panel| panel.watching >= WITNESSES)).await.is_ok();
+            if said_enough.replace(is_enough) != Some(is_enough) {
+                if is_enough {
+                    info!("fast failover is active: two servers watch this process");
+                } else if !self.said_blocked.load(Ordering::Relaxed) {
+                    let witnesses = panel.borrow().watching;
+                    warn!(
+                        witnesses,
+                        "fast failover needs two other servers of this release: failover waits for the lease"
+                    );
+                }
+            }
+            drop(panel.wait_for(|panel| (panel.watching >= WITNESSES) != is_enough).await);
+        }
+    }
+}
+
+impl<'a> Counted<'a> {
+    fn new(panel: &'a watch::Sender<Panel>) -> Self {
+        panel.send_modify(|panel| panel.watching += 1);
+        gauge!("roomraft_witnesses").increment(1);
+        Self(panel)
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.send_modify(|panel| panel.watching -= 1);
+        gauge!("roomraft_witnesses").decrement(1);
+    }
+}
+
+/// Returns only when the stream is lost.
+async fn send_round_trips(send: &mut SendStream, partner: &Partner) -> Result<(), QuicError> {
+    loop {
+        sleep(ROUND_TRIP_EVERY).await;
+        stream::write(send, &ToWitness::RoundTrip(round_trip_us(partner))).await?;
+    }
+}
+
+fn round_trip_us(partner: &Partner) -> u32 {
+    u32::try_from(partner.round_trip().unwrap_or_default().as_micros()).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,138 @@
+//! A witness's side of one watch.
+
+use std::{
+    io::{self, ErrorKind},
+    pin::pin,
+    time::Duration,
+};
+
+use futures_util::{FutureExt, Stream, StreamExt, stream::unfold};
+use metrics::counter;
+use quinn::{RecvStream, SendStream};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tracing::{info, warn};
+
+use super::{
+    inquiry::{Evidence, Inquiry, Verdict},
+    line::{Line, LineEnd},
+    messages::{ACCEPTED, Appointment, CONNECT_MAX, FromWitness, Nonce, OTHER_PROCESS, SAME_PROCESS, ToWitness},
+    tcp::Socket,
+};
+use crate::{
+    adapter::{DeathReport, REPORT_LIFETIME},
+    model::ServerEpoch,
+    partners::{Partners, stream},
+    quic::{Hello, QuicError},
+};
+
+/// How often a port is asked that takes the connection and closes it: a process that ends closes its sockets one by one.
+const PROBES_MAX: usize = 4;
+
+impl Partners {
+    /// Watches the server that has opened this stream, until either side ends the watch.
+    pub(in crate::partners) async fn witness(
+        &self,
+        from: &Hello,
+        send: &mut SendStream,
+        receive: &mut RecvStream,
+    ) -> Result<(), QuicError> {
+        let Appointment { server, address, nonce, mut round_trip_us } = stream::expect(receive).await?;
+        if server.server_id != from.server_id {
+            return Err(QuicError::Malformed(format!("it appoints a witness for {}", server.server_id)));
+        }
+        let mut line = match self.open_line(&address, &nonce).await {
+            Ok(line) => line,
+            Err(reason) => return stream::write(send, &FromWitness::Unreachable(reason)).await,
+        };
+        let mut said = pin!(messages(receive));
+        loop {
+            tokio::select! {
+                biased;
+                end = line.ended() => if end == LineEnd::Closed { break } else { return Ok(()) },
+                message = said.next() => match message {
+                    Some(ToWitness::RoundTrip(measured)) => round_trip_us = measured,
+                    Some(ToWitness::Alive) | None => return Ok(()),
+                },
+            }
+        }
+        let _suspicion = self.inner.manager.suspect(&server.server_id);
+        let round_trip = Duration::from_micros(round_trip_us.into());
+        // A stream that is lost gives no answer either.
+        let _ = stream::write(send, &FromWitness::Question).await;
+        let verdict = inquire(round_trip, said, self.probe(line.0.peer().to_string(), &nonce)).await;
+        self.conclude(verdict, server, round_trip).await;
+        Ok(())
+    }
+
+    async fn open_line(&self, address: &str, nonce: &Nonce) -> Result<Line, String> {
+        match timeout(CONNECT_MAX, self.present(address, nonce)).await {
+            Ok(Ok((ACCEPTED, socket))) => Ok(Line(socket)),
+            Ok(Ok(_)) => Err("another process answers there".to_owned()),
+            Ok(Err(error)) => Err(error.to_string()),
+            Err(_) => Err("no answer".to_owned()),
+        }
+    }
+
+    /// Connects, sends the nonce and reads the answer.
+    async fn present(&self, address: &str, nonce: &Nonce) -> io::Result<(u8, Box<dyn Socket>)> {
+        let mut socket = self.tcp().connect(address).await?;
+        socket.send(nonce).await?;
+        Ok((socket.receive().await?, socket))
+    }
+
+    /// Asks who has the port. The kernel of a paused process takes the connection, and then this waits.
+    async fn probe(&self, address: String, nonce: &Nonce) -> Evidence {
+        for _ in 0..PROBES_MAX {
+            match self.present(&address, nonce).await.map_err(|error| error.kind()) {
+                Ok((OTHER_PROCESS, _)) | Err(ErrorKind::ConnectionRefused) => return Evidence::PortLost,
+                Ok((SAME_PROCESS, _)) => return Evidence::Answered,
+                Ok(_) | Err(_) => {}
+            }
+        }
+        Evidence::PortUnknown
+    }
+
+    async fn conclude(&self, verdict: Verdict, server: ServerEpoch, round_trip: Duration) {
+        let name = server.server_id.clone();
+        if verdict != Verdict::Ended {
+            counter!("roomraft_witness_false_alarms_total").increment(1);
+            return info!(server = %name, ?verdict, "the TCP connection to a watched server was closed: its lease decides");
+        }
+        counter!("roomraft_deaths_reported_total").increment(1);
+        let manager = &self.inner.manager;
+        let report = DeathReport { server, witness: manager.options().server_id.clone(), round_trip };
+        warn!(server = %name, "the process of a watched server has ended: reporting it");
+        if let Err(error) = manager.adapter().report_death(report).await {
+            warn!(server = %name, %error, "the report was not taken: the server's lease decides");
+        }
+        // The suspicion lasts while the other witness may agree. The server's expiry ends it sooner.
+        sleep(REPORT_LIFETIME).await;
+    }
+}
+
+/// What the watched server says, until its stream ends or is lost. Reading it is cancel safe.
+fn messages(receive: &mut RecvStream) -> impl Stream<Item = ToWitness> {
+    unfold(receive, |receive| async { Some((stream::read(receive).await.ok()??, receive)) }).fuse()
+}
+
+/// Gathers evidence until there is a verdict.
+async fn inquire(
+    round_trip: Duration,
+    said: impl Stream<Item = ToWitness> + Unpin,
+    probe: impl Future<Output = Evidence>,
+) -> Verdict {
+    let (asked, mut inquiry) = (Instant::now(), Inquiry::new(round_trip));
+    let answers = said.filter(|message| std::future::ready(*message == ToWitness::Alive));
+    let mut evidence = pin!(futures_util::stream::select(answers.map(|_| Evidence::Answered), probe.into_stream()));
+    loop {
+        let until = match inquiry.verdict(asked.elapsed()) {
+            Verdict::Pending(until) => asked + until,
+            verdict => return verdict,
+        };
+        tokio::select! {
+            biased;
+            Some(learnt) = evidence.next() => inquiry.learn(learnt, asked.elapsed()),
+            () = sleep_until(until) => {}
+        }
+    }
+}
