@@ -17,6 +17,8 @@ use crate::{
     plan::{self, Fault},
     player::Player,
     rules::leases::Situation,
+    tcp::Tcp,
+    witnesses,
     world::World,
 };
 
@@ -44,6 +46,7 @@ pub(crate) struct Outcome {
 pub(crate) struct Cluster {
     pub(crate) world: Arc<World>,
     pub(crate) network: Arc<Network>,
+    pub(crate) tcp: Arc<Tcp>,
     pub(crate) nodes: Vec<Node>,
     pub(crate) players: Vec<Player>,
     _folder: tempfile::TempDir,
@@ -53,9 +56,11 @@ pub(crate) struct Cluster {
 pub(crate) fn run(seed: u64, round_trip_ms: u64, chosen: impl Fn(usize) -> bool) -> Outcome {
     let mut draws = dice(seed, "plan");
     let nodes = if draws.random_bool(0.2) { 5 } else { 3 };
-    let faults = plan::draw(&mut draws, nodes);
+    let (mut faults, mut further) = (plan::draw(&mut draws, nodes), dice(seed, "witnesses"));
+    faults.extend(witnesses::draw(&mut further, &faults, nodes));
     let faults: Vec<_> = faults.into_iter().enumerate().filter(|(number, _)| chosen(*number)).collect();
     let mut cluster = Cluster::new(seed, nodes, draws.random_range(2..12));
+    witnesses::choose_watched(&mut cluster, &mut further);
     set_distance(&cluster, &(0..nodes).collect::<Vec<_>>(), round_trip_ms);
     cluster.run(&faults);
     cluster.outcome(faults)
@@ -71,9 +76,11 @@ impl Cluster {
         let folder = folder().expect("a folder for the nodes' data");
         let world = Arc::new(World::new(nodes));
         let network = Arc::new(Network::new(Arc::clone(&world), dice(seed, "network")));
+        let tcp = Arc::new(Tcp::new(Arc::clone(&world), Arc::clone(&network), dice(seed, "tcp")));
         let common = Common {
             world: Arc::clone(&world),
             network: Arc::clone(&network),
+            tcp: Arc::clone(&tcp),
             secret: ClusterSecret::parse("the secret of simulated nodes").expect("long enough"),
             nodes,
             folder: folder.path().to_owned(),
@@ -81,7 +88,7 @@ impl Cluster {
         let node = |number| Node::new(number, common.clone(), dice(seed, &format!("node {number}")));
         let player = |number| Player::new(number, Arc::clone(&world), dice(seed, &format!("player {number}")));
         let (nodes, players) = ((0..nodes).map(node).collect(), (0..players).map(player).collect());
-        Self { world, network, nodes, players, _folder: folder }
+        Self { world, network, tcp, nodes, players, _folder: folder }
     }
 
     pub(crate) fn outcome(&self, faults: Vec<(usize, Fault)>) -> Outcome {
@@ -124,12 +131,14 @@ impl Cluster {
         let now_ms = self.world.now_ms() + 1;
         self.world.set_now_ms(now_ms);
         self.network.deliver(now_ms * 1_000);
+        self.tcp.deliver(now_ms);
         for node in &mut self.nodes {
             node.pass(now_ms);
         }
         for player in &mut self.players {
             player.pass(now_ms, &self.nodes);
         }
+        witnesses::observe(self, now_ms);
         let situation = self.situation();
         self.world.check(|rules, now_ms| {
             rules.leases.pass(now_ms - 1, now_ms, &situation);

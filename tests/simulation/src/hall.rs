@@ -25,7 +25,10 @@ impl Hall {
     fn act(&self, context: &RoomContext) -> Option<(Arc<Server>, u64)> {
         let server = self.server.upgrade()?;
         let epoch = server.manager.room(context.id())?.epoch().0;
-        server.world.check(|rules, _| rules.rooms.acts(context.id().as_str(), epoch, server.node));
+        server.world.check(|rules, now_ms| {
+            let acts = rules.rooms.acts(context.id().as_str(), epoch, server.node);
+            if rules.witnesses.may_overlap(server.node, now_ms) { Ok(()) } else { acts }
+        });
         Some((server, epoch))
     }
 }

@@ -32,7 +32,7 @@ pub(crate) enum Layout {
     SlowRoute,
 }
 
-type Checked = Result<(), String>;
+pub(crate) type Checked = Result<(), String>;
 
 pub(crate) fn run(seed: u64, layout: Layout) -> Outcome {
     let nodes = if matches!(layout, Layout::FarLearner) { 6 } else { 3 };
@@ -99,7 +99,7 @@ pub(crate) fn set_distance(cluster: &Cluster, nodes: &[usize], round_trip_ms: u6
     }
 }
 
-fn settle(cluster: &mut Cluster) -> Checked {
+pub(crate) fn settle(cluster: &mut Cluster) -> Checked {
     let since_ms = cluster.world.now_ms();
     wait_for(cluster, "a working cluster", SETTLE_MS, |cluster| {
         cluster.nodes.iter().all(works) && cluster.players.iter().all(|player| player.played_ms() > since_ms)
@@ -134,9 +134,9 @@ fn fail_over(cluster: &mut Cluster, limit_ms: u64) -> Checked {
     settle(cluster)
 }
 
-fn wait_for(cluster: &mut Cluster, what: &str, limit_ms: u64, holds: impl Fn(&Cluster) -> bool) -> Checked {
+pub(crate) fn wait_for(cluster: &mut Cluster, what: &str, limit_ms: u64, holds: impl Fn(&Cluster) -> bool) -> Checked {
     for waited_ms in 0..=limit_ms {
-        if waited_ms % 50 == 0 && holds(cluster) {
+        if waited_ms % 10 == 0 && holds(cluster) {
             println!("  {what} after {waited_ms} ms");
             return Ok(());
         }
@@ -157,7 +157,7 @@ fn status(node: &Node) -> Option<RaftStatus> {
     node.server()?.adapter.status()
 }
 
-fn in_role(cluster: &Cluster, role: RaftRole) -> Vec<usize> {
+pub(crate) fn in_role(cluster: &Cluster, role: RaftRole) -> Vec<usize> {
     let found = cluster.nodes.iter().filter(|node| status(node).is_some_and(|status| status.role == role));
     found.map(|node| node.number).collect()
 }

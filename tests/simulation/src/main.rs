@@ -10,6 +10,7 @@
 //! |---|---|
 //! | which faults there are, and how they are drawn | `plan` |
 //! | scripted runs on wide-area networks | `layouts` |
+//! | fast failover: its faults, scripted runs and TCP | `witnesses`, `deaths`, `tcp` |
 //! | what must always hold | `rules` |
 //! | a run from its beginning to its end | `cluster` |
 //! | how a node runs, is paused and crashes | `node`, `machine`, `network` |
@@ -23,6 +24,7 @@
 mod campaign;
 mod chance;
 mod cluster;
+mod deaths;
 mod hall;
 mod layouts;
 mod lock_user;
@@ -34,6 +36,8 @@ mod plan;
 mod player;
 mod rules;
 mod server;
+mod tcp;
+mod witnesses;
 mod world;
 
 use std::{process::ExitCode, sync::Arc};
@@ -71,6 +75,12 @@ struct Run {
     /// Plays this wide-area layout instead of random faults.
     #[arg(long, conflicts_with = "only")]
     layout: Option<layouts::Layout>,
+    /// Plays this scenario of fast failover instead.
+    #[arg(long, conflicts_with_all = ["only", "layout", "round_trip_ms"])]
+    death: Option<deaths::Scenario>,
+    /// Plays so many seconds of cut, slow and lossy links with fast failover instead.
+    #[arg(long, value_name = "SECONDS", conflicts_with_all = ["only", "layout", "round_trip_ms", "death"])]
+    bad_links: Option<u64>,
     /// Plays the random faults with this steady round trip between all nodes.
     #[arg(long, default_value_t = 0, conflicts_with = "layout")]
     round_trip_ms: u64,
@@ -90,7 +100,7 @@ fn main() -> ExitCode {
 
 /// Plays one seed on a new thread, which has taken no randomness yet.
 fn run(options: Run) -> bool {
-    let Run { seed, only, layout, round_trip_ms, log } = options;
+    let Run { seed, only, layout, death, bad_links, round_trip_ms, log } = options;
     if let Some(level) = log {
         log::show(level);
     }
@@ -103,9 +113,11 @@ fn run(options: Run) -> bool {
     }));
     let played = std::thread::spawn(move || {
         roomraft::raft::internals::do_everything_here();
-        match layout {
-            Some(layout) => layouts::run(seed, layout),
-            None => cluster::run(seed, round_trip_ms, |number| only.as_ref().is_none_or(|only| only.contains(&number))),
+        match (layout, death, bad_links) {
+            (Some(layout), ..) => layouts::run(seed, layout),
+            (_, Some(scenario), _) => deaths::run(seed, scenario),
+            (.., Some(seconds)) => deaths::run_bad_links(seed, seconds),
+            _ => cluster::run(seed, round_trip_ms, |number| only.as_ref().is_none_or(|only| only.contains(&number))),
         }
     });
     if log::wait_for(&played).is_err() {

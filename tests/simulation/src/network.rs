@@ -80,7 +80,7 @@ pub(crate) fn partners_address(node: usize) -> SocketAddr {
     SocketAddr::new(address(node).ip(), PARTNERS_PORT)
 }
 
-fn node_at(address: SocketAddr) -> usize {
+pub(crate) fn node_at(address: SocketAddr) -> usize {
     match address {
         SocketAddr::V4(address) => usize::from(address.ip().octets()[3]) - 1,
         SocketAddr::V6(_) => usize::MAX,

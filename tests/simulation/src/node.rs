@@ -17,6 +17,7 @@ use crate::{
     machine::{Condition, HEALTHY, Machine},
     network::Network,
     server::{STOPPED, Server, Setup},
+    tcp::Tcp,
     world::World,
 };
 
@@ -33,6 +34,7 @@ const FULL_NOTICED_MS: u64 = 10_000;
 pub(crate) struct Common {
     pub(crate) world: Arc<World>,
     pub(crate) network: Arc<Network>,
+    pub(crate) tcp: Arc<Tcp>,
     pub(crate) secret: ClusterSecret,
     pub(crate) nodes: usize,
     pub(crate) folder: PathBuf,
@@ -58,6 +60,8 @@ pub(crate) struct Node {
     pub(crate) pauses: u32,
     /// How many faults keep it down now.
     pub(crate) downs: u32,
+    /// How long after a kill its kernel closes the sockets.
+    pub(crate) close_delay_ms: u64,
     /// When its process is started again.
     start_at_ms: u64,
 }
@@ -93,6 +97,7 @@ impl Node {
             process: None,
             pauses: 0,
             downs: 0,
+            close_delay_ms: 0,
             start_at_ms,
         }
     }
@@ -110,6 +115,10 @@ impl Node {
 
     pub(crate) fn network(&self) -> &Arc<Network> {
         &self.common.network
+    }
+
+    pub(crate) fn tcp(&self) -> &Tcp {
+        &self.common.tcp
     }
 
     /// Whether it has a process, which may be paused.
@@ -223,6 +232,8 @@ impl Node {
         let Some(process) = self.process.take() else { return };
         self.common.world.trace("crash", &[self.number as u64, u64::from(power)]);
         self.common.network.unplug(self.number);
+        self.common.tcp.kill(self.number, (!power).then_some(self.close_delay_ms));
+        self.common.world.rules(|rules| rules.witnesses.seems_dead(self.number));
         let next = self.common.folder.join(format!("s{}-{}", self.number, self.processes));
         process.machine.crash(power, &next).expect("the folder for the simulation can be written");
         let former = std::mem::replace(&mut self.data, next);

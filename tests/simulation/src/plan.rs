@@ -6,7 +6,7 @@ use std::fmt;
 
 use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
 
-use crate::{machine::HEALTHY, network::GOOD, node::Node};
+use crate::{machine::HEALTHY, network::GOOD, node::Node, witnesses};
 
 /// When the first fault may begin: the cluster has formed by then.
 const BEGIN_MS: u64 = 3_000;
@@ -47,6 +47,8 @@ pub(crate) enum Kind {
     SlowDisks { sync_ms: u64 },
     /// Nothing can be written to a disk.
     FullDisk { node: usize },
+    /// The TCP connections of a node's witnesses are reset, and perhaps new ones refused. `witnesses` draws these.
+    Reset { node: usize, both_ends: bool, refuses: bool },
 }
 
 /// How many kinds there are.
@@ -127,8 +129,18 @@ impl Kind {
             Self::SlowDisk { node, sync_ms } => slow(&mut nodes[node], sync_ms),
             Self::SlowDisks { sync_ms } => nodes.iter_mut().for_each(|node| slow(node, sync_ms)),
             Self::FullDisk { node } => nodes[node].change_condition(|disk| disk.full = begins),
+            Self::Reset { node, both_ends, refuses } => {
+                witnesses::switch_reset(&nodes[node], begins, both_ends, refuses);
+            }
             _ => self.switch_links(begins, nodes),
         }
+    }
+
+    pub(crate) fn is_of_links(&self) -> bool {
+        matches!(
+            self,
+            Self::Isolate { .. } | Self::OneWay { .. } | Self::Link { .. } | Self::AllLinks | Self::Noise { .. }
+        )
     }
 
     fn switch_links(&self, begins: bool, nodes: &[Node]) {

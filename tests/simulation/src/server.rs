@@ -89,6 +89,10 @@ impl Server {
         let shared: Arc<dyn DistributedAdapter> = Arc::clone(&adapter) as _;
         let manager = DistributedRoomManager::new(shared, options);
         let partners = Partners::start(endpoint.clone(), manager.clone()).expect("the attribute is published");
+        partners.use_tcp(common.tcp.for_process(node));
+        if common.world.rules(|rules| rules.witnesses.watched.contains(&node)) {
+            partners.appoint_witnesses(partners_address(node));
+        }
         endpoint.serve(Arc::new(partners.clone()));
         Arc::new_cyclic(|server| {
             for room_type in TYPES {
@@ -168,6 +172,8 @@ impl Server {
         let index = event.revision.map_or(0, |revision| revision.index);
         if reason.starts_with("no heartbeat") {
             self.world.check(|rules, now_ms| rules.leases.expired(server, index, now_ms));
+        } else if reason.contains("witnesses") {
+            self.world.check(|rules, _| rules.witnesses.expired(server, index));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::rules::{leases::Leases, locks::Locks, registries::Registries, rooms::Rooms};
+use crate::rules::{leases::Leases, locks::Locks, registries::Registries, rooms::Rooms, witnesses::Witnesses};
 
 /// Shared by all parts of a run.
 #[derive(Debug)]
@@ -26,6 +26,7 @@ pub(crate) struct Rules {
     pub(crate) locks: Locks,
     pub(crate) rooms: Rooms,
     pub(crate) registries: Registries,
+    pub(crate) witnesses: Witnesses,
 }
 
 impl World {
@@ -35,6 +36,7 @@ impl World {
             locks: Locks::default(),
             rooms: Rooms::default(),
             registries: Registries::default(),
+            witnesses: Witnesses::default(),
         };
         let state = State { now_ms: 0, trace: 0xcbf2_9ce4_8422_2325, events: 0, broken: None, rules };
         Self { state: Mutex::new(state) }
@@ -74,6 +76,11 @@ impl World {
         if let Err(problem) = look(&mut state.rules, now_ms) {
             broken(&mut state, &problem);
         }
+    }
+
+    /// Reads what the rules remember, or tells them something.
+    pub(crate) fn rules<T>(&self, access: impl FnOnce(&mut Rules) -> T) -> T {
+        access(&mut self.state.lock().rules)
     }
 
     /// Notes that something went wrong.

@@ -6,3 +6,4 @@ pub(crate) mod leases;
 pub(crate) mod locks;
 pub(crate) mod registries;
 pub(crate) mod rooms;
+pub(crate) mod witnesses;

@@ -1,0 +1,231 @@
+//! Scripted runs with fast failover: processes that end, and processes that only seem to.
+
+use rand::Rng;
+use roomraft::{
+    model::{RoomQuery, RoomState, ServerStatus},
+    raft::RaftRole,
+};
+
+use crate::{
+    chance::dice,
+    cluster::{Cluster, Outcome},
+    layouts::{Checked, in_role, set_distance, settle, wait_for},
+    node::Node,
+    plan::{self, Kind},
+    witnesses,
+};
+
+/// How long witnesses may take to be appointed, also after many resets.
+const APPOINT_MS: u64 = 40_000;
+/// Less than an election timeout, and far less than a lease.
+const FAST_MS: u64 = 300;
+/// Time for a lease to end, and for the takeover after that.
+const LEASE_MS: u64 = 3_000;
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+pub(crate) enum Scenario {
+    /// Each of three nodes is killed in turn.
+    ThreeNodes,
+    /// The leader of five voters is killed, and then the next one.
+    FiveVoters,
+    /// The leader of eight nodes is killed while a learner is its witness.
+    LearnerWitness,
+    /// The leader of three nodes 150 ms apart is killed.
+    FarApart,
+    /// The witnesses hear of a kill only when the next process has the port.
+    QuickRestart,
+    /// A machine loses its power, and a node without fast failover is killed.
+    NoSign,
+    /// Connections are reset and refused while the server answers; then they are reset while it is paused.
+    FalseAlarms,
+    /// A firewall cuts a server off and imitates its end.
+    Imitation,
+}
+
+pub(crate) fn run(seed: u64, scenario: Scenario) -> Outcome {
+    let nodes = match scenario {
+        Scenario::FiveVoters => 5,
+        Scenario::LearnerWitness => 8,
+        _ => 3,
+    };
+    let mut cluster = Cluster::new(seed, nodes, 6);
+    witnesses::watch(&cluster, usize::from(matches!(scenario, Scenario::NoSign))..nodes);
+    let checked = settle(&mut cluster).and_then(|()| match scenario {
+        Scenario::ThreeNodes => (0..3).try_for_each(|node| kill(&mut cluster, node, FAST_MS)),
+        Scenario::FiveVoters => (0..2).try_for_each(|_| kill_leader(&mut cluster, FAST_MS)),
+        Scenario::LearnerWitness => learner_witness(&mut cluster),
+        Scenario::FarApart => far_apart(&mut cluster),
+        Scenario::QuickRestart => quick_restart(&mut cluster),
+        Scenario::NoSign => no_sign(&mut cluster),
+        Scenario::FalseAlarms => false_alarms(&mut cluster),
+        Scenario::Imitation => imitation(&mut cluster),
+    });
+    if let Err(problem) = checked {
+        cluster.world.fail(&problem);
+    }
+    cluster.outcome(Vec::new())
+}
+
+/// Cuts, slows down and resets links and pauses processes for so long. No process ends, so the rules allow no witnessed end.
+pub(crate) fn run_bad_links(seed: u64, seconds: u64) -> Outcome {
+    let mut draws = dice(seed, "bad links");
+    let nodes = if draws.random_bool(0.2) { 5 } else { 3 };
+    let mut cluster = Cluster::new(seed, nodes, 3);
+    witnesses::watch(&cluster, 0..nodes);
+    let (mut played, mut watched_ms) = (0, 0);
+    while cluster.world.now_ms() < seconds * 1_000 && cluster.world.broken().is_none() {
+        set_distance(&cluster, &[draws.random_range(0..nodes)], [0, 0, 0, 40, 300][draws.random_range(0..5)]);
+        let mut faults = plan::draw(&mut draws, nodes);
+        faults.retain(|fault| fault.kind.is_of_links() || matches!(fault.kind, Kind::Pause { .. }));
+        faults.extend(witnesses::draw(&mut draws, &faults, nodes));
+        faults.retain(|fault| !matches!(fault.kind, Kind::Reset { refuses: true, .. }));
+        for now_ms in 1..=faults.iter().map(|fault| fault.to_ms).max().unwrap_or_default() {
+            for fault in faults.iter().filter(|fault| fault.from_ms == now_ms || fault.to_ms == now_ms) {
+                fault.kind.switch(fault.from_ms == now_ms, &mut cluster.nodes);
+            }
+            cluster.step();
+            watched_ms += u64::from(is_watched(&cluster, 0));
+        }
+        played += faults.len();
+    }
+    set_distance(&cluster, &(0..nodes).collect::<Vec<_>>(), 0);
+    println!("  {played} faults; s0 had two witnesses for {} s", watched_ms / 1_000);
+    if let Err(problem) = settle(&mut cluster).and_then(|()| await_witnesses(&mut cluster, 0)) {
+        cluster.world.fail(&problem);
+    }
+    cluster.outcome(Vec::new())
+}
+
+fn learner_witness(cluster: &mut Cluster) -> Checked {
+    for _ in 0..10 {
+        let leader = leader(cluster)?;
+        await_witnesses(cluster, leader)?;
+        let learners = in_role(cluster, RaftRole::Learner);
+        let has_learner = cluster.tcp.witnesses(leader).iter().any(|node| learners.contains(node));
+        kill(cluster, leader, FAST_MS)?;
+        if has_learner {
+            return Ok(());
+        }
+    }
+    Err("no leader had a learner as its witness".to_owned())
+}
+
+fn far_apart(cluster: &mut Cluster) -> Checked {
+    set_distance(cluster, &[0, 1, 2], 150);
+    pass(cluster, 15_000);
+    kill_leader(cluster, 4_000)
+}
+
+fn quick_restart(cluster: &mut Cluster) -> Checked {
+    await_witnesses(cluster, 0)?;
+    cluster.nodes[0].close_delay_ms = 10;
+    // The next process has the port at once, and does not get as far as registering.
+    cluster.nodes[0].change_condition(|disk| disk.sync_ms = 1_000);
+    cluster.nodes[0].crash(false);
+    wait_for(cluster, "the end of the former registration", FAST_MS, |cluster| witnessed(cluster) == 1)
+}
+
+fn no_sign(cluster: &mut Cluster) -> Checked {
+    await_witnesses(cluster, 1)?;
+    fail_over(cluster, 1, true, LEASE_MS)?;
+    fail_over(cluster, 0, false, LEASE_MS)?;
+    expect(witnessed(cluster) == 0, "witnesses have reported what they could not see")
+}
+
+fn false_alarms(cluster: &mut Cluster) -> Checked {
+    let registration = |cluster: &Cluster| cluster.nodes[0].server().and_then(|server| server.manager.server_epoch());
+    let before = registration(cluster);
+    for (both_ends, refuses) in [(false, true), (true, true), (false, false), (true, false)] {
+        await_witnesses(cluster, 0)?;
+        let reset = Kind::Reset { node: 0, both_ends, refuses };
+        cluster.nodes[0].pauses = u32::from(!refuses);
+        reset.switch(true, &mut cluster.nodes);
+        pass(cluster, 300);
+        reset.switch(false, &mut cluster.nodes);
+        cluster.nodes[0].pauses = 0;
+        settle(cluster)?;
+    }
+    expect(registration(cluster) == before, "a live server has lost its registration")
+}
+
+/// The server is told of the reset, so it pauses its rooms before others have them.
+fn imitation(cluster: &mut Cluster) -> Checked {
+    let has_rooms = |node: &&Node| node.server().is_some_and(|server| !server.manager.rooms().is_empty());
+    let node = cluster.nodes.iter().find(has_rooms).ok_or("there is no room")?.number;
+    await_witnesses(cluster, node)?;
+    let switch = |cluster: &mut Cluster, begins| {
+        Kind::Isolate { node }.switch(begins, &mut cluster.nodes);
+        cluster.tcp.refuse(node, begins);
+    };
+    let serves = |cluster: &Cluster| cluster.nodes[node].server().is_some_and(|server| server.manager.is_serving());
+    switch(cluster, true);
+    cluster.tcp.reset(node, true);
+    pass(cluster, 2);
+    expect(!serves(cluster), "it has not paused")?;
+    wait_for(cluster, "the takeover", FAST_MS, |cluster| is_taken_over(cluster, node))?;
+    for _ in 0..500 {
+        cluster.step();
+        expect(!serves(cluster), "it goes on without a confirmed lease")?;
+    }
+    switch(cluster, false);
+    settle(cluster)?;
+    await_witnesses(cluster, node)
+}
+
+fn kill_leader(cluster: &mut Cluster, limit_ms: u64) -> Checked {
+    kill(cluster, leader(cluster)?, limit_ms)
+}
+
+/// Kills a process; its witnesses must end its registration.
+fn kill(cluster: &mut Cluster, node: usize, limit_ms: u64) -> Checked {
+    await_witnesses(cluster, node)?;
+    let before = witnessed(cluster);
+    fail_over(cluster, node, false, limit_ms)?;
+    expect(witnessed(cluster) == before + 1, "the registration was not ended by witnesses")
+}
+
+/// Kills a process or its machine, waits until other servers have its rooms, and starts it again.
+fn fail_over(cluster: &mut Cluster, node: usize, power: bool, limit_ms: u64) -> Checked {
+    let crash = Kind::Crash { node, power };
+    crash.switch(true, &mut cluster.nodes);
+    wait_for(cluster, "the takeover", limit_ms, |cluster| is_taken_over(cluster, node))?;
+    crash.switch(false, &mut cluster.nodes);
+    settle(cluster)
+}
+
+fn is_taken_over(cluster: &Cluster, node: usize) -> bool {
+    let name = format!("s{node}");
+    cluster.nodes.iter().filter_map(Node::registry).any(|registry| {
+        registry.servers().all(|server| server.server_id.as_str() != name || server.status == ServerStatus::Offline)
+            && registry.rooms(&RoomQuery::default()).iter().all(|room| room.state != RoomState::Orphaned)
+    })
+}
+
+/// Also waits until the witnesses know that they are.
+fn await_witnesses(cluster: &mut Cluster, node: usize) -> Checked {
+    pass(cluster, 500);
+    wait_for(cluster, "two witnesses", APPOINT_MS, |cluster| is_watched(cluster, node))?;
+    pass(cluster, 500);
+    Ok(())
+}
+
+fn is_watched(cluster: &Cluster, node: usize) -> bool {
+    cluster.tcp.witnesses(node).len() == 2
+}
+
+fn leader(cluster: &Cluster) -> Result<usize, String> {
+    in_role(cluster, RaftRole::Leader).first().copied().ok_or_else(|| "nobody leads".to_owned())
+}
+
+/// How many registrations witnesses have ended.
+fn witnessed(cluster: &Cluster) -> usize {
+    cluster.world.rules(|rules| rules.witnesses.ended.len())
+}
+
+fn pass(cluster: &mut Cluster, ms: u64) {
+    (0..ms).for_each(|_| cluster.step());
+}
+
+fn expect(holds: bool, problem: &str) -> Checked {
+    if holds { Ok(()) } else { Err(problem.to_owned()) }
+}
