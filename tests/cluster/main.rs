@@ -10,6 +10,7 @@ mod damage;
 mod death;
 mod distance;
 mod draining;
+mod fast_failover;
 mod fencing;
 mod formation;
 mod identity;

@@ -8,6 +8,9 @@ use roomraft::{
     model::{NewRoom, NewServer, RoomEpoch, RoomState, RoomType, RoomTypeSpec, ServerEpoch, ServerId},
     quic::{ClusterSecret, ClusterSecurity},
     raft::{RaftAdapter, RaftConfig, RaftOptions},
+    relay::RelayOptions,
+    room::{ManagerOptions, RelayRoom, RoomConfig},
+    server::Server,
 };
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, BufReader, stdin};
@@ -77,8 +80,10 @@ pub struct Registered {
 #[ignore = "a process of the other tests, which start it"]
 async fn node_process() {
     let settings: Settings = serde_json::from_str(&env::var(SETTINGS).expect("started by another test")).unwrap();
-    let adapter = Arc::new(RaftAdapter::new(options(settings)));
+    let options = options(settings);
+    let adapter = Arc::new(RaftAdapter::new(options.clone()));
     adapter.connect().await.unwrap();
+    tokio::spawn(serve_game(Arc::clone(&adapter), options.node));
     let mut registered = None;
     let mut orders = BufReader::new(stdin()).lines();
     loop {
@@ -104,6 +109,20 @@ async fn node_process() {
             }
         }
     }
+}
+
+/// A game server beside the calls, with partners and witnesses: a killed leader is replaced without the election timeout.
+async fn serve_game(adapter: Arc<RaftAdapter>, node: RaftConfig) {
+    let relay = RelayOptions::new(SocketAddr::new(node.listen.ip(), 0), node.security);
+    let builder = Server::builder().bind_address(node.listen.ip()).port(0).adapter(adapter).relay(relay);
+    let options = ManagerOptions { server_id: node.server_id, ..ManagerOptions::default() };
+    let server = builder.distributed(options).fast_failover(true).build().await.unwrap();
+    server.define("lobby", RoomConfig::default(), RelayRoom::default).unwrap();
+    // Each attempt waits for a quorum, which the faults may keep away for long.
+    while server.start().await.is_err() {}
+    // It may fail for the same reason. Its copies and takeovers are only more load beside the calls.
+    let _ = server.manager().create(&RoomType::new("lobby").unwrap(), serde_json::Value::Null).await;
+    std::future::pending::<()>().await;
 }
 
 /// A line of its own, since the test harness prints too.

@@ -9,6 +9,7 @@ mod support;
 mod handles;
 mod nodes;
 mod redis_failover;
+mod redis_fast_failover;
 mod redis_faults;
 mod redis_fleet;
 mod redis_identity;

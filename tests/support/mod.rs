@@ -21,3 +21,4 @@ pub mod process;
 pub mod redis;
 pub mod signals;
 pub mod wait;
+pub mod witnesses;

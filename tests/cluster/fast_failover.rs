@@ -1,0 +1,131 @@
+//! Fast failover on Raft. The leases outlast the tests, so only witnesses can end a registration.
+
+use std::{net::SocketAddr, time::Duration};
+
+use nix::sys::signal::Signal;
+use tokio::{
+    io::copy_bidirectional,
+    net::{TcpListener, TcpStream},
+    sync::watch,
+};
+
+use crate::support::{
+    player::Player,
+    ports::free_address,
+    process::{Cluster, Node},
+    wait::until,
+    witnesses::{ARGUMENTS, kill_and_play_on, metric, record, until_metric, until_watched},
+};
+
+async fn until_logged(node: &Node, text: &str) {
+    until(text, async || if node.log().contains(text) { Ok(()) } else { Err(node.log()) }).await;
+}
+
+/// Forwards TCP to the same port of 127.0.0.1. Each change of `resets` closes all connections.
+async fn forward(listener: TcpListener, resets: watch::Sender<()>) {
+    let port = listener.local_addr().expect("an address").port();
+    while let Ok((mut client, _)) = listener.accept().await {
+        let mut reset = resets.subscribe();
+        tokio::spawn(async move {
+            let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
+            tokio::select! {
+                copied = copy_bidirectional(&mut client, &mut server) => copied.map(drop),
+                _ = reset.changed() => Ok(()),
+            }
+        });
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_rooms_of_a_killed_follower_go_on_before_its_lease_ends() {
+    let mut cluster = Cluster::started(3, &ARGUMENTS).await;
+    let follower = cluster.follower().await;
+    kill_and_play_on(&mut cluster, follower).await;
+    until_logged(cluster.any(), "fast failover needs two other servers").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_rooms_of_a_killed_leader_go_on_before_its_lease_ends_and_it_is_watched_again_after_its_restart() {
+    let mut cluster = Cluster::started(3, &ARGUMENTS).await;
+    let leader = cluster.leader().await;
+    kill_and_play_on(&mut cluster, leader).await;
+    cluster.start().await;
+    kill_and_play_on(&mut cluster, leader).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_orderly_stop_is_reported_by_nobody() {
+    let mut cluster = Cluster::started(3, &ARGUMENTS).await;
+    until_watched(&cluster.nodes[0]).await;
+    cluster.nodes[0].signal(Signal::SIGTERM);
+    assert!(cluster.nodes[0].exit().await.success());
+    for node in &cluster.nodes[1..] {
+        until_metric(node, "roomraft_witnesses", 1).await;
+        assert_eq!(metric(node, "roomraft_deaths_reported_total").await, Ok(0));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_blocked_port_is_named_once_and_a_stopped_process_outlives_closed_connections() {
+    // These nodes advertise an address at which only UDP is forwarded.
+    let (mut cluster, _network) = Cluster::far_apart(3, Duration::ZERO, &ARGUMENTS).await;
+    cluster.start().await;
+    let place = cluster.follower().await;
+    let node = &cluster.nodes[place];
+    until_logged(node, "cannot connect to TCP").await;
+    let before = until("its record", || record(node, &node.server_id)).await;
+    let address: SocketAddr =
+        before["metadata"]["relay"]["address"].as_str().expect("an address").parse().expect("an address");
+    let resets = watch::Sender::new(());
+    tokio::spawn(forward(TcpListener::bind(address).await.expect("a free port"), resets.clone()));
+    until_watched(node).await;
+    assert_eq!(node.log().matches("cannot connect to TCP").count(), 1);
+
+    node.signal(Signal::SIGSTOP);
+    resets.send_replace(());
+    for witness in [1, 2].map(|step| &cluster.nodes[(place + step) % 3]) {
+        until_metric(witness, "roomraft_witness_false_alarms_total", 1).await;
+        assert_eq!(metric(witness, "roomraft_deaths_reported_total").await, Ok(0));
+    }
+    node.signal(Signal::SIGCONT);
+    until_logged(node, "its rooms pause until its lease is confirmed").await;
+    until_watched(node).await;
+    node.ready().await;
+    assert_eq!(until("its record", || record(node, &node.server_id)).await["epoch"], before["epoch"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_whose_tcp_port_is_taken_says_so_and_serves_players() {
+    let address = free_address();
+    let _taken = TcpListener::bind(address).await.expect("a free port");
+    let arguments = ["--fast-failover", "--relay", &address.to_string(), "--bootstrap-expect", "1"];
+    let cluster = Cluster::started(1, &arguments).await;
+    until_logged(cluster.any(), &format!("fast failover cannot listen on TCP {address}")).await;
+    Player::join(&cluster.any().gateway, "relay").await.expect("a seat");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the last release's binary: ROOMRAFT_LAST_RELEASE=$(tests/last_release)"]
+async fn fast_failover_works_beside_a_voter_of_the_last_release() {
+    let last = std::env::var_os("ROOMRAFT_LAST_RELEASE").expect("ROOMRAFT_LAST_RELEASE=$(tests/last_release)");
+    let mut cluster = Cluster::new(3, &ARGUMENTS[..8]);
+    let mut older = cluster.another("older");
+    older.program = Some(last.into());
+    cluster.nodes.push(cluster.another("s4"));
+    for node in &mut cluster.nodes {
+        node.set_variable("ROOMRAFT_FAST_FAILOVER", "true");
+        node.set_variable("ROOMRAFT_FORMAT_MAX", "5");
+    }
+    cluster.start().await;
+    cluster.nodes.push(older);
+    cluster.start().await;
+    until("five voters", async || {
+        let status = cluster.any().status().await?;
+        let voters = status["members"].as_array().into_iter().flatten().filter(|member| member["voter"] == true);
+        if voters.count() == 5 { Ok(()) } else { Err(status.to_string()) }
+    })
+    .await;
+    let follower = cluster.follower().await;
+    kill_and_play_on(&mut cluster, follower).await;
+    Player::join(&cluster.nodes[4].gateway, "arena").await.expect("a seat through the older node");
+}

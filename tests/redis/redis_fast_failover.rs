@@ -1,0 +1,114 @@
+//! Fast failover on Redis. The leases outlast the tests, so only witnesses can end a registration.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use roomraft::{
+    adapter::{Consistency, DeathReport, DistributedAdapter, EventFilter},
+    model::{EventKind, RoomQuery, ServerEpoch, ServerStatus},
+    redis::RedisOptions,
+    room::{DistributedRoomManager, ManagerOptions},
+};
+use tokio::time::timeout;
+
+use crate::{
+    nodes::started,
+    support::{
+        managers::{saved_room, start_manager},
+        process::Node,
+        redis::{RedisCluster, RedisServer},
+        wait::{DEADLINE, until},
+        witnesses::{ARGUMENTS, kill_and_play_on},
+    },
+};
+
+async fn fleet(count: usize, redis: &RedisServer) -> Vec<DistributedRoomManager> {
+    let redis = || RedisOptions { server_ttl: Duration::from_mins(10), ..RedisOptions::new([redis.url()]) };
+    let fleet =
+        join_all((0..count).map(|number| start_manager(number, redis(), ManagerOptions::default(), &["arena"])));
+    let fleet = fleet.await;
+    for manager in &fleet {
+        // The reply tells it the size of the fleet.
+        manager.adapter().heartbeat(&manager.server_epoch().unwrap()).await.unwrap();
+    }
+    fleet
+}
+
+async fn report(witness: &DistributedRoomManager, server: &ServerEpoch, round_trip: Duration) {
+    let report = DeathReport { server: server.clone(), witness: witness.options().server_id.clone(), round_trip };
+    witness.adapter().report_death(report).await.unwrap();
+}
+
+async fn status(adapter: &dyn DistributedAdapter, server: &ServerEpoch) -> ServerStatus {
+    adapter.server(&server.server_id).await.unwrap().unwrap().status
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn the_rooms_of_a_killed_server_go_on_before_its_lease_ends() {
+    let redis = RedisServer::start(&[]);
+    kill_and_play_on(&mut started(3, &[redis.url()], &ARGUMENTS).await, 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn on_a_redis_cluster_they_do_too() {
+    let redis = RedisCluster::start();
+    let arguments = [&ARGUMENTS[..], &["--redis-shards", "4"]].concat();
+    kill_and_play_on(&mut started(3, &redis.urls(), &arguments).await, 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn without_a_cluster_secret_a_node_says_that_the_option_has_no_effect() {
+    let (redis, folder) = (RedisServer::start(&[]), tempfile::tempdir().unwrap());
+    let mut node = Node::new(folder.path(), "s1").with(&["--redis-url", &redis.url(), "--fast-failover"]);
+    node.start();
+    node.ready().await;
+    assert!(node.log().contains("--fast-failover has no effect: on redis it needs a cluster secret"), "{}", node.log());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn a_server_that_answers_through_redis_outlives_two_reports() {
+    let redis = RedisServer::start(&[]);
+    let fleet = fleet(3, &redis).await;
+    // So distant that even a loaded machine answers in time, and near enough for both reports to count together.
+    let (server, round_trip) = (fleet[0].server_epoch().unwrap(), Duration::from_millis(500));
+    tokio::join!(report(&fleet[1], &server, round_trip), report(&fleet[2], &server, round_trip));
+    assert_eq!(status(fleet[1].adapter().as_ref(), &server).await, ServerStatus::Online);
+    assert_eq!(fleet[0].server_epoch(), Some(server));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn in_a_large_fleet_two_reports_of_the_right_epoch_free_the_rooms_and_every_server_hears_of_the_claims() {
+    let redis = RedisServer::start(&[]);
+    let fleet = fleet(20, &redis).await;
+    for _ in 0..40 {
+        saved_room(&fleet[0], "arena").await;
+    }
+    let (server, adapter) = (fleet[0].server_epoch().unwrap(), fleet[19].adapter());
+    let token = fleet[0].adapter().acquire_lock("door", Duration::from_mins(10)).await.unwrap();
+    fleet[0].adapter().disconnect().await.unwrap();
+    let mut claims =
+        adapter.subscribe(EventFilter::Kind(EventKind::from_name("roomraft:claimed")), None).await.unwrap();
+
+    let earlier = ServerEpoch { epoch: roomraft::model::Epoch(server.epoch.0 - 1), ..server.clone() };
+    for (witness, reported) in [(1, &earlier), (2, &earlier), (1, &server), (1, &server)] {
+        report(&fleet[witness], reported, Duration::ZERO).await;
+    }
+    assert_eq!(status(adapter.as_ref(), &server).await, ServerStatus::Online);
+    tokio::join!(report(&fleet[1], &server, Duration::ZERO), report(&fleet[2], &server, Duration::ZERO));
+    assert_eq!(status(adapter.as_ref(), &server).await, ServerStatus::Offline);
+
+    timeout(DEADLINE, claims.next()).await.expect("an event about claims");
+    until("an owner for each room", async || {
+        let rooms = adapter.rooms(&RoomQuery::default(), Consistency::Linearizable).await.unwrap();
+        let owned = rooms.iter().filter(|room| room.server_id.as_ref().is_some_and(|owner| *owner != server.server_id));
+        Some(owned.count()).filter(|count| *count == 40).ok_or("some have none")
+    })
+    .await;
+    let lock = adapter.lock_holder("door", Consistency::Linearizable).await.unwrap();
+    assert_eq!(lock.map(|lock| lock.token), token, "its lock is not released early");
+}

@@ -1,0 +1,94 @@
+//! What the tests of fast failover share between backends.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use super::{
+    player::Player,
+    process::{Cluster, Node},
+    wait::until,
+};
+
+/// Leases that outlast any test: a takeover that comes at all has come before the lease's end.
+pub const ARGUMENTS: [&str; 10] = [
+    "--lease-ms",
+    "300000",
+    "--server-ttl-ms",
+    "300000",
+    "--room",
+    "arena=relay,reconnect_grace_ms=60000",
+    "--snapshot-interval-ms",
+    "100",
+    "--fast-failover",
+    "true",
+];
+
+/// The value of a metric without labels.
+pub async fn metric(node: &Node, name: &str) -> Result<u64, String> {
+    let page = node.http("/metrics").await?;
+    let value = page.as_str().unwrap_or_default().lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
+    value.ok_or_else(|| format!("no {name} at {}", node.server_id))
+}
+
+pub async fn until_metric(node: &Node, name: &str, wanted: u64) {
+    until(&format!("{name} {wanted} at {}", node.server_id), async || {
+        metric(node, name).await.and_then(|found| if found == wanted { Ok(()) } else { Err(found.to_string()) })
+    })
+    .await;
+}
+
+pub async fn until_watched(node: &Node) {
+    until_metric(node, "roomraft_witnesses", 2).await;
+}
+
+/// The record of a server that is online, as a node sees it.
+pub async fn record(at: &Node, server_id: &str) -> Result<Value, String> {
+    let status = at.status().await?;
+    let found = status["servers"].as_array().into_iter().flatten().find(|server| server["serverId"] == server_id);
+    found.cloned().ok_or_else(|| format!("{server_id} is not online"))
+}
+
+/// Kills a node while it runs a room, and waits until a player at another node plays on there with the same state.
+pub async fn kill_and_play_on(cluster: &mut Cluster, victim: usize) {
+    let node = &cluster.nodes[victim];
+    let (_host, place) = Box::pin(until("a room on the node to be killed", async || {
+        let player = Player::connect(&node.gateway).await.expect("a connection");
+        let (host, place) = player.join_with(json!({ "roomType": "arena", "private": true })).await.expect("a seat");
+        if node.runs(&place.room_id).await? { Ok((host, place)) } else { Err("it is elsewhere".to_owned()) }
+    }))
+    .await;
+    let other = cluster.nodes.iter().find(|other| other.is_running() && other.server_id != node.server_id);
+    let guest = Player::connect(&other.expect("a survivor").gateway).await.expect("a connection");
+    let (mut guest, _) = guest.join_with(json!({ "roomId": place.room_id })).await.expect("a relayed seat");
+    guest.say("$set", json!({ "key": "score", "value": 7 })).await.expect("a connection");
+    while guest.heard("$state").await.expect("the room")["score"] != 7 {}
+    let saved = until("a snapshot", || node.snapshot_version(&place.room_id)).await;
+    // Two more changes are saved, so that the score is in a snapshot and the guest is too.
+    until("later snapshots", async || {
+        guest.say("$set", json!({ "key": "noise", "value": rand::random::<u32>() })).await.expect("a connection");
+        let version = node.snapshot_version(&place.room_id).await?;
+        if version > saved + 1 { Ok(()) } else { Err(version.to_string()) }
+    })
+    .await;
+    until_watched(node).await;
+
+    cluster.nodes[victim].kill();
+    let mut score = Value::Null;
+    until("the room on another server", async || {
+        guest.say("$set", json!({ "key": "after", "value": true })).await.expect("its socket stays open");
+        while let Ok(state) = timeout(Duration::from_millis(100), guest.heard("$state")).await {
+            let state = state.expect("its socket stays open");
+            if state.get("score").is_some() {
+                score = state["score"].clone();
+            }
+            if state["after"] == true {
+                return Ok(());
+            }
+        }
+        Err("silence")
+    })
+    .await;
+    assert_eq!(score, 7, "the new owner has sent the saved state");
+}
