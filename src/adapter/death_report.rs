@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::model::{ServerEpoch, ServerId};
+use crate::model::{DistributedEvent, EventKind, EventPayload, ServerEpoch, ServerId};
 
 /// The reason in the event of a server that is offline on the word of its witnesses.
 pub(crate) const WITNESSED: &str = "two witnesses saw its process end";
@@ -27,4 +27,10 @@ pub struct DeathReport {
     pub witness: ServerId,
     /// The round trip between the two.
     pub round_trip: Duration,
+}
+
+/// The server of which the event says that it is offline on the word of its witnesses.
+pub(crate) fn witnessed_end(event: &DistributedEvent) -> Option<&ServerId> {
+    let is_witnessed = matches!(&event.payload, EventPayload::Reason(reason) if reason == WITNESSED);
+    event.server_id.as_ref().filter(|_| event.kind == EventKind::ServerOffline && is_witnessed)
 }

@@ -31,7 +31,9 @@ pub use carry_over::{CarriedOver, carry_over};
 pub use death_report::DeathReport;
 #[cfg(not(feature = "internals"))]
 pub(crate) use death_report::DeathReport;
+#[cfg(any(feature = "raft", feature = "redis"))]
 pub(crate) use death_report::WITNESSED;
+pub(crate) use death_report::witnessed_end;
 #[cfg(any(feature = "quic", feature = "redis"))]
 pub(crate) use death_report::{REPORT_LIFETIME, WITNESSES};
 pub use error::AdapterError;

@@ -41,7 +41,7 @@ use choice::Member;
 pub use partner::Partner;
 use roster::Roster;
 pub use stream::Kind;
-#[cfg(feature = "internals")]
+#[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) use witness::DECODERS as WITNESS_DECODERS;
 pub use witness::Tcp;
 #[cfg(feature = "internals")]

@@ -4,14 +4,17 @@ use std::{
     collections::HashMap,
     fmt,
     net::SocketAddr,
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::time::{sleep, timeout};
-use tokio_util::task::TaskTracker;
+use tokio::{
+    sync::broadcast::{self, error::RecvError},
+    time::{sleep, timeout},
+};
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{
     frame::{Entry, VERSION},
@@ -20,6 +23,7 @@ use super::{
     session::RelayedSession,
 };
 use crate::{
+    adapter::{EventItem, witnessed_end},
     model::{Metadata, NodeId, RoomId, ServerId, ServerRegistration},
     partners::{self, Partners},
     platform::machine_name,
@@ -145,11 +149,14 @@ struct Inner {
     partners: OnceLock<Partners>,
 }
 
+#[derive(Clone)]
 struct KnownPeer {
     /// Each stream to it holds a reference.
     peer: Arc<Peer>,
     /// Whether it was needed since the last check.
     was_used: bool,
+    /// Cancelled when its process is known to have ended.
+    ended: CancellationToken,
 }
 
 impl Relay {
@@ -195,6 +202,7 @@ impl Relay {
     /// Lets the players of other servers into the rooms of this one. `leaves_first`: one who is in a room here by another
     /// connection leaves it to join one; else the join is refused.
     pub(crate) fn serve(&self, manager: DistributedRoomManager, leaves_first: bool) {
+        tokio::spawn(follow_deaths(Arc::downgrade(&self.inner), manager.server_events()));
         let partners = Partners::start(self.inner.endpoint.clone(), manager.clone());
         let partners = partners.map(|partners| self.inner.partners.get_or_init(|| partners).clone());
         let host = Host { manager, leaves_first, streams: self.inner.streams.clone(), partners };
@@ -230,7 +238,7 @@ impl Relay {
 
     /// Returns once the server answers.
     pub(crate) async fn wait_until_reached(&self, host: &RelayHost) {
-        let peer = self.inner.peer(host);
+        let peer = self.inner.peer(host).peer;
         while !peer.hello().await.is_ok_and(|hello| hello.server_id == host.server_id) {
             sleep(RETRY).await;
         }
@@ -266,10 +274,11 @@ impl Relay {
             }
             let (stream, to_send) = RoomStream::new();
             room_streams.insert(key.clone(), Arc::clone(&stream));
-            let (inner, peer, key) = (Arc::clone(&self.inner), self.inner.peer(host), key.clone());
+            let (inner, KnownPeer { peer, ended, .. }, key) =
+                (Arc::clone(&self.inner), self.inner.peer(host), key.clone());
             let version = host.version();
             self.inner.streams.spawn(async move {
-                stream.run(&peer, &key.0, version, to_send).await;
+                stream.run(&peer, &key.0, version, to_send, &ended).await;
                 let mut room_streams = inner.room_streams.lock();
                 if room_streams.get(&key).is_some_and(|present| Arc::ptr_eq(present, &stream)) {
                     room_streams.remove(&key);
@@ -281,16 +290,25 @@ impl Relay {
 
 impl Inner {
     /// The server at its present address.
-    fn peer(&self, host: &RelayHost) -> Arc<Peer> {
+    fn peer(&self, host: &RelayHost) -> KnownPeer {
         let mut peers = self.peers.lock();
         let address = &host.attribute.address;
-        let known = peers.remove(&host.server_id).map(|known| known.peer).filter(|peer| peer.address() == address);
-        let peer = known.unwrap_or_else(|| {
+        let known = peers.remove(&host.server_id).filter(|known| known.peer.address() == address);
+        let mut known = known.unwrap_or_else(|| {
             let label = format!("the --relay port of server {}", host.server_id);
-            Arc::new(Peer::labelled(self.endpoint.clone(), address, label))
+            let peer = Arc::new(Peer::labelled(self.endpoint.clone(), address, label));
+            KnownPeer { peer, was_used: true, ended: CancellationToken::new() }
         });
-        peers.insert(host.server_id.clone(), KnownPeer { peer: Arc::clone(&peer), was_used: true });
-        peer
+        known.was_used = true;
+        peers.insert(host.server_id.clone(), known.clone());
+        known
+    }
+
+    /// Ends the streams to a server whose process has ended, so that its players need not wait for the QUIC timeout.
+    fn forget_dead_peer(&self, server_id: &ServerId) {
+        if let Some(known) = self.peers.lock().remove(server_id) {
+            known.ended.cancel();
+        }
     }
 
     /// Closes unused connections. Each sends three keep-alives a second, and in time there would be one to every server.
@@ -305,6 +323,18 @@ impl Inner {
     }
 }
 
+async fn follow_deaths(relay: Weak<Inner>, mut events: broadcast::Receiver<EventItem>) {
+    loop {
+        let item = events.recv().await;
+        let Some(relay) = relay.upgrade().filter(|_| item != Err(RecvError::Closed)) else { return };
+        if let Ok(EventItem::Event(event)) = item
+            && let Some(server_id) = witnessed_end(&event)
+        {
+            relay.forget_dead_peer(server_id);
+        }
+    }
+}
+
 impl fmt::Debug for Relay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Relay").field("address", &self.inner.address).field("players", &self.players()).finish()
@@ -314,7 +344,11 @@ impl fmt::Debug for Relay {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::quic::ClusterSecret;
+    use crate::{
+        adapter::WITNESSED,
+        model::{DistributedEvent, EventKind, EventPayload},
+        quic::ClusterSecret,
+    };
 
     #[tokio::test(start_paused = true)]
     async fn a_gateway_in_a_large_fleet_keeps_only_the_connections_in_use() {
@@ -328,5 +362,27 @@ mod tests {
         used.truncate(2);
         sleep(IDLE_CHECK * 3).await;
         assert_eq!(relay.inner.peers.lock().len(), used.len());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_witnessed_death_ends_the_streams_to_that_server_without_a_timeout() {
+        let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests").unwrap());
+        let options = RelayOptions::new("127.0.0.1:0".parse().unwrap(), security);
+        let relay = Relay::bind(&options, &ServerId::random(), false).unwrap();
+        let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        let address = silent.local_addr().unwrap().to_string();
+        let attribute = Attribute { address, version: VERSION, public: false, rejoins: true };
+        let (host, (connection, _queue)) = (RelayHost { server_id: ServerId::random(), attribute }, Connection::new(8));
+        let session = relay.add_player(&host, &RoomId::new("arena-1").unwrap(), &connection);
+        let (events, received) = broadcast::channel(1);
+        tokio::spawn(follow_deaths(Arc::downgrade(&relay.inner), received));
+
+        for (reason, ends) in [("unregistered", false), (WITNESSED, true)] {
+            let (kind, payload) = (EventKind::ServerOffline, EventPayload::Reason(reason.to_owned()));
+            let server_id = Some(host.server_id.clone());
+            let event = DistributedEvent { kind, server_id, room_id: None, payload, timestamp: 0, revision: None };
+            events.send(EventItem::Event(event.into())).unwrap();
+            assert_eq!(timeout(Duration::from_millis(1), session.player.end.wait()).await.is_ok(), ends);
+        }
     }
 }

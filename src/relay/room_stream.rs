@@ -16,6 +16,7 @@ use tokio::{
     sync::{Notify, OwnedSemaphorePermit, SetOnce, mpsc, oneshot},
     time::timeout,
 };
+use tokio_util::sync::CancellationToken;
 
 use super::{
     backlog::Backlog,
@@ -132,8 +133,9 @@ impl RoomStream {
         host: &ServerId,
         version: u32,
         to_send: mpsc::UnboundedReceiver<ToHost>,
+        host_ended: &CancellationToken,
     ) {
-        if let Err(error) = self.serve(peer, host, version, to_send).await {
+        if let Some(Err(error)) = host_ended.run_until_cancelled(self.serve(peer, host, version, to_send)).await {
             tracing::debug!(%host, %error, "a stream for relayed players was lost");
         }
         let players = {

@@ -50,14 +50,14 @@ pub async fn record(at: &Node, server_id: &str) -> Result<Value, String> {
     found.cloned().ok_or_else(|| format!("{server_id} is not online"))
 }
 
-/// Kills a node while it runs a room, and waits until a player at another node plays on there with the same state.
-pub async fn kill_and_play_on(cluster: &mut Cluster, victim: usize) {
+/// A room on this node with a saved score of 7. Returns a player who is connected there, and one who is relayed.
+async fn saved_match(cluster: &Cluster, victim: usize) -> (Player, Player) {
     let node = &cluster.nodes[victim];
-    let (_host, place) = Box::pin(until("a room on the node to be killed", async || {
+    let (host, place) = until("a room on the node to be killed", async || {
         let player = Player::connect(&node.gateway).await.expect("a connection");
         let (host, place) = player.join_with(json!({ "roomType": "arena", "private": true })).await.expect("a seat");
         if node.runs(&place.room_id).await? { Ok((host, place)) } else { Err("it is elsewhere".to_owned()) }
-    }))
+    })
     .await;
     let other = cluster.nodes.iter().find(|other| other.is_running() && other.server_id != node.server_id);
     let guest = Player::connect(&other.expect("a survivor").gateway).await.expect("a connection");
@@ -72,8 +72,13 @@ pub async fn kill_and_play_on(cluster: &mut Cluster, victim: usize) {
         if version > saved + 1 { Ok(()) } else { Err(version.to_string()) }
     })
     .await;
-    until_watched(node).await;
+    (host, guest)
+}
 
+/// Kills a node while it runs a room, and waits until a player at another node plays on there with the same state.
+pub async fn kill_and_play_on(cluster: &mut Cluster, victim: usize) {
+    let (_host, mut guest) = Box::pin(saved_match(cluster, victim)).await;
+    until_watched(&cluster.nodes[victim]).await;
     cluster.nodes[victim].kill();
     let mut score = Value::Null;
     until("the room on another server", async || {

@@ -50,7 +50,7 @@ pub(super) enum FromWitness {
 }
 
 /// What reads these values, for tests that feed it with bytes of any kind.
-#[cfg(feature = "internals")]
+#[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) const DECODERS: &[(&str, crate::codec::Decoder)] = {
     use crate::codec::{decode, encode};
     &[

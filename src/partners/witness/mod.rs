@@ -27,7 +27,7 @@ mod tcp;
 mod watched;
 mod watching;
 
-#[cfg(feature = "internals")]
+#[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) use messages::DECODERS;
 pub use tcp::Tcp;
 #[cfg(feature = "internals")]

@@ -107,6 +107,10 @@ impl DistributedRoomManager {
             },
             attempt => return attempt,
         };
+        if redirect.server_id.as_ref().is_some_and(|owner| inner.is_suspect(owner)) {
+            Box::pin(inner.wait_for_verdict(&redirect.room_id)).await;
+            return Ok(Attempt::Elsewhere(redirect));
+        }
         gateway.relay(&mut request.goal, redirect).await
     }
 
