@@ -27,6 +27,11 @@ impl Panel {
         self.lost.push((witness.clone(), now));
         self.lost.len() >= WITNESSES
     }
+
+    /// Forgets the loss of servers that the registry no longer offers as partners: it was their own end.
+    pub(super) fn keep_only(&mut self, is_partner: impl Fn(&ServerId) -> bool) {
+        self.lost.retain(|(witness, _)| is_partner(witness));
+    }
 }
 
 #[cfg(test)]
@@ -41,5 +46,7 @@ mod tests {
         assert!(!panel.lose(&one, now));
         assert!(!panel.lose(&two, now + TOGETHER * 2));
         assert!(panel.lose(&one, now + TOGETHER * 3));
+        panel.keep_only(|witness| *witness == two);
+        assert!(!panel.lose(&two, now + TOGETHER * 3), "the other one has died");
     }
 }

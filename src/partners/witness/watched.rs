@@ -99,6 +99,8 @@ impl Watched {
                 tasks.insert(key, task);
             }
             drop(before);
+            let is_partner = |witness: &_| partners.iter().any(|partner| partner.server().server_id == *witness);
+            self.panel.send_modify(|panel| panel.keep_only(is_partner));
             tokio::select! {
                 Ok(()) = registration.changed() => {}
                 Ok(()) = chosen.changed() => {}
