@@ -18,7 +18,7 @@
 //! server   config       | the game server to embed, in one piece · a node's flags, variables and file
 //! gateway  ops          | players' WebSockets · health, status and metrics for operators
 //! relay                 | carries packets between players' gateways and the servers of their rooms
-//! partners              | the two servers that each server stays connected to
+//! partners              | the two servers that each server stays connected to · the copies of its rooms there
 //! game                  | the Room trait that a game implements · who sees what of its state · rooms in tests
 //! contract              | the test suite that every backend passes
 //! room                  | the hooks of a room · one task for each room · players · the room manager
@@ -54,6 +54,8 @@
 //! | reservation | the id of a held seat, which a redirected player brings along |
 //! | session token | a player's proof that a seat is its own |
 //! | snapshot | the saved state of a room. A *Raft snapshot* is the saved state of the whole registry |
+//! | partner | one of the two other servers that a server stays connected to |
+//! | standby, copy | the partner that keeps a server's rooms in memory, and a room's state there |
 //! | orphaned | a room whose owner is gone, and which waits for another server |
 //! | parked | a room that is saved and that no server runs |
 //! | offer, claim | how a room changes its owner: the owner offers it to a server, and a server claims it |
@@ -133,6 +135,7 @@ pub fn decoders() -> impl Iterator<Item = (&'static str, codec::Decoder)> {
         .iter()
         .chain(gateway::decoders::DECODERS)
         .chain(relay::DECODERS)
+        .chain(partners::COPY_DECODERS)
         .chain(partners::WITNESS_DECODERS)
         .copied()
         .chain([config])

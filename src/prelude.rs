@@ -13,7 +13,7 @@ pub use crate::{
     adapter::{DistributedAdapter, MemoryAdapter},
     game::{Room, hundredths, tenths},
     model::{Metadata, PlayerId, RoomId, RoomType, ServerId},
-    room::{DistributedRoomManager, ManagerOptions, Player, RelayRoom, RoomConfig, RoomContext, RoomError},
+    room::{DistributedRoomManager, ManagerOptions, Player, RelayRoom, RoomConfig, RoomContext, RoomError, SaveConfig},
 };
 #[cfg(feature = "raft")]
 pub use crate::{

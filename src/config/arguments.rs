@@ -93,7 +93,7 @@ pub(crate) struct NodeArguments {
     /// PEM file of this node's private key, with --ca
     #[arg(long, env = "ROOMRAFT_KEY", value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
-    /// A room type to serve: `NAME=relay[,max_players=4,tick_rate=0,reconnect_grace_ms=10000,auto_dispose=true]`;
+    /// A room type to serve: `NAME=relay[,max_players=4,tick_rate=0,reconnect_grace_ms=10000,auto_dispose=true,copy_rate=10,snapshot_interval_ms=30000]`;
     /// repeatable, or separated by `;` [default: relay=relay]
     #[arg(long, env = "ROOMRAFT_ROOM", value_name = "NAME=KIND", value_delimiter = ';')]
     #[serde(deserialize_with = "one_or_many")]

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, net::SocketAddr, ops::RangeInclusive, time::Dur
 use serde::{Deserialize, Deserializer};
 
 use super::ConfigError;
-use crate::model::RoomType;
+use crate::{model::RoomType, room::SaveConfig};
 
 /// The settings of a room type that the binary serves with its built-in room.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,11 +14,18 @@ pub(crate) struct RelaySpec {
     pub(crate) tick_rate: u32,
     pub(crate) reconnect_grace: Duration,
     pub(crate) auto_dispose: bool,
+    pub(crate) saving: SaveConfig,
 }
 
 impl Default for RelaySpec {
     fn default() -> Self {
-        Self { max_players: 4, tick_rate: 0, reconnect_grace: Duration::from_secs(10), auto_dispose: true }
+        Self {
+            max_players: 4,
+            tick_rate: 0,
+            reconnect_grace: Duration::from_secs(10),
+            auto_dispose: true,
+            saving: SaveConfig::new(),
+        }
     }
 }
 
@@ -64,13 +71,17 @@ fn room(text: &str) -> Result<(RoomType, RelaySpec), ConfigError> {
             "max_players" => spec.max_players = whole(1..=100_000)?,
             "tick_rate" => spec.tick_rate = whole(0..=1000)?,
             "reconnect_grace_ms" => spec.reconnect_grace = Duration::from_millis(whole(0..=86_400_000)?.into()),
+            "copy_rate" => spec.saving = spec.saving.copy_rate(whole(0..=100)?),
+            "snapshot_interval_ms" => {
+                spec.saving = spec.saving.snapshot_interval(Duration::from_millis(whole(0..=86_400_000)?.into()));
+            }
             "auto_dispose" => {
                 let parsed = value.trim().parse();
                 spec.auto_dispose =
                     parsed.map_err(|_| refuse(format!("{key} cannot be {value:?}"), "give true or false"))?;
             }
             _ => {
-                let known = "the keys are max_players, tick_rate, reconnect_grace_ms and auto_dispose";
+                let known = "the keys are max_players, tick_rate, reconnect_grace_ms, auto_dispose, copy_rate and snapshot_interval_ms";
                 return Err(refuse(format!("unknown key {key:?}"), known));
             }
         }
@@ -173,8 +184,11 @@ mod tests {
 
     #[test]
     fn a_room_type_is_read_with_its_options() {
-        let rooms = rooms(&["arena=relay,max_players=8,auto_dispose=false".to_owned()]).unwrap();
-        let expected = RelaySpec { max_players: 8, auto_dispose: false, ..RelaySpec::default() };
+        let rooms =
+            rooms(&["arena=relay,max_players=8,auto_dispose=false,copy_rate=0,snapshot_interval_ms=500".to_owned()])
+                .unwrap();
+        let saving = SaveConfig::new().copy_rate(0).snapshot_interval(Duration::from_millis(500));
+        let expected = RelaySpec { max_players: 8, auto_dispose: false, saving, ..RelaySpec::default() };
         assert_eq!(rooms[&RoomType::new("arena").unwrap()], expected);
     }
 

@@ -9,7 +9,7 @@ use super::{Room, feed::Feed, input, saved};
 use crate::{
     model::PlayerId,
     protocol::message::ERROR,
-    room::{Player, Problem, RoomContext, RoomError, RoomHooks, StateCheck, Then},
+    room::{Player, Problem, RoomContext, RoomError, RoomHooks, SaveConfig, StateCheck, Then},
     util::log_limit::log_limited,
 };
 
@@ -110,6 +110,14 @@ impl<R: Room> RoomHooks for Hosted<R> {
             ctx.effects().report(Problem::NonFinite, || warning);
         }
         Ok(Some(saved.value))
+    }
+
+    fn write_copy(&self, _: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
+        saved::write(&self.room, bytes)
+    }
+
+    fn saving(&self) -> SaveConfig {
+        R::SAVING
     }
 
     async fn restore(&mut self, ctx: &mut RoomContext, state: Value) -> Result<(), RoomError> {

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::{
     model::PlayerId,
-    room::{Player, RoomConfig, RoomContext, RoomError},
+    room::{Player, RoomConfig, RoomContext, RoomError, SaveConfig},
 };
 
 /// A game's room, which is its own state. Every hook has a default.
@@ -25,6 +25,9 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
 
     /// Seats, ticks and times.
     const CONFIG: RoomConfig = RoomConfig::new();
+
+    /// How often it is copied to its standby, and saved.
+    const SAVING: SaveConfig = SaveConfig::new();
 
     /// The room was created; `options` come from the call that created it. Not called for a restored room. An error removes
     /// the room again, and the players who wait for it are told.

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::Room;
 use crate::{
     registry::Rejection,
-    room::{RoomConfig, RoomError},
+    room::{RoomConfig, RoomError, write_json},
     state::Tape,
 };
 
@@ -34,12 +34,9 @@ pub(super) struct Restorable {
 /// # Errors
 /// If the state could not be read again: the room would be lost with its server, or stand still at the next release.
 pub(super) fn saved<R: Room>(room: &R) -> Result<Restorable, RoomError> {
-    let RoomConfig { state_version, readable_by, .. } = R::CONFIG;
-    let saved = Saved { state_version, readable_by: readable_by.unwrap_or(state_version), state: room };
-    let mut value = serde_json::to_value(saved).map_err(|error| unwritable(room, &error))?;
+    let mut value = serde_json::to_value(versioned(room)).map_err(|error| unwritable(room, &error))?;
     let state = &mut value["state"];
-    let mut tape = Tape::default();
-    let non_finite = tape.write(room).map(|()| tape.non_finite()).unwrap_or_default();
+    let non_finite = non_finite(room);
     // They are null now, which an `Option` or the game's own deserializer may accept.
     if R::deserialize(&*state).is_ok() {
         return Ok(Restorable { value, warning: describe(&non_finite, "such numbers are saved as null") });
@@ -54,6 +51,28 @@ pub(super) fn saved<R: Room>(room: &R) -> Result<Restorable, RoomError> {
         invalid(format!("the state could not be read again ({:?}): {advice}", error.to_string()))
     })?;
     Ok(Restorable { value, warning: describe(&non_finite, "NaN is saved as 0, and infinity as the largest f64") })
+}
+
+/// Appends the JSON text of the saved state. It is much quicker than [`saved`], since it does not read the state again.
+pub(super) fn write<R: Room>(room: &R, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
+    let start = bytes.len();
+    let has_null = write_json(&versioned(room), bytes)?;
+    if has_null && !non_finite(room).is_empty() {
+        bytes.truncate(start);
+        write_json(&saved(room)?.value, bytes)?;
+    }
+    Ok(())
+}
+
+fn versioned<R: Room>(room: &R) -> Saved<&R> {
+    let RoomConfig { state_version, readable_by, .. } = R::CONFIG;
+    Saved { state_version, readable_by: readable_by.unwrap_or(state_version), state: room }
+}
+
+/// The numbers that JSON cannot hold, with their JSON pointers.
+fn non_finite(room: &impl Serialize) -> Vec<(String, f64)> {
+    let mut tape = Tape::default();
+    tape.write(room).map(|()| tape.non_finite()).unwrap_or_default()
 }
 
 fn describe(non_finite: &[(String, f64)], consequence: &str) -> Option<String> {
@@ -136,6 +155,16 @@ mod tests {
         assert!(saved(&Race { best: 9.5, leader: None, laps: vec![9.5] }).is_ok());
         let refused = saved(&Race { best: 9.5, leader: None, laps: Vec::new() }).unwrap_err().to_string();
         assert!(refused.contains("`laps`") && refused.contains("serde(default)"), "{refused}");
+    }
+
+    #[test]
+    fn a_copy_has_exactly_the_saved_state() {
+        // The shortest text of the second one gives another number if it is read as an `f64` first.
+        for best in [0.1, 7.038_531e-26, f32::INFINITY, f32::NAN] {
+            let (race, mut copy) = (Race { best, leader: None, laps: vec![9.5] }, Vec::new());
+            write(&race, &mut copy).unwrap();
+            assert_eq!(serde_json::from_slice::<Value>(&copy).unwrap(), saved(&race).unwrap().value);
+        }
     }
 
     #[test]

@@ -247,7 +247,8 @@ async fn server(config: &NodeConfig, setup: Setup, adapter: Arc<dyn DistributedA
             reconnect_grace: spec.reconnect_grace,
             ..RoomConfig::default()
         };
-        let defined = server.define(room_type.as_str(), room, RelayRoom::default);
+        let saving = spec.saving;
+        let defined = server.define(room_type.as_str(), room, move || RelayRoom::new(saving));
         defined.map_err(|error| ConfigError::new(&format!("--room: {error}")))?;
     }
     Ok(server)

@@ -21,12 +21,14 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 const SECONDS: [f64; 13] = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0];
 
 /// The counters without labels. They are there from the start with 0: otherwise Prometheus would not see the first event.
-const COUNTERS: [(&str, &str); 15] = [
+const COUNTERS: [(&str, &str); 17] = [
     ("roomraft_gateway_joins_total", "Players that got a seat, or came back to theirs"),
     ("roomraft_gateway_redirects_total", "Players that were sent to another server"),
     ("roomraft_gateway_messages_total", "Packets from players"),
     ("roomraft_gateway_connections_refused_total", "Connections of players that were refused"),
     ("roomraft_rooms_failed_total", "Rooms that could not be restored; they are kept with the reason"),
+    ("roomraft_rooms_restored_from_copy_total", "Rooms that this server took over from a standby's copy"),
+    ("roomraft_standby_refusals_total", "Copies of this server's rooms that its standby did not take"),
     ("roomraft_room_panics_total", "Panics in the game's code; each room goes on from its last snapshot"),
     ("roomraft_registrations_lost_total", "How often this server was declared dead while it ran"),
     ("roomraft_deaths_reported_total", "Ends of other servers' processes that this server reported as a witness"),
@@ -53,6 +55,8 @@ pub fn install_metrics() -> bool {
             describe_gauge!("roomraft_players", "Players, in the cluster and on this server");
             describe_gauge!("roomraft_witnesses", "Servers that watch this process; fast failover needs 2");
             describe_gauge!("roomraft_quorum", "Whether the backend answers (1) or not (0)");
+            describe_gauge!("roomraft_standby_lag_seconds", "How far the copies of this server's rooms were behind");
+            describe_gauge!("roomraft_standby_bytes", "Memory for the copies of other servers' rooms");
             describe_gauge!("roomraft_ready", "Whether players can be sent here (1) or not (0)");
             describe_gauge!("roomraft_certificate_expiry_timestamp_seconds", "When a certificate in use expires");
             describe_gauge!("roomraft_certificate_expiring", "Whether it expires soon or has expired (1) or not (0)");

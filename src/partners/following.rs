@@ -7,10 +7,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{Partners, choice::Member};
+use super::{Attribute, Partners, choice::Member};
 use crate::{
     adapter::{AdapterResult, EventItem, Freshness, server_list},
-    model::{EventKind, EventPayload},
+    model::{EventKind, EventPayload, ServerRegistration},
 };
 
 /// The shortest time between two reads of the list, for each server in it. So the registry gets as many reads a second
@@ -42,7 +42,10 @@ impl Partners {
         let _in_order = self.inner.reading.lock().await;
         let servers = server_list(self.inner.manager.adapter().as_ref(), Freshness::Current).await?;
         let members = servers.iter().filter_map(Member::of).collect();
+        let older = servers.iter().filter(|server| Attribute::of(&server.metadata).is_none());
+        let older = older.map(ServerRegistration::server_epoch).collect();
         let mut roster = self.inner.roster.lock();
+        roster.update_older(older, Instant::now());
         roster.update(members, Instant::now());
         self.choose(roster.own_partners());
         Ok(servers.len())

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | which servers can be partners; which are chosen | `attribute`; `choice` |
 //! | which servers there are, and which have ended lately | `roster`, `following` |
+//! | the copies of rooms that a partner keeps | `copies` |
 //! | one partner; the streams to it | `partner`; `stream` |
 //! | how partners notice the end of a process | `witness` |
 #![cfg_attr(
@@ -17,6 +18,7 @@
 
 mod attribute;
 mod choice;
+mod copies;
 mod following;
 mod partner;
 mod roster;
@@ -38,6 +40,9 @@ use tokio_util::sync::CancellationToken;
 
 pub use attribute::Attribute;
 use choice::Member;
+use copies::Copies;
+#[cfg(all(feature = "internals", feature = "cli"))]
+pub(crate) use copies::DECODERS as COPY_DECODERS;
 pub use partner::Partner;
 use roster::Roster;
 pub use stream::Kind;
@@ -66,6 +71,7 @@ struct Inner {
     /// Held while the list of servers is read, so that no list replaces a newer one.
     reading: tokio::sync::Mutex<()>,
     chosen: watch::Sender<Vec<Partner>>,
+    copies: Arc<Copies>,
     closed: CancellationToken,
     tcp: OnceLock<Arc<dyn Tcp>>,
 }
@@ -77,11 +83,13 @@ impl Partners {
         let roster = Mutex::new(Roster::new(Member::own(manager.options())?, Instant::now()));
         let events = manager.server_events();
         let (chosen, closed) = (watch::Sender::default(), CancellationToken::new());
+        let (copies, requests) = Copies::new(chosen.subscribe());
         let reading = tokio::sync::Mutex::default();
         let partners = Self {
-            inner: Arc::new(Inner { endpoint, manager, roster, reading, chosen, closed, tcp: OnceLock::new() }),
+            inner: Arc::new(Inner { endpoint, manager, roster, reading, chosen, copies, closed, tcp: OnceLock::new() }),
         };
         partners.spawn(partners.clone().follow_servers(events));
+        partners.start_copies(requests);
         Some(partners)
     }
 
@@ -96,7 +104,7 @@ impl Partners {
     }
 
     /// The other servers that may have been partners of a server that has ended lately.
-    pub async fn of_ended_servers(&self) -> Vec<Partner> {
+    async fn of_ended_servers(&self) -> Vec<Partner> {
         // The event about the end may still be on its way.
         if let Err(error) = self.read_servers().await {
             tracing::debug!(%error, "the servers could not be read: the last list is used");
@@ -115,6 +123,8 @@ impl Partners {
         let served = match kind {
             Kind::Witness => self.witness(&from, &mut send, &mut receive).await,
             Kind::Ping => stream::write(&mut send, &()).await,
+            Kind::Copies => self.inner.copies.keep(&mut send, &mut receive).await,
+            Kind::Fetch => self.inner.copies.hand_out(&mut send, &mut receive).await,
         };
         if let Err(error) = served {
             tracing::debug!(server = %from.server_id, ?kind, %error, "the stream of a partner was lost");

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::choice::{Member, PARTNERS, ranking};
-use crate::model::ServerId;
+use crate::model::{ServerEpoch, ServerId};
 
 /// How long after the end of a server's registration its partners are asked.
 pub(super) const ASKED_FOR: Duration = Duration::from_mins(1);
@@ -23,12 +23,15 @@ pub(super) struct Roster {
     online: Vec<Member>,
     /// Servers that have left the list without unregistering, each with the time of the last sign of that.
     left: Vec<(Member, Instant)>,
+    /// The servers that are online and cannot be partners.
+    older: Vec<ServerEpoch>,
+    older_left_at: Option<Instant>,
 }
 
 impl Roster {
     /// This server counts as ended itself: it may be the restart of a process that has died.
     pub(super) fn new(own: Member, now: Instant) -> Self {
-        Self { left: vec![(own.clone(), now)], own, online: Vec::new() }
+        Self { left: vec![(own.clone(), now)], own, online: Vec::new(), older: Vec::new(), older_left_at: None }
     }
 
     /// Takes the present list of servers that are online.
@@ -41,6 +44,19 @@ impl Roster {
                 self.left.push((member, now));
             }
         }
+    }
+
+    /// The same for the servers that cannot be partners.
+    pub(super) fn update_older(&mut self, older: Vec<ServerEpoch>, now: Instant) {
+        if self.older.iter().any(|server| !older.contains(server)) {
+            self.older_left_at = Some(now);
+        }
+        self.older = older;
+    }
+
+    /// When one of those has last left the list.
+    pub(super) fn older_server_left_at(&self) -> Option<Instant> {
+        self.older_left_at
     }
 
     /// A server's registration has ended without its consent.

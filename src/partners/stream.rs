@@ -15,12 +15,16 @@ use crate::{
 pub enum Kind {
     /// Is answered at once, with an empty value.
     Ping = 1000,
+    /// Carries the copies of all rooms of a server to its standby.
+    Copies = 1010,
+    /// Asks a standby for copies.
+    Fetch = 1011,
     /// The sender asks to be watched.
     Witness = 1100,
 }
 
 impl Kind {
-    const ALL: &[Self] = &[Self::Ping, Self::Witness];
+    const ALL: &[Self] = &[Self::Ping, Self::Copies, Self::Fetch, Self::Witness];
 
     pub(crate) fn from_number(number: u32) -> Option<Self> {
         Self::ALL.iter().copied().find(|kind| kind.number() == number)

@@ -5,7 +5,7 @@ use std::any::Any;
 use async_trait::async_trait;
 use serde_json::Value;
 
-use super::{Player, RoomContext, RoomError};
+use super::{Player, RoomContext, RoomError, SaveConfig, write_json};
 use crate::{model::PlayerId, util::log_limit::log_limited};
 
 /// The hooks of a room. Every one has a default: implement only those that the room needs.
@@ -92,9 +92,15 @@ pub trait RoomHooks: Send + 'static {
     }
 
     /// The state to save in snapshots; `None` for a room without snapshots. It must be cheap: it is
-    /// called at each snapshot interval, and the result is written only if it has changed.
+    /// called for each snapshot, and in a cluster up to ten times a second for [copies](Self::saving) while other hooks
+    /// run. The result is written only if it has changed.
     fn save(&self) -> Option<Value> {
         None
+    }
+
+    /// How often the room is copied to its standby, and saved. Asked once, when the room starts.
+    fn saving(&self) -> SaveConfig {
+        SaveConfig::new()
     }
 
     /// Restores a state that `save` returned; called instead of `on_create`. The players of the
@@ -126,6 +132,13 @@ pub trait RoomHooks: Send + 'static {
     #[doc(hidden)]
     fn try_save(&self, ctx: &RoomContext) -> Result<Option<Value>, RoomError> {
         Ok(self.save())
+    }
+
+    /// Appends the JSON text of what `try_save` gives.
+    #[doc(hidden)]
+    fn write_copy(&self, ctx: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
+        write_json(&self.try_save(ctx)?.ok_or(RoomError::NothingToSave)?, bytes)?;
+        Ok(())
     }
 
     /// Work that a hook has handed over is done; `outcome` is what it gave.

@@ -39,6 +39,7 @@ mod releases;
 mod request;
 mod restarts;
 mod sampling;
+mod save_config;
 mod saves;
 mod services;
 #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways use sessions"))]
@@ -46,6 +47,7 @@ mod session;
 mod sessions;
 mod shared_values;
 mod stage;
+mod standby;
 mod takeovers;
 mod tally;
 mod token;
@@ -83,7 +85,9 @@ pub use relay::RelayRoom;
 pub use request::{GroupRequest, GroupSeats, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder};
 #[cfg(feature = "gateway")]
 pub(crate) use sampling::Sampling;
+pub use save_config::SaveConfig;
 #[cfg(feature = "gateway")]
 pub(crate) use session::{SeatEnd, Session};
 pub(crate) use shared_values::SharedValues;
 pub(crate) use stage::{Stage, connect};
+pub(crate) use standby::{NewCopy, SnapshotId, Standby, write_json};

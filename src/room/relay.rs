@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::{
-    Player, RoomContext, RoomError, RoomHooks,
+    Player, RoomContext, RoomError, RoomHooks, SaveConfig,
     message::{room_message, short_name, state_message},
 };
 use crate::protocol::message::{ERROR, STATE};
@@ -32,6 +32,7 @@ pub struct RelayRoom {
     state: BTreeMap<String, Value>,
     /// Size of the state's pairs as JSON, in bytes.
     bytes: usize,
+    saving: SaveConfig,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -42,6 +43,11 @@ struct Setting {
 }
 
 impl RelayRoom {
+    /// An empty room that is copied and saved as often as `saving` says.
+    pub fn new(saving: SaveConfig) -> Self {
+        Self { saving, ..Self::default() }
+    }
+
     fn set(&mut self, setting: Setting) -> Result<Value, String> {
         let Setting { key, value } = setting;
         let freed = self.state.get(&key).map_or(0, |present| pair_bytes(&key, present));
@@ -120,6 +126,14 @@ impl RoomHooks for RelayRoom {
 
     fn save(&self) -> Option<Value> {
         Some(self.whole())
+    }
+
+    fn write_copy(&self, _ctx: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
+        Ok(serde_json::to_writer(bytes, &self.state)?)
+    }
+
+    fn saving(&self) -> SaveConfig {
+        self.saving
     }
 
     async fn restore(&mut self, _ctx: &mut RoomContext, state: Value) -> Result<(), RoomError> {

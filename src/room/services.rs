@@ -1,10 +1,13 @@
 //! The services that all rooms of a server share.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use super::{
     lease_deadline::LeaseDeadline, releases::Releases, restarts::Restarts, sessions::Sessions,
-    shared_values::SharedValues, tally::RoomTally, turns::Turns,
+    shared_values::SharedValues, standby::Standby, tally::RoomTally, turns::Turns,
 };
 use crate::{adapter::DistributedAdapter, clock::Clock};
 
@@ -20,6 +23,8 @@ pub(crate) struct Services {
     pub(crate) restarts: Restarts,
     pub(crate) tally: RoomTally,
     pub(crate) shared: Arc<SharedValues>,
+    /// Not set on a server without a relay.
+    pub(crate) standby: OnceLock<Arc<dyn Standby>>,
     /// Time between periodic snapshots; zero = none.
     pub(crate) snapshot_interval: Duration,
     /// How long a room that is to be parked waits for the work of its hooks.

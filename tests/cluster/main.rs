@@ -28,3 +28,4 @@ mod rolling;
 mod rotation;
 mod sessions;
 mod slow_disk;
+mod standby;

@@ -26,6 +26,7 @@ mod restarts;
 mod sandbox;
 mod sessions;
 mod snapshots;
+mod standby;
 mod support;
 mod survivors;
 mod typed;

@@ -20,5 +20,6 @@ pub mod process;
 #[cfg(feature = "redis")]
 pub mod redis;
 pub mod signals;
+pub mod standby;
 pub mod wait;
 pub mod witnesses;

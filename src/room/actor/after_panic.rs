@@ -29,10 +29,14 @@ impl RoomActor {
         }
         // What the failed hook has sent is rolled back with the state.
         self.core().outbox.drop_held();
+        self.withdraw_copy();
         self.finish_writing().await;
         self.core().lock(self.record.is_locked);
         if self.context.saves.stored_version().is_none() || self.is_unused().await {
             return Ended::Disposed(reason);
+        }
+        if let Err(ended) = self.void_copies().await {
+            return ended;
         }
         let Some(pause) = self.services.restarts.admit(&self.core().room_id, Instant::now()) else {
             let reason = format!("it has failed too often: {reason}");

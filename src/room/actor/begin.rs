@@ -37,7 +37,8 @@ pub(crate) enum Start {
     Create { options: Value, keeps_empty: bool },
     /// From its last snapshot. `former_owner`: set if a running server is handing it over.
     /// `has_failed`: servers have tried before and said why they could not. `keeps_empty`: as for a new one.
-    Restore { former_owner: Option<FormerOwner>, has_failed: bool, keeps_empty: bool },
+    /// `is_first_attempt`: no other server has claimed it since it last ran.
+    Restore { former_owner: Option<FormerOwner>, has_failed: bool, is_first_attempt: bool, keeps_empty: bool },
 }
 
 impl RoomActor {
@@ -59,9 +60,10 @@ impl RoomActor {
         if self.transfer.former_owner.is_some() {
             crash_point("migration::restored").await;
         }
-        self.mark_live(update).await?;
+        tokio::try_join!(self.mark_live(update), self.save_first())?;
         (self.transfer.former_owner, self.transfer.is_restoring) = (None, false);
         self.core().begun.cancel();
+        self.begin_probation();
         self.services.tally.started();
         if self.core().player_count() == 0 {
             self.schedule_vacancy_check();
@@ -77,14 +79,22 @@ impl RoomActor {
                 let outcome = guard_for(HookOf(self.handle.room_type(), "on_create"), BEGIN_LIMIT, hook).await;
                 self.check_started(outcome).await
             }
-            Start::Restore { former_owner, has_failed, keeps_empty } => {
+            Start::Restore { former_owner, has_failed, is_first_attempt, keeps_empty } => {
                 (self.transfer.former_owner, self.transfer.is_restoring) = (former_owner, true);
-                let snapshot = self.load().await?;
+                let mut snapshot = self.load().await?;
                 if let Some(former_owner) =
                     self.transfer.former_owner.as_ref().filter(|former_owner| snapshot.version < former_owner.version)
                 {
                     let (found, offered) = (snapshot.version, former_owner.version);
                     return Err(Ended::Failed(format!("its snapshot has version {found}, but {offered} was offered")));
+                }
+                self.context.saves.restored(&snapshot);
+                if self.services.standby.get().is_some() {
+                    // A standby that was not asked, or did not answer, may still have one.
+                    self.context.saves.copied();
+                }
+                if is_first_attempt && self.transfer.former_owner.is_none() {
+                    self.take_copy(&mut snapshot).await;
                 }
                 let was_joined = snapshot.was_joined || !snapshot.players.is_empty();
                 if was_joined {
@@ -93,7 +103,6 @@ impl RoomActor {
                 // Nobody could join a locked one.
                 self.keep_while_empty(keeps_empty && !was_joined && !self.core().is_locked());
                 self.expect_players(&snapshot, has_failed);
-                self.context.saves.restored(&snapshot);
                 let hook = self.room.restore(&mut self.context, snapshot.state);
                 let outcome = guard_for(HookOf(self.handle.room_type(), "restore"), BEGIN_LIMIT, hook).await;
                 self.check_started(outcome).await
@@ -149,18 +158,32 @@ impl RoomActor {
         }
     }
 
-    async fn mark_live(&mut self, update: RoomUpdate) -> Result<(), Ended> {
+    /// Saves a new room at once: the registry disposes of an orphan without a snapshot, whatever a standby has.
+    async fn save_first(&mut self) -> Result<(), Ended> {
+        if self.transfer.is_restoring || !self.has_standby() || !self.timers.has_snapshots() {
+            return Ok(());
+        }
+        match self.save_now().await {
+            Err(error) if error.is_fatal() => self.check_started(Err(error)).await,
+            // After a failure, the periodic save tries again within a second, and reports.
+            _ => Ok(()),
+        }
+    }
+
+    fn mark_live(&self, update: RoomUpdate) -> impl Future<Output = Result<(), Ended>> + use<> {
         let (adapter, room) = (std::sync::Arc::clone(&self.services.adapter), self.core().room_epoch());
         let mut stop = self.receivers.stop.clone();
-        let declared = tokio::select! {
-            declared = retried(|| adapter.update_room(&room, update.clone())) => declared,
-            stop = wait_for_stop(&mut stop) => return Err(stop.into()),
-        };
-        match declared {
-            Ok(()) => Ok(()),
-            // If the cluster cannot be reached for long, that says nothing about the room.
-            Err(error) if is_loss(&error) || error.is_temporary() => Err(Ended::Lost(error.to_string())),
-            Err(error) => Err(Ended::Failed(error.to_string())),
+        async move {
+            let declared = tokio::select! {
+                declared = retried(|| adapter.update_room(&room, update.clone())) => declared,
+                stop = wait_for_stop(&mut stop) => return Err(stop.into()),
+            };
+            match declared {
+                Ok(()) => Ok(()),
+                // If the cluster cannot be reached for long, that says nothing about the room.
+                Err(error) if is_loss(&error) || error.is_temporary() => Err(Ended::Lost(error.to_string())),
+                Err(error) => Err(Ended::Failed(error.to_string())),
+            }
         }
     }
 }

@@ -35,6 +35,11 @@ impl RoomActor {
         }
         let ended = match ended {
             Ended::Parked => self.park().await,
+            // The copy is used up, so the next start is from the snapshot.
+            Ended::Failed(reason) | Ended::Panicked(reason) if self.transfer.is_restoring && self.is_from_copy() => {
+                log_limited!(warn, room = %self.core().room_id, reason, "a room's copy cannot be restored: it goes on from its snapshot");
+                Ended::Panicked(reason)
+            }
             Ended::Failed(reason) | Ended::Panicked(reason) if self.transfer.is_restoring => {
                 let former_owner = self.transfer.former_owner.take();
                 leave_to_others(&self.services, self.core(), former_owner, reason).await
@@ -42,6 +47,7 @@ impl RoomActor {
             Ended::Panicked(reason) => self.after_panic(reason).await,
             other => other,
         };
+        self.end_copying(&ended);
         // What is not saved by now never happened, for whoever has the room next.
         self.core().outbox.drop_unsaved();
         if !matches!(ended, Ended::Disposed(_)) {

@@ -14,6 +14,7 @@
 mod after_panic;
 mod begin;
 mod command;
+mod copying;
 mod ending;
 mod errors;
 mod event_order;
@@ -45,6 +46,7 @@ use tokio::{
 pub(crate) use begin::Start;
 use command::Done;
 pub(crate) use command::{Leaver, PlayerJoin, Return, RoomCommand, SeatEntry, Stop};
+use copying::Copying;
 use guard::{HookOf, guard, guard_call};
 pub(crate) use move_in::{FormerOwner, leave_to_others};
 pub(crate) use move_out::MoveOrder;
@@ -90,6 +92,7 @@ pub(crate) struct RoomActor {
     absent: AbsentPlayers,
     keep_empty: KeepEmpty,
     transfer: Transfer,
+    copying: Option<Box<Copying>>,
     /// Calls to the registry and work of hooks under way, and connections that may close.
     work: FuturesUnordered<BoxFuture<'static, Done>>,
     ending: Option<Ended>,
@@ -148,11 +151,14 @@ impl RoomActor {
         receivers: RoomReceivers,
     ) -> Self {
         let core = handle.core();
+        // It is the game's code, which may panic.
+        let saving = guard_call(HookOf(handle.room_type(), "saving"), || room.saving()).unwrap_or_default();
         if room.shows_state() {
             core.outbox.set_awaiting_state(false);
         }
         Self {
-            timers: Timers::new(core.config.tick_rate, services.snapshot_interval),
+            timers: Timers::new(core.config.tick_rate, saving.snapshot_interval.unwrap_or(services.snapshot_interval)),
+            copying: Copying::new(&services, handle.core_arc(), saving),
             patches: Patches::new(room.shows_state(), &core.config),
             output: Output::default(),
             record: Record { is_locked: core.is_locked(), ..Record::default() },
@@ -189,6 +195,7 @@ impl RoomActor {
         loop {
             self.finish_hook().await?;
             if let Some(order) = self.due_move() {
+                self.copy_soon();
                 Box::pin(self.move_out(order)).await;
                 continue;
             }
@@ -302,6 +309,13 @@ impl RoomActor {
     }
 
     async fn handle_item(&mut self, item: Item) {
+        let runs_no_hook = matches!(
+            item,
+            Item::Timer(Timer::Copy | Timer::Snapshot | Timer::Patch | Timer::Flush) | Item::Done(Done::Written(..))
+        );
+        if !runs_no_hook {
+            self.copy_soon();
+        }
         match item {
             Item::Stop(stop) => self.ending = Some(stop.into()),
             Item::Effect(effect) => self.apply_effect(effect).await,
@@ -314,6 +328,7 @@ impl RoomActor {
                 self.check(outcome).await;
             }
             Item::Timer(Timer::Snapshot) => self.perform(self.context.saves.interval_passed()).await,
+            Item::Timer(Timer::Copy) => self.copy().await,
             Item::Timer(Timer::Grace) => self.remove_expired().await,
             Item::Timer(Timer::Vacancy) => self.ask_vacancy(),
             // After each item the state is shown and messages are sent, if it is time.

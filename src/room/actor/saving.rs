@@ -18,6 +18,7 @@ use super::{
     is_loss,
     record::{in_own_task, merged},
     room_messages::RoomMessages,
+    wait_for_abandon,
 };
 use crate::{
     adapter::{AdapterResult, Consistency, DistributedAdapter},
@@ -62,7 +63,12 @@ impl RoomActor {
             match step {
                 Step::Take(reason) => {
                     let snapshot = self.state().and_then(|state| snapshot(self.core(), state));
-                    steps.extend(self.context.saves.taken(reason, snapshot, Instant::now()));
+                    let next = self.context.saves.taken(reason, snapshot, Instant::now());
+                    if matches!(next[..], [Step::Report(Ok(()))]) {
+                        // The registry has this very state, so an idle room takes no memory for copies.
+                        self.withdraw_copy();
+                    }
+                    steps.extend(next);
                 }
                 Step::Write(reason, unsaved) => self.write_in_background(reason, unsaved),
                 Step::Hold => {
@@ -122,6 +128,26 @@ impl RoomActor {
             log_limited!(warn, room = %self.core().room_id, "the backend has lost a room's snapshot: saving it again");
             let steps = self.context.saves.snapshot_lost();
             self.perform(steps).await;
+        }
+    }
+
+    /// Stores the last snapshot again, so that no copy of what was rolled back counts any more. The standby may not hear
+    /// that its copy is withdrawn.
+    pub(super) async fn void_copies(&mut self) -> Result<(), Ended> {
+        let (room_id, room_type) = (self.core().room_id.clone(), self.core().room_type.clone());
+        let timestamp = self.core().clock.wall_ms();
+        let (state, players) = (Value::Null, Vec::new());
+        let empty = RoomSnapshot { room_id, room_type, state, players, was_joined: false, version: 0, timestamp };
+        let Some(snapshot) = self.context.saves.stored_again(empty) else { return Ok(()) };
+        let (adapter, core) = (&*self.services.adapter, self.handle.core());
+        let stored = async {
+            while write(adapter, core, &snapshot).await.is_err_and(|error| error.is_temporary()) {
+                tokio::time::sleep(RETRY).await;
+            }
+        };
+        tokio::select! {
+            () = stored => Ok(()),
+            stop = wait_for_abandon(&mut self.receivers.stop) => Err(stop.into()),
         }
     }
 

@@ -18,6 +18,8 @@ pub(super) enum Timer {
     Tick,
     /// A snapshot may be due.
     Snapshot,
+    /// A copy for the standby is due.
+    Copy,
     /// A player's grace period is over.
     Grace,
     /// The room may be empty.
@@ -35,6 +37,8 @@ pub(super) struct Timers {
     snapshot: Option<Interval>,
     /// Whether the next snapshot comes earlier than usual.
     saves_soon: bool,
+    /// When the next copy is due.
+    pub(super) copy: Option<Instant>,
     /// When the next grace period ends.
     pub(super) grace: Option<Instant>,
     /// When to ask whether every seat is free.
@@ -54,6 +58,7 @@ impl Timers {
             last_tick: Instant::now(),
             snapshot: None,
             saves_soon: false,
+            copy: None,
             grace: None,
             vacancy: None,
             patch: None,
@@ -72,6 +77,10 @@ impl Timers {
         } else {
             self.snapshot = self.snapshots(Duration::MAX);
         }
+    }
+
+    pub(super) fn has_snapshots(&self) -> bool {
+        self.snapshot_period.is_some()
     }
 
     /// Brings the next snapshot forward.
@@ -111,6 +120,7 @@ impl Timers {
                 }
                 Timer::Snapshot
             }
+            () = until(self.copy) => Timer::Copy,
             () = until(self.grace) => Timer::Grace,
             () = until(self.vacancy) => Timer::Vacancy,
             () = until(self.patch) => Timer::Patch,

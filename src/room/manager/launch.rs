@@ -121,7 +121,8 @@ fn how_to_start(record: &RoomRegistration) -> Start {
     let keeps_empty = record.seat_count == 0;
     if record.state != RoomState::Creating {
         let has_failed = record.failure.as_ref().is_some_and(RoomFailure::has_reason);
-        return Start::Restore { former_owner: former_owner(record), has_failed, keeps_empty };
+        let is_first_attempt = !has_failed && record.failure.as_ref().is_none_or(|failure| failure.attempts <= 1);
+        return Start::Restore { former_owner: former_owner(record), has_failed, is_first_attempt, keeps_empty };
     }
     let options = serde_json::from_str(&record.options).unwrap_or(Value::Null);
     Start::Create { options, keeps_empty }

@@ -50,7 +50,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -166,6 +166,7 @@ impl DistributedRoomManager {
             restarts: Restarts::default(),
             tally: RoomTally::default(),
             shared: Arc::default(),
+            standby: OnceLock::new(),
             snapshot_interval: options.snapshot_interval,
             // The rest is for its last save.
             work_patience: WORK_PATIENCE.min(options.migration_timeout / 2),
@@ -260,6 +261,12 @@ impl DistributedRoomManager {
     #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
     pub(crate) fn server_events(&self) -> broadcast::Receiver<EventItem> {
         self.inner.server_events.subscribe()
+    }
+
+    /// Has the rooms that start from now on copied. Only the first call counts.
+    #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
+    pub(crate) fn set_standby(&self, standby: Arc<dyn super::Standby>) {
+        self.inner.services.standby.get_or_init(|| standby);
     }
 
     /// The servers that are online.

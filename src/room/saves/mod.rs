@@ -17,7 +17,7 @@ use std::{collections::VecDeque, time::Duration};
 
 use tokio::time::Instant;
 
-use super::{RoomError, error::is_loss};
+use super::{RoomError, SnapshotId, error::is_loss, standby::read_copy};
 use crate::{
     adapter::{AdapterError, AdapterResult},
     model::RoomSnapshot,
@@ -29,6 +29,8 @@ const SMALL_BYTES: usize = 64 * 1024;
 /// The room pauses when so much output is held, or for so long.
 const HELD_BYTES_MAX: usize = 4 * 1024 * 1024;
 const HELD_MAX: Duration = Duration::from_secs(2);
+/// The most snapshots that a copy names.
+const POSSIBLY_STORED_MAX: usize = 4;
 
 /// The saves of one room.
 #[derive(Debug, Default)]
@@ -37,6 +39,10 @@ pub(super) struct Saves {
     version: u64,
     /// The newest snapshot that the backend has stored: its version and its content.
     stored: Option<(u64, Vec<u8>)>,
+    /// That one, and those that were handed to the backend after it.
+    possibly_stored: Vec<SnapshotId>,
+    /// The newest version on top of which a standby may have a copy. A takeover would prefer that to the snapshot.
+    copied_after: Option<u64>,
     /// At most one of each. Awaited saves are not listed: their callers may cancel them.
     in_flight: Vec<Reason>,
     /// Since when each batch of output is held.
@@ -108,6 +114,25 @@ impl Saves {
     pub(super) fn restored(&mut self, snapshot: &RoomSnapshot) {
         self.version = self.version.max(snapshot.version);
         self.stored = content(snapshot).ok().map(|content| (snapshot.version, content));
+        self.possibly_stored = vec![SnapshotId::of(snapshot)];
+    }
+
+    /// The snapshots of which the backend has one, if it has any.
+    pub(super) fn possibly_stored(&self) -> &[SnapshotId] {
+        &self.possibly_stored
+    }
+
+    /// A standby may have a copy. Only a write makes it void, so the next save that somebody waits for is not skipped.
+    pub(super) fn copied(&mut self) {
+        self.copied_after = Some(self.version);
+    }
+
+    /// The stored content under the next version, filled into `snapshot`; `None` if the room has never had a copy.
+    pub(super) fn stored_again(&mut self, mut snapshot: RoomSnapshot) -> Option<RoomSnapshot> {
+        let (_, content) = self.stored.as_ref().filter(|_| self.copied_after.is_some())?;
+        read_copy(content, &mut snapshot).ok()?;
+        self.version += 1;
+        Some(RoomSnapshot { version: self.version, ..snapshot })
     }
 
     /// The newest snapshot that the backend has stored.
@@ -186,7 +211,8 @@ impl Saves {
         now: Instant,
     ) -> Vec<Step> {
         let unsaved = snapshot.and_then(|snapshot| self.unsaved(snapshot));
-        let changed = unsaved.map(|unsaved| self.stored_as(&unsaved).is_none().then_some(unsaved));
+        let must_write = reason == Reason::Requested && self.is_copied();
+        let changed = unsaved.map(|unsaved| (must_write || self.stored_as(&unsaved).is_none()).then_some(unsaved));
         let begins_batch = reason == Reason::Requested && !self.is_holding() && !matches!(changed, Ok(None));
         self.held.extend(begins_batch.then_some(now));
         self.is_fresh |= reason == Reason::Requested && changed.is_ok();
@@ -233,7 +259,7 @@ impl Saves {
     /// Begins an awaited save.
     pub(super) fn save_now(&mut self, snapshot: RoomSnapshot) -> Result<Awaited, RoomError> {
         let unsaved = self.unsaved(snapshot)?;
-        let is_changed = self.stored_as(&unsaved).is_none();
+        let is_changed = self.is_copied() || self.stored_as(&unsaved).is_none();
         Ok(if is_changed { Awaited::Write(self.numbered(unsaved)) } else { Awaited::Verify(unsaved) })
     }
 
@@ -275,9 +301,18 @@ impl Saves {
         (*version == self.version && *stored == unsaved.content).then_some(*version)
     }
 
+    fn is_copied(&self) -> bool {
+        self.copied_after == Some(self.version)
+    }
+
     fn numbered(&mut self, mut unsaved: Box<Unsaved>) -> Box<Unsaved> {
         self.version += 1;
         unsaved.snapshot.version = self.version;
+        if self.possibly_stored.len() == POSSIBLY_STORED_MAX {
+            // The first is stored for certain, and the last ones may be in flight.
+            self.possibly_stored.remove(1);
+        }
+        self.possibly_stored.push(SnapshotId::of(&unsaved.snapshot));
         unsaved
     }
 
@@ -285,6 +320,7 @@ impl Saves {
         let version = unsaved.snapshot.version;
         if self.stored_version() < Some(version) {
             self.stored = Some((version, unsaved.content));
+            self.possibly_stored.retain(|snapshot| snapshot.version >= version);
         }
         version
     }

@@ -11,6 +11,7 @@ use roomraft::{
 
 use crate::{
     chance::dice,
+    copies,
     layouts::set_distance,
     network::Network,
     node::{Common, Node},
@@ -58,8 +59,11 @@ pub(crate) fn run(seed: u64, round_trip_ms: u64, chosen: impl Fn(usize) -> bool)
     let nodes = if draws.random_bool(0.2) { 5 } else { 3 };
     let (mut faults, mut further) = (plan::draw(&mut draws, nodes), dice(seed, "witnesses"));
     faults.extend(witnesses::draw(&mut further, &faults, nodes));
+    let mut for_copies = dice(seed, "copies");
+    faults.extend(copies::draw(&mut for_copies, &faults, nodes));
     let faults: Vec<_> = faults.into_iter().enumerate().filter(|(number, _)| chosen(*number)).collect();
     let mut cluster = Cluster::new(seed, nodes, draws.random_range(2..12));
+    copies::choose_older(&cluster, &mut for_copies);
     witnesses::choose_watched(&mut cluster, &mut further);
     set_distance(&cluster, &(0..nodes).collect::<Vec<_>>(), round_trip_ms);
     cluster.run(&faults);
@@ -106,6 +110,9 @@ impl Cluster {
         let calm_ms = faults.iter().map(|(_, fault)| fault.to_ms).max().unwrap_or_default();
         for now_ms in 1.. {
             for (_, fault) in faults {
+                if fault.from_ms == now_ms {
+                    copies::before_fault(self, fault, faults);
+                }
                 if fault.from_ms == now_ms || fault.to_ms == now_ms {
                     fault.kind.switch(fault.from_ms == now_ms, &mut self.nodes);
                 }

@@ -3,22 +3,27 @@
 use std::sync::{Arc, Weak};
 
 use roomraft::{
+    adapter::{Consistency, DistributedAdapter},
     async_trait,
     room::{Player, RoomContext, RoomError, RoomHooks},
     serde_json::{Value, json},
 };
 
-use crate::server::Server;
+use crate::{
+    rules::timelines::{Moment, Restore},
+    server::Server,
+};
 
 #[derive(Debug)]
 pub(crate) struct Hall {
     server: Weak<Server>,
     count: u64,
+    moment: Moment,
 }
 
 impl Hall {
     pub(crate) fn new(server: Weak<Server>) -> Self {
-        Self { server, count: 0 }
+        Self { server, count: 0, moment: 0 }
     }
 
     /// The server on which it runs and the epoch of its ownership; the room is acting now.
@@ -56,6 +61,7 @@ impl RoomHooks for Hall {
     ) -> Result<(), RoomError> {
         let Some((server, epoch)) = self.act(context) else { return Ok(()) };
         self.count += 1;
+        self.moment = server.world.rules(|rules| rules.timelines.step(context.id().as_str(), epoch, self.moment));
         if message_type == "panic" {
             // Unlike `panic!`, this does not end the run: a game's faults are part of it.
             std::panic::resume_unwind(Box::new("a fault of the game"));
@@ -64,6 +70,11 @@ impl RoomHooks for Hall {
             let count = self.count;
             context.save_now(self).await?;
             server.world.check(|rules, _| rules.rooms.saved(context.id().as_str(), epoch, count));
+            server.world.check(|rules, _| rules.timelines.saved(context.id().as_str(), epoch, self.moment));
+        }
+        if message_type == "buy" {
+            context.save();
+            player.send("bought", &json!([context.id(), epoch, self.moment]));
         }
         player.send("count", &json!(self.count));
         Ok(())
@@ -87,13 +98,20 @@ impl RoomHooks for Hall {
     async fn on_error(&mut self, _: &mut RoomContext, _: &RoomError) {}
 
     fn save(&self) -> Option<Value> {
-        Some(json!(self.count))
+        Some(json!({ "count": self.count, "moment": self.moment }))
     }
 
     async fn restore(&mut self, context: &mut RoomContext, state: Value) -> Result<(), RoomError> {
-        self.count = state.as_u64().unwrap_or_default();
+        [self.count, self.moment] = ["count", "moment"].map(|field| state[field].as_u64().unwrap_or_default());
         if let Some((server, epoch)) = self.act(context) {
             server.world.check(|rules, _| rules.rooms.restored(context.id().as_str(), epoch, self.count));
+            let stored = server.adapter.load_snapshot(context.id()).await.ok().flatten();
+            // While it was read, the room may have got another owner, who has saved.
+            let record = server.adapter.room(context.id(), Consistency::Linearizable).await.ok().flatten();
+            let stored = stored.filter(|_| record.is_some_and(|record| record.epoch.0 == epoch));
+            let stored = stored.and_then(|stored| stored.state["moment"].as_u64());
+            let restore = Restore { node: server.node, epoch, moment: self.moment, stored };
+            server.world.check(|rules, _| rules.timelines.restored(context.id().as_str(), restore));
         }
         Ok(())
     }

@@ -10,6 +10,7 @@
 //! |---|---|
 //! | which faults there are, and how they are drawn | `plan` |
 //! | scripted runs on wide-area networks | `layouts` |
+//! | standbys: their faults, and nodes without them | `copies` |
 //! | fast failover: its faults, scripted runs and TCP | `witnesses`, `deaths`, `tcp` |
 //! | what must always hold | `rules` |
 //! | a run from its beginning to its end | `cluster` |
@@ -24,6 +25,7 @@
 mod campaign;
 mod chance;
 mod cluster;
+mod copies;
 mod deaths;
 mod hall;
 mod layouts;

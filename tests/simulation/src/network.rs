@@ -63,6 +63,8 @@ pub(crate) struct Network {
 struct State {
     dice: StdRng,
     links: BTreeMap<(usize, usize), Link>,
+    /// How many faults cut each node off from partners now.
+    partner_cuts: BTreeMap<usize, u32>,
     /// By the time of arrival in microseconds, and a number.
     travelling: BTreeMap<(u64, u64), Datagram>,
     sent: u64,
@@ -89,8 +91,14 @@ pub(crate) fn node_at(address: SocketAddr) -> usize {
 
 impl Network {
     pub(crate) fn new(world: Arc<World>, dice: StdRng) -> Self {
-        let state =
-            State { dice, links: BTreeMap::new(), travelling: BTreeMap::new(), sent: 0, sockets: BTreeMap::new() };
+        let state = State {
+            dice,
+            links: BTreeMap::new(),
+            partner_cuts: BTreeMap::new(),
+            travelling: BTreeMap::new(),
+            sent: 0,
+            sockets: BTreeMap::new(),
+        };
         Self { world, state: Mutex::new(state) }
     }
 
@@ -108,6 +116,10 @@ impl Network {
 
     pub(crate) fn change(&self, from: usize, to: usize, change: impl FnOnce(&mut Link)) {
         change(self.state.lock().links.entry((from, to)).or_insert(GOOD));
+    }
+
+    pub(crate) fn change_partner_cuts(&self, node: usize, change: impl FnOnce(&mut u32)) {
+        change(self.state.lock().partner_cuts.entry(node).or_default());
     }
 
     pub(crate) fn link(&self, from: usize, to: usize) -> Link {
@@ -139,7 +151,9 @@ impl Network {
         let now_us = self.world.now_ms() * 1_000;
         let mut state = self.state.lock();
         let link = state.links.get(&(node_at(from), node_at(to))).copied().unwrap_or(GOOD);
-        let copies = if link.cuts > 0 || state.dice.random_bool(link.lost) {
+        let has_no_partners = |address| state.partner_cuts.get(&node_at(address)).is_some_and(|cuts| *cuts > 0);
+        let is_cut = link.cuts > 0 || (to.port() == PARTNERS_PORT && [from, to].into_iter().any(has_no_partners));
+        let copies = if is_cut || state.dice.random_bool(link.lost) {
             0
         } else {
             1 + usize::from(state.dice.random_bool(link.doubled))

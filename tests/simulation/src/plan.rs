@@ -41,6 +41,8 @@ pub(crate) enum Kind {
     AllLinks,
     /// Datagrams are lost, doubled and delayed everywhere.
     Noise { lost: f64, doubled: f64, delay_ms: u64 },
+    /// A node's server reaches no partner, and none reaches it; consensus works. `copies` draws these.
+    NoPartners { node: usize },
     /// A disk takes long.
     SlowDisk { node: usize, sync_ms: u64 },
     /// All disks take long, as parts of one storage do.
@@ -126,6 +128,7 @@ impl Kind {
                 }
             }
             Self::Pause { node } => count(&mut nodes[node].pauses),
+            Self::NoPartners { node } => nodes[node].network().change_partner_cuts(node, count),
             Self::SlowDisk { node, sync_ms } => slow(&mut nodes[node], sync_ms),
             Self::SlowDisks { sync_ms } => nodes.iter_mut().for_each(|node| slow(node, sync_ms)),
             Self::FullDisk { node } => nodes[node].change_condition(|disk| disk.full = begins),

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use rand::{Rng, rngs::StdRng};
 use roomraft::{
     model::{Metadata, PlayerId, RoomType, SeatId},
-    room::{Connection, JoinError, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom, Redirect, SendQueue},
+    room::{Connection, JoinError, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom, Outgoing, Redirect, SendQueue},
     serde_json::Value,
 };
 use tokio::time::{sleep, timeout};
@@ -138,6 +138,17 @@ impl Visit {
         manager.join(JoinRequest { reservation: next.reservation, ..request }).await
     }
 
+    /// A purchase that a player has seen is saved.
+    fn read(&self, message: &Outgoing) {
+        let Outgoing::Text(text) = message else { return };
+        let packet: Value = serde_json::from_str(text).expect("a packet is JSON");
+        if packet[2]["type"] == "bought" {
+            let (room, epoch, moment): (String, u64, u64) =
+                serde_json::from_value(packet[2]["data"].clone()).expect("what the room has sent");
+            self.shared.world.check(|rules, _| rules.timelines.saved(&room, epoch, moment));
+        }
+    }
+
     fn later(&mut self, longest_ms: u64, token: Option<String>) -> Next {
         let at_ms = self.shared.world.now_ms() + self.dice.random_range(10..=longest_ms);
         Next { at_ms, token, ..Next::default() }
@@ -155,19 +166,24 @@ impl Visit {
             *self.shared.played_ms.lock() = self.shared.world.now_ms();
             let what = match self.dice.random_range(0..200) {
                 0 => "panic",
-                1..40 => "save",
+                1..20 => "save",
+                20..40 => "buy",
                 _ => "count",
             };
             if self.server.manager.handle_message(&player_id, what, Value::Null).await.is_err() {
                 return self.later(200, Some(joined.session_token));
             }
-            // Nobody waits for ever; what the room answers does not matter here.
-            let _ = timeout(Duration::from_secs(2), inbox.recv()).await;
+            // Nobody waits for ever.
+            if let Ok(Some(message)) = timeout(Duration::from_secs(2), inbox.recv()).await {
+                self.read(&message);
+            }
             if connection.is_closed() {
                 return self.later(200, Some(joined.session_token));
             }
             sleep(Duration::from_millis(self.dice.random_range(10..400))).await;
-            while inbox.try_recv().is_ok() {}
+            while let Ok(message) = inbox.try_recv() {
+                self.read(&message);
+            }
         }
         if self.dice.random_bool(0.5) {
             // Its connection ends, and it comes back.

@@ -53,7 +53,8 @@ pub(crate) struct Server {
     pub(crate) world: Arc<World>,
     pub(crate) adapter: Arc<RaftAdapter>,
     pub(crate) manager: DistributedRoomManager,
-    pub(crate) partners: Partners,
+    /// None if it acts like the last release.
+    pub(crate) partners: Option<Partners>,
     pub(crate) seed: u64,
     stopping: Notify,
     ended: Mutex<Option<String>>,
@@ -76,24 +77,30 @@ impl Server {
         config.snapshots = SnapshotLimits { log_bytes: 64 * 1024, entries_kept: 100, ..SnapshotLimits::default() };
         config.machine = Some(machine);
         let adapter = Arc::new(RaftAdapter::new(RaftOptions { clock: clock.clone(), ..RaftOptions::new(config) }));
+        let mut metadata = Metadata::EMPTY;
+        if !common.world.rules(|rules| rules.timelines.older.contains(&node)) {
+            metadata = Attribute::publish(&partners_address(node).to_string(), None, &metadata);
+        }
         let options = ManagerOptions {
             server_id: name,
             server_address: format!("s{node}"),
             server_port: 1,
             snapshot_interval: Duration::from_secs(2),
-            metadata: Attribute::publish(&partners_address(node).to_string(), None, &Metadata::EMPTY),
+            metadata,
             release: 1,
             clock,
             ..ManagerOptions::default()
         };
         let shared: Arc<dyn DistributedAdapter> = Arc::clone(&adapter) as _;
         let manager = DistributedRoomManager::new(shared, options);
-        let partners = Partners::start(endpoint.clone(), manager.clone()).expect("the attribute is published");
-        partners.use_tcp(common.tcp.for_process(node));
-        if common.world.rules(|rules| rules.witnesses.watched.contains(&node)) {
-            partners.appoint_witnesses(partners_address(node));
+        let partners = Partners::start(endpoint.clone(), manager.clone());
+        if let Some(partners) = &partners {
+            partners.use_tcp(common.tcp.for_process(node));
+            if common.world.rules(|rules| rules.witnesses.watched.contains(&node)) {
+                partners.appoint_witnesses(partners_address(node));
+            }
+            endpoint.serve(Arc::new(partners.clone()));
         }
-        endpoint.serve(Arc::new(partners.clone()));
         Arc::new_cyclic(|server| {
             for room_type in TYPES {
                 define(&manager, room_type, server);
@@ -111,7 +118,7 @@ impl Server {
             () = self.stopping.notified() => {
                 // What does not come to an end in time is ended by the lease.
                 let _ = self.manager.stop(true).await;
-                self.partners.close();
+                if let Some(partners) = &self.partners { partners.close(); }
                 let _ = self.adapter.disconnect().await;
                 STOPPED.to_owned()
             }

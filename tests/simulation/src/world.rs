@@ -2,7 +2,9 @@
 
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::rules::{leases::Leases, locks::Locks, registries::Registries, rooms::Rooms, witnesses::Witnesses};
+use crate::rules::{
+    leases::Leases, locks::Locks, registries::Registries, rooms::Rooms, timelines::Timelines, witnesses::Witnesses,
+};
 
 /// Shared by all parts of a run.
 #[derive(Debug)]
@@ -25,6 +27,7 @@ pub(crate) struct Rules {
     pub(crate) leases: Leases,
     pub(crate) locks: Locks,
     pub(crate) rooms: Rooms,
+    pub(crate) timelines: Timelines,
     pub(crate) registries: Registries,
     pub(crate) witnesses: Witnesses,
 }
@@ -35,6 +38,7 @@ impl World {
             leases: Leases::new(nodes),
             locks: Locks::default(),
             rooms: Rooms::default(),
+            timelines: Timelines::default(),
             registries: Registries::default(),
             witnesses: Witnesses::default(),
         };

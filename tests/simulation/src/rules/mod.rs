@@ -6,4 +6,5 @@ pub(crate) mod leases;
 pub(crate) mod locks;
 pub(crate) mod registries;
 pub(crate) mod rooms;
+pub(crate) mod timelines;
 pub(crate) mod witnesses;

@@ -1,0 +1,149 @@
+//! The difference between two byte strings, as parts of the old one and new bytes. Pure and exact.
+//!
+//! It knows nothing of JSON, so a standby keeps the states of any release. A delta is a row of steps. Each has three
+//! LEB128 numbers, then its new bytes: how many new bytes, and the start and length of the old part after them.
+
+/// The length of the parts by which the old bytes are indexed, and of the shortest part that is reused.
+const BLOCK: usize = 16;
+
+/// What turns `old` into `new`.
+pub(super) fn between(old: &[u8], new: &[u8]) -> Vec<u8> {
+    let (mut delta, mut index) = (Vec::new(), None);
+    // `new[..done]` is encoded, and its last part ended at `old_end`.
+    let (mut done, mut old_end, mut at) = (0, 0, 0);
+    while let Some(block) = block_at(new, at).filter(|_| old.len() >= BLOCK) {
+        let is_there = |start: &usize| block_at(old, *start) == Some(block);
+        // Most changes keep the length of what they change.
+        let found = Some(old_end + at - done).filter(is_there);
+        let found = found.or_else(|| Some(index.get_or_insert_with(|| Index::of(old)).find(block)).filter(is_there));
+        let Some(start) = found else {
+            at += 1;
+            continue;
+        };
+        let before = old[..start].iter().rev().zip(new[done..at].iter().rev()).take_while(|(a, b)| a == b).count();
+        let length = common_length(&old[start..], &new[at..]);
+        write_step(&mut delta, &new[done..at - before], start - before, before + length);
+        at += length;
+        (done, old_end) = (at, start + length);
+    }
+    if done < new.len() {
+        write_step(&mut delta, &new[done..], 0, 0);
+    }
+    delta
+}
+
+/// The new bytes; `None` if the delta does not fit `old`, or if they would be more than `bytes_max`.
+pub(super) fn apply(old: &[u8], mut delta: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
+    let mut new = Vec::with_capacity(old.len().min(bytes_max));
+    while !delta.is_empty() {
+        let (added, start, length) = (read_number(&mut delta)?, read_number(&mut delta)?, read_number(&mut delta)?);
+        for part in [delta.split_off(..added)?, old.get(start..)?.get(..length)?] {
+            if new.len() + part.len() > bytes_max {
+                return None;
+            }
+            new.extend_from_slice(part);
+        }
+    }
+    new.shrink_to_fit();
+    Some(new)
+}
+
+/// Where blocks of the old bytes start, by their hashes. Of two with the same hash it has the first.
+struct Index(Vec<u32>);
+
+impl Index {
+    fn of(old: &[u8]) -> Self {
+        let (blocks, _) = old.as_chunks::<BLOCK>();
+        let mut index = Self(vec![0; (blocks.len() * 2).next_power_of_two()]);
+        for (number, block) in blocks.iter().enumerate().rev() {
+            let slot = index.slot(u128::from_le_bytes(*block));
+            index.0[slot] = u32::try_from(number).unwrap_or_default();
+        }
+        index
+    }
+
+    /// Where the block may start.
+    fn find(&self, block: u128) -> usize {
+        self.0[self.slot(block)] as usize * BLOCK
+    }
+
+    fn slot(&self, block: u128) -> usize {
+        let hash = (block ^ block >> 61).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
+        (hash >> 96) as usize & (self.0.len() - 1)
+    }
+}
+
+fn block_at(bytes: &[u8], start: usize) -> Option<u128> {
+    bytes.get(start..)?.first_chunk().copied().map(u128::from_le_bytes)
+}
+
+fn common_length(a: &[u8], b: &[u8]) -> usize {
+    let blocks = a.as_chunks::<BLOCK>().0.iter().zip(b.as_chunks::<BLOCK>().0);
+    let whole = blocks.take_while(|(a, b)| a == b).count() * BLOCK;
+    whole + a[whole..].iter().zip(&b[whole..]).take_while(|(a, b)| a == b).count()
+}
+
+fn write_step(delta: &mut Vec<u8>, added: &[u8], start: usize, length: usize) {
+    for mut number in [added.len(), start, length] {
+        while number >= 0x80 {
+            delta.push(number.to_le_bytes()[0] | 0x80);
+            number >>= 7;
+        }
+        delta.push(number.to_le_bytes()[0]);
+    }
+    delta.extend_from_slice(added);
+}
+
+fn read_number(delta: &mut &[u8]) -> Option<usize> {
+    let mut number = 0;
+    for shift in [0, 7, 14, 21] {
+        let byte = *delta.split_off_first()?;
+        number |= usize::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some(number);
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::{collection::vec, prelude::*};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_small_change_of_a_large_state_is_a_small_delta() {
+        let tile = |n: u32| json!({ "id": n, "kind": "grass", "height": n.wrapping_mul(2_654_435_761) });
+        let mut tiles: Vec<_> = (0..5_000).map(tile).collect();
+        let old = serde_json::to_vec(&tiles).unwrap();
+        tiles.insert(0, tile(9_999));
+        tiles[2_000]["kind"] = json!("a longer word");
+        tiles.remove(4_000);
+        let new = serde_json::to_vec(&tiles).unwrap();
+        let delta = between(&old, &new);
+        assert!(delta.len() < 200, "{} bytes", delta.len());
+        assert_eq!(apply(&old, &delta, new.len() - 1), None);
+        assert_eq!(apply(&old, &delta, new.len()), Some(new));
+    }
+
+    proptest! {
+        #[test]
+        fn a_delta_gives_exactly_the_new_bytes(
+            old in vec(0..3_u8, 0..400),
+            edits in vec((0..400_usize, 0..40_usize, vec(0..3_u8, 0..40)), 0..6),
+        ) {
+            let mut new = old.clone();
+            for (start, length, bytes) in edits {
+                new.splice(start.min(new.len())..(start + length).min(new.len()), bytes);
+            }
+            prop_assert_eq!(apply(&old, &between(&old, &new), new.len()), Some(new));
+        }
+
+        #[test]
+        fn any_bytes_are_refused_or_stay_within_the_limit(old: Vec<u8>, delta in vec(0..140_u8, 0..30)) {
+            prop_assert!(apply(&old, &delta, 50).is_none_or(|new| new.len() <= 50));
+        }
+    }
+}

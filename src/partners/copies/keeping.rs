@@ -1,0 +1,71 @@
+//! The standby's side: takes the copies of other servers' rooms, and hands them to their next owners.
+
+use std::time::Duration;
+
+use metrics::gauge;
+use quinn::{RecvStream, SendStream};
+use tokio::time::{Instant, sleep};
+
+use super::{Copies, frame::Wanted};
+use crate::{
+    partners::{Partners, roster::ASKED_FOR, stream},
+    quic::{QuicError, write_frame},
+    room::Standby,
+};
+
+/// Time between two updates of the metrics, and between two checks for expired copies.
+const PERIOD: Duration = Duration::from_secs(1);
+
+impl Copies {
+    /// Serves the stream of an owner.
+    pub(in crate::partners) async fn keep(
+        &self,
+        send: &mut SendStream,
+        receive: &mut RecvStream,
+    ) -> Result<(), QuicError> {
+        let source = self.store.lock().new_source();
+        let ended = async {
+            while let Some(updates) = stream::read(receive).await? {
+                let receipt = self.store.lock().apply(source, updates, Instant::now());
+                stream::write(send, &receipt).await?;
+            }
+            Ok(())
+        }
+        .await;
+        self.store.lock().release_all(source, Instant::now());
+        ended
+    }
+
+    /// Answers a server that takes rooms over.
+    pub(in crate::partners) async fn hand_out(
+        &self,
+        send: &mut SendStream,
+        receive: &mut RecvStream,
+    ) -> Result<(), QuicError> {
+        let wanted: Wanted = stream::expect(receive).await?;
+        let (offers, contents): (Vec<_>, Vec<_>) = self.store.lock().take(&wanted, Instant::now()).into_iter().unzip();
+        stream::write(send, &offers).await?;
+        for content in contents {
+            write_frame(send, content).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Partners {
+    pub(super) async fn maintain_copies(self) {
+        let Copies { outbox, outbox_changed, store, .. } = &*self.inner.copies;
+        loop {
+            sleep(PERIOD).await;
+            let now = Instant::now();
+            // A dead owner's rooms are claimed only when its lease has ended.
+            store.lock().expire(self.inner.manager.adapter().lease().length + ASKED_FOR, now);
+            #[expect(clippy::cast_precision_loss, reason = "it is far below 2^53")]
+            gauge!("roomraft_standby_bytes").set(store.lock().bytes() as f64);
+            let lag = outbox.lock().take_lag(now);
+            gauge!("roomraft_standby_lag_seconds").set(if self.inner.copies.exists() { lag } else { Duration::ZERO });
+            outbox.lock().retry_refused(now);
+            outbox_changed.notify_one();
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Keeps a copy of each room's state on a partner, the standby, for whoever takes the room over.
+//!
+//! ```text
+//! room ─ outbox ─ sending ═══ deltas, one write for all rooms ═══ store ─ fetching ─ the room's next owner
+//! ```
+//!
+//! Copies are in memory only, and nobody waits for them. What a room has promised is in a snapshot.
+//!
+//! | to understand | read |
+//! |---|---|
+//! | what crosses | `frame`, `delta` |
+//! | the owner's side | `outbox`, `sending` |
+//! | the standby's side | `store`, `keeping` |
+//! | a takeover | `fetching` |
+
+mod delta;
+mod fetching;
+mod frame;
+mod keeping;
+mod outbox;
+mod sending;
+mod store;
+#[cfg(test)]
+mod tests;
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::{
+    sync::{Notify, mpsc, oneshot, watch},
+    time::Instant,
+};
+
+use fetching::Request;
+#[cfg(all(feature = "internals", feature = "cli"))]
+pub(crate) use frame::DECODERS;
+use frame::Update;
+use outbox::Outbox;
+use store::Store;
+
+use super::{Partner, Partners};
+use crate::{
+    model::{RoomEpoch, RoomId},
+    room::{NewCopy, SnapshotId, Standby},
+};
+
+/// The most memory for the copies of other servers' rooms.
+const STORE_BYTES_MAX: usize = 256 * 1024 * 1024;
+/// So many rooms make their copies at the same moment. More would delay each other's hooks.
+const ROOMS_PER_MOMENT: usize = 64;
+/// The most such moments in a period.
+const MOMENTS_MAX: usize = 10;
+
+/// The copies on one server: those of its own rooms, and those that it keeps for others.
+#[derive(Debug)]
+pub(super) struct Copies {
+    partners: watch::Receiver<Vec<Partner>>,
+    began: Instant,
+    outbox: Mutex<Outbox>,
+    outbox_changed: Notify,
+    store: Mutex<Store>,
+    requests: mpsc::UnboundedSender<Request>,
+}
+
+/// The fetches that rooms wait for.
+pub(super) struct Requests(mpsc::UnboundedReceiver<Request>);
+
+impl Copies {
+    pub(super) fn new(partners: watch::Receiver<Vec<Partner>>) -> (Arc<Self>, Requests) {
+        let (requests, waiting) = mpsc::unbounded_channel();
+        let (outbox, store) = (Mutex::default(), Mutex::new(Store::new(STORE_BYTES_MAX)));
+        let copies = Self { partners, began: Instant::now(), outbox, outbox_changed: Notify::new(), store, requests };
+        (Arc::new(copies), Requests(waiting))
+    }
+
+    fn end(&self, room: &RoomEpoch, update: Update) {
+        if self.outbox.lock().end(room, update) {
+            self.outbox_changed.notify_one();
+        }
+    }
+}
+
+impl Partners {
+    pub(super) fn start_copies(&self, requests: Requests) {
+        let copies = &self.inner.copies;
+        self.inner.manager.set_standby(Arc::clone(copies) as _);
+        self.spawn(Arc::clone(copies).keep_sending());
+        self.spawn(self.clone().keep_fetching(requests));
+        self.spawn(self.clone().maintain_copies());
+    }
+
+    /// The states of the rooms whose copies this server keeps. For the simulation.
+    #[cfg(feature = "internals")]
+    pub fn copied_states(&self) -> Vec<(RoomId, serde_json::Value)> {
+        let state = |content: &[u8]| Some(serde_json::from_slice::<serde_json::Value>(content).ok()?.get(0)?.clone());
+        let store = self.inner.copies.store.lock();
+        store.contents().filter_map(|(room_id, content)| Some((room_id.clone(), state(content)?))).collect()
+    }
+}
+
+#[async_trait]
+impl Standby for Copies {
+    fn exists(&self) -> bool {
+        !self.partners.borrow().is_empty()
+    }
+
+    fn next_moment(&self, room_id: &RoomId, period: Duration, earliest: Instant) -> Instant {
+        let moments = u32::try_from((1 + self.outbox.lock().len() / ROOMS_PER_MOMENT).min(MOMENTS_MAX)).unwrap_or(1);
+        let offset = period / moments * (crc32fast::hash(room_id.as_str().as_bytes()) % moments);
+        let passed = (earliest - self.began + offset).as_nanos() % period.as_nanos();
+        earliest + period - Duration::from_nanos(u64::try_from(passed).unwrap_or_default())
+    }
+
+    fn put(&self, room: &RoomEpoch, copy: NewCopy) -> bool {
+        let is_new = self.outbox.lock().put(room, copy);
+        if is_new {
+            self.outbox_changed.notify_one();
+        }
+        is_new
+    }
+
+    fn withdraw(&self, room: &RoomEpoch) {
+        self.end(room, Update::Withdraw);
+    }
+
+    fn release(&self, room: &RoomEpoch) {
+        self.end(room, Update::Release);
+    }
+
+    async fn fetch(&self, room_id: &RoomId, snapshot: SnapshotId) -> Option<Bytes> {
+        let (reply, answer) = oneshot::channel();
+        self.requests.send(Request { room_id: room_id.clone(), snapshot, reply }).ok()?;
+        answer.await.ok()
+    }
+}

@@ -1,0 +1,183 @@
+//! The copies of this server's rooms, and what the standby lacks of them. Pure.
+//!
+//! Of each room it has the newest copy and the one that was sent last. So a slow standby costs no more memory: it skips
+//! the copies in between.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use super::{
+    delta,
+    frame::{Receipt, Serial, Update, Updates},
+};
+use crate::{
+    model::{RoomEpoch, RoomId},
+    room::{NewCopy, SnapshotId},
+};
+
+/// One write has the copies of more rooms only below this size of their contents.
+const BATCH_BYTES: usize = 256 * 1024;
+/// When a copy is offered again that the standby has not taken.
+pub(super) const REFUSED_RETRY: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub(super) struct Outbox {
+    rooms: BTreeMap<RoomId, Slot>,
+    copies: u64,
+    /// The rooms whose newest copy is to be sent, in order.
+    queue: BTreeMap<u64, RoomId>,
+    /// Rooms that have ended since the last write.
+    ended: Updates,
+    /// For each write without a receipt, the time of its oldest change.
+    unconfirmed: VecDeque<Instant>,
+    /// The longest time from a change to its receipt since the last report.
+    slowest: Duration,
+}
+
+#[derive(Debug)]
+struct Slot {
+    serial: Serial,
+    follows: Vec<SnapshotId>,
+    content: Bytes,
+    /// What the standby has.
+    sent: Option<Bytes>,
+    state: State,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum State {
+    Sent,
+    Queued { key: u64, changed_at: Instant },
+    Refused { at: Instant },
+}
+
+/// One write. Its deltas are computed without the outbox, so that no room waits for that.
+#[derive(Debug)]
+pub(super) struct Batch {
+    ended: Updates,
+    copies: Vec<(RoomId, Slot)>,
+}
+
+impl Outbox {
+    pub(super) fn len(&self) -> usize {
+        self.rooms.len()
+    }
+
+    /// Returns `false` if nothing has changed.
+    pub(super) fn put(&mut self, room: &RoomEpoch, copy: NewCopy) -> bool {
+        let NewCopy { follows, content, changed_at } = copy;
+        self.copies += 1;
+        let serial = Serial { epoch: room.epoch, number: self.copies };
+        let (sent, mut state) = match self.rooms.get(&room.room_id) {
+            Some(last) if last.serial.epoch > room.epoch => return false,
+            Some(last) if (last.serial.epoch, &last.follows, &last.content) == (room.epoch, &follows, &content) => {
+                return false;
+            }
+            Some(last) => (last.sent.clone(), last.state),
+            None => (None, State::Sent),
+        };
+        if matches!(state, State::Sent) {
+            state = State::Queued { key: serial.number, changed_at };
+            self.queue.insert(serial.number, room.room_id.clone());
+        }
+        self.rooms.insert(room.room_id.clone(), Slot { serial, follows, content, sent, state });
+        true
+    }
+
+    /// Forgets a room, and tells the standby with `update`. Returns whether there is something to send.
+    pub(super) fn end(&mut self, room: &RoomEpoch, update: Update) -> bool {
+        let is_own = self.rooms.get(&room.room_id).is_some_and(|slot| slot.serial.epoch <= room.epoch);
+        let Some(slot) = is_own.then(|| self.rooms.remove(&room.room_id)).flatten() else { return false };
+        if let State::Queued { key, .. } = slot.state {
+            self.queue.remove(&key);
+        }
+        if slot.sent.is_some() {
+            self.ended.push((room.room_id.clone(), update));
+        }
+        slot.sent.is_some()
+    }
+
+    /// The stream has ended: the next one gets every copy whole.
+    pub(super) fn restart(&mut self, now: Instant) {
+        let since = self.unconfirmed.drain(..).min().unwrap_or(now);
+        self.ended.clear();
+        for slot in self.rooms.values_mut() {
+            slot.sent = None;
+        }
+        self.queue_again(since, |state| !matches!(state, State::Queued { .. }));
+    }
+
+    /// Queues the copies that were refused a while ago.
+    pub(super) fn retry_refused(&mut self, now: Instant) {
+        self.queue_again(now, |state| matches!(state, State::Refused { at } if now - at >= REFUSED_RETRY));
+    }
+
+    pub(super) fn next_batch(&mut self, now: Instant) -> Option<Batch> {
+        let mut batch = Batch { ended: std::mem::take(&mut self.ended), copies: Vec::new() };
+        let (mut bytes, mut oldest) = (0, now);
+        while bytes < BATCH_BYTES
+            && let Some((_, room_id)) = self.queue.pop_first()
+            && let Some(slot) = self.rooms.get_mut(&room_id)
+        {
+            if let State::Queued { changed_at, .. } = std::mem::replace(&mut slot.state, State::Sent) {
+                oldest = oldest.min(changed_at);
+            }
+            bytes += slot.content.len();
+            let sent = slot.sent.replace(slot.content.clone());
+            let (follows, content) = (slot.follows.clone(), slot.content.clone());
+            batch.copies.push((room_id, Slot { follows, content, sent, ..*slot }));
+        }
+        if batch.ended.is_empty() && batch.copies.is_empty() {
+            return None;
+        }
+        self.unconfirmed.push_back(oldest);
+        Some(batch)
+    }
+
+    pub(super) fn confirm(&mut self, refused: &Receipt, now: Instant) {
+        if let Some(changed_at) = self.unconfirmed.pop_front() {
+            self.slowest = self.slowest.max(now - changed_at);
+        }
+        for room_id in refused {
+            let Some(slot) = self.rooms.get_mut(room_id) else { continue };
+            if let State::Queued { key, .. } = std::mem::replace(&mut slot.state, State::Refused { at: now }) {
+                self.queue.remove(&key);
+            }
+            // The standby may still have an older copy, and is to hear of the room's end.
+            slot.sent = slot.sent.as_ref().map(|_| Bytes::new());
+        }
+    }
+
+    /// How far the standby has been behind at most since the last call.
+    pub(super) fn take_lag(&mut self, now: Instant) -> Duration {
+        let queued = self.rooms.values().filter_map(|slot| match slot.state {
+            State::Queued { changed_at, .. } => Some(changed_at),
+            State::Sent | State::Refused { .. } => None,
+        });
+        let waiting = queued.chain(self.unconfirmed.iter().copied()).min().map_or(Duration::ZERO, |time| now - time);
+        waiting.max(std::mem::take(&mut self.slowest))
+    }
+
+    fn queue_again(&mut self, changed_at: Instant, is_due: impl Fn(State) -> bool) {
+        for (room_id, slot) in self.rooms.iter_mut().filter(|(_, slot)| is_due(slot.state)) {
+            slot.state = State::Queued { key: slot.serial.number, changed_at };
+            self.queue.insert(slot.serial.number, room_id.clone());
+        }
+    }
+}
+
+impl Batch {
+    pub(super) fn into_updates(self) -> Updates {
+        let put = |(room_id, Slot { serial, follows, content, sent, .. })| {
+            let old: Bytes = sent.unwrap_or_default();
+            let delta = delta::between(&old, &content).into();
+            (room_id, Update::Put { serial, follows, is_first: old.is_empty(), delta })
+        };
+        self.ended.into_iter().chain(self.copies.into_iter().map(put)).collect()
+    }
+}

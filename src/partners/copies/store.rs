@@ -1,0 +1,137 @@
+//! The copies that this server keeps for others. Pure.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use super::{
+    delta,
+    frame::{Offer, Receipt, Serial, Update, Updates, Wanted},
+};
+use crate::{clock::millis, model::RoomId, registry::limits::SNAPSHOT_BYTES_MAX, room::SnapshotId};
+
+/// The memory that a copy takes beside its content, about.
+const OVERHEAD_BYTES: usize = 256;
+/// The most snapshots that a copy may name.
+const FOLLOWS_MAX: usize = 4;
+
+/// The number of one stream from an owner.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Source(u64);
+
+#[derive(Debug)]
+pub(super) struct Store {
+    copies: BTreeMap<RoomId, Kept>,
+    bytes: usize,
+    bytes_max: usize,
+    sources: u64,
+}
+
+#[derive(Debug)]
+struct Kept {
+    source: Source,
+    serial: Serial,
+    follows: Vec<SnapshotId>,
+    content: Bytes,
+    /// Since when it gets no more updates.
+    released_at: Option<Instant>,
+}
+
+impl Store {
+    pub(super) fn new(bytes_max: usize) -> Self {
+        Self { copies: BTreeMap::new(), bytes: 0, bytes_max, sources: 0 }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn new_source(&mut self) -> Source {
+        self.sources += 1;
+        Source(self.sources)
+    }
+
+    pub(super) fn apply(&mut self, source: Source, updates: Updates, now: Instant) -> Receipt {
+        let mut refused = Vec::new();
+        for (room_id, update) in updates {
+            let own = self.copies.get_mut(&room_id).filter(|kept| kept.source == source);
+            match (update, own) {
+                (Update::Put { serial, follows, is_first, delta }, own) => {
+                    let old = if is_first { Some(Bytes::new()) } else { own.map(|kept| kept.content.clone()) };
+                    let content = old.and_then(|old| delta::apply(&old, &delta, self.space_for(&room_id)));
+                    let copy = |content| Kept { source, serial, follows, content, released_at: None };
+                    if !content.map(Bytes::from).map(copy).is_some_and(|copy| self.insert(&room_id, copy)) {
+                        refused.push(room_id);
+                    }
+                }
+                (Update::Withdraw, Some(_)) => drop(self.remove(&room_id)),
+                (Update::Release, Some(kept)) => kept.released_at = Some(now),
+                (Update::Withdraw | Update::Release, None) => {}
+            }
+        }
+        refused
+    }
+
+    /// A stream has ended.
+    pub(super) fn release_all(&mut self, source: Source, now: Instant) {
+        for kept in self.copies.values_mut().filter(|kept| kept.source == source) {
+            kept.released_at.get_or_insert(now);
+        }
+    }
+
+    /// Deletes the copies that were released this long ago.
+    pub(super) fn expire(&mut self, after: Duration, now: Instant) {
+        let expired = self.copies.extract_if(.., |_, kept| kept.released_at.is_some_and(|time| now - time >= after));
+        self.bytes -= expired.map(|(_, kept)| kept.bytes()).sum::<usize>();
+    }
+
+    /// Hands out the copies that follow these snapshots, and deletes them: a state that has killed one server must not
+    /// reach the next.
+    pub(super) fn take(&mut self, wanted: &Wanted, now: Instant) -> Vec<(Offer, Bytes)> {
+        let take = |(position, (room_id, snapshot)): (usize, &(RoomId, SnapshotId))| {
+            self.content(room_id, *snapshot)?;
+            let Kept { serial, content, released_at, .. } = self.remove(room_id)?;
+            let released_ms = released_at.map_or(0, |time| millis(now - time));
+            Some((Offer { position, serial, released_ms }, content))
+        };
+        wanted.iter().enumerate().filter_map(take).collect()
+    }
+
+    /// The copy of a room, if it follows this snapshot.
+    pub(super) fn content(&self, room_id: &RoomId, snapshot: SnapshotId) -> Option<&Bytes> {
+        self.copies.get(room_id).filter(|kept| kept.follows.contains(&snapshot)).map(|kept| &kept.content)
+    }
+
+    #[cfg(feature = "internals")]
+    pub(super) fn contents(&self) -> impl Iterator<Item = (&RoomId, &Bytes)> {
+        self.copies.iter().map(|(room_id, kept)| (room_id, &kept.content))
+    }
+
+    /// How large a room's next copy may be.
+    fn space_for(&self, room_id: &RoomId) -> usize {
+        let others = self.bytes - self.copies.get(room_id).map_or(0, Kept::bytes);
+        self.bytes_max.saturating_sub(others + OVERHEAD_BYTES).min(SNAPSHOT_BYTES_MAX)
+    }
+
+    /// A former owner that does not know of its successor yet replaces none of its copies.
+    fn insert(&mut self, room_id: &RoomId, copy: Kept) -> bool {
+        let is_outdated = self.copies.get(room_id).is_some_and(|kept| kept.serial > copy.serial);
+        if is_outdated || copy.content.is_empty() || copy.follows.len() > FOLLOWS_MAX {
+            return false;
+        }
+        self.bytes += copy.bytes();
+        self.bytes -= self.copies.insert(room_id.clone(), copy).map_or(0, |older| older.bytes());
+        true
+    }
+
+    fn remove(&mut self, room_id: &RoomId) -> Option<Kept> {
+        self.copies.remove(room_id).inspect(|kept| self.bytes -= kept.bytes())
+    }
+}
+
+impl Kept {
+    fn bytes(&self) -> usize {
+        self.content.len() + OVERHEAD_BYTES
+    }
+}

@@ -1,0 +1,166 @@
+//! Copies the room's state to its standby, and takes a copy over.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::time::Instant;
+
+use super::{
+    RoomActor,
+    guard::{HookOf, guard_call},
+};
+use crate::{
+    model::{PlayerSnapshot, RoomSnapshot},
+    registry::limits::SNAPSHOT_BYTES_MAX,
+    room::{
+        NewCopy, Player, RoomError, SaveConfig, SnapshotId, Standby,
+        core::{Ended, RoomCore},
+        services::Services,
+        standby::read_copy,
+    },
+    util::log_limit::log_limited,
+};
+
+/// A room waits this many times as long as a copy takes before the next one: copies take 1 % of a core at most.
+const PAUSE_FACTOR: u32 = 100;
+/// How long a room that goes on from a copy must run before it is copied and saved again. If that state kills every server,
+/// the next one gets the snapshot.
+const PROBATION: Duration = Duration::from_secs(1);
+
+/// The copies of a room that has a standby.
+pub(super) struct Copying {
+    standby: Arc<dyn Standby>,
+    core: Arc<RoomCore>,
+    period: Duration,
+    /// When the first hook ran since the last copy.
+    changed_at: Option<Instant>,
+    not_before: Instant,
+    /// How long the last copies took. The shortest counts: the system may have paused the thread during the others.
+    costs: [Duration; 3],
+    /// The size of the last one.
+    bytes: usize,
+    is_on_probation: bool,
+}
+
+impl Copying {
+    pub(super) fn new(services: &Services, core: &Arc<RoomCore>, config: SaveConfig) -> Option<Box<Self>> {
+        Some(Box::new(Self {
+            standby: Arc::clone(services.standby.get()?),
+            core: Arc::clone(core),
+            period: config.copy_period()?,
+            changed_at: None,
+            not_before: Instant::now(),
+            costs: [Duration::ZERO; 3],
+            bytes: 0,
+            is_on_probation: false,
+        }))
+    }
+
+    fn next_moment(&self) -> Instant {
+        self.standby.next_moment(&self.core.room_id, self.period, self.not_before.max(Instant::now()))
+    }
+
+    fn note_cost(&mut self, began: Instant) {
+        self.costs = [began.elapsed(), self.costs[0], self.costs[1]];
+        self.not_before = began + self.costs.into_iter().min().unwrap_or_default() * PAUSE_FACTOR;
+    }
+}
+
+/// Also when the room's task is aborted.
+impl Drop for Copying {
+    fn drop(&mut self) {
+        self.standby.release(&self.core.room_epoch());
+    }
+}
+
+impl RoomActor {
+    /// Whether another server keeps copies of this room.
+    pub(super) fn has_standby(&self) -> bool {
+        self.copying.as_ref().is_some_and(|copying| copying.standby.exists())
+    }
+
+    /// Whether the room goes on from a copy, and has not run for long yet.
+    pub(super) fn is_from_copy(&self) -> bool {
+        self.copying.as_ref().is_some_and(|copying| copying.is_on_probation)
+    }
+
+    /// A hook runs, which may change the state.
+    pub(super) fn copy_soon(&mut self) {
+        let Some(copying) = self.copying.as_mut().filter(|copying| copying.changed_at.is_none()) else { return };
+        if copying.is_on_probation || copying.standby.exists() {
+            copying.changed_at = Some(Instant::now());
+            self.timers.copy = Some(copying.next_moment());
+        }
+    }
+
+    /// A copy is due.
+    pub(super) async fn copy(&mut self) {
+        let Some(copying) = &mut self.copying else { return };
+        // Nothing of a state may leave the room while its save is not done.
+        if self.context.saves.is_holding() {
+            return self.timers.copy = Some(copying.next_moment());
+        }
+        self.timers.copy = None;
+        if std::mem::take(&mut copying.is_on_probation) {
+            self.timers.save_soon();
+        }
+        let follows = self.context.saves.possibly_stored().to_vec();
+        let Some(changed_at) = copying.changed_at.take().filter(|_| !follows.is_empty()) else { return };
+        let (began, mut content) = (Instant::now(), Vec::with_capacity(copying.bytes + copying.bytes / 8));
+        let written = guard_call(HookOf(self.handle.room_type(), "save"), || -> Result<(), RoomError> {
+            let players: Vec<PlayerSnapshot> = copying.core.players().iter().map(Player::snapshot).collect();
+            content.push(b'[');
+            self.room.write_copy(&self.context, &mut content)?;
+            content.push(b',');
+            serde_json::to_writer(&mut content, &players)?;
+            content.extend_from_slice(if copying.core.was_joined() { b",true]" } else { b",false]" });
+            Ok(())
+        });
+        copying.bytes = content.len();
+        copying.note_cost(began);
+        match written {
+            Ok(Ok(())) if content.len() <= SNAPSHOT_BYTES_MAX => {
+                let copy = NewCopy { follows, content: content.into(), changed_at };
+                if copying.standby.put(&copying.core.room_epoch(), copy) {
+                    self.context.saves.copied();
+                }
+            }
+            // The next snapshot fails as well, and tells the game why.
+            Ok(_) => {}
+            Err(panic) => self.check(Err(panic)).await,
+        }
+    }
+
+    /// The copy is of no use any more, or must not be used.
+    pub(super) fn withdraw_copy(&self) {
+        if let Some(copying) = &self.copying {
+            copying.standby.withdraw(&copying.core.room_epoch());
+        }
+    }
+
+    /// Only a room that this server has lost leaves its copy to the next owner.
+    pub(super) fn end_copying(&mut self, ended: &Ended) {
+        if !matches!(ended, Ended::Lost(_)) {
+            self.withdraw_copy();
+        }
+        self.copying = None;
+    }
+
+    /// Replaces the snapshot's content by a newer copy, if a standby has one.
+    pub(super) async fn take_copy(&mut self, snapshot: &mut RoomSnapshot) {
+        let Some(copying) = &mut self.copying else { return };
+        let Some(content) = copying.standby.fetch(&snapshot.room_id, SnapshotId::of(snapshot)).await else { return };
+        if let Err(error) = read_copy(&content, snapshot) {
+            return log_limited!(warn, room = %snapshot.room_id, %error, "a room's copy cannot be read: it goes on from its snapshot");
+        }
+        metrics::counter!("roomraft_rooms_restored_from_copy_total").increment(1);
+        copying.is_on_probation = true;
+    }
+
+    /// The room is live.
+    pub(super) fn begin_probation(&mut self) {
+        if let Some(copying) = self.copying.as_mut().filter(|copying| copying.is_on_probation) {
+            copying.not_before = Instant::now() + PROBATION;
+            self.copy_soon();
+        }
+    }
+}

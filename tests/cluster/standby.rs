@@ -1,0 +1,33 @@
+//! `kill -9` of a room's server, with default settings: the room goes on from its standby's copy.
+
+use crate::support::{
+    process::Cluster,
+    standby::{ARENA, a_kill_loses_no_copied_move, a_kill_spares_a_new_room},
+};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_room_goes_on_from_its_last_move_when_the_leader_is_killed() {
+    let mut cluster = Cluster::started(3, &ARENA).await;
+    let leader = cluster.leader().await;
+    a_kill_loses_no_copied_move(&mut cluster, leader, (leader + 1) % 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_room_outlives_its_server_from_its_first_moment() {
+    let mut cluster = Cluster::started(3, &ARENA).await;
+    let follower = cluster.follower().await;
+    a_kill_spares_a_new_room(&mut cluster, follower, (follower + 1) % 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the program of the last release"]
+async fn copies_work_beside_a_node_of_the_last_release() {
+    let last = std::env::var_os("ROOMRAFT_LAST_RELEASE").expect("ROOMRAFT_LAST_RELEASE=$(tests/last_release)");
+    let mut cluster = Cluster::new(3, &ARENA);
+    // It relays the player, and takes no room over: it would know nothing of the copy.
+    let mut older = cluster.nodes.remove(2).with(&["--enable-failover", "false"]);
+    older.program = Some(last.into());
+    cluster.nodes.push(older);
+    cluster.start().await;
+    a_kill_loses_no_copied_move(&mut cluster, 0, 2).await;
+}

@@ -1,0 +1,236 @@
+//! Rooms that go on from their standby's copy. Two servers share the memory backend, and are partners over loopback.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use roomraft::{
+    adapter::Consistency,
+    game::hosted,
+    model::{NewServer, NodeId, RoomSnapshot},
+    partners::{Attribute, Partners},
+    prelude::*,
+    quic::{Endpoint, Identity},
+    room::{Connection, JoinRequest, JoinTarget},
+};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, sleep},
+};
+
+use crate::flaky::Flaky;
+
+/// A score at which the room cannot be restored.
+const CURSED: u64 = 13;
+
+/// Is saved only when it starts, after a join and on request.
+#[derive(Default, Serialize, Deserialize)]
+struct Board<const COPY_RATE: u32> {
+    score: u64,
+}
+
+impl<const COPY_RATE: u32> Room for Board<COPY_RATE> {
+    type Input = ();
+    const SAVING: SaveConfig = SaveConfig::new().copy_rate(COPY_RATE).snapshot_interval(Duration::from_hours(10_000));
+
+    fn on_remote_message(&mut self, ctx: &mut RoomContext, what: &str, score: Value) {
+        assert_ne!(what, "panic");
+        self.score = score.as_u64().expect("a score");
+        if what == "save" {
+            ctx.save();
+        }
+    }
+
+    fn on_restore(&mut self, _: &mut RoomContext) -> Result<(), RoomError> {
+        if self.score == CURSED { Err("cursed".into()) } else { Ok(()) }
+    }
+}
+
+struct Server {
+    manager: DistributedRoomManager,
+    partners: Partners,
+    backend: Arc<Flaky>,
+}
+
+impl Server {
+    async fn start(name: &str, backend: &Arc<MemoryAdapter>) -> Self {
+        let server_id = ServerId::new(name).expect("a name");
+        let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests").expect("a secret"));
+        let identity = Identity::new(NodeId(rand::random()), server_id.clone(), None);
+        let endpoint = Endpoint::bind(([127, 0, 0, 1], 0).into(), identity, &security).expect("a free port");
+        let metadata = Attribute::publish(&endpoint.local_addr().expect("bound").to_string(), None, &Metadata::EMPTY);
+        // The types' own interval replaces this one.
+        let snapshot_interval = Duration::from_millis(1);
+        let options = ManagerOptions { server_id, metadata, snapshot_interval, ..ManagerOptions::default() };
+        let backend = Arc::new(Flaky::new(Arc::clone(backend) as _));
+        let manager = DistributedRoomManager::new(Arc::clone(&backend) as _, options);
+        manager.define("copied", RoomConfig::new(), hosted::<Board<100>>).expect("a type");
+        manager.define("uncopied", RoomConfig::new(), hosted::<Board<0>>).expect("a type");
+        let partners = Partners::start(endpoint.clone(), manager.clone()).expect("an attribute");
+        endpoint.serve(Arc::new(partners.clone()));
+        manager.start().await.expect("a start");
+        Self { manager, partners, backend }
+    }
+}
+
+struct Pair {
+    backend: Arc<MemoryAdapter>,
+    owner: Server,
+    standby: Server,
+}
+
+impl Pair {
+    async fn start() -> Self {
+        let backend = Arc::new(MemoryAdapter::default());
+        let (owner, standby) = (Server::start("owner", &backend).await, Server::start("standby", &backend).await);
+        until(async || !owner.partners.chosen().borrow().is_empty()).await;
+        Self { backend, owner, standby }
+    }
+
+    async fn create(&self, room_type: &str) -> RoomId {
+        let room = self.owner.manager.create(&room_type.parse().expect("a name"), Value::Null).await;
+        room.expect("a room").id().clone()
+    }
+
+    /// A room whose early snapshot is written, so that no other follows by itself.
+    async fn settled(&self, room_type: &str) -> RoomId {
+        let room = self.create(room_type).await;
+        self.tell(&room, "set", 1).await;
+        until(async || self.stored(&room).await.is_some_and(|stored| stored.state["state"]["score"] == 1)).await;
+        room
+    }
+
+    async fn tell(&self, room: &RoomId, what: &str, score: u64) {
+        self.owner.manager.send_to_remote_room(room, what, json!(score), None).await.expect("sent");
+    }
+
+    async fn stored(&self, room: &RoomId) -> Option<RoomSnapshot> {
+        self.backend.load_snapshot(room).await.expect("a read")
+    }
+
+    fn copied(&self, room: &RoomId) -> Option<u64> {
+        let (_, copy) = self.standby.partners.copied_states().into_iter().find(|(id, _)| id == room)?;
+        copy["state"]["score"].as_u64()
+    }
+
+    async fn set_and_copy(&self, room: &RoomId, score: u64) {
+        self.tell(room, "set", score).await;
+        until(async || self.copied(room) == Some(score)).await;
+    }
+
+    /// The owner does nothing more, and its registration ends.
+    async fn kill_owner(&self) {
+        self.owner.partners.close();
+        self.owner.backend.unavailable.store(true, Ordering::SeqCst);
+        let restarted = NewServer::new(self.owner.manager.options().server_id.clone(), "owner", 1);
+        self.backend.register_server(restarted).await.expect("a registration");
+    }
+
+    /// The room as it runs on the standby's server.
+    async fn taken_over(&self, room: &RoomId) -> RoomSnapshot {
+        until(async || self.standby.manager.save_snapshot(room).await.is_ok()).await;
+        self.stored(room).await.expect("a snapshot")
+    }
+
+    async fn score_after_takeover(&self, room: &RoomId) -> Value {
+        self.taken_over(room).await.state["state"]["score"].clone()
+    }
+}
+
+async fn until(mut holds: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while !holds().await {
+        assert!(Instant::now() < deadline, "it did not come true");
+        sleep(Duration::from_millis(5)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_new_room_goes_on_with_its_state_and_its_players() {
+    let pair = Pair::start().await;
+    let room = pair.create("copied").await;
+    assert!(pair.stored(&room).await.is_some(), "the registry keeps an orphan only with a snapshot");
+    pair.owner.backend.save_gate.set(Semaphore::new(0)).expect("the first gate");
+    let (connection, _inbox) = Connection::new(64);
+    let request = JoinRequest::new(JoinTarget::Room(room.clone()), "ada".parse().expect("an id"), connection);
+    pair.owner.manager.join(request).await.expect("a seat");
+    pair.set_and_copy(&room, 7).await;
+    pair.kill_owner().await;
+    let restored = pair.taken_over(&room).await;
+    assert_eq!((&restored.state["state"]["score"], restored.players[0].id.as_str()), (&json!(7), "ada"));
+}
+
+#[tokio::test]
+async fn a_type_without_copies_goes_back_to_its_snapshot() {
+    let pair = Pair::start().await;
+    let (uncopied, copied) = tokio::join!(pair.settled("uncopied"), pair.settled("copied"));
+    pair.tell(&uncopied, "set", 7).await;
+    pair.set_and_copy(&copied, 6).await;
+    pair.set_and_copy(&copied, 7).await;
+    pair.kill_owner().await;
+    assert_eq!([pair.score_after_takeover(&uncopied).await, pair.score_after_takeover(&copied).await], [1, 7]);
+}
+
+#[tokio::test]
+async fn a_requested_save_beats_an_older_copy_even_if_the_registry_had_that_state_already() {
+    let pair = Pair::start().await;
+    let room = pair.settled("copied").await;
+    let version = pair.stored(&room).await.expect("a snapshot").version;
+    pair.set_and_copy(&room, 7).await;
+    pair.owner.partners.close();
+    pair.tell(&room, "save", 1).await;
+    until(async || pair.stored(&room).await.is_some_and(|stored| stored.version > version)).await;
+    assert_eq!(pair.copied(&room), Some(7));
+    pair.kill_owner().await;
+    assert_eq!(pair.score_after_takeover(&room).await, 1);
+}
+
+#[tokio::test]
+async fn nothing_is_copied_while_a_requested_save_holds_the_output_back() {
+    let pair = Pair::start().await;
+    let (room, other) = tokio::join!(pair.settled("copied"), pair.settled("copied"));
+    pair.set_and_copy(&room, 2).await;
+    pair.owner.backend.save_gate.set(Semaphore::new(0)).expect("the first gate");
+    pair.tell(&room, "save", 3).await;
+    pair.tell(&room, "set", 4).await;
+    pair.set_and_copy(&other, 5).await;
+    pair.set_and_copy(&other, 6).await;
+    assert_eq!(pair.copied(&room), Some(2));
+    pair.owner.backend.save_gate.get().expect("the gate").add_permits(1);
+    until(async || pair.copied(&room) == Some(4)).await;
+}
+
+#[tokio::test]
+async fn what_a_panic_has_rolled_back_does_not_return_from_a_copy_that_was_not_withdrawn() {
+    let pair = Pair::start().await;
+    let room = pair.settled("copied").await;
+    pair.set_and_copy(&room, 7).await;
+    pair.owner.partners.close();
+    let running = pair.owner.manager.room(&room).expect("it runs");
+    pair.tell(&room, "panic", 0).await;
+    running.wait_until_ended().await;
+    assert_eq!(pair.copied(&room), Some(7));
+    pair.kill_owner().await;
+    assert_eq!(pair.score_after_takeover(&room).await, 1);
+}
+
+#[tokio::test]
+async fn a_room_whose_copy_cannot_be_restored_goes_on_from_its_snapshot_on_the_same_server() {
+    let pair = Pair::start().await;
+    let room = pair.settled("copied").await;
+    pair.set_and_copy(&room, CURSED).await;
+    pair.kill_owner().await;
+    assert_eq!(pair.score_after_takeover(&room).await, 1);
+    let record = pair.backend.room(&room, Consistency::Linearizable).await.expect("a read");
+    assert_eq!(record.expect("a room").failure, None);
+}
+
+#[tokio::test]
+async fn the_copy_of_a_room_that_ends_is_deleted() {
+    let pair = Pair::start().await;
+    let room = pair.settled("copied").await;
+    pair.set_and_copy(&room, 7).await;
+    pair.owner.manager.stop(false).await.expect("a stop");
+    until(async || pair.copied(&room).is_none()).await;
+}

@@ -1,0 +1,56 @@
+//! Standbys in runs with random faults: which nodes have none, faults that lose copies, and which copies must be found.
+
+use rand::{Rng, rngs::StdRng};
+
+use crate::{
+    cluster::Cluster,
+    plan::{Fault, Kind},
+};
+
+/// How long after the end of a fault the servers have registered again and their partners are connected.
+const RECOVERED_MS: u64 = 5_000;
+
+/// In some runs, has some nodes act like the last release.
+pub(crate) fn choose_older(cluster: &Cluster, dice: &mut StdRng) {
+    let share = if dice.random_bool(0.25) { 0.4 } else { 0.0 };
+    let older = (0..cluster.nodes.len()).filter(|_| dice.random_bool(share));
+    cluster.world.rules(|rules| rules.timelines.older.extend(older));
+}
+
+/// Further faults: cuts between partners around some of the `others`, and a kill after all have ended.
+pub(crate) fn draw(dice: &mut StdRng, others: &[Fault], nodes: usize) -> Vec<Fault> {
+    let (mut faults, share) = (Vec::new(), if dice.random_bool(0.5) { 0.5 } else { 0.0 });
+    for other in others {
+        let from_ms = other.from_ms.saturating_sub(dice.random_range(0..2_000)).max(1);
+        let (to_ms, node) = (other.from_ms + dice.random_range(1..3_000), dice.random_range(0..nodes));
+        if dice.random_bool(share) {
+            faults.push(Fault { from_ms, to_ms, kind: Kind::NoPartners { node } });
+        }
+    }
+    let calm_ms = others.iter().chain(&faults).map(|fault| fault.to_ms).max().unwrap_or_default();
+    let from_ms = calm_ms + RECOVERED_MS + dice.random_range(1..500);
+    let kind = Kind::Crash { node: dice.random_range(0..nodes), power: dice.random_bool(0.5) };
+    faults.push(Fault { from_ms, to_ms: from_ms + dice.random_range(30..2_000), kind });
+    faults
+}
+
+/// Tells the rules what the standbys have, if the fault that begins now is a kill and the only one.
+pub(crate) fn before_fault(cluster: &Cluster, fault: &Fault, all: &[(usize, Fault)]) {
+    let is_recent = |other: &Fault| (other.from_ms..=other.to_ms + RECOVERED_MS).contains(&fault.from_ms);
+    let is_alone = all.iter().filter(|(_, other)| is_recent(other)).count() == 1;
+    let mut copies = Vec::new();
+    if let Kind::Crash { node, .. } = fault.kind
+        && let Some(owner) = cluster.nodes[node].server().filter(|_| is_alone)
+    {
+        let others = cluster.nodes.iter().filter(|other| other.number != node);
+        let standbys = others.filter_map(|other| other.server()?.partners.as_ref());
+        copies.extend(standbys.flat_map(roomraft::partners::Partners::copied_states));
+        copies.retain(|(room_id, _)| owner.manager.room(room_id).is_some());
+    }
+    cluster.world.rules(|rules| {
+        rules.timelines.expect_no_copies();
+        for (room_id, state) in copies {
+            rules.timelines.expect_copy(room_id.as_str(), state["moment"].as_u64().unwrap_or_default());
+        }
+    });
+}

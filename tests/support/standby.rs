@@ -1,0 +1,75 @@
+//! Kills the server of a room of the type `arena`, a relay, and checks that its standby has saved the play.
+
+use serde_json::{Value, json};
+
+use super::{
+    player::Player,
+    process::{Cluster, Node},
+    wait::until,
+};
+
+/// The arguments for such nodes. Copies and snapshots keep their defaults.
+pub const ARENA: [&str; 4] = ["--room", "arena=relay,max_players=4", "--redirect", "never"];
+/// The size of the last move, by which it shows in a standby's memory.
+const LAST_MOVE_BYTES: usize = 20_000;
+
+/// Plays in a room on one node through the gateway of another, and kills the first once a standby has the last move.
+pub async fn a_kill_loses_no_copied_move(cluster: &mut Cluster, owner: usize, gateway: usize) {
+    let (mut player, room_id) = Box::pin(seated(cluster, owner, gateway)).await;
+    // The snapshot after a join is over then, and the next one is up to 30 s away.
+    set(&mut player, "move", &json!(0)).await;
+    until("a snapshot with the player", async || {
+        cluster.nodes[owner].snapshot_version(&room_id).await?.checked_sub(2).ok_or("only the first".to_owned())
+    })
+    .await;
+    for number in 1..=20 {
+        set(&mut player, "move", &json!(number)).await;
+    }
+    let last = json!("x".repeat(LAST_MOVE_BYTES));
+    set(&mut player, "last", &last).await;
+    until("the last move on a standby", async || {
+        let mut kept = Vec::new();
+        for node in &cluster.nodes {
+            kept.push(standby_bytes(node).await?);
+        }
+        if kept.iter().any(|bytes| *bytes > LAST_MOVE_BYTES) { Ok(()) } else { Err(format!("{kept:?}")) }
+    })
+    .await;
+    cluster.nodes[owner].kill();
+    let restored = player.heard("$state").await.expect("the room's state from its next server");
+    assert_eq!((&restored["move"], restored["last"] == last), (&json!(20), true));
+}
+
+/// Kills the server of a room as soon as its players are in.
+pub async fn a_kill_spares_a_new_room(cluster: &mut Cluster, owner: usize, gateway: usize) {
+    let (mut player, _) = Box::pin(seated(cluster, owner, gateway)).await;
+    cluster.nodes[owner].kill();
+    player.heard("$state").await.expect("the room's state from its next server");
+    set(&mut player, "move", &json!(1)).await;
+}
+
+async fn seated(cluster: &Cluster, owner: usize, gateway: usize) -> (Player, String) {
+    // New rooms are placed by load, so a node gets one soon.
+    let (creator, place) = until("a room on that node", async || {
+        let creator = Player::connect(&cluster.nodes[owner].gateway).await.expect("a connection");
+        let joined = creator.join_with(json!({ "roomType": "arena", "private": true })).await.expect("a room");
+        if cluster.nodes[owner].runs(&joined.1.room_id).await? { Ok(joined) } else { Err("elsewhere".to_owned()) }
+    })
+    .await;
+    let player = Player::connect(&cluster.nodes[gateway].gateway).await.expect("a connection");
+    let (mut player, _) = player.join_with(json!({ "roomId": place.room_id })).await.expect("a seat");
+    player.heard("$state").await.expect("the first state");
+    tokio::spawn(creator.undisturbed());
+    (player, place.room_id)
+}
+
+async fn set(player: &mut Player, key: &str, value: &Value) {
+    player.say("$set", json!({ "key": key, "value": value })).await.expect("a connection");
+    while player.heard("$state").await.expect("an acknowledged write")[key] != *value {}
+}
+
+async fn standby_bytes(node: &Node) -> Result<usize, String> {
+    let metrics = node.http("/metrics").await?;
+    let mut lines = metrics.as_str().unwrap_or_default().lines();
+    Ok(lines.find_map(|line| line.strip_prefix("roomraft_standby_bytes ")?.parse().ok()).unwrap_or(0))
+}
