@@ -54,7 +54,7 @@ impl Caller {
             return;
         }
         match call {
-            Call::Join { id, mut input } => {
+            Call::Join { id, mut input, .. } => {
                 if let (Some(typed), None) = (&input.room_id, input.reservation) {
                     match self.shared.manager.resolve_code(typed).await {
                         Ok(room_id) => input.room_id = Some(room_id),
@@ -63,7 +63,7 @@ impl Caller {
                 }
                 self.join(id, *input).await;
             }
-            Call::Reconnect { id, input } => self.reconnect(id, input).await,
+            Call::Reconnect { id, input, .. } => self.reconnect(id, input).await,
             Call::Leave { id } => self.leave_room(id).await,
             Call::List { id, input } => match list(&self.shared.manager, input).await {
                 Ok(page) => self.respond(id, &page),

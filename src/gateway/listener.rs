@@ -12,11 +12,12 @@ use tokio::{
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{
-    Authenticator, DuplicateJoinPolicy, GatewayConfig, Hooks,
+    Authenticator, DuplicateJoinPolicy, GatewayConfig, Hooks, RedirectPolicy,
     accept::accept_all,
     address_limit::AddressLimit,
     certificate::Certificate,
     descriptors::connections_within_limit,
+    other_servers::OtherServers,
     room_quota::RoomQuota,
     shared::{ENDINGS_MAX, Shared},
 };
@@ -113,6 +114,11 @@ impl BoundGateway {
         let address_limit = Arc::new(AddressLimit::new(config.connections_per_address));
         let (open, tasks, bound_here) = (Mutex::default(), TaskTracker::new(), TaskTracker::new());
         let endings = Semaphore::new(ENDINGS_MAX);
+        let (stopping, other_servers) = (CancellationToken::new(), OtherServers::default());
+        // Without redirects, one address serves the whole cluster.
+        if config.redirect != RedirectPolicy::Never {
+            tokio::spawn(stopping.clone().run_until_cancelled_owned(other_servers.clone().follow(manager.clone())));
+        }
         let shared = Arc::new(Shared {
             manager,
             config,
@@ -126,10 +132,10 @@ impl BoundGateway {
             endings,
             bound_here,
             relay,
+            other_servers,
             messages: counter!("roomraft_gateway_messages_total"),
             routes,
         });
-        let stopping = CancellationToken::new();
         tokio::spawn(accept_all(listener, certificate, Arc::clone(&shared), stopping.clone()));
         Gateway { shared, stopping, address }
     }

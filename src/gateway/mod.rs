@@ -37,6 +37,7 @@ mod joining;
 mod listener;
 mod listing;
 mod login_key;
+mod other_servers;
 mod packet_rate;
 mod packets;
 mod proxy_header;
@@ -57,6 +58,7 @@ pub use address::AddressRange;
 pub use auth::{AuthError, AuthRequest, Authenticator, NoLogin, User};
 pub use config::{DuplicateJoinPolicy, GatewayConfig, GatewayTls, RedirectPolicy};
 pub use listener::{BoundGateway, Gateway, GatewayError};
+pub(crate) use other_servers::publish_as_public;
 pub use shared::{ConnectionInfo, Hooks};
 pub use signed_tokens::{InvalidKey, SignedTokens};
 #[cfg(feature = "cli")]

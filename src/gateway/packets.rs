@@ -8,7 +8,7 @@ use crate::{
     model::{PlayerId, Preferences},
     protocol::{
         AuthenticateInput, CallId, ErrorCode, GetRoomInfoInput, JoinRoomInput, ListRoomsInput, Packet, PacketError,
-        ReconnectRoomInput, RoomMessage, call, call_id, is_message, lenient, message, settle_names,
+        ReconnectRoomInput, RoomMessage, WANTS_ADDRESSES, call, call_id, is_message, lenient, message, settle_names,
     },
 };
 
@@ -28,8 +28,8 @@ pub(super) enum Action {
 /// A player's call, or its message to its room.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Call {
-    Join { id: CallId, input: Box<JoinRoomInput> },
-    Reconnect { id: CallId, input: ReconnectRoomInput },
+    Join { id: CallId, input: Box<JoinRoomInput>, wants_addresses: bool },
+    Reconnect { id: CallId, input: ReconnectRoomInput, wants_addresses: bool },
     Leave { id: CallId },
     List { id: CallId, input: ListRoomsInput },
     Info { id: CallId, input: GetRoomInfoInput },
@@ -91,6 +91,8 @@ impl Sorter {
 }
 
 fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
+    let fields = input.as_object_mut().filter(|_| matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM));
+    let wants_addresses = fields.and_then(|fields| fields.remove(WANTS_ADDRESSES)) == Some(Value::Bool(true));
     let id = CallId { id, unknown_fields: settle_names(name, &mut input) };
     Ok(match name {
         call::JOIN_ROOM => {
@@ -100,9 +102,9 @@ fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
             if input.room_id.is_none() && input.room_type.is_none() {
                 return Err(id.error(ErrorCode::InvalidRequest, "JoinRoom needs a roomType or a roomId"));
             }
-            Call::Join { id, input: Box::new(input) }
+            Call::Join { id, input: Box::new(input), wants_addresses }
         }
-        call::RECONNECT_ROOM => Call::Reconnect { input: parse(&id, &mut input)?, id },
+        call::RECONNECT_ROOM => Call::Reconnect { input: parse(&id, &mut input)?, id, wants_addresses },
         call::LEAVE_ROOM => Call::Leave { id },
         call::LIST_ROOMS => Call::List { input: parse(&id, &mut input)?, id },
         call::GET_ROOM_INFO => Call::Info { input: parse(&id, &mut input)?, id },

@@ -151,6 +151,7 @@ impl Reader {
             }
             Action::Call(call) => {
                 self.announce_limits(&call);
+                self.announce_addresses(&call);
                 let values = shape.map_or(0, |shape| shape.values);
                 let cost = (bytes.len() + values * VALUE_BYTES).min(WAITING_BYTES_MAX);
                 // The call may have to wait, its text need not.
@@ -159,6 +160,16 @@ impl Reader {
             }
         }
         None
+    }
+
+    fn announce_addresses(&self, call: &Call) {
+        if let Call::Join { wants_addresses: true, .. } | Call::Reconnect { wants_addresses: true, .. } = call {
+            let addresses = self.shared.other_servers.sample();
+            if !addresses.is_empty() {
+                let data = json!({ "addresses": addresses });
+                send(&self.connection, &Packet::Message { name: message::ADDRESSES.to_owned(), data });
+            }
+        }
     }
 
     /// Lets a client avoid oversize messages, which end its connection. A minimal client takes the first packet for the

@@ -12,6 +12,7 @@ use super::{
     address_limit::AddressLimit,
     auth::{AuthError, Authenticator},
     config::GatewayConfig,
+    other_servers::OtherServers,
     room_quota::RoomQuota,
 };
 use crate::{
@@ -86,6 +87,7 @@ pub(super) struct Shared {
     pub(super) bound_here: TaskTracker,
     /// The way to rooms of other servers; `None`: players are redirected there.
     pub(super) relay: Option<Relay>,
+    pub(super) other_servers: OtherServers,
     /// Counts what players send.
     pub(super) messages: Counter,
     /// The game's own, for requests that are none of players.

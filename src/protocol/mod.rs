@@ -44,6 +44,10 @@ pub const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 #[cfg(feature = "client")]
 pub(crate) const READ_BYTES: usize = 8 * 1024;
 
+/// The field of `JoinRoom` and `ReconnectRoom` that asks for `$addresses`. Their input types cannot get another field.
+#[cfg(any(feature = "gateway", feature = "client"))]
+pub(crate) const WANTS_ADDRESSES: &str = "addresses";
+
 /// The names of messages.
 pub mod message {
     /// A message from a player to its room, or from the room to a player.
@@ -56,6 +60,13 @@ pub mod message {
     /// Announces the server's message size limit: `{messageBytes}`.
     #[cfg(any(feature = "gateway", feature = "client"))]
     pub(crate) const LIMITS: &str = "$limits";
+    /// Announces the public addresses of a few other servers: `{addresses}`.
+    #[cfg(any(feature = "gateway", feature = "client"))]
+    pub(crate) const ADDRESSES: &str = "$addresses";
+    /// Tells a player who is back that its room continues from a copy or snapshot: `{epoch}`.
+    pub(crate) const RESTORED: &str = "$restored";
+    /// Tells a player that its room stops with everything saved, so that the next `$restored` undoes nothing.
+    pub(crate) const SAVED: &str = "$saved";
     /// Tells a player which of its messages its room may or may not have handled, since the room's server was lost:
     /// `{messages: [{type, data}]}`. Nobody sends them again.
     pub const UNCERTAIN: &str = "$uncertain";

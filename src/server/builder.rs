@@ -173,6 +173,8 @@ impl ServerBuilder {
         let relay = self.relay.map(|relay| Relay::bind(&relay, &options.server_id, is_public)).transpose()?;
         if let Some(relay) = &relay {
             options.metadata = relay.publish(&options.metadata);
+        } else if is_public {
+            options.metadata = crate::gateway::publish_as_public(&options.metadata);
         }
         if self.fast_failover && relay.is_none() {
             tracing::warn!("fast failover has no effect without `ServerBuilder::relay`: failover waits for the lease");

@@ -12,6 +12,7 @@ mod handshakes;
 mod joining;
 mod limits;
 mod named_limits;
+mod other_servers;
 mod parting;
 mod proxies;
 mod raw;

@@ -103,6 +103,9 @@ impl RoomActor {
                 // Nobody could join a locked one.
                 self.keep_while_empty(keeps_empty && !was_joined && !self.core().is_locked());
                 self.expect_players(&snapshot, has_failed);
+                if self.transfer.former_owner.is_none() {
+                    self.note_rollback();
+                }
                 let hook = self.room.restore(&mut self.context, snapshot.state);
                 let outcome = guard_for(HookOf(self.handle.room_type(), "restore"), BEGIN_LIMIT, hook).await;
                 self.check_started(outcome).await

@@ -157,6 +157,7 @@ impl RoomActor {
                 Ok(_) => {
                     let steps = self.context.saves.release_all();
                     self.perform(steps).await;
+                    self.tell_of_last_save();
                     return Ok(());
                 }
                 Err(RoomError::NothingToSave) if !self.context.saves.is_holding() => return Ok(()),

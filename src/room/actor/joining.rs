@@ -72,6 +72,7 @@ impl RoomActor {
             (Ok(_), Some(player)) => self.resume(player, entry).await,
             // It joined after the last snapshot, so the restored room does not know it: it joins again on its seat.
             (Ok(grant), None) if !was_here => {
+                self.include_in_rollback(entry.seat_id);
                 self.join(PlayerJoin { player_id: grant.seat.player_id, data: Value::Null, entry }).await;
             }
             (Ok(_), None) => {
@@ -163,6 +164,7 @@ impl RoomActor {
         if let Some(response) = (entry.respond)(&joined) {
             entry.connection.send(response);
         }
+        self.tell_player_of_rollback(entry.seat_id, &entry.connection);
         let _ = entry.reply.send(Ok(joined));
     }
 

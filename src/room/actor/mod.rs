@@ -26,6 +26,7 @@ mod move_in;
 mod move_out;
 mod patches;
 mod record;
+mod rollback;
 mod room_messages;
 mod saving;
 mod spectators;
@@ -105,6 +106,8 @@ struct AbsentPlayers {
     away: BTreeMap<SeatId, Instant>,
     /// Those that are reconnecting, while the registry checks their tokens.
     returning: BTreeSet<SeatId>,
+    /// Set if they come back to an earlier state than they have seen.
+    rollback: Option<rollback::Rollback>,
 }
 
 impl AbsentPlayers {

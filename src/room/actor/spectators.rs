@@ -30,6 +30,7 @@ impl RoomActor {
         if let Some(response) = respond(&joined) {
             connection.send(response);
         }
+        self.tell_watcher_of_rollback(&connection);
         let _ = reply.send(Ok(joined));
         self.watch_connection(&watcher, connection);
     }

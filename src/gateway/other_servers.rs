@@ -1,0 +1,154 @@
+//! The public addresses of other servers. Clients get a few of them, so that one address is enough to survive its server.
+//!
+//! The list is read only when a server comes or goes, so a join costs the same in a fleet of any size.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use rand::seq::IndexedRandom;
+use tokio::time::{Instant, sleep_until};
+
+use crate::{
+    adapter::{EventItem, Freshness, server_list},
+    model::{EventKind, Metadata, Place, ServerId, ServerRegistration, ServerStatus},
+    relay::RelayHost,
+    room::DistributedRoomManager,
+};
+
+/// The attribute of a server without a relay whose operator has set its public address. A relay says that itself.
+const PUBLIC: &str = "publicAddress";
+/// How many addresses a client gets.
+const ANNOUNCED_MAX: usize = 3;
+/// The shortest time between two reads of the list, for each server in it.
+const PAUSE_PER_SERVER: Duration = Duration::from_millis(5);
+/// The time after a failed read.
+const RETRY: Duration = Duration::from_millis(500);
+
+/// Adds to the attributes of a server without a relay that its address is public.
+pub(crate) fn publish_as_public(metadata: &Metadata) -> Metadata {
+    metadata.entries().clone().into_iter().chain([(PUBLIC.to_owned(), true.into())]).collect()
+}
+
+/// The other servers that are online and have a public address. Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub(super) struct OtherServers(Arc<Mutex<Addresses>>);
+
+#[derive(Debug, Default)]
+struct Addresses {
+    /// In this server's region.
+    near: Vec<(ServerId, String)>,
+    far: Vec<(ServerId, String)>,
+}
+
+impl OtherServers {
+    /// A few addresses by chance, so that the players of a dead server spread over the others.
+    pub(super) fn sample(&self) -> Vec<String> {
+        self.0.lock().sample()
+    }
+
+    /// Keeps the list current, for ever.
+    pub(super) async fn follow(self, manager: DistributedRoomManager) {
+        let mut events = manager.server_events();
+        let (mut is_outdated, mut next_read) = (true, Instant::now());
+        loop {
+            tokio::select! {
+                item = events.recv() => {
+                    is_outdated = true;
+                    if let Ok(EventItem::Event(event)) = item && event.kind != EventKind::ServerOnline {
+                        self.0.lock().remove(event.server_id.as_ref());
+                    }
+                }
+                () = sleep_until(next_read), if is_outdated => {
+                    let pause = self.read(&manager).await;
+                    (is_outdated, next_read) = (pause.is_none(), Instant::now() + pause.unwrap_or(RETRY));
+                }
+            }
+        }
+    }
+
+    /// Returns the time until the next read; `None` if this one has failed.
+    async fn read(&self, manager: &DistributedRoomManager) -> Option<Duration> {
+        let servers = server_list(manager.adapter().as_ref(), Freshness::Current).await.ok()?;
+        *self.0.lock() = Addresses::of(&servers, &manager.options().server_id);
+        Some(PAUSE_PER_SERVER * u32::try_from(servers.len()).ok()?)
+    }
+}
+
+impl Addresses {
+    fn of(servers: &[ServerRegistration], own_id: &ServerId) -> Self {
+        let own = servers.iter().find(|server| server.server_id == *own_id);
+        let region = own.and_then(|own| Place::of(&own.metadata).region);
+        // Servers that share an address are behind one load balancer.
+        let mut seen: BTreeSet<String> = own.iter().map(|own| own.player_address()).collect();
+        let mut addresses = Self::default();
+        for server in servers.iter().filter(|server| server.status == ServerStatus::Online && is_public(server)) {
+            if seen.insert(server.player_address()) {
+                let is_near = Place::of(&server.metadata).region == region;
+                let list = if is_near { &mut addresses.near } else { &mut addresses.far };
+                list.push((server.server_id.clone(), server.player_address()));
+            }
+        }
+        addresses
+    }
+
+    fn remove(&mut self, server_id: Option<&ServerId>) {
+        for list in [&mut self.near, &mut self.far] {
+            list.retain(|(known, _)| Some(known) != server_id);
+        }
+    }
+
+    /// Near ones first. The last is a far one if there is any: a whole region may fail.
+    fn sample(&self) -> Vec<String> {
+        let mut random = rand::rng();
+        let near = self.near.choose_multiple(&mut random, ANNOUNCED_MAX - usize::from(!self.far.is_empty()));
+        let far = self.far.choose_multiple(&mut random, ANNOUNCED_MAX - near.len());
+        near.chain(far).map(|(_, address)| address.clone()).collect()
+    }
+}
+
+fn is_public(server: &ServerRegistration) -> bool {
+    RelayHost::of(server).map_or_else(|| server.metadata.value(PUBLIC) == Some(&true.into()), |host| host.is_public())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{Epoch, NewServer};
+
+    fn id(name: &str) -> ServerId {
+        ServerId::new(name).expect("a name")
+    }
+
+    fn public(name: &str, region: &str) -> ServerRegistration {
+        let place = Place::new(Some(region.to_owned()), None).expect("a place");
+        let metadata = place.written_to(&publish_as_public(&Metadata::default()));
+        ServerRegistration::new(&NewServer { metadata, ..NewServer::new(id(name), name, 1) }, Epoch(1), 0)
+    }
+
+    #[test]
+    fn only_public_addresses_of_other_servers_that_take_players_are_announced() {
+        let servers = [
+            public("own", "eu"),
+            public("other", "eu"),
+            ServerRegistration { metadata: Metadata::default(), ..public("private", "eu") },
+            ServerRegistration { status: ServerStatus::Draining, ..public("draining", "eu") },
+            ServerRegistration { address: "own".to_owned(), ..public("same-balancer", "eu") },
+        ];
+        let mut addresses = Addresses::of(&servers, &id("own"));
+        assert_eq!(addresses.sample(), ["other:1"]);
+        addresses.remove(Some(&id("other")));
+        assert_eq!(addresses.sample(), [""; 0]);
+    }
+
+    #[test]
+    fn a_large_fleet_announces_two_near_servers_and_a_far_one_and_not_always_the_same() {
+        let servers: Vec<_> =
+            (0..50).flat_map(|n| ["eu", "us"].map(|region| public(&format!("{region}{n}"), region))).collect();
+        let addresses = Addresses::of(&servers, &id("eu0"));
+        let samples: BTreeSet<Vec<String>> = (0..20).map(|_| addresses.sample()).collect();
+        assert!(samples.len() > 1);
+        for sample in samples {
+            assert_eq!(sample.iter().map(|address| &address[..2]).collect::<Vec<_>>(), ["eu", "eu", "us"]);
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Which addresses of other servers a client learns with its seat.
+
+use std::collections::BTreeSet;
+
+use roomraft::{
+    adapter::MemoryAdapter,
+    gateway::{GatewayConfig, RedirectPolicy},
+    room::ManagerOptions,
+    server::{Server, ServerBuilder},
+};
+use serde_json::{Value, json};
+
+use super::{
+    cluster::{FLEETING, address, builder, relay, run},
+    support::{player::Player, wait::until},
+};
+
+fn public(memory: &MemoryAdapter, name: &str) -> ServerBuilder {
+    let (server_id, server_address) = (name.parse().expect("a valid name"), "127.0.0.1".to_owned());
+    builder(memory.sibling(), name).distributed(ManagerOptions { server_id, server_address, ..Default::default() })
+}
+
+/// The addresses that a server announces before its response to a join.
+async fn announced(server: &Server, wants_addresses: bool) -> BTreeSet<String> {
+    let mut player = Player::connect(&address(server)).await.expect("a connection");
+    let join = json!({ "roomType": FLEETING, "addresses": wants_addresses });
+    let response = player.call("JoinRoom", join).await.expect("a seat or a redirect");
+    assert_eq!(response["unknownFields"], Value::Null);
+    let (name, data) = player.next_message().await.expect("a state or a redirect");
+    if name == "$addresses" { serde_json::from_value(data["addresses"].clone()).expect("texts") } else { [].into() }
+}
+
+async fn until_announced(server: &Server, others: &[&Server]) {
+    let expected: BTreeSet<String> = others.iter().copied().map(address).collect();
+    until("the addresses", async || {
+        let found = announced(server, true).await;
+        if found == expected { Ok(()) } else { Err(found) }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_client_that_asks_learns_the_public_addresses_of_other_servers_while_they_are_online() {
+    let memory = MemoryAdapter::default();
+    let first = run(public(&memory, "first")).await;
+    let _private =
+        [run(builder(memory.sibling(), "p")).await, run(builder(memory.sibling(), "q").relay(relay())).await];
+    let (plain, relaying) =
+        (run(public(&memory, "plain")).await, run(public(&memory, "relaying").relay(relay())).await);
+    until_announced(&first, &[&plain, &relaying]).await;
+    assert_eq!(announced(&first, false).await, [].into());
+    plain.stop(true).await.expect("it stops");
+    until_announced(&first, &[&relaying]).await;
+}
+
+#[tokio::test]
+async fn a_server_that_never_redirects_announces_no_other() {
+    let memory = MemoryAdapter::default();
+    let usual = run(public(&memory, "usual").relay(relay())).await;
+    let config = GatewayConfig { redirect: RedirectPolicy::Never, ..GatewayConfig::default() };
+    let never = run(public(&memory, "never").relay(relay()).gateway(config)).await;
+    until_announced(&usual, &[&never]).await;
+    assert_eq!(announced(&never, true).await, [].into());
+}
