@@ -142,7 +142,7 @@ async fn a_join_follows_a_redirect_with_its_reservation_and_player_data() {
         let mut connection = second.accept().await;
         let input = connection.seat("JoinRoom").await;
         let kept = json!({ "roomType": "arena", "roomId": "arena-1", "reservation": reservation, "reservations": true,
-            "playerData": { "hat": 3 } });
+            "addresses": true, "playerData": { "hat": 3 } });
         assert_eq!(input, kept);
         connection.say(json!([3, "RoomMessage", { "type": "hello", "data": 5 }])).await;
         connection.0.send(Message::binary(vec![1, 2])).await.expect("sent");
@@ -232,7 +232,10 @@ async fn a_lost_seat_is_taken_again_by_token_at_another_server() {
     let redirect = json!({ "redirect": third_address, "roomId": "arena-1" });
     second.accept().await.answer("ReconnectRoom", redirect).await;
     let mut connection = third.accept().await;
-    assert_eq!(connection.seat("ReconnectRoom").await, json!({ "sessionToken": "token", "reservations": true }));
+    assert_eq!(
+        connection.seat("ReconnectRoom").await,
+        json!({ "sessionToken": "token", "reservations": true, "addresses": true })
+    );
     assert_eq!(event(&mut events).await, Event::Redirected { address: third_address });
     assert_eq!(event(&mut events).await, Event::Reconnected);
 

@@ -29,6 +29,15 @@ pub(super) fn without_query(address: &str) -> &str {
     address.split_once('?').map_or(address, |(public, _)| public)
 }
 
+/// Whether two addresses have the same host, port and path, with a scheme and a query or without.
+pub(super) fn is_same_server(one: &str, other: &str) -> bool {
+    fn server(address: &str) -> &str {
+        let address = without_query(address);
+        address.split_once("://").map_or(address, |(_, rest)| rest).trim_end_matches('/')
+    }
+    server(one) == server(other)
+}
+
 /// Whether a URL of [`url`] is encrypted.
 pub(crate) fn is_secure(url: &str) -> bool {
     url.starts_with("wss://")

@@ -36,6 +36,10 @@ pub enum Event {
     Disconnected,
     /// The client is connected again, and has its seat again if it had one.
     Reconnected,
+    /// The room has lost its server and continues from a copy or snapshot: what happened since then is undone, and the
+    /// next `$state` may be older than the last. It does not come after a reconnect to the same room, nor after a room
+    /// has moved or was stopped in order. A relayed player gets it without [`Disconnected`](Self::Disconnected).
+    RolledBack,
     /// The client has ended; no event follows.
     Closed {
         /// Why.

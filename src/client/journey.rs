@@ -13,7 +13,7 @@
 
 use std::time::Duration;
 
-use super::ClientError;
+use super::{ClientError, address::is_same_server};
 use crate::protocol::{ErrorCode, JoinRoomInput, JoinRoomOutput};
 
 /// The limits of a journey.
@@ -183,7 +183,16 @@ impl Journey {
         }
         self.ask = self.goal.clone();
         self.hops = 0;
-        self.unreachable = self.sent_to.take().or_else(|| self.unreachable.take());
+        let is_first_dead_end = self.unreachable.is_none() && matches!(self.goal, Ask::Reconnect { .. });
+        if let Some(dead) = self.sent_to.take() {
+            let is_next = self.known.get(self.next).is_some_and(|next| is_same_server(next, &dead));
+            self.unreachable = Some(dead);
+            if is_first_dead_end {
+                // No pause: a server that is told of it waits for the room's next owner.
+                self.next = (self.next + usize::from(is_next)) % self.known.len().max(1);
+                return self.dial();
+            }
+        }
         self.failures = self.failures.saturating_add(1);
         let addresses = u32::try_from(self.known.len()).unwrap_or(u32::MAX).max(1);
         if self.failures.is_multiple_of(addresses) {

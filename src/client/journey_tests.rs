@@ -84,6 +84,16 @@ fn a_server_is_told_where_it_sent_the_player_in_vain() {
 }
 
 #[test]
+fn the_only_other_server_is_told_of_a_dead_one_without_a_pause_but_not_asked_without_end() {
+    let known = vec!["ws://other/".to_owned(), "ws://dead:1/?token=x".to_owned()];
+    let mut journey = Journey::new(known, Ask::reconnect("token".to_owned()), limits(), Duration::ZERO);
+    let _ = (journey.dial(), journey.on_answered(redirect("dead:1"), Duration::ZERO));
+    assert_eq!(journey.on_lost("refused", Duration::ZERO), Step::Dial("ws://other/".to_owned()));
+    let _ = (journey.on_answered(redirect("dead:1"), Duration::ZERO), journey.on_lost("refused", Duration::ZERO));
+    assert_eq!(journey.on_lost("refused", Duration::ZERO), Step::Pause(Duration::from_millis(100)));
+}
+
+#[test]
 fn a_pause_comes_after_every_known_address_failed_and_the_deadline_ends_it() {
     let mut journey = journey(Ask::Nothing);
     let _ = journey.dial();

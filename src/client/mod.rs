@@ -5,10 +5,12 @@
 //! Events (stream) <------------/
 //! ```
 //! It follows redirects, tries other known addresses while one is unavailable, and takes its seat again
-//! with the session token if its server is gone. It serves one player: one client has one connection and
-//! at most one seat. It does not interpret a room's messages.
+//! with the session token if its server is gone. One address is enough: servers announce the public addresses of
+//! a few others with each seat. A server that has lost the connection is tried after all others. The client serves
+//! one player: one client has one connection and at most one seat. It does not interpret a room's messages.
 
 pub(crate) mod address;
+mod address_book;
 mod config;
 mod connect_timeout;
 mod error;

@@ -24,6 +24,7 @@ mod recovery;
 mod regions;
 mod relay;
 mod restart;
+mod rollbacks;
 mod rolling;
 mod rotation;
 mod sessions;

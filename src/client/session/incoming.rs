@@ -2,6 +2,8 @@
 
 use std::mem;
 
+use serde_json::Value;
+
 use super::Session;
 use crate::{
     client::{ClientError, Event, exceeded::Exceeded, socket::Incoming},
@@ -15,7 +17,10 @@ impl Session {
     /// Handles a message from the server. Returns a redirect, which only a player with a seat follows.
     pub(super) fn handle(&mut self, incoming: Incoming) -> Option<RedirectMessage> {
         match incoming {
-            Incoming::Binary(data) => self.events.push(Event::Binary(data)),
+            Incoming::Binary(data) => {
+                self.has_unsaved = true;
+                self.events.push(Event::Binary(data));
+            }
             Incoming::Packet(Packet::Response { id, output }) => {
                 if let Some(call) = id.as_u64().and_then(|id| self.open_calls.remove(&id)) {
                     if call.credentials.is_some() && output["success"] == true {
@@ -33,6 +38,7 @@ impl Session {
                 let update = StateUpdate::of(&data);
                 match serde_json::from_value(data) {
                     Ok(RoomMessage { message_type, data }) => {
+                        self.has_unsaved |= message_type != message::LEFT;
                         // Word of a room that the player has left meanwhile says nothing about the present one.
                         let is_out = message_type == message::LEFT && data["roomId"] == self.room_id.as_str();
                         let goes_on = is_out.then(|| data["canReconnect"] == true);
@@ -52,13 +58,26 @@ impl Session {
             Incoming::Packet(Packet::Message { name, data }) if name == message::REDIRECT => {
                 return serde_json::from_value(data).ok();
             }
-            Incoming::Packet(Packet::Message { name, data }) if name == message::LIMITS => {
-                let announced = data["messageBytes"].as_u64().and_then(|bytes| usize::try_from(bytes).ok());
-                self.send_bytes_max = self.config.message_bytes_max.min(announced.unwrap_or(usize::MAX));
-            }
+            Incoming::Packet(Packet::Message { name, data }) => self.take_notice(&name, &data),
             Incoming::Packet(_) => {}
         }
         None
+    }
+
+    /// Handles what the server itself tells the client.
+    fn take_notice(&mut self, name: &str, data: &Value) {
+        match name {
+            message::LIMITS => {
+                let announced = data["messageBytes"].as_u64().and_then(|bytes| usize::try_from(bytes).ok());
+                self.send_bytes_max = self.config.message_bytes_max.min(announced.unwrap_or(usize::MAX));
+            }
+            message::ADDRESSES => {
+                self.addresses.learn(data["addresses"].as_array().into_iter().flatten().filter_map(Value::as_str));
+            }
+            message::SAVED => self.has_unsaved = false,
+            message::RESTORED if self.has_unsaved => self.events.push(Event::RolledBack),
+            _ => {}
+        }
     }
 
     /// Disconnects, and reports an exceeded limit once: to the pending requests, or else as an event. Fails if reconnecting
@@ -81,7 +100,7 @@ impl Session {
                 }
             }
             (Some(exceeded), _) => self.events.push(exceeded.event()),
-            (None, _) => {}
+            (None, _) => self.lose(problem),
         }
         self.disconnect(problem);
         Ok(())

@@ -12,6 +12,7 @@ use tokio::{
 
 use super::{
     ClientConfig, ClientError, Event, Joined, address,
+    address_book::AddressBook,
     connect_timeout::ConnectTimeout,
     error::bad_answer,
     event_queue::EventQueue,
@@ -20,11 +21,9 @@ use super::{
     socket::{Incoming, Socket},
 };
 use crate::protocol::{
-    ErrorCode, JoinRoomInput, JoinRoomOutput, Packet, ReconnectRoomInput, RedirectMessage, ShownState, call,
+    ErrorCode, JoinRoomInput, JoinRoomOutput, Packet, ReconnectRoomInput, RedirectMessage, ShownState, WANTS_ADDRESSES,
+    call,
 };
-
-/// How many addresses from redirects the client remembers.
-const REDIRECT_ADDRESSES_MAX: usize = 64;
 
 type Reply<T> = oneshot::Sender<Result<T, ClientError>>;
 
@@ -57,10 +56,7 @@ enum Exchange {
 pub(crate) struct Session {
     config: Arc<ClientConfig>,
     started: Instant,
-    secure: bool,
-    /// URLs; the one in use, or last used, comes first, then those that were given, then those from redirects.
-    addresses: Vec<String>,
-    given: Vec<String>,
+    addresses: AddressBook,
     socket: Option<Socket>,
     connect_timeout: ConnectTimeout,
     /// The largest packet that both this client and its server allow.
@@ -72,6 +68,8 @@ pub(crate) struct Session {
     seat_token: Option<String>,
     /// What the room has shown.
     shown: ShownState,
+    /// Whether the room has sent anything that it may not have saved.
+    has_unsaved: bool,
     /// The room of that seat.
     room_id: String,
     credentials: Option<Value>,
@@ -88,30 +86,19 @@ impl Session {
         requests: mpsc::Receiver<Request>,
         events: mpsc::Sender<Event>,
     ) -> Result<Self, ClientError> {
-        let mut secure = None;
-        let mut urls: Vec<String> = Vec::new();
-        for address in addresses {
-            let url = address::url(&address, secure.unwrap_or(false))?;
-            secure.get_or_insert(address::is_secure(&url));
-            if !urls.contains(&url) {
-                urls.push(url);
-            }
-        }
-        let secure = secure.ok_or(ClientError::NoAddresses)?;
         Ok(Self {
             connect_timeout: ConnectTimeout::default(),
             send_bytes_max: config.message_bytes_max,
             oversize_streak: 0,
             config,
             started: Instant::now(),
-            secure,
-            given: urls.clone(),
-            addresses: urls,
+            addresses: AddressBook::new(addresses)?,
             socket: None,
             connected_at: Duration::ZERO,
             short_connections: 0,
             seat_token: None,
             shown: ShownState::default(),
+            has_unsaved: false,
             room_id: String::new(),
             credentials: None,
             open_calls: BTreeMap::new(),
@@ -179,7 +166,7 @@ impl Session {
             }
             Request::Call { name, input, reply } => self.call(name, input, reply).await,
             Request::Addresses { reply } => {
-                let _ = reply.send(Ok(self.addresses.clone()));
+                let _ = reply.send(Ok(self.addresses.used().to_vec()));
             }
             Request::Send { text, reply } => {
                 let fits = self.check_size(&text);
@@ -188,7 +175,7 @@ impl Session {
                     (_, None) => Err(ClientError::NotInRoom),
                     (None, _) => Err(ClientError::ConnectionLost),
                     (Some(socket), Some(_)) => socket.send(text).await.map_err(|problem| {
-                        self.disconnect(&problem);
+                        self.lose(&problem);
                         ClientError::ConnectionLost
                     }),
                 };
@@ -214,7 +201,7 @@ impl Session {
         };
         self.open_calls.insert(id, OpenCall { credentials, reply });
         if let Err(problem) = socket.send(text).await {
-            self.disconnect(&problem);
+            self.lose(&problem);
         }
     }
 
@@ -261,10 +248,12 @@ impl Session {
     }
 
     fn journey(&self, goal: Ask, deadline: Duration) -> Journey {
-        Journey::new(self.addresses.clone(), goal, Self::limits(&self.config, deadline), self.started.elapsed())
+        let now = self.started.elapsed();
+        Journey::new(self.addresses.ordered(now), goal, Self::limits(&self.config, deadline), now)
     }
 
     async fn run_journey(&mut self, mut journey: Journey, mut step: Step) -> Result<Option<Joined>, ClientError> {
+        self.connect_timeout.on_new_goal();
         loop {
             step = match step {
                 Step::Dial(address) => self.dial(&mut journey, &address).await,
@@ -306,28 +295,29 @@ impl Session {
     }
 
     async fn open(&mut self, address: &str, end: Duration) -> Result<(), String> {
-        let url = address::url(address, self.secure).map_err(|error| error.to_string())?;
-        let patience = self.connect_timeout.next(self.config.connect_timeout, self.addresses.len());
-        let (began, patience) = (Instant::now(), patience.min(end.saturating_sub(self.started.elapsed())));
-        let Ok(socket) = timeout(patience, Socket::connect(&url, &self.config)).await else {
-            self.connect_timeout.on_timeout();
-            return Err(format!("{} did not take the connection within {patience:?}", address::without_query(&url)));
-        };
-        self.socket = Some(socket?);
+        let url = self.addresses.url(address).map_err(|error| error.to_string())?;
+        let (began, now) = (Instant::now(), self.started.elapsed());
+        let count = self.addresses.ordered(now).len();
+        let usual = self.connect_timeout.next(self.config.connect_timeout, count).min(end.saturating_sub(now));
+        let is_doubtful = count > 1 && self.addresses.is_doubtful(&url, now);
+        let short = is_doubtful.then(|| self.connect_timeout.short(&url)).flatten().filter(|short| *short < usual);
+        let patience = short.unwrap_or(usual);
+        let connected = timeout(patience, Socket::connect(&url, &self.config)).await.unwrap_or_else(|_| {
+            if short.is_none() {
+                self.connect_timeout.on_timeout();
+            }
+            Err(format!("{} did not take the connection within {patience:?}", address::without_query(&url)))
+        });
+        self.socket = Some(connected.inspect_err(|_| self.addresses.on_failed(url.clone(), self.started.elapsed()))?);
         self.connect_timeout.on_success(began.elapsed());
         self.send_bytes_max = self.config.message_bytes_max;
         self.connected_at = self.started.elapsed();
-        let known = [url].into_iter().chain(self.given.clone()).chain(mem::take(&mut self.addresses));
-        for address in known {
-            if self.addresses.len() < self.given.len() + REDIRECT_ADDRESSES_MAX && !self.addresses.contains(&address) {
-                self.addresses.push(address);
-            }
-        }
+        self.addresses.on_connected(url);
         Ok(())
     }
 
     async fn ask(&mut self, journey: &mut Journey, ask: Ask) -> Step {
-        let (name, input) = match ask {
+        let (name, mut input) = match ask {
             Ask::Nothing => return Step::Arrived(None),
             Ask::Join(input) => (call::JOIN_ROOM, json!(input)),
             Ask::Reconnect { token: session_token, unreachable } => (
@@ -335,6 +325,7 @@ impl Session {
                 json!(ReconnectRoomInput { session_token, unreachable, reservations: true, compact_state: false }),
             ),
         };
+        input[WANTS_ADDRESSES] = true.into();
         let exchange = self.exchange(name, input, journey.end()).await;
         let now = self.started.elapsed();
         match exchange {
@@ -399,6 +390,12 @@ impl Session {
     fn check_size(&self, packet: &str) -> Result<(), ClientError> {
         let (bytes, limit) = (packet.len(), self.send_bytes_max);
         if bytes > limit { Err(ClientError::TooLarge { bytes, limit }) } else { Ok(()) }
+    }
+
+    /// Gives up a connection that has failed. Its server may be dead; if not, the others redirect the player back to it.
+    fn lose(&mut self, problem: &str) {
+        self.addresses.on_lost(self.started.elapsed());
+        self.disconnect(problem);
     }
 
     fn disconnect(&mut self, problem: &str) {

@@ -1,0 +1,159 @@
+//! The addresses that a client knows, and the order in which it tries them. Pure: the caller passes the time.
+
+use std::time::Duration;
+
+use super::{
+    ClientError,
+    address::{self, is_same_server, without_query},
+};
+
+/// How many addresses from redirects the client remembers.
+const REDIRECT_ADDRESSES_MAX: usize = 64;
+/// The newest announcement, and a few from earlier ones: it may have been made while a server was restarting.
+const LEARNED_MAX: usize = 5;
+/// How long an address that has failed is tried after all others.
+const FAILURE_KEPT: Duration = Duration::from_mins(1);
+
+#[derive(Debug)]
+pub(super) struct AddressBook {
+    /// Whether addresses without a scheme are encrypted.
+    is_secure: bool,
+    given: Vec<String>,
+    /// The URL in use, or last used, then those that were given, then those from redirects.
+    used: Vec<String>,
+    /// Those that servers have announced, newest first.
+    learned: Vec<String>,
+    /// With the time of the failure, oldest first.
+    failed: Vec<(String, Duration)>,
+}
+
+impl AddressBook {
+    pub(super) fn new(addresses: impl IntoIterator<Item = String>) -> Result<Self, ClientError> {
+        let (mut secure, mut urls) = (None, Vec::new());
+        for address in addresses {
+            let url = address::url(&address, secure.unwrap_or(false))?;
+            secure.get_or_insert(address::is_secure(&url));
+            urls.push(url);
+        }
+        let (is_secure, given) = (secure.ok_or(ClientError::NoAddresses)?, distinct(urls));
+        Ok(Self { is_secure, used: given.clone(), given, learned: Vec::new(), failed: Vec::new() })
+    }
+
+    pub(super) fn url(&self, address: &str) -> Result<String, ClientError> {
+        address::url(address, self.is_secure)
+    }
+
+    /// The given addresses, and those that the client has connected to.
+    pub(super) fn used(&self) -> &[String] {
+        &self.used
+    }
+
+    /// All URLs in the order to try them: the last used, given, learned, from redirects; those that have failed come last.
+    pub(super) fn ordered(&self, now: Duration) -> Vec<String> {
+        let all = self.used.iter().take(1).chain(&self.given).chain(&self.learned).chain(&self.used);
+        let mut urls = distinct(all.cloned());
+        urls.sort_by_key(|url| self.failure_rank(url, now));
+        urls
+    }
+
+    /// Whether its server may well be gone: it has failed lately, or the client has only been told of it.
+    pub(super) fn is_doubtful(&self, url: &str, now: Duration) -> bool {
+        self.failure_rank(url, now).is_some() || self.learned.iter().any(|learned| learned == url)
+    }
+
+    /// Takes the addresses that the server in use announces. They get the query, which may hold the login.
+    pub(super) fn learn<'a>(&mut self, addresses: impl IntoIterator<Item = &'a str>) {
+        let Some(from) = self.used.first() else { return };
+        let is_secure = address::is_secure(from);
+        let query = self
+            .given
+            .iter()
+            .chain([from])
+            .map(|url| &url[without_query(url).len()..])
+            .rfind(|query| !query.is_empty());
+        let urls = addresses
+            .into_iter()
+            .filter_map(|address| address::url(&[address, query.unwrap_or_default()].concat(), is_secure).ok())
+            // Session and login tokens must not leave an encrypted connection for a plain one.
+            .filter(|url| address::is_secure(url) || !(is_secure || self.is_secure))
+            .filter(|url| !self.given.iter().any(|given| is_same_server(given, url)));
+        self.learned = distinct(urls.take(LEARNED_MAX).chain(self.learned.iter().cloned()));
+        self.learned.truncate(LEARNED_MAX);
+    }
+
+    pub(super) fn on_connected(&mut self, url: String) {
+        self.failed.retain(|(failed, _)| !is_same_server(failed, &url));
+        self.used = distinct([url].into_iter().chain(self.given.clone()).chain(std::mem::take(&mut self.used)));
+        self.used.truncate(self.given.len() + REDIRECT_ADDRESSES_MAX);
+    }
+
+    pub(super) fn on_failed(&mut self, url: String, now: Duration) {
+        self.failed.retain(|(failed, at)| *failed != url && now < *at + FAILURE_KEPT);
+        self.failed.push((url, now));
+    }
+
+    /// The connection in use has ended, perhaps with its server.
+    pub(super) fn on_lost(&mut self, now: Duration) {
+        if let Some(url) = self.used.first() {
+            self.on_failed(url.clone(), now);
+        }
+    }
+
+    /// The later its server has failed, the higher.
+    fn failure_rank(&self, url: &str, now: Duration) -> Option<usize> {
+        self.failed.iter().rposition(|(failed, at)| is_same_server(failed, url) && now < *at + FAILURE_KEPT)
+    }
+}
+
+fn distinct(urls: impl IntoIterator<Item = String>) -> Vec<String> {
+    let mut kept = Vec::new();
+    for url in urls {
+        if !kept.contains(&url) {
+            kept.push(url);
+        }
+    }
+    kept
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: Duration = Duration::ZERO;
+
+    fn book(given: &[&str]) -> AddressBook {
+        AddressBook::new(given.iter().map(|address| (*address).to_owned())).expect("addresses")
+    }
+
+    #[test]
+    fn servers_that_have_failed_come_last_for_a_minute() {
+        let mut book = book(&["a", "b"]);
+        book.learn(["c", "b"]);
+        assert_eq!(book.ordered(NOW), ["ws://a/", "ws://b/", "ws://c/"]);
+        book.on_lost(NOW);
+        assert_eq!(book.ordered(NOW), ["ws://b/", "ws://c/", "ws://a/"]);
+        book.on_connected("ws://b/".to_owned());
+        book.on_lost(NOW);
+        assert_eq!(book.ordered(NOW), ["ws://c/", "ws://a/", "ws://b/"]);
+        assert_eq!(book.ordered(FAILURE_KEPT), ["ws://b/", "ws://a/", "ws://c/"]);
+    }
+
+    #[test]
+    fn a_learned_address_gets_the_scheme_and_the_login_and_is_never_less_secure() {
+        let mut book = book(&["wss://a/game?token=secret"]);
+        book.learn(["ws://plain:1", "not valid", "b:3000"]);
+        // A redirect has no login.
+        book.on_connected("wss://c/".to_owned());
+        book.learn(["d"]);
+        assert_eq!(book.learned, ["wss://d/?token=secret", "wss://b:3000/?token=secret"]);
+    }
+
+    #[test]
+    fn only_the_newest_learned_addresses_are_kept() {
+        let mut book = book(&["a"]);
+        for number in 0..100 {
+            book.learn([format!("s{number}").as_str()]);
+        }
+        assert_eq!((book.learned.len(), book.learned[0].as_str()), (LEARNED_MAX, "ws://s99/"));
+    }
+}
