@@ -30,6 +30,12 @@ fn it_connects_on_slow_networks_and_times_out_on_dead_ones() {
 
 #[test]
 #[ignore = "needs node"]
+fn it_learns_addresses_avoids_dead_servers_and_reports_rollbacks() {
+    run(&["client/failover.mjs"]);
+}
+
+#[test]
+#[ignore = "needs node"]
 fn a_slow_transfer_is_not_a_dead_connection() {
     run(&["client/transfers.mjs"]);
 }

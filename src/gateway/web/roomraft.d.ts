@@ -9,7 +9,8 @@
 export class Client {
   /**
    * @param addresses One or more of: a URL (`wss://play.example.com/game`), a host (`example.com:3000`), which gets `wss:`
-   * on an `https:` page and `ws:` elsewhere, or a path relative to the page (`/game`, `./game`).
+   * on an `https:` page and `ws:` elsewhere, or a path relative to the page (`/game`, `./game`). One is
+   * enough: the client learns the public addresses of a few other servers with each join.
    * @throws TypeError if an address or option is missing or invalid, or if there is no WebSocket class.
    */
   constructor(addresses: string | string[], options?: ClientOptions)
@@ -113,6 +114,13 @@ export interface Room {
    * open: the status is then still `playing`, and `uncertain` lists the affected messages.
    */
   onStatus(handler: (status: Status, detail: StatusDetail) => void): () => void
+
+  /**
+   * Calls `handler` when the room has lost its server and continues from a copy or snapshot: what happened since then is
+   * undone. {@link state} is still the newer one, and the next update replaces it. Discard predictions and buffered states
+   * here. It is not called after a reconnect to the same room, nor after a room has moved or was stopped in order.
+   */
+  onRollback(handler: () => void): () => void
 
   /** Leaves the room. Never rejects: without a connection, the server frees the seat after the room's grace period. */
   leave(): Promise<void>

@@ -41,6 +41,58 @@ function socketUrl(address, defaultScheme) {
   return url
 }
 
+// src/address_book.js
+const LEARNED_MAX = 5
+const FAILURE_KEPT_MS = 60_000
+
+class AddressBook {
+  #given
+  #learned = []
+  #failedAt = new Map()
+
+  constructor(given) {
+    this.#given = given
+  }
+
+  ordered() {
+    const all = [...shuffled(this.#given), ...this.#learned]
+    const failed = [...this.#failedAt.keys()].filter((url) => this.hasFailed(url) && all.includes(url))
+    return [...all.filter((url) => !failed.includes(url)), ...failed]
+  }
+
+  learn(addresses, from) {
+    const urls = addresses.flatMap((address) => this.#usable(address, from))
+    this.#learned = [...new Set([...urls, ...this.#learned])].slice(0, LEARNED_MAX)
+  }
+
+  isLearned(url) {
+    return this.#learned.includes(url)
+  }
+
+  hasFailed(url) {
+    return Date.now() - (this.#failedAt.get(url) ?? -Infinity) < FAILURE_KEPT_MS
+  }
+
+  onFailed(url) {
+    for (const known of this.#failedAt.keys()) if (known === url || !this.hasFailed(known)) this.#failedAt.delete(known)
+    this.#failedAt.set(url, Date.now())
+  }
+
+  onConnected(url) {
+    this.#failedAt.delete(url)
+  }
+
+  #usable(address, from) {
+    try {
+      const url = resolveRedirect(address, from)
+      const isDowngrade = from.startsWith("wss:") && !url.startsWith("wss:")
+      return isDowngrade || this.#given.some((given) => new URL(given).host === new URL(url).host) ? [] : [url]
+    } catch {
+      return []
+    }
+  }
+}
+
 // src/probe.js
 const PROBE_TIMEOUT_MS = 3_000
 const PROBE_ONLY_MS = 10_000
@@ -241,6 +293,7 @@ class Link {
   isSilent = false
   unconfirmed = []
   error
+  #addresses
   #socket
   #label
   #timeoutMs
@@ -252,8 +305,9 @@ class Link {
   #onMessage
   #onClose
 
-  constructor({ Socket, attemptMs }, url) {
+  constructor({ Socket, attemptMs, addresses }, url) {
     this.url = url
+    this.#addresses = addresses
     this.#label = withoutQuery(url)
     this.#timeoutMs = attemptMs
     const socket = (this.#socket = openSocket(Socket, url))
@@ -350,6 +404,7 @@ class Link {
   #pass(name, data) {
     if (name === "$busy") this.heartbeat.onBusy(data)
     else if (name === "$limits") this.messageBytesMax = data.messageBytes
+    else if (name === "$addresses") this.#addresses.learn(data.addresses, this.url)
     else if (this.#onMessage) this.#onMessage(name, data)
     else this.#backlog.push([name, data])
   }
@@ -447,9 +502,25 @@ function toMessages(packets) {
   return packets.map((packet) => JSON.parse(packet)[2])
 }
 
+// src/rollbacks.js
+class Rollbacks {
+  handlers = new Set()
+  #hasUnsaved = false
+  #epoch
+
+  observe(name, data) {
+    if (name === BINARY || (name === "RoomMessage" && data.type !== "$left")) this.#hasUnsaved = true
+    if (name === "$saved") this.#hasUnsaved = false
+    if (name !== "$restored" || data.epoch === this.#epoch) return
+    this.#epoch = data.epoch
+    if (this.#hasUnsaved) notify(this.handlers)
+  }
+}
+
 // src/connector.js
 const FAILOVER_MS = 3_000
 const EXTRA_WAIT_MS = 4_000
+const SHORT_WAIT_MS = 250
 
 class Connector {
   #config
@@ -462,7 +533,7 @@ class Connector {
   }
 
   connectAny(url, urls) {
-    if (urls.length > 1) return this.#connect(url, urls, FAILOVER_MS)
+    if (urls.length > 1) return this.#connect(url, urls, this.#config.addresses.isLearned(url) ? this.#shortWaitMs : FAILOVER_MS)
     this.#abortRivals(url)
     return this.connect(url)
   }
@@ -471,9 +542,17 @@ class Connector {
     return this.#connect(url, [url], Math.max(FAILOVER_MS, this.#config.handshakeMs * 1.5))
   }
 
+  connectBriefly(url) {
+    return this.#connect(url, [url], this.#shortWaitMs)
+  }
+
   close() {
     this.#isClosed = true
     for (const link of this.#attempts) link.close()
+  }
+
+  get #shortWaitMs() {
+    return SHORT_WAIT_MS + 2 * this.#config.handshakeMs
   }
 
   async #connect(url, accepted, waitMs) {
@@ -607,29 +686,46 @@ class Search {
   }
 
   async #attempt(url, urls, call) {
+    let link = await this.#use(url, this.#connector.connectAny(url, urls))
     for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
-      const connecting = redirects ? this.#connector.connect(url) : this.#connector.connectAny(url, urls)
-      const link = (this.#link = await connecting.catch((error) => {
-        this.#unreachable.add(url)
-        throw error
-      }))
-      if (this.#stopReason) throw this.#stopReason
-      this.#unreachable.delete(link.url)
       const response = await this.#request(link, call)
       if (!response.redirect) return { link, response }
-      link.close()
-      url = resolveRedirect(response.redirect, link.url)
-      call = redirected(call, response)
+      const target = resolveRedirect(response.redirect, link.url)
+      const mayAskAgain = call.name === "ReconnectRoom" && !call.input.unreachable
+      const isDoubtful = mayAskAgain && this.#config.addresses.hasFailed(target)
+      try {
+        link = await this.#use(target, isDoubtful ? this.#connector.connectBriefly(target) : this.#connector.connect(target))
+        call = redirected(call, response)
+      } catch (error) {
+        if (!mayAskAgain || !isTemporary(error) || link.error) throw error
+        call = avoiding(call, response.redirect)
+      }
     }
     throw new RoomraftError("UNAVAILABLE", `the servers redirected the player more than ${REDIRECTS_MAX} times`)
   }
 
-  async #request(link, { name, input }) {
-    if (name !== "ReconnectRoom") await this.#logIn(link)
-    const response = await link.request(name, input)
-    const target = name === "ReconnectRoom" && response.redirect
-    if (!target || !this.#unreachable.delete(resolveRedirect(target, link.url))) return response
-    return link.request(name, { ...input, unreachable: target })
+  async #use(url, connecting) {
+    const { addresses } = this.#config
+    const link = await connecting.catch((error) => {
+      addresses.onFailed(url)
+      if (error.code !== "TIMEOUT" || !addresses.isLearned(url)) this.#unreachable.add(url)
+      throw error
+    })
+    this.#link?.close()
+    this.#link = link
+    if (this.#stopReason) throw this.#stopReason
+    addresses.onConnected(link.url)
+    if (this.#unreachable.has(link.url)) this.#unreachable.clear()
+    return link
+  }
+
+  async #request(link, call) {
+    if (call.name !== "ReconnectRoom") await this.#logIn(link)
+    const response = await link.request(call.name, call.input)
+    const target = call.name === "ReconnectRoom" && response.redirect
+    if (!target || target === call.input.unreachable) return response
+    if (!this.#unreachable.delete(resolveRedirect(target, link.url))) return response
+    return link.request(call.name, avoiding(call, target).input)
   }
 
   async #logIn(link) {
@@ -644,6 +740,10 @@ function redirected({ name, input }, { roomId, reservation }) {
   if (name !== "JoinRoom") return { name, input }
   const roomType = input.reservation ? undefined : input.roomType
   return { name, input: { ...input, roomType, roomId, reservation } }
+}
+
+function avoiding({ name, input }, unreachable) {
+  return { name, input: { ...input, unreachable } }
 }
 
 // src/state.js
@@ -778,11 +878,11 @@ function withNull(value, [key, ...rest]) {
 }
 
 // src/room.js
-const CAPABILITIES = { reservations: true, compactState: true }
+const CAPABILITIES = { reservations: true, compactState: true, addresses: true }
 const RECONNECT_TIMEOUT_MS = 60_000
 const LEAVE_TIMEOUT_MS = 3_000
 const LEAVE_RETRY_MS = 250
-const SHORT_LIVED_MS = 5_000
+const SHORT_LIVED_MS = 2_000
 const OWN_STATE_WAIT_MS = 1_000
 const WAKE_EVENTS = ["online", "pageshow", "visibilitychange"]
 
@@ -801,6 +901,7 @@ class Room {
   #tolerance = 1
   #leaving
   #inbox = new Inbox()
+  #rollbacks = new Rollbacks()
   #outbox = new Outbox((message) => this.#inbox.reportLimit(message))
   #statusHandlers = new Set()
   #stateHandlers = new Set()
@@ -815,7 +916,7 @@ class Room {
     const room = new Room(config)
     for (const event of WAKE_EVENTS) globalThis.addEventListener?.(event, room.#wake)
     try {
-      const response = await room.#takeSeat(new Search(config), call, shuffled(config.urls), config.timeoutMs)
+      const response = await room.#takeSeat(new Search(config), call, config.addresses.ordered(), config.timeoutMs)
       if (response?.state && room.state === undefined) await room.#awaitFirstState()
     } catch (error) {
       room.#finish()
@@ -857,6 +958,10 @@ class Room {
     return subscribe(this.#stateHandlers, handler)
   }
 
+  onRollback(handler) {
+    return subscribe(this.#rollbacks.handlers, handler)
+  }
+
   leave() {
     this.#leaving ??= this.#leave()
     return this.#leaving
@@ -880,13 +985,14 @@ class Room {
   }
 
   #receive(name, data) {
+    this.#rollbacks.observe(name, data)
     if (name === BINARY) {
       this.#receiveBinary(data)
     } else if (name === "RoomMessage") {
       this.#receiveMessage(data)
     } else if (name === "$redirect") {
       const moved = new RoomraftError("UNAVAILABLE", "the room has moved to another server")
-      this.#reconnect(moved, [resolveRedirect(data.address, this.address)])
+      this.#reconnect(moved, resolveRedirect(data.address, this.address))
     } else if (name === "$uncertain") {
       const error = new RoomraftError("UNAVAILABLE", "the room's server was lost")
       notify(this.#statusHandlers, this.#status, { error, uncertain: data.messages, unsent: [] })
@@ -951,14 +1057,15 @@ class Room {
     return response
   }
 
-  async #reconnect(error, preferred = []) {
+  async #reconnect(error, target) {
     if (this.#leaving) return this.#finish()
     if (!this.#link) return
-    const { url, isSilent } = this.#link
+    const { url, isSilent, error: hasClosed } = this.#link
     if (isSilent) this.#tolerance = Math.min(this.#tolerance * 2, 4)
-    const others = shuffled(this.#config.urls.filter((known) => known !== url))
-    const urls = [...preferred, ...(isSilent ? [...others, url] : [url, ...others])]
-    const wasShortLived = !preferred.length && Date.now() - this.#connectedAt < SHORT_LIVED_MS
+    const { addresses } = this.#config
+    if (hasClosed) addresses.onFailed(url)
+    const urls = [...new Set([...(target ? [target] : []), ...(hasClosed ? [] : [url]), ...addresses.ordered(), url])]
+    const wasShortLived = !target && Date.now() - this.#connectedAt < SHORT_LIVED_MS
     this.#shortLivedCount = wasShortLived ? this.#shortLivedCount + 1 : 0
     this.#setStatus("reconnecting", error, this.#disconnect())
     if (this.status !== "reconnecting") return
@@ -1016,7 +1123,8 @@ export class Client {
     const attemptMs = Math.max(timeoutMs, DEFAULT_TIMEOUT_MS)
     const isFirefox = Socket === globalThis.WebSocket && /Firefox\//.test(globalThis.navigator?.userAgent)
     const probe = isFirefox ? new Probe() : undefined
-    this.#config = { Socket, token, urls, immutableState, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe }
+    const book = new AddressBook(urls)
+    this.#config = { Socket, token, addresses: book, immutableState, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe }
   }
 
   joinOrCreate(roomType, options = {}) {
@@ -1058,8 +1166,8 @@ export class Client {
   }
 
   async #request(name, input) {
-    const { urls, timeoutMs } = this.#config
-    const { link, response } = await new Search(this.#config).run({ name, input }, shuffled(urls), timeoutMs)
+    const { addresses, timeoutMs } = this.#config
+    const { link, response } = await new Search(this.#config).run({ name, input }, addresses.ordered(), timeoutMs)
     link.close()
     return response
   }

@@ -2,11 +2,13 @@
 //
 //   Client ─ Room: a seat, kept across connections
 //              ├ Search: retries a request and follows redirects
+//              │   ├ AddressBook: which servers to try, in which order
 //              │   └ Connector, Probe: open connections
 //              ├ Link, Heartbeat: one WebSocket
 //              ├ Inbox, Outbox: messages to and from the page
 //              └ Reader: decodes the room's state
-import { resolveAddress, shuffled } from "./address.js"
+import { resolveAddress } from "./address.js"
+import { AddressBook } from "./address_book.js"
 import { Probe } from "./probe.js"
 import { CAPABILITIES, Room } from "./room.js"
 import { Search } from "./search.js"
@@ -18,7 +20,7 @@ import { Search } from "./search.js"
  * @typedef {object} Config
  * @property {new (url: string) => any} Socket
  * @property {ClientOptions["token"]} token
- * @property {string[]} urls
+ * @property {AddressBook} addresses
  * @property {boolean} immutableState
  * @property {number} timeoutMs For a call of the API, including retries.
  * @property {number} attemptMs For one handshake or request.
@@ -46,7 +48,8 @@ export class Client {
     const attemptMs = Math.max(timeoutMs, DEFAULT_TIMEOUT_MS)
     const isFirefox = Socket === globalThis.WebSocket && /Firefox\//.test(globalThis.navigator?.userAgent)
     const probe = isFirefox ? new Probe() : undefined
-    this.#config = { Socket, token, urls, immutableState, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe }
+    const book = new AddressBook(urls)
+    this.#config = { Socket, token, addresses: book, immutableState, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe }
   }
 
   /** @type {PublicClient["joinOrCreate"]} */
@@ -97,8 +100,8 @@ export class Client {
 
   /** @param {string} name @param {object} input */
   async #request(name, input) {
-    const { urls, timeoutMs } = this.#config
-    const { link, response } = await new Search(this.#config).run({ name, input }, shuffled(urls), timeoutMs)
+    const { addresses, timeoutMs } = this.#config
+    const { link, response } = await new Search(this.#config).run({ name, input }, addresses.ordered(), timeoutMs)
     link.close()
     return response
   }

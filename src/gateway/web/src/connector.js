@@ -12,6 +12,8 @@ import { Link } from "./link.js"
 
 const FAILOVER_MS = 3_000
 const EXTRA_WAIT_MS = 4_000
+/** With two handshake times, the wait for a server that may well be gone. Not every network refuses such a connection. */
+const SHORT_WAIT_MS = 250
 
 export class Connector {
   #config
@@ -31,7 +33,8 @@ export class Connector {
    * @param {string[]} urls All of them: an earlier attempt may still win.
    */
   connectAny(url, urls) {
-    if (urls.length > 1) return this.#connect(url, urls, FAILOVER_MS)
+    // A learned address may be hours old, and must not keep the client from a load balancer.
+    if (urls.length > 1) return this.#connect(url, urls, this.#config.addresses.isLearned(url) ? this.#shortWaitMs : FAILOVER_MS)
     // A single address may be a load balancer, which sends a new attempt to another server.
     this.#abortRivals(url)
     return this.connect(url)
@@ -42,9 +45,21 @@ export class Connector {
     return this.#connect(url, [url], Math.max(FAILOVER_MS, this.#config.handshakeMs * 1.5))
   }
 
+  /**
+   * Gives up early. The handshake continues, and a later `connect` uses it.
+   * @param {string} url
+   */
+  connectBriefly(url) {
+    return this.#connect(url, [url], this.#shortWaitMs)
+  }
+
   close() {
     this.#isClosed = true
     for (const link of this.#attempts) link.close()
+  }
+
+  get #shortWaitMs() {
+    return SHORT_WAIT_MS + 2 * this.#config.handshakeMs
   }
 
   /** @param {string} url @param {string[]} accepted @param {number} waitMs @returns {Promise<Link>} */

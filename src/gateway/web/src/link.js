@@ -25,6 +25,7 @@ export class Link {
   unconfirmed = []
   /** @type {RoomraftError | undefined} Why it closed. */
   error
+  #addresses
   #socket
   #label
   #timeoutMs
@@ -42,8 +43,9 @@ export class Link {
   #onClose
 
   /** @param {Config} config @param {string} url */
-  constructor({ Socket, attemptMs }, url) {
+  constructor({ Socket, attemptMs, addresses }, url) {
     this.url = url
+    this.#addresses = addresses
     this.#label = withoutQuery(url)
     this.#timeoutMs = attemptMs
     const socket = (this.#socket = openSocket(Socket, url))
@@ -155,6 +157,7 @@ export class Link {
   #pass(name, data) {
     if (name === "$busy") this.heartbeat.onBusy(data)
     else if (name === "$limits") this.messageBytesMax = data.messageBytes
+    else if (name === "$addresses") this.#addresses.learn(data.addresses, this.url)
     else if (this.#onMessage) this.#onMessage(name, data)
     else this.#backlog.push([name, data])
   }

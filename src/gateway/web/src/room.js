@@ -1,10 +1,11 @@
-import { resolveRedirect, shuffled } from "./address.js"
+import { resolveRedirect } from "./address.js"
 import { countdown } from "./countdown.js"
 import { RoomraftError } from "./error.js"
 import { notify, subscribe } from "./handlers.js"
 import { Inbox } from "./inbox.js"
 import { BINARY } from "./link.js"
 import { Outbox, toMessages } from "./outbox.js"
+import { Rollbacks } from "./rollbacks.js"
 import { Search } from "./search.js"
 import { Reader, updated } from "./state.js"
 
@@ -15,11 +16,11 @@ import { Reader, updated } from "./state.js"
 /** @typedef {import("./link.js").Link} Link */
 /** @typedef {import("./search.js").Call} Call */
 
-export const CAPABILITIES = { reservations: true, compactState: true }
+export const CAPABILITIES = { reservations: true, compactState: true, addresses: true }
 const RECONNECT_TIMEOUT_MS = 60_000
 const LEAVE_TIMEOUT_MS = 3_000
 const LEAVE_RETRY_MS = 250
-const SHORT_LIVED_MS = 5_000
+const SHORT_LIVED_MS = 2_000
 const OWN_STATE_WAIT_MS = 1_000
 /** After these events of a page, a connection may be dead, or possible again. */
 const WAKE_EVENTS = ["online", "pageshow", "visibilitychange"]
@@ -48,6 +49,7 @@ export class Room {
   /** @type {Promise<void> | undefined} */
   #leaving
   #inbox = new Inbox()
+  #rollbacks = new Rollbacks()
   #outbox = new Outbox((message) => this.#inbox.reportLimit(message))
   /** @type {Set<(status: Status, detail: StatusDetail) => void>} */
   #statusHandlers = new Set()
@@ -68,7 +70,7 @@ export class Room {
     const room = new Room(config)
     for (const event of WAKE_EVENTS) globalThis.addEventListener?.(event, room.#wake)
     try {
-      const response = await room.#takeSeat(new Search(config), call, shuffled(config.urls), config.timeoutMs)
+      const response = await room.#takeSeat(new Search(config), call, config.addresses.ordered(), config.timeoutMs)
       if (response?.state && room.state === undefined) await room.#awaitFirstState()
     } catch (error) {
       room.#finish()
@@ -115,6 +117,11 @@ export class Room {
     return subscribe(this.#stateHandlers, handler)
   }
 
+  /** @type {PublicRoom["onRollback"]} */
+  onRollback(handler) {
+    return subscribe(this.#rollbacks.handlers, handler)
+  }
+
   /** @type {PublicRoom["leave"]} */
   leave() {
     this.#leaving ??= this.#leave()
@@ -141,13 +148,14 @@ export class Room {
 
   /** @param {string | symbol} name @param {any} data */
   #receive(name, data) {
+    this.#rollbacks.observe(name, data)
     if (name === BINARY) {
       this.#receiveBinary(data)
     } else if (name === "RoomMessage") {
       this.#receiveMessage(data)
     } else if (name === "$redirect") {
       const moved = new RoomraftError("UNAVAILABLE", "the room has moved to another server")
-      this.#reconnect(moved, [resolveRedirect(data.address, this.address)])
+      this.#reconnect(moved, resolveRedirect(data.address, this.address))
     } else if (name === "$uncertain") {
       const error = new RoomraftError("UNAVAILABLE", "the room's server was lost")
       notify(this.#statusHandlers, this.#status, { error, uncertain: data.messages, unsent: [] })
@@ -219,16 +227,17 @@ export class Room {
     return response
   }
 
-  /** @param {RoomraftError} error @param {string[]} [preferred] */
-  async #reconnect(error, preferred = []) {
+  /** @param {RoomraftError} error @param {string} [target] Where the room has moved to. */
+  async #reconnect(error, target) {
     if (this.#leaving) return this.#finish()
     if (!this.#link) return
-    const { url, isSilent } = this.#link
+    const { url, isSilent, error: hasClosed } = this.#link
     if (isSilent) this.#tolerance = Math.min(this.#tolerance * 2, 4)
-    const others = shuffled(this.#config.urls.filter((known) => known !== url))
-    // A server that closed the connection may accept a new one at once; a silent one would only cost time.
-    const urls = [...preferred, ...(isSilent ? [...others, url] : [url, ...others])]
-    const wasShortLived = !preferred.length && Date.now() - this.#connectedAt < SHORT_LIVED_MS
+    const { addresses } = this.#config
+    if (hasClosed) addresses.onFailed(url)
+    // A server that has lost the connection may be dead. If it is not, the others redirect the player back to it.
+    const urls = [...new Set([...(target ? [target] : []), ...(hasClosed ? [] : [url]), ...addresses.ordered(), url])]
+    const wasShortLived = !target && Date.now() - this.#connectedAt < SHORT_LIVED_MS
     this.#shortLivedCount = wasShortLived ? this.#shortLivedCount + 1 : 0
     this.#setStatus("reconnecting", error, this.#disconnect())
     // A handler may have called leave().

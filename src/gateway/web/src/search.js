@@ -108,32 +108,56 @@ export class Search {
 
   /** @param {string} url @param {string[]} urls @param {Call} call @returns {Promise<Found>} */
   async #attempt(url, urls, call) {
+    let link = await this.#use(url, this.#connector.connectAny(url, urls))
     for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
-      const connecting = redirects ? this.#connector.connect(url) : this.#connector.connectAny(url, urls)
-      const link = (this.#link = await connecting.catch((error) => {
-        this.#unreachable.add(url)
-        throw error
-      }))
-      if (this.#stopReason) throw this.#stopReason
-      this.#unreachable.delete(link.url)
       const response = await this.#request(link, call)
       if (!response.redirect) return { link, response }
-      link.close()
-      url = resolveRedirect(response.redirect, link.url)
-      call = redirected(call, response)
+      const target = resolveRedirect(response.redirect, link.url)
+      // The server may not know yet that the room's owner is dead. If so, it is told on the same connection.
+      const mayAskAgain = call.name === "ReconnectRoom" && !call.input.unreachable
+      const isDoubtful = mayAskAgain && this.#config.addresses.hasFailed(target)
+      try {
+        link = await this.#use(target, isDoubtful ? this.#connector.connectBriefly(target) : this.#connector.connect(target))
+        call = redirected(call, response)
+      } catch (error) {
+        if (!mayAskAgain || !isTemporary(error) || link.error) throw error
+        call = avoiding(call, response.redirect)
+      }
     }
     throw new RoomraftError("UNAVAILABLE", `the servers redirected the player more than ${REDIRECTS_MAX} times`)
   }
 
+  /**
+   * Replaces the current connection once the new one is open.
+   * @param {string} url
+   * @param {Promise<Link>} connecting
+   */
+  async #use(url, connecting) {
+    const { addresses } = this.#config
+    const link = await connecting.catch((error) => {
+      addresses.onFailed(url)
+      // The short wait for a learned address proves nothing.
+      if (error.code !== "TIMEOUT" || !addresses.isLearned(url)) this.#unreachable.add(url)
+      throw error
+    })
+    this.#link?.close()
+    this.#link = link
+    if (this.#stopReason) throw this.#stopReason
+    addresses.onConnected(link.url)
+    // If a server is back, it was probably the client's network that failed.
+    if (this.#unreachable.has(link.url)) this.#unreachable.clear()
+    return link
+  }
+
   /** @param {Link} link @param {Call} call */
-  async #request(link, { name, input }) {
+  async #request(link, call) {
     // A session token needs no login.
-    if (name !== "ReconnectRoom") await this.#logIn(link)
-    const response = await link.request(name, input)
-    const target = name === "ReconnectRoom" && response.redirect
-    if (!target || !this.#unreachable.delete(resolveRedirect(target, link.url))) return response
-    // Makes the server wait for the room's next owner.
-    return link.request(name, { ...input, unreachable: target })
+    if (call.name !== "ReconnectRoom") await this.#logIn(link)
+    const response = await link.request(call.name, call.input)
+    const target = call.name === "ReconnectRoom" && response.redirect
+    if (!target || target === call.input.unreachable) return response
+    if (!this.#unreachable.delete(resolveRedirect(target, link.url))) return response
+    return link.request(call.name, avoiding(call, target).input)
   }
 
   /** @param {Link} link */
@@ -155,4 +179,13 @@ function redirected({ name, input }, { roomId, reservation }) {
   // With the type, the first target picks another room if this one refuses the player. Later targets must not.
   const roomType = input.reservation ? undefined : input.roomType
   return { name, input: { ...input, roomType, roomId, reservation } }
+}
+
+/**
+ * The request that makes a server wait for the room's next owner.
+ * @param {Call} call
+ * @param {string} unreachable The address of its present one.
+ */
+function avoiding({ name, input }, unreachable) {
+  return { name, input: { ...input, unreachable } }
 }

@@ -1,0 +1,65 @@
+import { resolveRedirect, shuffled } from "./address.js"
+
+/** The newest announcement, and a few from earlier ones: it may have been made while a server was restarting. */
+const LEARNED_MAX = 5
+const FAILURE_KEPT_MS = 60_000
+
+/** The addresses of a cluster: those that the page gave, those that servers announced, and which of them have failed. */
+export class AddressBook {
+  #given
+  /** @type {string[]} Newest first. */
+  #learned = []
+  /** @type {Map<string, number>} When each URL failed, oldest first. */
+  #failedAt = new Map()
+
+  /** @param {string[]} given */
+  constructor(given) {
+    this.#given = given
+  }
+
+  /** All addresses in the order to try them: given ones, learned ones, then those that have failed. */
+  ordered() {
+    const all = [...shuffled(this.#given), ...this.#learned]
+    const failed = [...this.#failedAt.keys()].filter((url) => this.hasFailed(url) && all.includes(url))
+    return [...all.filter((url) => !failed.includes(url)), ...failed]
+  }
+
+  /** @param {string[]} addresses @param {string} from The URL of the server that announces them. */
+  learn(addresses, from) {
+    const urls = addresses.flatMap((address) => this.#usable(address, from))
+    this.#learned = [...new Set([...urls, ...this.#learned])].slice(0, LEARNED_MAX)
+  }
+
+  /** @param {string} url */
+  isLearned(url) {
+    return this.#learned.includes(url)
+  }
+
+  /** @param {string} url */
+  hasFailed(url) {
+    return Date.now() - (this.#failedAt.get(url) ?? -Infinity) < FAILURE_KEPT_MS
+  }
+
+  /** @param {string} url */
+  onFailed(url) {
+    for (const known of this.#failedAt.keys()) if (known === url || !this.hasFailed(known)) this.#failedAt.delete(known)
+    this.#failedAt.set(url, Date.now())
+  }
+
+  /** @param {string} url */
+  onConnected(url) {
+    this.#failedAt.delete(url)
+  }
+
+  /** @param {string} address @param {string} from */
+  #usable(address, from) {
+    try {
+      const url = resolveRedirect(address, from)
+      // Session and login tokens must not leave an encrypted connection for a plain one.
+      const isDowngrade = from.startsWith("wss:") && !url.startsWith("wss:")
+      return isDowngrade || this.#given.some((given) => new URL(given).host === new URL(url).host) ? [] : [url]
+    } catch {
+      return []
+    }
+  }
+}
