@@ -92,7 +92,7 @@ impl Room for Arena {
     }
 }
 
-fn main() -> Result<(), GameError> {
+pub(crate) fn main() -> Result<(), GameError> {
     let page = || Router::new().route("/", get(Html(include_str!("arena.html"))));
     Game::from_env()?.room::<Arena>("arena").routes(move |_| page()).run()
 }

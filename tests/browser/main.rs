@@ -3,6 +3,7 @@
 //! They need Debian's `chromium`, `nodejs` and `node-ws`, so plain runs leave them out; `tests/run` has them.
 #![expect(clippy::expect_used, reason = "a test fails by a panic")]
 
+mod arena;
 mod chromium;
 mod demo_page;
 mod in_chromium;

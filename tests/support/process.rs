@@ -92,13 +92,25 @@ impl Node {
         self.stand_in = Some(test);
     }
 
-    /// Starts its process; standard output and error go to its log.
-    pub fn start(&mut self) {
-        let log = File::options().create(true).append(true).open(&self.log).expect("a log file");
+    /// Gives it its flags as variables too, for a game that reads only those. Each flag must have a value.
+    pub fn set_flags_as_variables(&mut self) {
+        for pair in self.flags().chunks(2) {
+            let name = pair[0].trim_start_matches('-').replace('-', "_").to_uppercase();
+            self.set_variable(&format!("ROOMRAFT_{name}"), &pair[1]);
+        }
+    }
+
+    fn flags(&self) -> Vec<String> {
         let data_dir = self.data_dir.display().to_string();
         let own = ["--server-id", &self.server_id, "--listen", &self.listen, "--gateway", &self.gateway];
         let own = own.into_iter().chain(["--ops", &self.ops, "--data-dir", &data_dir]);
-        let arguments: Vec<&str> = own.chain(self.arguments.iter().map(String::as_str)).collect();
+        own.map(str::to_owned).chain(self.arguments.iter().cloned()).collect()
+    }
+
+    /// Starts its process; standard output and error go to its log.
+    pub fn start(&mut self) {
+        let log = File::options().create(true).append(true).open(&self.log).expect("a log file");
+        let arguments = self.flags();
         let binary = match self.stand_in {
             None => self.program.clone().unwrap_or_else(|| env!("CARGO_BIN_EXE_roomraft").into()),
             Some(_) => std::env::current_exe().expect("this test's binary"),
@@ -303,6 +315,13 @@ impl Cluster {
         }
         for node in &self.nodes {
             node.ready().await;
+        }
+    }
+
+    /// Waits until fast failover would notice the end of any running node.
+    pub async fn witnessed(&self) {
+        for node in self.nodes.iter().filter(|node| node.is_running()) {
+            super::witnesses::until_watched(node).await;
         }
     }
 

@@ -1,0 +1,60 @@
+//! The example `arena` with its own page.
+
+use serde_json::json;
+
+use crate::{
+    chromium::Browser,
+    in_chromium::server_of,
+    support::process::{ARGUMENTS, Cluster},
+};
+
+#[path = "../../examples/arena.rs"]
+mod game;
+
+#[test]
+#[ignore = "a process that other tests start: it serves until it is killed"]
+fn serve() {
+    if std::env::var_os(ARGUMENTS).is_some() {
+        game::main().expect("the arena serves");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium"]
+async fn with_one_address_the_arena_in_chromium_plays_on_while_its_server_is_killed_five_times() {
+    let mut cluster = Cluster::new(3, &["--fast-failover", "true"]);
+    for node in &mut cluster.nodes {
+        node.serve_by("arena::serve");
+        node.set_flags_as_variables();
+    }
+    cluster.start().await;
+    cluster.witnessed().await;
+    let browser = Browser::start();
+    let mut page = browser.open(&format!("http://{}/", cluster.nodes[0].gateway)).await;
+    let shown = "({ status: room.status, address: room.address, rollbacks, watched, fighter: fighter() })";
+    page.until("Boolean(globalThis.room)", "document.body.innerText").await;
+    let watch = "
+        globalThis.rollbacks = globalThis.watched = 0
+        globalThis.fighter = () => room.state.fighters[room.playerId]
+        room.onRollback(() => rollbacks++)
+        import('/roomraft.js').then(async ({ Client }) => {
+            const spectator = await new Client(location.host).watch(room.id)
+            spectator.onRollback(() => watched++)
+            return [room.id, room.playerId, room.state.coins.length]
+        })
+    ";
+    let seat = page.run(watch).await.expect("a seat");
+    for (kills, (key, dx)) in (1..=5).zip([("ArrowLeft", -1), ("ArrowRight", 1)].into_iter().cycle()) {
+        let victim = server_of(&mut page, &cluster).await;
+        cluster.nodes[victim].kill();
+        page.until(&format!("rollbacks === {kills} && watched === {kills} && room.status === 'playing'"), shown).await;
+        page.run(&format!("onblur(); onkeydown({{ key: '{key}' }})")).await.expect("it steers");
+        page.until(&format!("fighter().dx === {dx}"), shown).await;
+        if kills < 5 {
+            cluster.start().await;
+            cluster.witnessed().await;
+        }
+    }
+    assert_eq!(page.run("[room.id, room.playerId, room.state.coins.length]").await, Ok(seat));
+    assert_eq!(page.run("Object.keys(room.state.fighters).length").await, Ok(json!(1)));
+}
