@@ -146,6 +146,13 @@ pub(crate) fn ask(address: &str, path: &str) -> Result<Value, String> {
     read(agent(QUERY_TIMEOUT).get(format!("http://{address}{path}")).call())
 }
 
+/// The value of a node's metric without labels.
+pub(super) fn metric(address: &str, name: &str) -> Option<f64> {
+    let mut response = agent(QUERY_TIMEOUT).get(format!("http://{address}/metrics")).call().ok()?;
+    let page = response.body_mut().read_to_string().ok()?;
+    page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok())
+}
+
 fn agent(timeout: Duration) -> ureq::Agent {
     let config = ureq::Agent::config_builder().timeout_global(Some(timeout)).http_status_as_error(false);
     // A proxy that the environment names would ask for 127.0.0.1 on its own machine, and see the operators' token.

@@ -47,6 +47,10 @@ async fn a_visitor_in_chromium_plays_on_after_killing_the_server_of_its_room() {
     let own = "[...document.querySelectorAll('section')].find((server) => server.querySelector('.yours'))";
     let click = format!("(button => (button?.click(), Boolean(button)))({own}?.querySelector('button'))");
     page.until(&click, text).await;
-    page.until("document.body.innerText.includes('you play again after')", text).await;
+    page.until(
+        "/again after \\d+ ms, and (nothing was|the last \\d+ ms of play were) lost/.test(cost.innerText)",
+        text,
+    )
+    .await;
     page.until("document.querySelectorAll('#arena i').length > 1", text).await;
 }

@@ -33,7 +33,9 @@ fn it_shows_a_leaders_death_keeps_every_promise_and_leaves_nothing_behind() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let told = ended(demo(folder.path(), &["--players", "12", "--seconds", "6"]).output().expect("it starts"));
     assert_eq!(told.code, Some(0), "{}\n{}", told.stdout, told.stderr);
-    for line in ["cluster formed", "leader killed", "election", "overfull rooms      0", "lost state          0"] {
+    for line in
+        ["cluster formed", "leader killed", "election", "play undone", "overfull rooms      0", "lost state          0"]
+    {
         assert!(told.stdout.contains(line), "{line:?} is not in\n{}", told.stdout);
     }
     assert!(told.stdout.contains("Every promise was kept."), "{}", told.stdout);

@@ -14,6 +14,8 @@ struct BotRecord {
     interruptions: u64,
     /// When it last took a seat.
     seated_at: Option<Instant>,
+    /// How many of its acknowledged writes a failover has undone.
+    undone: u64,
 }
 
 /// A bot in a room, at one moment.
@@ -101,6 +103,22 @@ impl Board {
             *latest = value;
             state.writes += 1;
         }
+    }
+
+    /// Records the value that a room has for a bot after a rollback.
+    pub(super) fn rolled_back(&self, bot: usize, room_id: &str, key: &str, value: u64) {
+        let state = &mut *self.state.lock();
+        let latest = state.acknowledged.get(room_id).and_then(|room| room.get(key));
+        if let Some((record, latest)) = state.bots.get_mut(bot).zip(latest) {
+            record.undone += latest.saturating_sub(value);
+        }
+    }
+
+    /// How many acknowledged writes were undone: of all bots, and the most of one.
+    pub(super) fn undone(&self) -> (u64, u64) {
+        let state = self.state.lock();
+        let each = state.bots.iter().map(|bot| bot.undone);
+        (each.clone().sum(), each.max().unwrap_or_default())
     }
 
     /// Every bot that has a seat.

@@ -16,7 +16,7 @@ use crate::{
 /// Players in a group: the first finds a room, the others ask for the same room through other gateways.
 const GROUP_SIZE: usize = 4;
 /// Time between two writes of one bot.
-const WRITE_TIME: Duration = Duration::from_millis(100);
+pub(super) const WRITE_TIME: Duration = Duration::from_millis(100);
 /// How long a bot waits for its friend's room, and a reader for a seat and for the room's state.
 const WAIT_TIME: Duration = Duration::from_secs(5);
 /// The pause after an attempt that failed.
@@ -136,7 +136,7 @@ impl Session {
     /// Writes and listens until `stop`, or until the seat is lost. Returns whether the bot is still connected.
     async fn stay(&mut self, bot: usize, written: &mut u64, board: &Board, stop: &CancellationToken) -> bool {
         let (key, room_id) = (format!("bot-{bot}"), self.room_id.to_string());
-        let mut connected = true;
+        let (mut connected, mut is_rolled_back) = (true, false);
         let mut beat = interval(WRITE_TIME);
         beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -149,12 +149,16 @@ impl Session {
                 }
                 event = self.events.next() => match event {
                     Some(Event::Message { message_type, data }) if message_type == STATE => {
+                        if std::mem::take(&mut is_rolled_back) {
+                            board.rolled_back(bot, &room_id, &key, data[&key].as_u64().unwrap_or_default());
+                        }
                         if let Some(value) = data[&key].as_u64() {
                             board.acknowledged(&room_id, &key, value);
                         }
                     }
                     // Counts redirects of joins, not those of reconnects after a server's death.
                     Some(Event::Redirected { .. }) if connected => board.count_redirect(),
+                    Some(Event::RolledBack) => is_rolled_back = true,
                     Some(Event::Disconnected) => {
                         connected = false;
                         board.interrupted(bot);

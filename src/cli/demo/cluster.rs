@@ -149,7 +149,7 @@ impl Node {
         let mut child = command
             .args(program)
             .args(["--adapter", "raft", "--server-id", server_id, "--listen", &listen, "--peers", peers])
-            .args(["--gateway", &gateway, "--ops", &ops, "--snapshot-interval-ms", "1000"])
+            .args(["--gateway", &gateway, "--ops", &ops])
             .arg("--secret-file")
             .arg(folder.join("secret"))
             .arg("--data-dir")

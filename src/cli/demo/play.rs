@@ -33,8 +33,14 @@ use crate::{
 /// The room type that the demo serves: small rooms, so that there are several, and with seats left for people.
 const ROOM_TYPE: &str = "arena";
 // Rooms stay when their last player leaves, so that their state can be read back.
-const PROGRAM: [&str; 5] =
-    ["node", "--room", "arena=relay,max_players=8,auto_dispose=false", "--public-address", "127.0.0.1"];
+const PROGRAM: [&str; 6] = [
+    "node",
+    "--fast-failover",
+    "--room",
+    "arena=relay,max_players=8,auto_dispose=false",
+    "--public-address",
+    "127.0.0.1",
+];
 /// How long the demo waits for anything that the cluster does by itself.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 /// How long the demo waits until other servers own the rooms of the dead one.
@@ -80,6 +86,7 @@ pub(super) async fn play(
     progress.pass((play_time * 2 / 3).saturating_sub(killed.elapsed()), &board).await;
 
     stop.cancel();
+    (report.undone, report.undone_most) = board.undone();
     read_back(bots, &board, &dead_rooms, &mut report).await;
     (report.joins, report.redirects, report.acknowledged) = board.counts();
     report.overfull = watch.overfull();
@@ -111,6 +118,7 @@ pub(super) async fn go_on(cluster: &mut Cluster, page: &Page, players: usize) ->
         output::line(&format!("{}: players {}, operators http://{}/", node.server_id, node.gateway, node.ops));
     }
     loop {
+        wait_for_witnesses(cluster).await;
         let server_id = page.chosen().await;
         cluster.kill(&server_id).await.map_err(|error| error.to_string())?;
         output::line(&format!("kill -9 {server_id}; it starts again in {} s", DOWN_TIME.as_secs()));
@@ -128,6 +136,7 @@ async fn kill_the_leader(
     tell: &impl Fn(String),
 ) -> Result<(Instant, BTreeSet<String>), String> {
     let ops = cluster.living().next().map(|node| node.ops.clone()).ok_or("no node runs")?;
+    wait_for_witnesses(cluster).await;
     let leader = new_leader(&ops, "").await.ok_or("no leader is known")?;
     let before = watch::rooms(&ops).await?;
     let owner = |seat: &Seat| before.get(&seat.room_id).and_then(|room| room.server_id.clone());
@@ -168,6 +177,16 @@ async fn kill_the_leader(
     let dead_rooms = before.iter().filter(|(_, room)| is_dead(room)).map(|(room_id, _)| room_id.clone()).collect();
     report.killed = leader;
     Ok((killed, dead_rooms))
+}
+
+/// Waits until the end of any node would be noticed at once. Without that, failover only takes longer.
+async fn wait_for_witnesses(cluster: &Cluster) {
+    let deadline = Instant::now() + SETTLE_TIME;
+    for node in cluster.living() {
+        while !watch::has_witnesses(&node.ops).await && Instant::now() < deadline {
+            sleep(CHECK_INTERVAL).await;
+        }
+    }
 }
 
 /// Waits until a condition is true; returns whether it was in time.
@@ -229,7 +248,7 @@ async fn fate(ops: &str, dead: &str, before: &BTreeMap<String, RoomSeen>) -> Res
 }
 
 /// Reads the state of each room through a new player, for whom one bot gives up its seat: no acknowledged write may be
-/// missing. Rooms of the dead server are exempt: they lost what was written since their last snapshot.
+/// missing. Rooms of the dead server are exempt: they lost what was written since their last copy.
 async fn read_back(mut bots: JoinSet<Option<Session>>, board: &Board, exempt: &BTreeSet<String>, report: &mut Report) {
     let (mut rooms, mut others) = (BTreeMap::new(), Vec::new());
     while let Some(ended) = bots.join_next().await {

@@ -6,6 +6,8 @@ use std::{
     time::Duration,
 };
 
+use super::bot::WRITE_TIME;
+
 /// A room as some node listed it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct RoomSeen {
@@ -76,6 +78,9 @@ pub(super) struct Report {
     pub(super) back: usize,
     /// From the kill until the last of them played again.
     pub(super) back_after: Option<Duration>,
+    /// Their acknowledged writes that the rooms' copies did not have yet: of all, and the most of one player.
+    pub(super) undone: u64,
+    pub(super) undone_most: u64,
     /// Players in rooms of the surviving servers at the kill.
     pub(super) undisturbed: usize,
     /// What was broken, one line each.
@@ -120,9 +125,16 @@ impl Display for Report {
         writeln!(f, ", {stuck} stuck")?;
         let back = if self.displaced == 0 { "none were".to_owned() } else { after(self.back_after) };
         writeln!(f, "players displaced   {}, {} play again, the last after {back}", self.displaced, self.back)?;
+        let most = seconds(WRITE_TIME.saturating_mul(u32::try_from(self.undone_most).unwrap_or(u32::MAX)));
+        writeln!(f, "play undone         {} of their writes, at most {most} of one player", self.undone)?;
         writeln!(f, "players undisturbed {} in rooms of the other servers", self.undisturbed)?;
         writeln!(f, "overfull rooms      {}", self.overfull.len())?;
-        write!(f, "lost state          {} ({} rooms read back)", self.lost.len(), self.rooms_checked)
+        write!(
+            f,
+            "lost state          {} ({} rooms of the other servers read back)",
+            self.lost.len(),
+            self.rooms_checked
+        )
     }
 }
 

@@ -11,7 +11,7 @@ use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
 use super::report::{RoomSeen, overfull};
-use crate::cli::query::ask;
+use crate::cli::query::{ask, metric};
 
 /// Time between two checks of all rooms.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -41,6 +41,13 @@ pub(super) async fn rooms(ops: &str) -> Result<BTreeMap<String, RoomSeen>, Strin
 pub(super) async fn leader(ops: &str) -> Option<String> {
     let status = get(ops, "/status").await.ok()?;
     status["leader"].as_str().map(str::to_owned)
+}
+
+/// Whether enough other servers watch a node's process for fast failover.
+pub(super) async fn has_witnesses(ops: &str) -> bool {
+    let ops = ops.to_owned();
+    let witnesses = tokio::task::spawn_blocking(move || metric(&ops, "roomraft_witnesses")).await;
+    witnesses.is_ok_and(|witnesses| witnesses >= Some(2.0))
 }
 
 /// A node's answer to a query.
