@@ -11,6 +11,11 @@ use roomraft::{
     model::{PlayerId, RoomId, RoomType},
 };
 use serde_json::{Map, Value, json};
+use tokio::time::{MissedTickBehavior, interval};
+use tokio_util::task::AbortOnDropHandle;
+
+/// The key of the state under which a player writes the time, in milliseconds.
+const TIME: &str = "time";
 
 /// What a player knows.
 #[derive(Debug, Default)]
@@ -21,6 +26,24 @@ struct Known {
     lost: Option<Instant>,
     back: Option<Instant>,
     closed: Option<String>,
+    /// The time in the last state before it was cut off, and in the first one after that.
+    time_before: u64,
+    time_after: Option<u64>,
+    silence: Silence,
+}
+
+/// The longest time between two states.
+#[derive(Debug, Default, Clone, Copy)]
+pub struct Silence {
+    pub last: Option<Instant>,
+    pub longest: Duration,
+}
+
+impl Silence {
+    pub fn end(&mut self) {
+        let now = Instant::now();
+        self.longest = self.longest.max(now - self.last.replace(now).unwrap_or(now));
+    }
 }
 
 /// One player in its room.
@@ -34,9 +57,16 @@ pub struct Guest {
 impl Guest {
     /// Takes a seat in a room of the type `arena`, through the first of the gateways.
     pub async fn join(gateways: Vec<String>) -> Self {
+        Self::enter(gateways, JoinOptions::room_type(RoomType::new("arena").expect("a room type"))).await
+    }
+
+    pub async fn join_room(gateways: Vec<String>, room_id: &str) -> Self {
+        Self::enter(gateways, JoinOptions::room_id(RoomId::new(room_id).expect("a room id"))).await
+    }
+
+    async fn enter(gateways: Vec<String>, options: JoinOptions) -> Self {
         let (client, events) = Client::connect(gateways, ClientConfig::default()).await.expect("a gateway answers");
-        let room_type = RoomType::new("arena").expect("a room type");
-        let joined = client.join(JoinOptions::room_type(room_type)).await.expect("a seat");
+        let joined = client.join(options).await.expect("a seat");
         let known = Arc::<Mutex<Known>>::default();
         tokio::spawn(listen(events, Arc::clone(&known)));
         Self { client, room_id: joined.room_id, player_id: joined.player_id, known }
@@ -45,6 +75,33 @@ impl Guest {
     /// Writes a pair of the room's state.
     pub async fn set(&self, key: &str, value: Value) {
         self.client.send("$set", json!({ "key": key, "value": value })).await.expect("a connection");
+    }
+
+    /// Writes the time into the room's state again and again, until the handle is dropped.
+    pub fn write_time(&self, period: Duration) -> AbortOnDropHandle<()> {
+        let (client, began, mut ticks) = (self.client.clone(), Instant::now(), interval(period));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        AbortOnDropHandle::new(tokio::spawn(async move {
+            loop {
+                ticks.tick().await;
+                // It fails while the player reconnects.
+                let _ = client.send("$set", json!({ "key": TIME, "value": began.elapsed().as_millis() })).await;
+            }
+        }))
+    }
+
+    /// By how much that time went back when it returned; none until it has its first state.
+    pub fn time_undone(&self) -> Option<Duration> {
+        let known = self.known.lock();
+        known.time_after.map(|after| Duration::from_millis(known.time_before.saturating_sub(after)))
+    }
+
+    pub fn silence(&self) -> Silence {
+        self.known.lock().silence
+    }
+
+    pub fn forget_silence(&self) {
+        self.known.lock().silence = Silence::default();
     }
 
     /// The room's state as this player knows it.
@@ -80,6 +137,13 @@ async fn listen(mut events: Events, known: Arc<Mutex<Known>>) {
         let mut known = known.lock();
         match event {
             Event::Message { message_type, data: Value::Object(data) } if message_type == "$state" => {
+                known.silence.end();
+                let time = data.get(TIME).and_then(Value::as_u64).unwrap_or_default();
+                if known.lost.is_some() {
+                    known.time_after.get_or_insert(time);
+                } else {
+                    known.time_before = time;
+                }
                 known.state.extend(data);
             }
             Event::Disconnected => {

@@ -1,59 +1,96 @@
-//! How long does a dead server cost its players?
+//! What does a dead server cost its players, and what does it cost to be prepared for one?
 //!
-//! Three `roomraft node` processes with default raft settings serve rooms of two players each; one
-//! is killed with `kill -9`, by turns the leader and another, and started again once all is well.
-//! Times count from the kill. Every room's state is written and seen in a snapshot before the kill
-//! and compared after it. Players are the crate's own client as it is by default.
+//! | part | measures |
+//! |---|---|
+//! | `players` | on Raft with fast failover: the time from `kill -9` until the last player is back, and the steps to it |
+//! | `lost` | on Raft with default settings: how much play a `kill -9` undoes |
+//! | `redis` | both on Redis with its default lease |
+//! | `cpu` | the servers' CPU time for 20 arenas of 20 players |
+//! | `fleet` | the CPU time of one server among 3 and among 100, with fast failover |
+//! | `drain` | the longest silence of each player while its room's server stops in order |
+//! | `many` | a leader with many rooms is killed; only if it is named |
 //!
 //! ```sh
-//! cargo bench --bench failover                       # 20 kills of leader and non-leader each
-//! cargo bench --bench failover -- --quick --json
-//! cargo bench --bench failover -- players --kills 5 --rooms 90
-//! cargo bench --bench failover -- many --many-rooms 20000   # a leader with so many rooms without players
+//! cargo build --release --example arena                  # for `cpu`
+//! cargo bench --profile release --bench failover         # 20 kills for each row
+//! cargo bench --profile release --bench failover -- players --kills 5 --rooms 90 --json
+//! cargo bench --profile release --bench failover -- many --many-rooms 20000
 //! ```
-//! It fails if a room was lost, came back with another state, or a player did not come back.
+//! `ROOMRAFT_PEER` names another `roomraft` binary, such as that of the last release, and `ROOMRAFT_PEER_ARENA` its
+//! example `arena`. They are measured by turns with these, and never with fast failover. `redis` and `fleet` need
+//! `redis-server`. It fails if a room was lost, came back with another state, or a player did not come back.
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
 #[path = "../support/mod.rs"]
 mod bench;
+mod cost;
+mod drain;
 mod guest;
+mod loss;
 mod many;
+mod players;
 mod round;
+mod servers;
 #[path = "../../tests/support/mod.rs"]
 mod support;
 mod watch;
 
-use std::{process::ExitCode, time::Duration};
+use std::{
+    process::ExitCode,
+    time::{Duration, Instant},
+};
 
 use bench::{
     Options,
-    figures::{Figure, count, maximum, median},
+    figures::{Figure, maximum, median},
 };
-use round::{Round, Victim};
-use support::process::Cluster;
+use servers::{Backend, Build};
 
-/// Snapshots are taken often, so that a round need not wait for them; nothing else differs from the defaults.
-const ARGUMENTS: [&str; 6] = [
-    "--snapshot-interval-ms",
-    "100",
-    "--room",
-    "arena=relay,max_players=2,reconnect_grace_ms=60000",
-    "--room",
-    "lobby=relay,max_players=1000,reconnect_grace_ms=0",
-];
+/// What was measured of this build, and of the peer if there is one.
+pub struct Compared<T> {
+    pub ours: Vec<T>,
+    pub peer: Vec<T>,
+}
+
+impl<T> Compared<T> {
+    const fn new() -> Self {
+        Self { ours: Vec::new(), peer: Vec::new() }
+    }
+
+    fn of(&mut self, build: &Build) -> &mut Vec<T> {
+        if build.is_peer { &mut self.peer } else { &mut self.ours }
+    }
+
+    fn figure(&self, case: String, unit: &'static str, value: impl Fn(&[T]) -> f64) -> Figure {
+        Figure { case, ours: value(&self.ours), peer: (!self.peer.is_empty()).then(|| value(&self.peer)), unit }
+    }
+
+    /// The median and the worst of a time.
+    fn times(&self, case: &str, time: impl Fn(&T) -> Duration) -> [Figure; 2] {
+        let all = |samples: &[T]| samples.iter().map(|sample| millis(time(sample))).collect::<Vec<_>>();
+        [
+            self.figure(format!("{case}, median"), "ms", |samples| median(&all(samples))),
+            self.figure(format!("{case}, worst"), "ms", |samples| maximum(&all(samples))),
+        ]
+    }
+}
+
+fn millis(time: Duration) -> f64 {
+    time.as_secs_f64() * 1000.0
+}
 
 fn main() -> ExitCode {
     let mut broken = Vec::new();
-    let done = bench::run("failover", &["--kills", "--rooms", "--many-rooms"], |options| {
+    let pairs = ["--kills", "--rooms", "--warm-seconds", "--turns", "--seconds", "--servers", "--many-rooms"];
+    let done = bench::run("failover", &pairs, |options| {
         let (runtime, mut figures) = (bench::runtime(), Vec::new());
-        if options.wants("players") {
-            let rounds = runtime.block_on(rounds(options));
-            broken.extend(rounds.iter().flat_map(|round| round.broken.clone()));
-            figures.extend(summary(&rounds));
-        }
-        if options.wants("many") {
-            figures.extend(runtime.block_on(many::measure(options.number("--many-rooms", 2_000, 20_000))));
+        let parts =
+            ["players", "lost", "redis", "cpu", "fleet", "drain"].into_iter().filter(|part| options.wants(part));
+        for part in parts.chain(options.names("many").then_some("many")) {
+            let began = Instant::now();
+            figures.extend(runtime.block_on(measure(part, options, &mut broken)));
+            eprintln!("{part} took {} s", began.elapsed().as_secs());
         }
         figures
     });
@@ -63,49 +100,27 @@ fn main() -> ExitCode {
     if broken.is_empty() { done } else { ExitCode::FAILURE }
 }
 
-async fn rounds(options: &Options) -> Vec<Round> {
-    let (kills, rooms) = (options.number("--kills", 4, 20), options.number("--rooms", 30, 30));
-    let mut cluster = Cluster::started(3, &ARGUMENTS).await;
-    let mut rounds = Vec::new();
-    for turn in 0..kills * 2 {
-        let victim = if turn % 2 == 0 { Victim::Leader } else { Victim::Follower };
-        let round = Round::run(&mut cluster, victim, turn, rooms).await;
-        eprintln!("{round}");
-        rounds.push(round);
-    }
-    rounds
-}
-
-/// One of the moments that are timed.
-type Moment = (&'static str, fn(&Round) -> Duration);
-
-fn summary(rounds: &[Round]) -> Vec<Figure> {
-    let mut figures = Vec::new();
-    for victim in [Victim::Leader, Victim::Follower] {
-        let of: Vec<&Round> = rounds.iter().filter(|round| round.victim == victim).collect();
-        let moments: [Moment; 6] = [
-            ("until it is known to be offline", |round| round.offline),
-            ("until joins are accepted by every survivor", |round| round.joins),
-            ("until the first room is restored", |round| round.first_room),
-            ("until the last room is restored", |round| round.last_room),
-            ("until the last player is back", |round| round.last_player),
-            ("restarted, until the cluster is whole", |round| round.whole),
-        ];
-        for (what, moment) in moments {
-            let times: Vec<f64> = of.iter().map(|round| moment(round).as_secs_f64() * 1000.0).collect();
-            for (name, value) in [("median", median(&times)), ("maximum", maximum(&times))] {
-                figures.push(Figure::alone(format!("{victim} killed: {what}, {name}"), value, "ms"));
-            }
+async fn measure(part: &str, options: &Options, broken: &mut Vec<String>) -> Vec<Figure> {
+    let builds = Build::nodes();
+    let (kills, rooms) = (options.number("--kills", 2, 20), options.number("--rooms", 30, 30));
+    // Longer than the default time between two snapshots.
+    let warm = Duration::from_secs(options.number("--warm-seconds", 2, 31) as u64);
+    let window = Duration::from_secs(options.number("--seconds", 2, 6) as u64);
+    match part {
+        "players" => players::on_raft(&builds, kills, rooms, broken).await,
+        "lost" => loss::figures("Raft", &loss::measure(&builds, Backend::Raft, kills, warm, broken).await),
+        "redis" => {
+            let losses = loss::measure(&builds, Backend::Redis, kills, warm, broken).await;
+            let mut figures = loss::figures("Redis", &losses);
+            // The peer waits for the lease, and those kills have taken long enough.
+            let peer = losses.peer.iter().map(|loss| loss.back).collect();
+            let back = Compared { ours: players::on_redis(&builds[0], kills, rooms, broken).await, peer };
+            figures.extend(back.times("Redis, fast failover: last player back", |time| *time));
+            figures
         }
-        let moved = of.iter().map(|round| round.moved).sum();
-        figures.push(Figure::alone(format!("{victim} killed: kills"), count(of.len()), "kills"));
-        figures.push(Figure::alone(format!("{victim} killed: rooms restored with their state"), count(moved), "rooms"));
-        let uneven: Vec<f64> = of.iter().map(|round| count(round.uneven)).collect();
-        figures.push(Figure::alone(
-            format!("{victim} killed: rooms that one survivor has more"),
-            maximum(&uneven),
-            "rooms",
-        ));
+        "cpu" => cost::of_arenas(&Build::arenas(), options.number("--turns", 1, 3), window).await,
+        "fleet" => cost::of_fleets(&builds, options.number("--servers", 10, 100), window).await,
+        "drain" => drain::measure(&builds, kills, broken).await,
+        _ => many::measure(options.number("--many-rooms", 2_000, 20_000)).await,
     }
-    figures
 }

@@ -28,11 +28,17 @@ const QUIET: Duration = Duration::from_millis(400);
 pub enum Victim {
     Leader,
     Follower,
+    /// Each in turn, on a backend without a leader.
+    Any,
 }
 
 impl fmt::Display for Victim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if *self == Self::Leader { "leader" } else { "non-leader" })
+        f.write_str(match self {
+            Self::Leader => "leader",
+            Self::Follower => "non-leader",
+            Self::Any => "server",
+        })
     }
 }
 
@@ -60,6 +66,7 @@ impl Round {
         let place = match victim {
             Victim::Leader => cluster.leader().await,
             Victim::Follower => cluster.follower().await,
+            Victim::Any => turn % cluster.nodes.len(),
         };
         let dead = cluster.nodes[place].server_id.clone();
         let survivors: Vec<Survivor> = cluster.nodes.iter().map(Survivor::of).collect();
@@ -86,6 +93,9 @@ impl Round {
                 )
             }
         );
+        if lost.is_empty() {
+            broken.push(format!("{dead} had no rooms"));
+        }
         if restored.len() != lost.len() {
             broken.push(format!("{} of {} rooms of {dead} were restored", restored.len(), lost.len()));
         }
@@ -98,6 +108,9 @@ impl Round {
         }
         let restarted = Instant::now();
         cluster.start().await;
+        if victim != Victim::Any {
+            cluster.leader().await;
+        }
         until_whole(cluster).await;
         Self {
             victim,
@@ -208,7 +221,6 @@ async fn difference(survivors: &[Survivor]) -> usize {
 
 /// Waits until every node has every server online and no room of the round is left.
 async fn until_whole(cluster: &Cluster) {
-    cluster.leader().await;
     until("a whole cluster", || async {
         let mut leaving = JoinSet::new();
         for node in &cluster.nodes {

@@ -100,8 +100,8 @@ pub async fn until_restored(survivors: Vec<Survivor>, rooms_lost: Vec<String>, k
 async fn until_it_runs(owner: Survivor, room_id: String, killed: Instant) -> Option<Duration> {
     let mut watcher = Player::connect(&owner.gateway).await.ok()?;
     while killed.elapsed() < DEADLINE {
-        // Until the room has started, its players are listed from the registry.
-        let has_started = get(&owner.ops, &format!("/rooms/{room_id}")).await?["runsHere"] == true;
+        // Until the room has started, its players are listed from the registry. Older releases list none then, and have no `runsHere`.
+        let has_started = get(&owner.ops, &format!("/rooms/{room_id}")).await?["runsHere"] != false;
         let info = watcher.call("GetRoomInfo", json!({ "roomId": room_id })).await.ok()?;
         if has_started && info["players"].as_array().is_some_and(|players| !players.is_empty()) {
             return Some(killed.elapsed());

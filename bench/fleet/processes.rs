@@ -6,13 +6,13 @@ use tokio::time::sleep;
 
 use crate::{
     Rows,
-    bench::figures::count,
+    bench::{figures::count, meter::Meter},
     players::{ARENA, Crowd},
     support::{
         process::{Cluster, Node},
         redis::RedisServer,
     },
-    usage::{Meter, counts_per_join, reset_counts},
+    usage::{counts_per_join, reset_counts},
 };
 
 /// Joins a second while costs are measured, and while latency is.

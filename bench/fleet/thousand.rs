@@ -16,12 +16,13 @@ use crate::{
     bench::{
         child::{self, Child},
         figures::{count, maximum, median},
+        meter::Meter,
     },
     support::{
         managers::{Held, join, saved_room, start_manager},
         redis::{RedisCluster, RedisServer},
     },
-    usage::{Meter, counts_per_join, reset_counts},
+    usage::{counts_per_join, reset_counts},
 };
 
 const PROCESSES: usize = 6;

@@ -7,6 +7,7 @@ pub mod conditions;
 pub mod etcd;
 pub mod figures;
 pub mod game_server;
+pub mod meter;
 #[cfg(feature = "raft")]
 pub mod raft_node;
 
@@ -82,6 +83,11 @@ impl Options {
     /// Whether a part of the benchmark is wanted: all are, unless one is named.
     pub fn wants(&self, part: &str) -> bool {
         self.part.as_ref().is_none_or(|wanted| wanted == part)
+    }
+
+    /// Whether this very part is named.
+    pub fn names(&self, part: &str) -> bool {
+        self.part.as_deref() == Some(part)
     }
 
     /// The number that was given for a name, else the one for a quick or a full run.

@@ -1,0 +1,129 @@
+//! How much play a `kill -9` undoes, with default settings.
+//!
+//! Each server has a room, whose player writes the time into the state 20 times a second. The loss is the last time that
+//! the player saw, less the time in the first state after its return. A room must be older than the time between two
+//! snapshots, and a lease on Redis takes as long again. So several clusters run at once, and each loses its three servers
+//! one after the other.
+
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use tokio::{sync::Mutex, time::sleep};
+
+use crate::{
+    Compared,
+    bench::figures::Figure,
+    guest::Guest,
+    servers::{Backend, Build, Failover, open_room},
+    support::process::Cluster,
+};
+
+const ARGUMENTS: [&str; 2] = ["--room", "arena=relay"];
+const SERVERS: usize = 3;
+const TICK: Duration = Duration::from_millis(50);
+/// How long no process starts before a kill: a start takes a whole core.
+const CALM: Duration = Duration::from_millis(200);
+/// How long a restarted server runs before the next one is killed.
+const SETTLE: Duration = Duration::from_secs(2);
+/// Longer than any lease, and than a client tries.
+const RETURN_MAX: Duration = Duration::from_secs(70);
+
+/// What one kill has cost.
+pub struct Loss {
+    pub undone: Duration,
+    pub back: Duration,
+}
+
+pub fn figures(backend: &str, losses: &Compared<Loss>) -> Vec<Figure> {
+    let undone = losses.times(&format!("{backend}, defaults: play lost"), |loss| loss.undone);
+    undone.into_iter().chain(losses.times(&format!("{backend}, defaults: player back"), |loss| loss.back)).collect()
+}
+
+pub async fn measure(
+    builds: &[Build],
+    backend: Backend,
+    kills: usize,
+    warm: Duration,
+    broken: &mut Vec<String>,
+) -> Compared<Loss> {
+    // Idle Raft nodes take too much CPU time for the clusters of both builds to run at once.
+    let at_once = if backend == Backend::Raft { 1 } else { builds.len() };
+    let (mut losses, machine) = (Compared::new(), Mutex::new(()));
+    for builds in builds.chunks(at_once) {
+        let shares = (0..kills).step_by(SERVERS).map(|done| SERVERS.min(kills - done));
+        let runs = shares.flat_map(|kills| builds.iter().map(move |build| (build, kills)));
+        let runs = runs.map(|(build, kills)| {
+            let machine = &machine;
+            async move { (build, run(build, backend, kills, warm, machine).await) }
+        });
+        for (build, outcomes) in join_all(runs).await {
+            for outcome in outcomes {
+                match outcome {
+                    Ok(loss) => losses.of(build).push(loss),
+                    Err(problem) => broken.push(format!("{} on {backend:?}: {problem}", build.name())),
+                }
+            }
+        }
+    }
+    losses
+}
+
+/// One cluster. `machine` is held for each start and each kill.
+async fn run(
+    build: &Build,
+    backend: Backend,
+    kills: usize,
+    warm: Duration,
+    machine: &Mutex<()>,
+) -> Vec<Result<Loss, String>> {
+    let starting = machine.lock().await;
+    let mut servers = build.start(SERVERS, backend, Failover::ByLease, &ARGUMENTS).await;
+    drop(starting);
+    let cluster = &mut servers.cluster;
+    let mut guests = Vec::new();
+    for node in &cluster.nodes[..kills] {
+        let (mut first, room_id) = open_room(node).await;
+        let guest = Guest::join_room(cluster.gateways(), &room_id).await;
+        first.call("LeaveRoom", serde_json::json!({})).await.expect("it leaves");
+        guests.push((guest.write_time(TICK), guest));
+    }
+    sleep(warm).await;
+    let mut outcomes = Vec::new();
+    for (place, (writing, guest)) in guests.into_iter().enumerate() {
+        if place > 0 {
+            let starting = machine.lock().await;
+            cluster.start().await;
+            drop(starting);
+            sleep(SETTLE).await;
+        }
+        let outcome = kill(cluster, place, &guest, machine).await;
+        if let Ok(Loss { undone, back }) = &outcome {
+            eprintln!(
+                "{}, {backend:?}: {} ms lost, back after {} ms",
+                build.name(),
+                undone.as_millis(),
+                back.as_millis()
+            );
+        }
+        outcomes.push(outcome);
+        drop(writing);
+        guest.leave().await;
+    }
+    outcomes
+}
+
+async fn kill(cluster: &mut Cluster, place: usize, guest: &Guest, machine: &Mutex<()>) -> Result<Loss, String> {
+    let calm = machine.lock().await;
+    // At any moment between two copies.
+    sleep(CALM.mul_f64(1.0 + rand::random::<f64>())).await;
+    let killed = Instant::now();
+    cluster.nodes[place].kill();
+    drop(calm);
+    while killed.elapsed() < RETURN_MAX && guest.closed().is_none() {
+        if let Some((back, undone)) = guest.back_after(killed).zip(guest.time_undone()) {
+            return Ok(Loss { undone, back });
+        }
+        sleep(TICK).await;
+    }
+    Err(format!("{} did not come back to {}: {:?}", guest.player_id, guest.room_id, guest.closed()))
+}

@@ -1,0 +1,116 @@
+//! The builds that are compared, and clusters of their processes.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::json;
+
+use crate::support::{
+    player::Player,
+    process::{Cluster, Node},
+    redis::RedisServer,
+    wait::until,
+};
+
+/// A program that serves.
+pub struct Build {
+    program: PathBuf,
+    pub is_peer: bool,
+    /// Whether it reads its settings only from variables.
+    is_game: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Backend {
+    Raft,
+    Redis,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Failover {
+    ByLease,
+    /// The peer stays with leases.
+    Fast,
+}
+
+/// A running cluster, with its Redis if it has one.
+pub struct Servers {
+    pub cluster: Cluster,
+    is_fast: bool,
+    _redis: Option<RedisServer>,
+}
+
+impl Servers {
+    /// The cluster, once its fast failover is in effect, if it has any.
+    pub async fn prepared(&mut self) -> &mut Cluster {
+        if self.is_fast {
+            self.cluster.witnessed().await;
+        }
+        &mut self.cluster
+    }
+}
+
+impl Build {
+    /// This `roomraft` binary, then the peer's if there is one.
+    pub fn nodes() -> Vec<Self> {
+        Self::both(env!("CARGO_BIN_EXE_roomraft").into(), "ROOMRAFT_PEER", false)
+    }
+
+    /// The same for the example `arena`.
+    pub fn arenas() -> Vec<Self> {
+        let ours = Path::new(env!("CARGO_BIN_EXE_roomraft")).with_file_name("examples").join("arena");
+        assert!(ours.exists(), "{} is missing: build the example with the same profile", ours.display());
+        Self::both(ours, "ROOMRAFT_PEER_ARENA", true)
+    }
+
+    fn both(ours: PathBuf, variable: &str, is_game: bool) -> Vec<Self> {
+        let peer = std::env::var_os(variable).map(|program| Self { program: program.into(), is_peer: true, is_game });
+        [Self { program: ours, is_peer: false, is_game }].into_iter().chain(peer).collect()
+    }
+
+    pub fn name(&self) -> &'static str {
+        if self.is_peer { "peer" } else { "ours" }
+    }
+
+    /// Starts three processes at a time: each needs 64 MiB and some CPU time to derive its keys.
+    pub async fn start(&self, count: usize, backend: Backend, failover: Failover, arguments: &[&str]) -> Servers {
+        let redis = (backend == Backend::Redis).then(|| RedisServer::start(&[]));
+        let is_fast = failover == Failover::Fast && !self.is_peer;
+        let url = redis.as_ref().map(RedisServer::url);
+        let arguments: Vec<&str> =
+            arguments.iter().copied().chain(url.iter().flat_map(|url| ["--redis-url", url])).collect();
+        let mut cluster = Cluster::new(3, &arguments);
+        let mut nodes = std::mem::take(&mut cluster.nodes);
+        nodes.extend((4..=count).map(|number| cluster.another(&format!("s{number}"))));
+        for mut node in nodes {
+            node.program = Some(self.program.clone());
+            if self.is_game {
+                node.set_flags_as_variables();
+            }
+            if is_fast {
+                node.set_variable("ROOMRAFT_FAST_FAILOVER", "true");
+            }
+            cluster.nodes.push(node);
+            if cluster.nodes.len().is_multiple_of(3) || cluster.nodes.len() == count {
+                cluster.start().await;
+            }
+        }
+        Servers { cluster, is_fast, _redis: redis }
+    }
+}
+
+/// Opens a new room of the type `arena` on a node, with a player who is connected to that node.
+pub async fn open_room(node: &Node) -> (Player, String) {
+    // The node may not yet be in its own list of servers.
+    until(&format!("a room on {}", node.server_id), async || {
+        let metadata = json!({ "match": rand::random::<u32>() });
+        let join = json!({ "roomType": "arena", "metadata": metadata, "preferredServerId": node.server_id });
+        let mut player = Player::connect(&node.gateway).await.expect("a connection");
+        let seat = player.call("JoinRoom", join).await.expect("a seat");
+        if seat["relayed"] == true {
+            player.call("LeaveRoom", json!({})).await.expect("it leaves");
+            return Err(seat);
+        }
+        Ok((player, seat["roomId"].as_str().expect("a room").to_owned()))
+    })
+    .await
+}
