@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::model::{DistributedEvent, EventKind, EventPayload, ServerEpoch, ServerId};
 
-/// The reason in the event of a server that is offline on the word of its witnesses.
+/// The reason in the event of a server that is offline because two witnesses reported it.
 pub(crate) const WITNESSED: &str = "two witnesses saw its process end";
 
 /// How many witnesses must agree.
@@ -29,7 +29,7 @@ pub struct DeathReport {
     pub round_trip: Duration,
 }
 
-/// The server of which the event says that it is offline on the word of its witnesses.
+/// The server of which the event says that it is offline because two witnesses reported it.
 pub(crate) fn witnessed_end(event: &DistributedEvent) -> Option<&ServerId> {
     let is_witnessed = matches!(&event.payload, EventPayload::Reason(reason) if reason == WITNESSED);
     event.server_id.as_ref().filter(|_| event.kind == EventKind::ServerOffline && is_witnessed)

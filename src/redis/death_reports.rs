@@ -1,4 +1,4 @@
-//! Ends a registration on the word of two witnesses.
+//! Ends a registration when two witnesses report it.
 //!
 //! Redis is a second way to reach the suspect: each witness first asks it for a heartbeat, and its report counts only if
 //! none comes. The witness whose report completes the count frees the rooms and asks for claims, without waiting for a tick.
@@ -36,6 +36,6 @@ impl Core {
         // Rooms in the shards that answer do not wait for the others.
         let freed = self.finish_of(&report.server.server_id).await;
         let (_, shards) = self.record_of(&report.server.server_id).await?;
-        freed.and(self.in_shards(&shards, arguments!({ "op": "hurry" })).await)
+        freed.and(self.in_shards(&shards, arguments!({ "op": "claim_round" })).await)
     }
 }

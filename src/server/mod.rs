@@ -188,7 +188,7 @@ impl Server {
                 if let Some(relay) = &self.relay {
                     relay.serve(manager.clone(), bound.leaves_first());
                     if let Some((partners, listen)) = relay.partners().zip(self.watched_at) {
-                        partners.appoint_witnesses(listen);
+                        partners.request_watches(listen);
                     }
                 }
                 let bound = bound.with_routes(self.routes.lock().take());

@@ -12,18 +12,18 @@ pub(super) const ACCEPTED: u8 = b'A';
 pub(super) const SAME_PROCESS: u8 = b'S';
 /// Its answer to the nonce of another process, which therefore has the port no longer.
 pub(super) const OTHER_PROCESS: u8 = b'O';
-/// From either side before it closes the connection on purpose.
-pub(super) const FAREWELL: u8 = b'F';
+/// The close notice: from either side before it closes the connection on purpose.
+pub(super) const CLOSING: u8 = b'F';
 
 /// How long a witness may take to connect and present its nonce.
 pub(super) const CONNECT_MAX: Duration = Duration::from_secs(3);
 
-/// Eight random bytes that name a process, then sixteen for one appointment.
+/// Eight random bytes that name a process, then sixteen for one watch.
 pub(super) type Nonce = [u8; 24];
 
 /// The first value on the stream: a server asks to be watched.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Appointment {
+pub(super) struct WatchRequest {
     pub(super) server: ServerEpoch,
     /// `host:port`, for TCP.
     pub(super) address: String,
@@ -54,7 +54,7 @@ pub(super) enum FromWitness {
 pub(crate) const DECODERS: &[(&str, crate::codec::Decoder)] = {
     use crate::codec::{decode, encode};
     &[
-        ("witness-appointment", |bytes| encode(&decode::<Appointment>(bytes).ok()?).ok()),
+        ("watch-request", |bytes| encode(&decode::<WatchRequest>(bytes).ok()?).ok()),
         ("to-witness", |bytes| encode(&decode::<ToWitness>(bytes).ok()?).ok()),
         ("from-witness", |bytes| encode(&decode::<FromWitness>(bytes).ok()?).ok()),
     ]

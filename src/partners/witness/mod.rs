@@ -2,30 +2,30 @@
 //!
 //! ```text
 //! watched server                                witness
-//!   QUIC  ── appointment: epoch, address, nonce ──▶
+//!   QUIC  ── request: epoch, address, nonce ──────▶
 //!   TCP   ◀─ nonce ── accepted ──────────────────▶   idle from now on
 //!   its process ends: the kernel closes TCP ─────▶   asks over QUIC, and connects again
 //!                                                    no answer, and refused: reports it
 //! ```
 //!
-//! Only a server that appoints witnesses can be reported, and only under the epoch that it names. Any server is a witness
+//! Only a server that requests a watch can be reported, and only under the epoch that it names. Any server is a witness
 //! when asked. A watch ends with its QUIC stream, so machines and networks that fail are left to the lease.
 //!
 //! | to understand | read |
 //! |---|---|
-//! | the watched server's side | `watched`, `port`, `panel` |
-//! | the witness's side; when it reports | `watching`; `inquiry` |
-//! | what crosses | `messages`, `line` |
+//! | the watched server's side | `watched`, `port`, `witness_count` |
+//! | the witness's side; when it reports | `watching`; `liveness_check` |
+//! | what crosses | `messages`, `connection` |
 //! | TCP, and what a simulation replaces | `tcp` |
 
-mod inquiry;
-mod line;
+mod connection;
+mod liveness_check;
 mod messages;
-mod panel;
 mod port;
 mod tcp;
 mod watched;
 mod watching;
+mod witness_count;
 
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) use messages::DECODERS;

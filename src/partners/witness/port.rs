@@ -14,7 +14,7 @@ use tokio::{
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
-    line::Line,
+    connection::WatchConnection,
     messages::{ACCEPTED, CONNECT_MAX, Nonce, OTHER_PROCESS, SAME_PROCESS},
     tcp::{Listener, Socket},
 };
@@ -27,7 +27,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// The nonces of one process.
 pub(super) struct Port {
     process: [u8; 8],
-    issued: Mutex<BTreeMap<Nonce, oneshot::Sender<Line>>>,
+    issued: Mutex<BTreeMap<Nonce, oneshot::Sender<WatchConnection>>>,
 }
 
 impl Port {
@@ -36,13 +36,13 @@ impl Port {
     }
 
     /// A nonce, and the connection that presents it. The nonce is valid once, and only until the receiver is dropped.
-    pub(super) fn issue(&self) -> (Nonce, oneshot::Receiver<Line>) {
-        let (mut nonce, (sender, line)) = (rand::random::<Nonce>(), oneshot::channel());
+    pub(super) fn issue(&self) -> (Nonce, oneshot::Receiver<WatchConnection>) {
+        let (mut nonce, (sender, connection)) = (rand::random::<Nonce>(), oneshot::channel());
         nonce[..self.process.len()].copy_from_slice(&self.process);
         let mut issued = self.issued.lock();
         issued.retain(|_, sender| !sender.is_closed());
         issued.insert(nonce, sender);
-        (nonce, line)
+        (nonce, connection)
     }
 
     /// Never ends.
@@ -71,7 +71,7 @@ impl Port {
         match self.issued.lock().remove(&nonce).filter(|sender| !sender.is_closed()) {
             Some(sender) => {
                 socket.send_now(ACCEPTED);
-                drop(sender.send(Line(socket)));
+                drop(sender.send(WatchConnection(socket)));
             }
             None if nonce.starts_with(&self.process) => socket.send_now(SAME_PROCESS),
             None => socket.send_now(OTHER_PROCESS),
@@ -83,7 +83,7 @@ impl Port {
 mod tests {
     use super::{
         super::{
-            line::LineEnd,
+            connection::ConnectionEnd,
             tcp::{SystemTcp, Tcp},
         },
         *,
@@ -96,34 +96,34 @@ mod tests {
         (port, address)
     }
 
-    async fn present(address: &str, nonce: &Nonce) -> (u8, Line) {
+    async fn present(address: &str, nonce: &Nonce) -> (u8, WatchConnection) {
         let mut socket = SystemTcp.connect(address).await.unwrap();
         socket.send(nonce).await.unwrap();
-        (socket.receive().await.unwrap(), Line(socket))
+        (socket.receive().await.unwrap(), WatchConnection(socket))
     }
 
     #[tokio::test]
     async fn a_nonce_is_taken_once_and_only_while_it_is_awaited() {
         let (port, address) = open().await;
-        let ((nonce, _line), (withdrawn, _)) = (port.issue(), port.issue());
+        let ((nonce, _connection), (withdrawn, _)) = (port.issue(), port.issue());
         assert_eq!(present(&address, &nonce).await.0, ACCEPTED);
         assert_eq!(present(&address, &nonce).await.0, SAME_PROCESS);
         assert_eq!(present(&address, &withdrawn).await.0, SAME_PROCESS);
         let (answer, mut refused) = present(&address, &Port::new().issue().0).await;
-        assert_eq!((answer, refused.ended().await), (OTHER_PROCESS, LineEnd::Closed));
+        assert_eq!((answer, refused.ended().await), (OTHER_PROCESS, ConnectionEnd::Closed));
     }
 
     #[tokio::test]
     async fn a_task_that_panics_does_not_look_like_the_end_of_its_process() {
         let (port, address) = open().await;
-        let (nonce, line) = port.issue();
+        let (nonce, connection) = port.issue();
         let (_, mut witness) = present(&address, &nonce).await;
         let holder = tokio::spawn(async move {
-            let _line = line.await;
+            let _connection = connection.await;
             panic!("a bug");
         });
         assert!(holder.await.is_err());
-        assert_eq!(witness.ended().await, LineEnd::Released);
+        assert_eq!(witness.ended().await, ConnectionEnd::Released);
     }
 
     #[tokio::test]
@@ -133,7 +133,7 @@ mod tests {
         for _ in 0..PENDING_MAX {
             silent.push(SystemTcp.connect(&address).await.unwrap());
         }
-        let (nonce, _line) = port.issue();
+        let (nonce, _connection) = port.issue();
         assert_eq!(present(&address, &nonce).await.0, ACCEPTED);
         let _ = silent[0].send(&nonce).await;
         assert!(silent[0].receive().await.is_err(), "the oldest one has made room");

@@ -95,7 +95,7 @@ impl Listener for SystemListener {
 
 impl SystemSocket {
     fn boxed(stream: TcpStream) -> io::Result<Box<dyn Socket>> {
-        // A farewell must leave before the close, even if the byte before it is not acknowledged yet.
+        // A close notice must leave before the close, even if the byte before it is not acknowledged yet.
         stream.set_nodelay(true)?;
         SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEP_ALIVE))?;
         Ok(Box::new(Self { peer: stream.peer_addr()?, stream }))

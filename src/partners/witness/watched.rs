@@ -1,4 +1,4 @@
-//! A watched server's side: it keeps each partner appointed as a witness of its present registration.
+//! A watched server's side: it has each partner watch its present registration.
 
 use std::{
     collections::BTreeMap,
@@ -21,10 +21,10 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, info, warn};
 
 use super::{
-    line::LineEnd,
-    messages::{Appointment, FromWitness, ToWitness},
-    panel::Panel,
+    connection::ConnectionEnd,
+    messages::{FromWitness, ToWitness, WatchRequest},
     port::Port,
+    witness_count::WitnessCount,
 };
 use crate::{
     adapter::WITNESSES,
@@ -35,7 +35,7 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// The first wait before a witness is appointed again. It doubles while TCP fails or watches end early.
+/// The first wait before a watch is requested again. It doubles while TCP fails or watches end early.
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(30);
 /// A watch that has lasted so long did not end early.
@@ -50,18 +50,18 @@ struct Watched {
     port: Arc<Port>,
     /// `host:port`, for the witnesses.
     address: String,
-    panel: watch::Sender<Panel>,
+    count: watch::Sender<WitnessCount>,
     /// Whether the log says that the port cannot be reached.
     said_blocked: AtomicBool,
 }
 
 /// Counts a witness until it is dropped.
-struct Counted<'a>(&'a watch::Sender<Panel>);
+struct Counted<'a>(&'a watch::Sender<WitnessCount>);
 
 impl Partners {
     /// Has the partners watch this process, until the close. `listen` is the address of the QUIC socket as it was
     /// configured: TCP takes the same port, or a free one if that is 0.
-    pub fn appoint_witnesses(&self, listen: SocketAddr) {
+    pub fn request_watches(&self, listen: SocketAddr) {
         self.spawn(self.clone().be_watched(listen));
     }
 
@@ -79,8 +79,8 @@ impl Partners {
             Some((host, _)) if listen.port() == 0 => format!("{host}:{}", listener.port()),
             _ => address,
         };
-        let (panel, said_blocked) = Default::default();
-        let watched = Arc::new(Watched { manager, port: Port::new(), address, panel, said_blocked });
+        let (count, said_blocked) = Default::default();
+        let watched = Arc::new(Watched { manager, port: Port::new(), address, count, said_blocked });
         tokio::join!(Arc::clone(&watched.port).serve(listener), watched.follow(self.chosen()), watched.log_shortages());
     }
 }
@@ -94,13 +94,13 @@ impl Watched {
             let mut before = std::mem::take(&mut tasks);
             for (own, partner) in own.iter().flat_map(|own| partners.iter().map(move |partner| (own, partner))) {
                 let key = (own.epoch, partner.server().clone());
-                let start = || tokio::spawn(Arc::clone(self).keep_appointed(own.clone(), partner.clone()));
+                let start = || tokio::spawn(Arc::clone(self).keep_watched_by(own.clone(), partner.clone()));
                 let task = before.remove(&key).unwrap_or_else(|| AbortOnDropHandle::new(start()));
                 tasks.insert(key, task);
             }
             drop(before);
             let is_partner = |witness: &_| partners.iter().any(|partner| partner.server().server_id == *witness);
-            self.panel.send_modify(|panel| panel.keep_only(is_partner));
+            self.count.send_modify(|count| count.keep_only(is_partner));
             tokio::select! {
                 Ok(()) = registration.changed() => {}
                 Ok(()) = chosen.changed() => {}
@@ -109,28 +109,28 @@ impl Watched {
         }
     }
 
-    async fn keep_appointed(self: Arc<Self>, own: ServerEpoch, partner: Partner) {
+    async fn keep_watched_by(self: Arc<Self>, own: ServerEpoch, partner: Partner) {
         let mut pause = RETRY_MIN;
         loop {
-            match self.appoint(&own, &partner).await {
+            match self.request_watch(&own, &partner).await {
                 Ok(lasted) if lasted < STEADY => pause = (pause * 2).min(RETRY_MAX),
                 Ok(_) => pause = RETRY_MIN,
-                Err(error) => debug!(witness = %partner.server().server_id, %error, "a witness was not appointed"),
+                Err(error) => debug!(witness = %partner.server().server_id, %error, "a watch could not be requested"),
             }
             sleep(pause).await;
         }
     }
 
     /// One watch. Returns how long it has lasted: zero if the witness could not connect.
-    async fn appoint(&self, own: &ServerEpoch, partner: &Partner) -> Result<Duration, QuicError> {
+    async fn request_watch(&self, own: &ServerEpoch, partner: &Partner) -> Result<Duration, QuicError> {
         let (mut send, mut receive) = partner.open(Kind::Witness).await?;
-        let ((nonce, line), address) = (self.port.issue(), self.address.clone());
-        let appointment = Appointment { server: own.clone(), address, nonce, round_trip_us: round_trip_us(partner) };
-        stream::write(&mut send, &appointment).await?;
+        let ((nonce, connection), address) = (self.port.issue(), self.address.clone());
+        let request = WatchRequest { server: own.clone(), address, nonce, round_trip_us: round_trip_us(partner) };
+        stream::write(&mut send, &request).await?;
         let mut said = pin!(stream::expect(&mut receive));
-        let mut line = tokio::select! {
+        let mut connection = tokio::select! {
             biased;
-            Ok(line) = line => line,
+            Ok(connection) = connection => connection,
             message = &mut said => {
                 if let FromWitness::Unreachable(reason) = message? {
                     self.log_blocked(partner, &reason);
@@ -138,10 +138,10 @@ impl Watched {
                 return Ok(Duration::ZERO);
             }
         };
-        let (_counted, began) = (Counted::new(&self.panel), Instant::now());
+        let (_counted, began) = (Counted::new(&self.count), Instant::now());
         let is_released = tokio::select! {
             biased;
-            end = line.ended() => end == LineEnd::Released,
+            end = connection.ended() => end == ConnectionEnd::Released,
             _ = said => false,
             _ = send_round_trips(&mut send, partner) => false,
         };
@@ -155,7 +155,7 @@ impl Watched {
 
     fn lose(&self, witness: &Partner) {
         let mut is_in_doubt = false;
-        self.panel.send_modify(|panel| is_in_doubt = panel.lose(&witness.server().server_id, Instant::now()));
+        self.count.send_modify(|count| is_in_doubt = count.lose(&witness.server().server_id, Instant::now()));
         if is_in_doubt {
             self.manager.pause_until_confirmed();
             counter!("roomraft_witness_pauses_total").increment(1);
@@ -176,37 +176,37 @@ impl Watched {
 
     /// Says when this server has enough witnesses, and when it has had too few for a while.
     async fn log_shortages(&self) {
-        let (mut panel, mut registration) = (self.panel.subscribe(), self.manager.registrations());
+        let (mut count, mut registration) = (self.count.subscribe(), self.manager.registrations());
         let mut said_enough = None;
         while registration.wait_for(Option::is_some).await.is_ok() {
-            let is_enough = timeout(SHORTAGE_MAX, panel.wait_for(|panel| panel.watching >= WITNESSES)).await.is_ok();
+            let is_enough = timeout(SHORTAGE_MAX, count.wait_for(|count| count.watching >= WITNESSES)).await.is_ok();
             if said_enough.replace(is_enough) != Some(is_enough) {
                 if is_enough {
                     info!("fast failover is active: two servers watch this process");
                 } else if !self.said_blocked.load(Ordering::Relaxed) {
-                    let witnesses = panel.borrow().watching;
+                    let witnesses = count.borrow().watching;
                     warn!(
                         witnesses,
                         "fast failover needs two other servers of this release: failover waits for the lease"
                     );
                 }
             }
-            drop(panel.wait_for(|panel| (panel.watching >= WITNESSES) != is_enough).await);
+            drop(count.wait_for(|count| (count.watching >= WITNESSES) != is_enough).await);
         }
     }
 }
 
 impl<'a> Counted<'a> {
-    fn new(panel: &'a watch::Sender<Panel>) -> Self {
-        panel.send_modify(|panel| panel.watching += 1);
+    fn new(count: &'a watch::Sender<WitnessCount>) -> Self {
+        count.send_modify(|count| count.watching += 1);
         gauge!("roomraft_witnesses").increment(1);
-        Self(panel)
+        Self(count)
     }
 }
 
 impl Drop for Counted<'_> {
     fn drop(&mut self) {
-        self.0.send_modify(|panel| panel.watching -= 1);
+        self.0.send_modify(|count| count.watching -= 1);
         gauge!("roomraft_witnesses").decrement(1);
     }
 }

@@ -13,9 +13,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{info, warn};
 
 use super::{
-    inquiry::{Evidence, Inquiry, Verdict},
-    line::{Line, LineEnd},
-    messages::{ACCEPTED, Appointment, CONNECT_MAX, FromWitness, Nonce, OTHER_PROCESS, SAME_PROCESS, ToWitness},
+    connection::{ConnectionEnd, WatchConnection},
+    liveness_check::{Evidence, LivenessCheck, Verdict},
+    messages::{ACCEPTED, CONNECT_MAX, FromWitness, Nonce, OTHER_PROCESS, SAME_PROCESS, ToWitness, WatchRequest},
     tcp::Socket,
 };
 use crate::{
@@ -36,19 +36,19 @@ impl Partners {
         send: &mut SendStream,
         receive: &mut RecvStream,
     ) -> Result<(), QuicError> {
-        let Appointment { server, address, nonce, mut round_trip_us } = stream::expect(receive).await?;
+        let WatchRequest { server, address, nonce, mut round_trip_us } = stream::expect(receive).await?;
         if server.server_id != from.server_id {
-            return Err(QuicError::Malformed(format!("it appoints a witness for {}", server.server_id)));
+            return Err(QuicError::Malformed(format!("it requests a watch for {}", server.server_id)));
         }
-        let mut line = match self.open_line(&address, &nonce).await {
-            Ok(line) => line,
+        let mut connection = match self.connect_to_watched(&address, &nonce).await {
+            Ok(connection) => connection,
             Err(reason) => return stream::write(send, &FromWitness::Unreachable(reason)).await,
         };
         let mut said = pin!(messages(receive));
         loop {
             tokio::select! {
                 biased;
-                end = line.ended() => if end == LineEnd::Closed { break } else { return Ok(()) },
+                end = connection.ended() => if end == ConnectionEnd::Closed { break } else { return Ok(()) },
                 message = said.next() => match message {
                     Some(ToWitness::RoundTrip(measured)) => round_trip_us = measured,
                     Some(ToWitness::Alive) | None => return Ok(()),
@@ -59,14 +59,14 @@ impl Partners {
         let round_trip = Duration::from_micros(round_trip_us.into());
         // A stream that is lost gives no answer either.
         let _ = stream::write(send, &FromWitness::Question).await;
-        let verdict = inquire(round_trip, said, self.probe(line.0.peer().to_string(), &nonce)).await;
+        let verdict = check_liveness(round_trip, said, self.probe(connection.0.peer().to_string(), &nonce)).await;
         self.conclude(verdict, server, round_trip).await;
         Ok(())
     }
 
-    async fn open_line(&self, address: &str, nonce: &Nonce) -> Result<Line, String> {
+    async fn connect_to_watched(&self, address: &str, nonce: &Nonce) -> Result<WatchConnection, String> {
         match timeout(CONNECT_MAX, self.present(address, nonce)).await {
-            Ok(Ok((ACCEPTED, socket))) => Ok(Line(socket)),
+            Ok(Ok((ACCEPTED, socket))) => Ok(WatchConnection(socket)),
             Ok(Ok(_)) => Err("another process answers there".to_owned()),
             Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err("no answer".to_owned()),
@@ -116,22 +116,22 @@ fn messages(receive: &mut RecvStream) -> impl Stream<Item = ToWitness> {
 }
 
 /// Gathers evidence until there is a verdict.
-async fn inquire(
+async fn check_liveness(
     round_trip: Duration,
     said: impl Stream<Item = ToWitness> + Unpin,
     probe: impl Future<Output = Evidence>,
 ) -> Verdict {
-    let (asked, mut inquiry) = (Instant::now(), Inquiry::new(round_trip));
+    let (asked, mut check) = (Instant::now(), LivenessCheck::new(round_trip));
     let answers = said.filter(|message| std::future::ready(*message == ToWitness::Alive));
     let mut evidence = pin!(futures_util::stream::select(answers.map(|_| Evidence::Answered), probe.into_stream()));
     loop {
-        let until = match inquiry.verdict(asked.elapsed()) {
+        let until = match check.verdict(asked.elapsed()) {
             Verdict::Pending(until) => asked + until,
             verdict => return verdict,
         };
         tokio::select! {
             biased;
-            Some(learnt) = evidence.next() => inquiry.learn(learnt, asked.elapsed()),
+            Some(learnt) = evidence.next() => check.learn(learnt, asked.elapsed()),
             () = sleep_until(until) => {}
         }
     }

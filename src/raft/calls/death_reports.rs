@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// The shortest wait for the other voters once a majority has answered.
-const STRAGGLERS_MIN: Duration = Duration::from_millis(5);
+const SLOW_VOTERS_WAIT: Duration = Duration::from_millis(5);
 
 /// Counts a report on this node.
 pub(super) async fn receive(
@@ -57,7 +57,7 @@ pub(super) async fn send(node: &RaftNode, leases: &Leases, server: &ServerEpoch)
         receipts.extend(receipt);
         if receipts.len() * 2 > voters.len() {
             // A majority elects the best among itself, but a slower voter may be needed if another one fails.
-            deadline = deadline.min(Instant::now() + began.elapsed().max(STRAGGLERS_MIN));
+            deadline = deadline.min(Instant::now() + began.elapsed().max(SLOW_VOTERS_WAIT));
         }
     }
     let elect = async {

@@ -30,7 +30,7 @@ pub(in crate::raft) struct LeaseWatch {
     /// The servers whose expiry was proposed in this term. It may still be committed, whatever became of the proposal,
     /// so their leases are not renewed any more.
     ending: BTreeSet<ServerEpoch>,
-    /// The same for those that are expired on the word of their witnesses.
+    /// The same for those that are expired because two witnesses reported them.
     witnessed: BTreeSet<ServerEpoch>,
     /// Kept across terms, and while this node does not lead.
     deaths: DeathTally,
@@ -126,7 +126,7 @@ impl LeaseWatch {
         self.ending.difference(&self.witnessed).cloned().collect()
     }
 
-    /// The servers to expire on the word of their witnesses, as of the last look.
+    /// The servers to expire because two witnesses reported them, as of the last look.
     pub(in crate::raft) fn witnessed(&self) -> Vec<ServerEpoch> {
         self.witnessed.iter().cloned().collect()
     }

@@ -4,7 +4,7 @@
 --   changed     zset    registrations by the stamp of the last change in `loads`
 --   claimants   set     servers that take over rooms without an owner
 --   asked       string  in a large fleet: exists briefly after claimants were asked
---   hurry       hash    in a large fleet, briefly after a witnessed death: `left`, how many more claimants may be asked
+--   claim_round hash    in a large fleet, briefly after a witnessed death: `left`, how many more claimants may be asked
 --   audience    string  on a Redis Cluster: "none" while nobody subscribes to all events, else "some" or missing
 
 local servers = {}
@@ -136,23 +136,23 @@ end
 
 -- After a witnessed death no room waits for a tick. A large fleet still has only a few servers claim at a time: each one
 -- that has its share asks the next, for a second and a limited number of times.
-local function hurry_claims()
+local function start_claim_round()
   if call.large_fleet then
     redis.call('DEL', base .. 'asked')
-    redis.call('HSET', base .. 'hurry', 'left', text(64 + redis.call('ZCARD', base .. 'orphaned')))
-    redis.call('PEXPIRE', base .. 'hurry', 1000)
+    redis.call('HSET', base .. 'claim_round', 'left', text(64 + redis.call('ZCARD', base .. 'orphaned')))
+    redis.call('PEXPIRE', base .. 'claim_round', 1000)
   end
   ask_for_claims()
 end
 
 -- Called after each claim in a large fleet, with the number of rooms that it took.
 local function pass_claims_on(taken)
-  if redis.call('EXISTS', base .. 'hurry') == 0 then
+  if redis.call('EXISTS', base .. 'claim_round') == 0 then
     return
   elseif taken > 0 then
     -- Players wait for these rooms at servers that get no events about them.
     publish_to_fleet(event('roomraft:claimed', call.caller, nil, '{}'))
-  elseif redis.call('EXISTS', base .. 'orphaned') == 1 and redis.call('HINCRBY', base .. 'hurry', 'left', -1) >= 0 then
+  elseif redis.call('EXISTS', base .. 'orphaned') == 1 and redis.call('HINCRBY', base .. 'claim_round', 'left', -1) >= 0 then
     ask_claimants(1)
   end
 end

@@ -118,8 +118,8 @@ local function tick()
   return set_audience()
 end
 
-local function hurry()
-  hurry_claims()
+local function claim_round()
+  start_claim_round()
   return { 'OK' }
 end
 
@@ -136,7 +136,7 @@ end
 
 local operations = {
   room = room, players = players, find = find, rooms = rooms, counts = counts, loads = loads, older = older,
-  totals = totals, audience = set_audience, tick = tick, hurry = hurry,
+  totals = totals, audience = set_audience, tick = tick, claim_round = claim_round,
 }
 
 return answer(function()

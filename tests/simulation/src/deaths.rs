@@ -15,8 +15,8 @@ use crate::{
     witnesses,
 };
 
-/// How long witnesses may take to be appointed, also after many resets.
-const APPOINT_MS: u64 = 40_000;
+/// How long witnesses may take to connect, also after many resets.
+const CONNECT_MS: u64 = 40_000;
 /// Less than an election timeout, and far less than a lease.
 const FAST_MS: u64 = 300;
 /// Time for a lease to end, and for the takeover after that.
@@ -204,7 +204,7 @@ fn is_taken_over(cluster: &Cluster, node: usize) -> bool {
 /// Also waits until the witnesses know that they are.
 fn await_witnesses(cluster: &mut Cluster, node: usize) -> Checked {
     pass(cluster, 500);
-    wait_for(cluster, "two witnesses", APPOINT_MS, |cluster| is_watched(cluster, node))?;
+    wait_for(cluster, "two witnesses", CONNECT_MS, |cluster| is_watched(cluster, node))?;
     pass(cluster, 500);
     Ok(())
 }

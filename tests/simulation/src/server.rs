@@ -97,7 +97,7 @@ impl Server {
         if let Some(partners) = &partners {
             partners.use_tcp(common.tcp.for_process(node));
             if common.world.rules(|rules| rules.witnesses.watched.contains(&node)) {
-                partners.appoint_witnesses(partners_address(node));
+                partners.request_watches(partners_address(node));
             }
             endpoint.serve(Arc::new(partners.clone()));
         }

@@ -40,7 +40,7 @@ impl Witnesses {
         self.watched.contains(&node) && self.imitated_ms.get(&node).is_some_and(|at_ms| now_ms < at_ms + OVERLAP_MS)
     }
 
-    /// A node learns that the command `index` has ended a registration on the word of witnesses.
+    /// A node learns that the command `index` has ended a registration that two witnesses reported.
     pub(crate) fn expired(&mut self, node: usize, index: u64) -> Result<(), String> {
         self.ended.insert((index, node));
         match self.registrations.range((node, 0)..(node, index)).next_back() {

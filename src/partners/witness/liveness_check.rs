@@ -1,4 +1,4 @@
-//! Decides what a witness makes of a connection that was closed without a farewell.
+//! Decides what a witness makes of a connection that was closed without a close notice.
 //!
 //! Pure: the caller passes in what it has learnt, with the time since it asked. The close alone proves nothing, since
 //! anything on the way can reset a connection. The process has ended only if it has lost its port and is silent over QUIC.
@@ -9,7 +9,7 @@ use std::time::Duration;
 const ANSWER_MIN: Duration = Duration::from_millis(15);
 /// How many round trips are added to that.
 const ROUND_TRIPS: u32 = 3;
-/// How much longer the inquiry may take. A witness that was held up for longer knows nothing current.
+/// How much longer the check may take. A witness that was held up for longer knows nothing current.
 const DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// What a witness learns.
@@ -34,12 +34,12 @@ pub(super) enum Verdict {
 }
 
 #[derive(Debug)]
-pub(super) struct Inquiry {
+pub(super) struct LivenessCheck {
     round_trip: Duration,
     evidence: Vec<Evidence>,
 }
 
-impl Inquiry {
+impl LivenessCheck {
     /// `round_trip`: as QUIC has measured it.
     pub(super) fn new(round_trip: Duration) -> Self {
         Self { round_trip, evidence: Vec::new() }
@@ -79,11 +79,11 @@ mod tests {
     }
 
     fn verdict(round_trip_ms: u64, learnt: &[(Evidence, u64)], at_ms: u64) -> Verdict {
-        let mut inquiry = Inquiry::new(ms(round_trip_ms));
+        let mut check = LivenessCheck::new(ms(round_trip_ms));
         for (evidence, elapsed_ms) in learnt {
-            inquiry.learn(*evidence, ms(*elapsed_ms));
+            check.learn(*evidence, ms(*elapsed_ms));
         }
-        inquiry.verdict(ms(at_ms))
+        check.verdict(ms(at_ms))
     }
 
     #[test]

@@ -14,13 +14,13 @@ const TOGETHER: Duration = REPORT_LIFETIME.saturating_mul(2);
 
 /// Pure: the caller passes in the time.
 #[derive(Debug, Default)]
-pub(super) struct Panel {
+pub(super) struct WitnessCount {
     pub(super) watching: usize,
-    /// The witnesses whose watch has lately ended without a farewell: each may have reported this server.
+    /// The witnesses whose watch has lately ended without a close notice: each may have reported this server.
     lost: Vec<(ServerId, Instant)>,
 }
 
-impl Panel {
+impl WitnessCount {
     /// Notes a lost witness. Returns whether enough are lost to end this server's registration.
     pub(super) fn lose(&mut self, witness: &ServerId, now: Instant) -> bool {
         self.lost.retain(|(other, at)| other != witness && now - *at <= TOGETHER);
@@ -41,12 +41,12 @@ mod tests {
     #[test]
     fn only_two_witnesses_that_are_lost_together_put_the_registration_in_doubt() {
         let [one, two] = ["one", "two"].map(|name| ServerId::new(name).unwrap());
-        let (mut panel, now) = (Panel::default(), Instant::now());
-        assert!(!panel.lose(&one, now));
-        assert!(!panel.lose(&one, now));
-        assert!(!panel.lose(&two, now + TOGETHER * 2));
-        assert!(panel.lose(&one, now + TOGETHER * 3));
-        panel.keep_only(|witness| *witness == two);
-        assert!(!panel.lose(&two, now + TOGETHER * 3), "the other one has died");
+        let (mut count, now) = (WitnessCount::default(), Instant::now());
+        assert!(!count.lose(&one, now));
+        assert!(!count.lose(&one, now));
+        assert!(!count.lose(&two, now + TOGETHER * 2));
+        assert!(count.lose(&one, now + TOGETHER * 3));
+        count.keep_only(|witness| *witness == two);
+        assert!(!count.lose(&two, now + TOGETHER * 3), "the other one has died");
     }
 }
