@@ -131,6 +131,17 @@ mod tests {
     }
 
     #[test]
+    fn a_server_of_an_older_release_leaves_by_going_or_by_registering_anew() {
+        let (mut roster, now) = settled(&fleet(3));
+        let older = |epoch| vec![ServerEpoch { server_id: "older".parse().unwrap(), epoch: Epoch(epoch) }];
+        let left = [(older(1), 1), (older(1), 2), (older(2), 3), (Vec::new(), 4)].map(|(online, minute)| {
+            roster.update_older(online, now + ASKED_FOR * minute);
+            roster.older_server_left_at()
+        });
+        assert_eq!(left, [None, None, Some(now + ASKED_FOR * 3), Some(now + ASKED_FOR * 4)]);
+    }
+
+    #[test]
     fn a_server_that_dies_late_in_its_drain_has_ended_and_one_that_unregisters_has_not() {
         let all = fleet(100);
         let (mut roster, now) = settled(&all);

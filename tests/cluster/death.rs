@@ -40,7 +40,7 @@ async fn joins_work_again_after_the_leader_died() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_server_goes_offline_and_no_player_is_sent_to_it() {
-    let mut cluster = Cluster::started(3, &["--room", "arena=relay,max_players=4"]).await;
+    let mut cluster = Cluster::started(3, &["--room", "arena=relay,max_players=4,snapshot_interval_ms=0"]).await;
     let follower = cluster.follower().await;
     let (_player, place) = Player::join(&cluster.nodes[follower].gateway, "arena").await.expect("a room there");
     let dead = cluster.nodes[follower].server_id.clone();
