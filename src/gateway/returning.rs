@@ -8,6 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{calls::Caller, route::Route, seat::Seat};
 use crate::{
+    model::ServerId,
     registry::MOVE_GRACE_MS,
     relay::RelayHost,
     room::{EntryRequest, Join, JoinError, JoinRequest, JoinTarget, JoinedRoom, SeatEnd, left_message},
@@ -41,6 +42,8 @@ impl Caller {
 
     async fn return_to_room(&mut self, lost: Option<RelayHost>, mut former: Seat) {
         let (connection, manager) = (self.connection.clone(), self.shared.manager.clone());
+        let owner = former.host.as_ref().map_or(&manager.options().server_id, |host| &host.server_id);
+        let moved_from = lost.is_none().then(|| owner.clone());
         let unhandled = former.end_session();
         connection.defer_disconnect();
         // The new owner drops forwarded messages of a player who is back, so the outcome of the last attempt matters.
@@ -49,7 +52,7 @@ impl Caller {
             sleep(LAST_ATTEMPT_MAX).await;
         };
         let found = tokio::select! {
-            found = timeout(SEARCH_MAX, self.search(&former.joined, lost)) => found,
+            found = timeout(SEARCH_MAX, self.search(&former.joined, lost, moved_from)) => found,
             () = abandoned => Ok(Ok(())),
         };
         if self.seat.is_none() && connection.is_closed() {
@@ -76,7 +79,12 @@ impl Caller {
     }
 
     /// Looks for the room until the player has its seat again or hangs up. The error says why it will not get it.
-    async fn search(&mut self, joined: &JoinedRoom, lost: Option<RelayHost>) -> Result<(), JoinError> {
+    async fn search(
+        &mut self,
+        joined: &JoinedRoom,
+        lost: Option<RelayHost>,
+        moved_from: Option<ServerId>,
+    ) -> Result<(), JoinError> {
         let JoinedRoom { room_id, player_id, session_token, .. } = joined.clone();
         let mut request = if joined.is_watching() {
             let request = JoinRequest::new(JoinTarget::Room(room_id), player_id, self.connection.clone());
@@ -84,7 +92,7 @@ impl Caller {
         } else {
             EntryRequest::reconnect(session_token, None, self.connection.clone(), Box::new(|_| None))
         };
-        request.is_return = true;
+        (request.is_return, request.moved_from) = (true, moved_from);
         let mut route = Route::new(self, None);
         if route.wait_to_return(&joined.room_id, lost).await
             && let Some(redirect) = route.enter(request).await?

@@ -54,7 +54,7 @@ pub use witness::{Listener, Socket};
 
 use crate::{
     model::ServerRegistration,
-    quic::{Endpoint, Hello, StreamHandler},
+    quic::{Endpoint, Hello, Peer, StreamHandler},
     room::DistributedRoomManager,
 };
 
@@ -111,6 +111,13 @@ impl Partners {
         }
         let members = self.inner.roster.lock().partners_of_ended(Instant::now());
         members.into_iter().map(|member| self.partner(member)).collect()
+    }
+
+    /// The open connection to the partner at this address, if there is one.
+    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only the relay asks"))]
+    pub(crate) fn connection_to(&self, address: &str) -> Option<Peer> {
+        let chosen = self.inner.chosen.borrow();
+        chosen.iter().map(Partner::peer).find(|peer| peer.address() == address && peer.is_connected()).cloned()
     }
 
     /// Ends its tasks and dismisses its partners.

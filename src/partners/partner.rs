@@ -74,6 +74,10 @@ impl Partner {
         self.dismissed.cancelled().await;
     }
 
+    pub(super) fn peer(&self) -> &Peer {
+        &self.peer
+    }
+
     pub(super) fn dismiss(&self) {
         self.dismissed.cancel();
     }

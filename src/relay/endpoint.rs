@@ -299,6 +299,12 @@ impl Inner {
             let peer = Arc::new(Peer::labelled(self.endpoint.clone(), address, label));
             KnownPeer { peer, was_used: true, ended: CancellationToken::new() }
         });
+        if !known.peer.is_connected()
+            && let Some(open) = self.partners.get().and_then(|partners| partners.connection_to(address))
+        {
+            // Players whose room has just moved there would wait for a handshake.
+            known.peer = Arc::new(open);
+        }
         known.was_used = true;
         peers.insert(host.server_id.clone(), known.clone());
         known

@@ -9,7 +9,7 @@ use super::{
     Connection, JoinError, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder, RoomBudget, session::Session,
     token::SessionToken,
 };
-use crate::model::{RoomId, SeatId};
+use crate::model::{RoomId, SeatId, ServerId};
 
 /// A player's request to join, watch or reconnect.
 pub(crate) struct EntryRequest {
@@ -17,6 +17,8 @@ pub(crate) struct EntryRequest {
     pub(super) player: Requester,
     /// Whether the gateway brings the player back to a room that it was in.
     pub(crate) is_return: bool,
+    /// The server that has just let the player go because its room goes on elsewhere.
+    pub(crate) moved_from: Option<ServerId>,
 }
 
 /// What the player asks for.
@@ -120,7 +122,12 @@ impl EntryRequest {
     }
 
     fn new(connection: Connection, respond: Responder, goal: Goal) -> Self {
-        Self { goal, player: Requester { connection, respond: Arc::new(Mutex::new(Some(respond))) }, is_return: false }
+        Self {
+            goal,
+            player: Requester { connection, respond: Arc::new(Mutex::new(Some(respond))) },
+            is_return: false,
+            moved_from: None,
+        }
     }
 
     /// Whether it is a player's own call to join or watch. Such a player has no place in the room yet to wait for.

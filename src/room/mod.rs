@@ -47,6 +47,7 @@ mod session;
 mod sessions;
 mod shared_values;
 mod stage;
+#[cfg_attr(not(feature = "gateway"), allow(dead_code, reason = "without a relay, no copy is sent"))]
 mod standby;
 mod takeovers;
 mod tally;

@@ -53,6 +53,8 @@ impl Copies {
 
     async fn send_to(&self, standby: &Partner) -> Result<(), QuicError> {
         let (mut send, mut receive) = standby.open(Kind::Copies).await?;
+        // Relayed players share the connection, and go first. If the stream is lost already, the first write shows it.
+        let _ = send.set_priority(-1);
         tokio::try_join!(self.write_updates(&mut send), self.read_receipts(standby, &mut receive)).map(drop)
     }
 

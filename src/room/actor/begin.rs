@@ -35,10 +35,16 @@ const REPAIRED_WAIT: Duration = Duration::from_millis(REPAIRED_GRACE_MS);
 pub(crate) enum Start {
     /// With `on_create`. `keeps_empty`: nobody has a seat, so it waits for its first player.
     Create { options: Value, keeps_empty: bool },
-    /// From its last snapshot. `former_owner`: set if a running server is handing it over.
+    /// From its last snapshot, which may be read already. `former_owner`: set if a running server is handing it over.
     /// `has_failed`: servers have tried before and said why they could not. `keeps_empty`: as for a new one.
     /// `is_first_attempt`: no other server has claimed it since it last ran.
-    Restore { former_owner: Option<FormerOwner>, has_failed: bool, is_first_attempt: bool, keeps_empty: bool },
+    Restore {
+        snapshot: Option<Box<RoomSnapshot>>,
+        former_owner: Option<FormerOwner>,
+        has_failed: bool,
+        is_first_attempt: bool,
+        keeps_empty: bool,
+    },
 }
 
 impl RoomActor {
@@ -79,9 +85,12 @@ impl RoomActor {
                 let outcome = guard_for(HookOf(self.handle.room_type(), "on_create"), BEGIN_LIMIT, hook).await;
                 self.check_started(outcome).await
             }
-            Start::Restore { former_owner, has_failed, is_first_attempt, keeps_empty } => {
+            Start::Restore { snapshot, former_owner, has_failed, is_first_attempt, keeps_empty } => {
                 (self.transfer.former_owner, self.transfer.is_restoring) = (former_owner, true);
-                let mut snapshot = self.load().await?;
+                let mut snapshot = match snapshot {
+                    Some(snapshot) => *snapshot,
+                    None => self.load().await?,
+                };
                 if let Some(former_owner) =
                     self.transfer.former_owner.as_ref().filter(|former_owner| snapshot.version < former_owner.version)
                 {

@@ -8,8 +8,8 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::StreamExt;
 use tokio::{
-    sync::oneshot,
-    time::{Instant, timeout_at},
+    sync::{futures::Notified, oneshot},
+    time::{Instant, timeout, timeout_at},
 };
 
 use super::{Leaver, RoomActor, RoomCommand, is_loss, wait_for_abandon};
@@ -21,9 +21,10 @@ use crate::{
     registry::Rejection,
     room::{
         MigrationError, RoomError,
-        core::Ended,
+        core::{Ended, RoomCore},
         message::redirect_message,
         migration::{FORWARDED, Forwarded, FrozenRoom, NextStep},
+        services::Services,
         token::SessionToken,
     },
     util::{crash_point::crash_point, log_limit::log_limited},
@@ -75,6 +76,13 @@ impl RoomActor {
         if order.reply.is_closed() {
             return;
         }
+        let saves = &self.context.saves;
+        if order.forced_at.is_none() && saves.is_writing() && !saves.is_holding() && self.output.running_work == 0 {
+            // A periodic save may be waiting for its turn: the room plays on until that is done.
+            order.forced_at = Some(frozen + (order.deadline - frozen) / 2);
+            self.transfer.postponed = Some(order);
+            return;
+        }
         let is_forced = order.is_forced();
         self.core().set_moving(true);
         let outcome = self.hand_over(&order).await;
@@ -104,7 +112,9 @@ impl RoomActor {
         let offered = self.core().room_epoch();
         self.offer(order, &offered, version).await?;
         crash_point("migration::offered").await;
-        self.await_outcome(order, &offered, version).await
+        let owner = self.await_outcome(order, &offered, version).await?;
+        crash_point("migration::confirmed").await;
+        Ok(owner)
     }
 
     /// Waits for the calls to the registry that are under way, so that none of them comes after the offer.
@@ -178,10 +188,7 @@ impl RoomActor {
             match self.services.adapter.room(&core.room_id, Consistency::Linearizable).await {
                 Ok(record) => match (frozen_room.next_step(record.as_ref()), record) {
                     (NextStep::Wait, _) => {}
-                    (NextStep::Moved, Some(owner)) => {
-                        crash_point("migration::confirmed").await;
-                        return Ok(owner);
-                    }
+                    (NextStep::Moved, Some(owner)) => return Ok(owner),
                     (NextStep::Reclaim(room), _) => {
                         if room.epoch != offered.epoch {
                             "it could not run the room".clone_into(&mut reason);
@@ -198,8 +205,11 @@ impl RoomActor {
                 Err(error) => tracing::debug!(room = %core.room_id, %error, "not known yet where the room continues"),
             }
             tokio::select! {
-                () = stirred => {}
-                () = tokio::time::sleep(POLL_INTERVAL) => {}
+                moved = timeout(POLL_INTERVAL, moved_by_events(&self.services, &core, &frozen_room, stirred)) => {
+                    if let Ok(Some(owner)) = moved {
+                        return Ok(owner);
+                    }
+                }
                 stop = wait_for_abandon(&mut self.receivers.stop) => {
                     self.ending = Some(stop.into());
                     return Err(MigrationError::Lost("this server is no longer registered in the cluster".to_owned()));
@@ -312,6 +322,26 @@ impl RoomActor {
         let room_id = &self.core().room_id;
         if let Err(error) = self.services.adapter.send_to_room(room_id, message_type, data, player_id).await {
             log_limited!(warn, room = %room_id, %error, "a message could not be forwarded to its room");
+        }
+    }
+}
+
+/// Follows the room's record by local reads, one after each event, which cost no request to the leader. Returns the record
+/// once the room is live elsewhere; `None` if anything but the usual happens, which needs a linearizable read.
+async fn moved_by_events<'a>(
+    services: &Services,
+    core: &'a RoomCore,
+    frozen_room: &FrozenRoom<'_>,
+    mut stirred: Notified<'a>,
+) -> Option<RoomRegistration> {
+    loop {
+        stirred.await;
+        stirred = core.stirred.notified();
+        let record = services.adapter.room(&core.room_id, Consistency::Local).await.ok()??;
+        match frozen_room.next_step(Some(&record)) {
+            NextStep::Wait => {}
+            NextStep::Moved if record.epoch > frozen_room.offered.epoch => return Some(record),
+            _ => return None,
         }
     }
 }

@@ -97,6 +97,11 @@ impl DistributedRoomManager {
         {
             return attempt;
         }
+        if let (Some(former), Goal::Reconnect { token, .. }) = (request.moved_from.take(), &mut request.goal)
+            && let Some(redirect) = inner.redirect_after_move(token, &former).await
+        {
+            return gateway.relay(&mut request.goal, redirect).await;
+        }
         // A stop waits for it. Routers and adapters may be the game's own, so it may panic.
         let here = inner.tasks.track_future(AssertUnwindSafe(self.attempt_here(request, round)).catch_unwind()).await;
         let redirect = match here.unwrap_or_else(|_| Err(JoinError::Internal("the join has panicked".to_owned()))) {

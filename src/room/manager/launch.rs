@@ -13,7 +13,7 @@ use super::{
     table::{Admission, ExitGuard},
 };
 use crate::{
-    model::{MigrationStage, RoomFailure, RoomRegistration, RoomState, ServerEpoch},
+    model::{MigrationStage, RoomFailure, RoomRegistration, RoomSnapshot, RoomState, ServerEpoch},
     room::{
         JoinError, RoomContext, RoomHandle,
         actor::{FormerOwner, MAILBOX_CAPACITY, RoomActor, RoomReceivers, Start, leave_to_others},
@@ -35,6 +35,16 @@ impl Inner {
         server: &ServerEpoch,
         record: &RoomRegistration,
     ) -> Result<Option<RoomHandle>, JoinError> {
+        self.ensure_running_from(server, record, None)
+    }
+
+    /// The same with the record's snapshot, if that was read already.
+    pub(super) fn ensure_running_from(
+        self: &Arc<Self>,
+        server: &ServerEpoch,
+        record: &RoomRegistration,
+        snapshot: Option<RoomSnapshot>,
+    ) -> Result<Option<RoomHandle>, JoinError> {
         let Some(definition) = self.definition(&record.room_type) else {
             let unknown = format!("room type {} is not served by this server", record.room_type);
             return Err(JoinError::Unavailable(unknown));
@@ -42,7 +52,7 @@ impl Inner {
         let admission = self.table.admit(&record.room_epoch(), || {
             // Whoever ends a registration stops the rooms in the table after that, so none is missed.
             let is_registered = self.server.borrow().as_ref() == Some(server);
-            is_registered.then(|| self.prepare(record, definition))
+            is_registered.then(|| self.prepare(record, definition, how_to_start(record, snapshot)))
         });
         Ok(match admission {
             Admission::Running(room) => Some(room),
@@ -63,6 +73,7 @@ impl Inner {
         self: &Arc<Self>,
         record: &RoomRegistration,
         definition: Definition,
+        start: Start,
     ) -> (RoomHandle, impl FnOnce() -> AbortHandle + use<>) {
         let services = Arc::clone(&self.services);
         let (mailbox_sender, mailbox) = mpsc::channel(MAILBOX_CAPACITY);
@@ -75,7 +86,6 @@ impl Inner {
         let handle = RoomHandle::new(Arc::clone(&core), mailbox_sender, Arc::new(stop_sender));
         let context = RoomContext::new(Arc::clone(&core), Arc::clone(&services.adapter));
         let receivers = RoomReceivers { mailbox, effects, stop };
-        let start = how_to_start(record);
         let exit = ExitGuard { table: Arc::clone(&self.table), core };
         let task_handle = handle.clone();
         let factory = definition.factory;
@@ -117,12 +127,18 @@ impl Inner {
 }
 
 /// A room that has never run is created; any other one is restored.
-fn how_to_start(record: &RoomRegistration) -> Start {
+fn how_to_start(record: &RoomRegistration, snapshot: Option<RoomSnapshot>) -> Start {
     let keeps_empty = record.seat_count == 0;
     if record.state != RoomState::Creating {
         let has_failed = record.failure.as_ref().is_some_and(RoomFailure::has_reason);
         let is_first_attempt = !has_failed && record.failure.as_ref().is_none_or(|failure| failure.attempts <= 1);
-        return Start::Restore { former_owner: former_owner(record), has_failed, is_first_attempt, keeps_empty };
+        return Start::Restore {
+            snapshot: snapshot.map(Box::new),
+            former_owner: former_owner(record),
+            has_failed,
+            is_first_attempt,
+            keeps_empty,
+        };
     }
     let options = serde_json::from_str(&record.options).unwrap_or(Value::Null);
     Start::Create { options, keeps_empty }

@@ -4,13 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::time::{Instant, timeout_at};
 #[cfg(feature = "gateway")]
-use {
-    crate::{
-        adapter::Consistency,
-        model::{RoomState, ServerId},
-    },
-    tokio::time::timeout,
-};
+use {crate::model::RoomState, tokio::time::timeout};
 
 use super::{
     DistributedRoomManager, Inner, LEASE_PATIENCE,
@@ -18,7 +12,8 @@ use super::{
     seats::{Owner, redirect},
 };
 use crate::{
-    model::{RoomId, ServerEpoch},
+    adapter::Consistency,
+    model::{RoomId, ServerEpoch, ServerId},
     room::{
         Connection, JoinError, JoinOutcome, Redirect, Responder, RoomHandle,
         actor::{Return, RoomCommand},
@@ -124,6 +119,18 @@ impl DistributedRoomManager {
 }
 
 impl Inner {
+    /// The way to a room that has moved from `former` to a third server, if the local registry knows of that already. This
+    /// saves a request to the leader; the new owner checks for itself that it has the room.
+    pub(super) async fn redirect_after_move(&self, token: &str, former: &ServerId) -> Option<Redirect> {
+        if self.adapter.remote_registry().is_some() || !self.services.lease.may_act() {
+            return None;
+        }
+        let (room_id, _) = SessionToken::parse(token)?;
+        let record = self.adapter.room(&room_id, Consistency::Local).await.ok()??;
+        record.server_id.as_ref().filter(|owner| *owner != former && **owner != self.options.server_id)?;
+        Some(Redirect { session_token: Some(token.to_owned()), ..redirect(&record, None) })
+    }
+
     /// Finds a session's room. Waits until `deadline` while no server runs it, or only the unreachable one.
     async fn wait_for_room(
         self: &Arc<Self>,
