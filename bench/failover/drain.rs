@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// Without a grace, rooms end with their round.
-const ARGUMENTS: [&str; 2] = ["--room", "arena=relay,max_players=4,reconnect_grace_ms=0"];
+const ARGUMENTS: [&str; 2] = ["--room", "arena=relay,reconnect_grace_ms=0"];
 const ROOMS: usize = 8;
 const TICK: Duration = Duration::from_millis(10);
 /// How long the rooms play before the signal.
