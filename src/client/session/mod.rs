@@ -338,7 +338,11 @@ impl Session {
                 }
                 Err(error) => Step::GiveUp(bad_answer(name, &error)),
             },
-            Exchange::Refused(code, message) => journey.on_refused(code, message, now),
+            Exchange::Refused(code, message) => {
+                // Older servers add this to each refusal. It is not the game's mistake.
+                let message = message.trim_end_matches(&format!("; unknown fields: {WANTS_ADDRESSES}"));
+                journey.on_refused(code, message.to_owned(), now)
+            }
             Exchange::Failed(error) => Step::GiveUp(error),
             Exchange::Lost(problem) => {
                 self.disconnect(&problem);

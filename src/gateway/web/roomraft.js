@@ -285,6 +285,7 @@ const PACKET = { request: 0, response: 1, error: 2, message: 3, heartbeat: 9 }
 const BINARY = Symbol("binary")
 const HANDSHAKE = 0
 const CLOSE_TOO_LARGE = 1009
+const UNKNOWN_CAPABILITY = /; unknown fields: addresses$/
 
 class Link {
   heartbeat = new Heartbeat()
@@ -398,7 +399,7 @@ class Link {
     this.#backlog = []
     this.#confirm(request.sentCount)
     if (kind === PACKET.response) request.resolve(data)
-    else request.reject(new RoomraftError(data, message))
+    else request.reject(new RoomraftError(data, message?.replace(UNKNOWN_CAPABILITY, "")))
   }
 
   #pass(name, data) {

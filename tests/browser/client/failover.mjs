@@ -84,6 +84,11 @@ test("while no server takes the room over, the client backs off", async () => {
   assert.ok(requests < 150, `${requests} requests`)
 })
 
+test("a refusal by an older server does not blame the request for addresses", async () => {
+  const respond = onRequest((id, _, socket) => socket.receive(2, id, "NOT_FOUND", "full; unknown fields: addresses"))
+  await assert.rejects(new Network({ a: { respond } }).join(), { message: "full" })
+})
+
 const STATE = ["RoomMessage", { type: "$state", data: { tick: 9 }, whole: true }]
 const OLDER = ["RoomMessage", { type: "$state", data: { tick: 7 }, whole: true }]
 const RESTORED = ["$restored", { epoch: 2 }]

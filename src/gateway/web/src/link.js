@@ -12,6 +12,8 @@ export const BINARY = Symbol("binary")
 /** The handshake is tracked like a request with this id. */
 const HANDSHAKE = 0
 const CLOSE_TOO_LARGE = 1009
+/** Older servers add this to each refusal of a join. It is not the page's mistake. */
+const UNKNOWN_CAPABILITY = /; unknown fields: addresses$/
 
 /** One WebSocket and its pending requests. It closes once, whatever the reason. */
 export class Link {
@@ -150,7 +152,7 @@ export class Link {
     this.#backlog = []
     this.#confirm(request.sentCount)
     if (kind === PACKET.response) request.resolve(data)
-    else request.reject(new RoomraftError(data, message))
+    else request.reject(new RoomraftError(data, message?.replace(UNKNOWN_CAPABILITY, "")))
   }
 
   /** @param {string | symbol} name @param {any} data */
