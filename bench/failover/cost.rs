@@ -74,7 +74,7 @@ async fn fill_arenas(cluster: &Cluster) -> JoinSet<Option<()>> {
     for (arena, node) in cluster.nodes.iter().cycle().take(ARENAS).enumerate() {
         let join = json!({
             "roomType": "arena",
-            "metadata": { "arena": arena },
+            "query": { "metadata": { "arena": arena } },
             "preferredServerId": node.server_id,
             "reservations": true,
             "compactState": true,

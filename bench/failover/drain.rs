@@ -23,8 +23,8 @@ use crate::{
     support::{player::Player, process::Cluster, wait::DEADLINE},
 };
 
-/// Without a grace, rooms end with their round.
-const ARGUMENTS: [&str; 2] = ["--room", "arena=relay,reconnect_grace_ms=0"];
+/// Without a grace, rooms end with their round. The fifth seat is for the player who opens the room.
+const ARGUMENTS: [&str; 2] = ["--room", "arena=relay,max_players=5,reconnect_grace_ms=0"];
 const ROOMS: usize = 8;
 const TICK: Duration = Duration::from_millis(10);
 /// How long the rooms play before the signal.

@@ -102,8 +102,8 @@ impl Build {
 pub async fn open_room(node: &Node) -> (Player, String) {
     // The node may not yet be in its own list of servers.
     until(&format!("a room on {}", node.server_id), async || {
-        let metadata = json!({ "match": rand::random::<u32>() });
-        let join = json!({ "roomType": "arena", "metadata": metadata, "preferredServerId": node.server_id });
+        let query = json!({ "metadata": { "match": rand::random::<u32>() } });
+        let join = json!({ "roomType": "arena", "query": query, "preferredServerId": node.server_id });
         let mut player = Player::connect(&node.gateway).await.expect("a connection");
         let seat = player.call("JoinRoom", join).await.expect("a seat");
         if seat["relayed"] == true {
