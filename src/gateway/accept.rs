@@ -34,11 +34,11 @@ use super::{
     address::{Sender, address_hash, client_hash, sender},
     address_limit::Counted,
     certificate::Certificate,
-    connection::{self, PlayerSocket},
+    connection,
     handshake::{self, Handshake},
     proxy_header,
     shared::{Shared, Visitor},
-    socket::Socket,
+    socket::{PlayerSocket, Socket},
     transfer::Transfers,
     web,
 };

@@ -15,10 +15,7 @@ use tokio::{
     sync::mpsc,
     time::{Instant, MissedTickBehavior, interval, sleep_until, timeout},
 };
-use tokio_tungstenite::{
-    WebSocketStream,
-    tungstenite::{Message, protocol::CloseFrame},
-};
+use tokio_tungstenite::tungstenite::{Message, protocol::CloseFrame};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
@@ -30,7 +27,7 @@ use super::{
     packets::{Call, anonymous_id},
     reader::Reader,
     shared::{ConnectionInfo, Shared, Visitor},
-    socket::Socket,
+    socket::PlayerSocket,
     transfer::{Incoming, Transfers},
 };
 use crate::room::{Connection, Outgoing, Queued, SendQueue};
@@ -42,9 +39,6 @@ const CALLS_WAITING: usize = 1024;
 const UNREAD_BYTES_MAX: usize = 64 * 1024;
 /// How long a closing connection may take to write what is left.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A player's WebSocket.
-pub(super) type PlayerSocket = WebSocketStream<Socket>;
 
 /// Serves one connection until it ends. Its socket comes in a box, or the task would keep room for it twice.
 pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Option<User>, shared: Arc<Shared>) {

@@ -7,6 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures_util::stream::SplitStream;
 use metrics::counter;
 use serde_json::json;
 use tokio::{
@@ -22,6 +23,7 @@ use super::{
     packet_rate::PacketRate,
     packets::{Action, Call, Sorter},
     shared::Shared,
+    socket::PlayerSocket,
     transfer::Incoming,
 };
 use crate::{
@@ -63,7 +65,7 @@ impl Reader {
     }
 
     /// Reads until the player's side of the connection ends.
-    pub(super) async fn read(mut self, mut stream: Incoming) -> CloseReason {
+    pub(super) async fn read(mut self, mut stream: Incoming<SplitStream<PlayerSocket>>) -> CloseReason {
         let end = loop {
             let Some(message) = stream.next(|now| self.state.hear(now)).await else { break CloseReason::Gone };
             let now = Instant::now();

@@ -35,6 +35,9 @@ use tokio_tungstenite::tungstenite::protocol::frame::{
 use super::transfer::Transfers;
 use crate::room::{DirectSocket, Outgoing, Written};
 
+/// A player's WebSocket.
+pub(super) type PlayerSocket = tokio_tungstenite::WebSocketStream<Socket>;
+
 /// The longest head of a frame to a player.
 const HEAD_BYTES: usize = 10;
 

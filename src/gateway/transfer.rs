@@ -14,13 +14,12 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{StreamExt, stream::SplitStream};
+use futures_util::{Stream, StreamExt};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::{self, Message};
 
-use super::connection::PlayerSocket;
 use crate::{
     protocol::{Packet, message},
     room::{Connection, Outgoing},
@@ -119,12 +118,12 @@ impl Transfers {
 }
 
 /// The messages from a player.
-pub(super) struct Incoming {
-    pub(super) stream: SplitStream<PlayerSocket>,
+pub(super) struct Incoming<S> {
+    pub(super) stream: S,
     pub(super) transfers: Arc<Transfers>,
 }
 
-impl Incoming {
+impl<S: Stream<Item = tungstenite::Result<Message>> + Unpin> Incoming<S> {
     /// The next message. While its bytes keep arriving, the player is told so and `on_progress` is called, once a second.
     pub(super) async fn next(&mut self, on_progress: impl Fn(Instant)) -> Option<tungstenite::Result<Message>> {
         let mut reported = None;
