@@ -25,7 +25,7 @@ pub(crate) enum RoomCommand {
     /// Somebody wants to watch.
     Watch(Box<PlayerJoin>),
     /// A player reconnects.
-    Reconnect(Box<Return>),
+    Reconnect(Box<SeatEntry>),
     /// A connection ended.
     Disconnected { player_id: PlayerId, connection: ConnectionId },
     /// A player leaves; `done` is answered after `on_leave`.
@@ -61,11 +61,6 @@ pub(crate) enum Leaver {
 pub(crate) struct PlayerJoin {
     pub(crate) player_id: PlayerId,
     pub(crate) data: Value,
-    pub(crate) entry: SeatEntry,
-}
-
-/// A player that reconnects.
-pub(crate) struct Return {
     pub(crate) entry: SeatEntry,
 }
 

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{
-    KeepEmpty, Leaver, PlayerJoin, Return, RoomActor, SeatEntry,
+    KeepEmpty, Leaver, PlayerJoin, RoomActor, SeatEntry,
     command::{Done, Returned},
     guard::{HookOf, guard},
 };
@@ -41,8 +41,7 @@ impl RoomActor {
     }
 
     /// A player reconnects: the registry checks its token while the room continues.
-    pub(super) fn ask_reconnect(&mut self, back: Return) {
-        let entry = back.entry;
+    pub(super) fn ask_reconnect(&mut self, entry: SeatEntry) {
         let seat_id = entry.seat_id;
         if !self.absent.returning.insert(seat_id) {
             let busy = "this session is being resumed by another connection: try again".to_owned();

@@ -46,7 +46,7 @@ use tokio::{
 
 pub(crate) use begin::Start;
 use command::Done;
-pub(crate) use command::{Leaver, PlayerJoin, Return, RoomCommand, SeatEntry, Stop};
+pub(crate) use command::{Leaver, PlayerJoin, RoomCommand, SeatEntry, Stop};
 use copying::Copying;
 use guard::{HookOf, guard, guard_call};
 pub(crate) use move_in::{FormerOwner, leave_to_others};

@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use super::{
     DistributedRoomManager, Inner,
+    entry::{END_LIMIT, Round, in_a_room, room_ended},
     refusal::refusal,
-    round::{END_LIMIT, Round, in_a_room, room_ended},
     seats::{Found, Owner, redirect, seat_target},
     waitlist::PendingJoin,
 };

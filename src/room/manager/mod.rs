@@ -9,7 +9,7 @@
 //! |---|---|
 //! | start and stop; heartbeats | `lifecycle`; `heartbeats` |
 //! | servers that are reported dead, this one included | `deaths` |
-//! | joins and reconnects | `entry`, then `round`, `joins`, `seats`, `waitlist`, `shortcut`, `returns` |
+//! | joins and reconnects | `entry`, then `joins`, `seats`, `waitlist`, `shortcut`, `returns` |
 //! | leaving | `players`, `remote_leave` |
 //! | private rooms, and seats for a group | `groups`, `repeated_groups`, `codes` |
 //! | events, and the comparison that finds missed ones | `events`, `reconcile` |
@@ -38,7 +38,6 @@ mod refusal;
 mod remote_leave;
 mod repeated_groups;
 mod returns;
-mod round;
 mod routes;
 mod seats;
 mod shortcut;

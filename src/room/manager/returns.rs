@@ -8,7 +8,7 @@ use {crate::model::RoomState, tokio::time::timeout};
 
 use super::{
     DistributedRoomManager, Inner, LEASE_PATIENCE,
-    round::Round,
+    entry::Round,
     seats::{Owner, redirect},
 };
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
     model::{RoomId, ServerEpoch, ServerId},
     room::{
         Connection, JoinError, JoinOutcome, Redirect, Responder, RoomHandle,
-        actor::{Return, RoomCommand},
+        actor::RoomCommand,
         entry_request::{Attempt, Entered, EntryRequest, Requester},
         token::SessionToken,
     },
@@ -92,7 +92,7 @@ impl DistributedRoomManager {
             // It has ended here after its record was read. If it has moved, the next record says where.
             RoomLocation::Here(None) => Ok(Attempt::RoomEnded(unknown())),
             RoomLocation::Here(Some(room)) => {
-                let command = |entry| RoomCommand::Reconnect(Box::new(Return { entry }));
+                let command = |entry| RoomCommand::Reconnect(Box::new(entry));
                 self.enter_room(&room, player, token, command, "the room is moving: try again").await
             }
         }
