@@ -220,7 +220,6 @@ impl Player {
     }
 
     /// Whether it only watches: then it has no session.
-    #[cfg(feature = "gateway")]
     pub(crate) fn is_watching(&self) -> bool {
         self.inner.state.lock().session_token.as_deref() == Some("")
     }

@@ -16,6 +16,7 @@ pub(crate) struct PlayerMessage {
     /// Its number from 1, if its player is relayed.
     pub(crate) number: u64,
     /// The part of its sender's memory that it takes until the room has handled it; `None` if the sender has no limit.
+    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only players of gateways have a limit"))]
     pub(crate) memory: Option<OwnedSemaphorePermit>,
     /// `None` if nobody sends it again: a room that moves forwards it.
     tracker: Option<Arc<Unhandled>>,

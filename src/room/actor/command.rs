@@ -37,7 +37,6 @@ pub(crate) enum RoomCommand {
     /// What reached the room's former server too late.
     Forwarded(Forwarded),
     /// Say when everything before it is done, and its messages are sent.
-    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways wait for it"))]
     Settle { done: oneshot::Sender<()> },
     /// Save the state now.
     Save { reply: oneshot::Sender<Result<u64, RoomError>> },
@@ -51,7 +50,6 @@ pub(crate) enum Leaver {
     /// By whoever speaks for it.
     Anybody,
     /// By this connection. It means nothing once another one has the seat.
-    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways know who has a seat"))]
     Seated(ConnectionId),
     /// By this connection, with which it has come anew. The one that has the seat is told.
     Newcomer(ConnectionId),
