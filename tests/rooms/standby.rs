@@ -34,6 +34,11 @@ impl<const COPY_RATE: u32> Room for Board<COPY_RATE> {
     type Input = ();
     const SAVING: SaveConfig = SaveConfig::new().copy_rate(COPY_RATE).snapshot_interval(Duration::from_hours(10_000));
 
+    fn on_join(&mut self, _: &mut RoomContext, _: &Player) -> Result<(), RoomError> {
+        self.score = 1;
+        Ok(())
+    }
+
     fn on_remote_message(&mut self, ctx: &mut RoomContext, what: &str, score: Value) {
         assert_ne!(what, "panic");
         self.score = score.as_u64().expect("a score");
@@ -93,10 +98,18 @@ impl Pair {
         room.expect("a room").id().clone()
     }
 
-    /// A room whose early snapshot is written, so that no other follows by itself.
+    /// The player stays connected for the rest of the test.
+    async fn join(&self, room: &RoomId, player: &str) {
+        let (connection, mut inbox) = Connection::new(64);
+        tokio::spawn(async move { while inbox.recv().await.is_some() {} });
+        let request = JoinRequest::new(JoinTarget::Room(room.clone()), player.parse().expect("an id"), connection);
+        self.owner.manager.join(request).await.expect("a seat");
+    }
+
+    /// A room with the score 1 whose snapshot after the join is written, so that no other follows by itself.
     async fn settled(&self, room_type: &str) -> RoomId {
         let room = self.create(room_type).await;
-        self.tell(&room, "set", 1).await;
+        self.join(&room, room.as_str()).await;
         until(async || self.stored(&room).await.is_some_and(|stored| stored.state["state"]["score"] == 1)).await;
         room
     }
@@ -152,9 +165,7 @@ async fn a_new_room_goes_on_with_its_state_and_its_players() {
     let room = pair.create("copied").await;
     assert!(pair.stored(&room).await.is_some(), "the registry keeps an orphan only with a snapshot");
     pair.owner.backend.save_gate.set(Semaphore::new(0)).expect("the first gate");
-    let (connection, _inbox) = Connection::new(64);
-    let request = JoinRequest::new(JoinTarget::Room(room.clone()), "ada".parse().expect("an id"), connection);
-    pair.owner.manager.join(request).await.expect("a seat");
+    pair.join(&room, "ada").await;
     pair.set_and_copy(&room, 7).await;
     pair.kill_owner().await;
     let restored = pair.taken_over(&room).await;
