@@ -4,7 +4,7 @@ use std::{
     collections::HashMap,
     pin::pin,
     sync::{
-        Arc, OnceLock,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -12,7 +12,7 @@ use std::{
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, SetOnce};
 use tokio_util::task::TaskTracker;
 
 use super::{
@@ -74,7 +74,8 @@ struct RemotePlayers {
 struct RemotePlayer {
     connection: Connection,
     queue: Arc<PlayerQueue>,
-    session: OnceLock<Arc<dyn Session>>,
+    /// Set once the manager has answered; `None` if the player is not in.
+    session: SetOnce<Option<Arc<dyn Session>>>,
     wants_to_leave: Notify,
 }
 
@@ -118,7 +119,7 @@ impl RemotePlayers {
         let queue = Arc::new(PlayerQueue { queue: Arc::clone(&self.queue), player, handled: AtomicU64::new(0) });
         let connection = Connection::shared(Arc::clone(&queue) as Arc<dyn SharedQueue>);
         let remote =
-            Arc::new(RemotePlayer { connection, queue, session: OnceLock::new(), wants_to_leave: Notify::new() });
+            Arc::new(RemotePlayer { connection, queue, session: SetOnce::new(), wants_to_leave: Notify::new() });
         {
             let mut present = self.present.lock();
             if let Some(former) = present.insert(player, Arc::clone(&remote)) {
@@ -129,12 +130,12 @@ impl RemotePlayers {
         let (manager, leaves_first, queue) = (self.manager.clone(), self.leaves_first, Arc::clone(&self.queue));
         tokio::spawn(async move {
             // Boxed, so that the task does not keep the memory of the join for as long as the player plays.
-            let last = match Box::pin(enter(&manager, entry, call, &remote.connection, leaves_first)).await {
-                Ok(Entered::Seated(joined, session)) => {
-                    let session = remote.session.get_or_init(|| session);
-                    queue.add(ToGateway::Entered { player, joined });
-                    remote.play(session.as_ref()).await
-                }
+            let entered = Box::pin(enter(&manager, entry, call, &remote, leaves_first)).await;
+            let session = if let Ok(Entered::Seated(_, session)) = &entered { Some(Arc::clone(session)) } else { None };
+            // Only this task sets it.
+            let _ = remote.session.set(session);
+            let last = match entered {
+                Ok(Entered::Seated(_, session)) => remote.play(session.as_ref()).await,
                 Ok(Entered::Redirected(redirect)) => ToGateway::Elsewhere { player, redirect },
                 Err(JoinError::Refused { reason, .. }) if version < 2 => {
                     ToGateway::Refused { player, error: JoinError::Invalid(reason) }
@@ -147,7 +148,8 @@ impl RemotePlayers {
 
     async fn say(&self, player: u32, number: u64, message: &[u8]) {
         let Some(remote) = self.remote(player) else { return };
-        let Some(session) = remote.session.get() else { return };
+        // The room reports the entry itself, a moment before the session is here.
+        let Some(session) = remote.session.wait().await else { return };
         // The others on this stream must not suffer for a malformed message.
         let Ok(content) = serde_json::from_slice(message) else { return remote.queue.report_handled(number) };
         let mut message = PlayerMessage::new(content, None);
@@ -168,6 +170,19 @@ impl RemotePlayers {
 }
 
 impl RemotePlayer {
+    /// Queues the response and `Entered` together. If the stream were lost between them, the client would be in the room
+    /// while its gateway takes the join for failed.
+    fn responder(&self, call: Option<CallId>) -> Responder {
+        let (connection, queue) = (self.connection.clone(), Arc::clone(&self.queue));
+        Box::new(move |joined| {
+            if let Some(call) = call {
+                connection.send(joined_response(call, joined, true));
+            }
+            queue.queue.add(ToGateway::Entered { player: queue.player, joined: joined.clone() });
+            None
+        })
+    }
+
     /// Waits for the end of the player's session, and returns the frame that reports it.
     async fn play(&self, session: &dyn Session) -> ToGateway {
         let ended = async {
@@ -201,12 +216,12 @@ async fn enter(
     manager: &DistributedRoomManager,
     entry: Entry,
     call: Option<String>,
-    connection: &Connection,
+    remote: &RemotePlayer,
     leaves_first: bool,
 ) -> Result<Entered, JoinError> {
     let malformed = |error: serde_json::Error| JoinError::Internal(format!("a gateway sent no JSON: {error}"));
     let call: Option<CallId> = call.map(|call| serde_json::from_str(&call)).transpose().map_err(malformed)?;
-    let respond: Responder = Box::new(move |joined| call.map(|call| joined_response(call, joined, true)));
+    let (connection, respond) = (&remote.connection, remote.responder(call));
     let request = match entry {
         Entry::Return { session_token } => EntryRequest::reconnect(session_token, None, connection.clone(), respond),
         Entry::Watch { room_id, player_id } => {
