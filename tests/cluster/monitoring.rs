@@ -110,8 +110,8 @@ async fn a_busy_moment(cluster: &Cluster) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs prometheus"]
 async fn prometheus_understands_every_alert_and_every_panel() {
-    let mut cluster =
-        Cluster::started(3, &["--snapshot-interval-ms", "100", "--room", "arena=relay,max_players=1000"]).await;
+    let arguments = ["--snapshot-interval-ms", "100", "--room", "arena=relay,max_players=1000", "--fast-failover"];
+    let mut cluster = Cluster::started(3, &arguments).await;
     let prometheus = Prometheus::watching(&cluster);
     let dashboard = fs::read(format!("{FILES}/dashboard.json")).expect("the example");
     let dashboard: Value = serde_json::from_slice(&dashboard).expect("JSON");
