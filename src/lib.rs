@@ -46,6 +46,7 @@
 //! | registry | the record of all servers, rooms, seats and locks; every node has a copy |
 //! | backend | where the registry is kept: memory, Raft or Redis. An *adapter* is a handle to one |
 //! | room | one match, lobby or world; its *type* is the name under which the game has defined it |
+//! | single room | a room that exists once in the cluster, and has its name as its id |
 //! | owner | the server that runs a room |
 //! | epoch | a number given with each ownership or registration; it only grows, and writes under an older one are refused |
 //! | fenced | refused, because a newer epoch exists |

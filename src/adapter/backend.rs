@@ -354,7 +354,7 @@ impl<B: RegistryBackend> DistributedAdapter for B {
             room: RoomEpoch { room_id: snapshot.room_id.clone(), epoch },
             version: snapshot.version,
             bytes: encode_snapshot(snapshot, terms.bytes_max)?,
-            ttl_ms: millis(terms.ttl),
+            ttl_ms: millis(snapshot.ttl(terms.ttl)),
         };
         outcome::done(self.propose(operation).await?)
     }

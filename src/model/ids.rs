@@ -119,6 +119,8 @@ text_id!(
 
 /// Ends the type under which private rooms are registered. Players cannot ask for it, and find such a room only by its id.
 const PRIVATE: &str = "$private";
+/// Ends the type of a single room. It is private too, so that no release lists the room or joins it by type.
+const SINGLE: &str = "$single$private";
 
 impl RoomType {
     /// The type under which private rooms of this type are registered; `None` if the name would be too long.
@@ -131,9 +133,25 @@ impl RoomType {
         self.0.ends_with(PRIVATE)
     }
 
+    /// The type under which the single room of this name is registered; `None` if the name would be too long.
+    pub(crate) fn of_single(name: &RoomId) -> Option<Self> {
+        Self::new(format!("{name}{SINGLE}")).ok()
+    }
+
+    /// Whether a single room is registered under it.
+    pub(crate) fn is_single(&self) -> bool {
+        self.0.ends_with(SINGLE)
+    }
+
+    /// The id of the single room that has this name.
+    pub(crate) fn as_room_id(&self) -> RoomId {
+        RoomId(Arc::clone(&self.0))
+    }
+
     /// The type that the game has defined.
     pub(crate) fn defined(&self) -> Self {
-        self.0.strip_suffix(PRIVATE).map_or_else(|| self.clone(), |name| Self(Arc::from(name)))
+        let name = self.0.strip_suffix(SINGLE).or_else(|| self.0.strip_suffix(PRIVATE));
+        name.map_or_else(|| self.clone(), |name| Self(Arc::from(name)))
     }
 }
 

@@ -1,5 +1,7 @@
 //! A room's saved state.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -37,4 +39,11 @@ pub struct RoomSnapshot {
     pub version: u64,
     /// When it was taken, in milliseconds since 1970; for people, never compared.
     pub timestamp: u64,
+}
+
+impl RoomSnapshot {
+    /// How long it is kept while its room is parked, given the backend's setting. Zero is for ever.
+    pub(crate) fn ttl(&self, configured: Duration) -> Duration {
+        if self.room_type.is_single() { Duration::ZERO } else { configured }
+    }
 }

@@ -106,6 +106,15 @@ impl Game {
         self
     }
 
+    /// Serves a [single room](crate::guide::single_rooms), such as a lobby or a leaderboard. It exists once in the cluster,
+    /// is created when first needed, and has its name as its id.
+    pub fn single<R: Room>(mut self, name: &str) -> Self {
+        let name = name.to_owned();
+        self.seats = self.seats.max(R::CONFIG.max_players);
+        self.setup.prepare.push(Box::new(move |server| server.single::<R>(&name)));
+        self
+    }
+
     /// Gives all rooms a value, such as a database: see [`RoomContext::shared`](crate::room::RoomContext::shared).
     pub fn share<T: Send + Sync + 'static>(mut self, value: T) -> Self {
         self.setup.prepare.push(Box::new(move |server| {

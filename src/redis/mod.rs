@@ -340,7 +340,7 @@ impl DistributedAdapter for RedisAdapter {
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {
         let bytes = encode_snapshot(snapshot, self.core.options.snapshots.bytes_max)?;
         let room = RoomEpoch { room_id: snapshot.room_id.clone(), epoch };
-        self.core.save_snapshot(&room, snapshot.version, &bytes).await
+        self.core.save_snapshot(&room, snapshot.version, &bytes, snapshot.ttl(self.core.options.snapshots.ttl)).await
     }
 
     async fn load_snapshot(&self, room_id: &RoomId) -> AdapterResult<Option<RoomSnapshot>> {

@@ -1,5 +1,7 @@
 //! Registers, changes and removes rooms, saves and loads their snapshots, and sends them messages.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use super::{
@@ -36,9 +38,14 @@ impl Core {
             "type": room.room_type,
             "options": room.options,
             "state": state,
+            "single": room.room_type.is_single(),
         });
         call.extend(records::spec(&room.spec)?);
-        let mut shard = ShardName::of_server(&room.room_type, &server.server_id, self.options.shards);
+        // Whichever server gets a single room, it is in one shard: its name need not wait to move to another.
+        let fixed =
+            ShardName::of_type(&room.room_type, self.options.shards).next().filter(|_| room.room_type.is_single());
+        let mut shard =
+            fixed.unwrap_or_else(|| ShardName::of_server(&room.room_type, &server.server_id, self.options.shards));
         if let Some(room_id) = &room.room_id {
             shard = self.shard_for_name(room, room_id, shard)?;
             if ShardName::in_room_id(room_id).is_none() {
@@ -122,10 +129,16 @@ impl Core {
         self.shard_call(&scripts::ROOMS, &shard, call, &[]).await.map(|_| ())
     }
 
-    pub(super) async fn save_snapshot(&self, room: &RoomEpoch, version: u64, bytes: &Bytes) -> AdapterResult<()> {
+    pub(super) async fn save_snapshot(
+        &self,
+        room: &RoomEpoch,
+        version: u64,
+        bytes: &Bytes,
+        ttl: Duration,
+    ) -> AdapterResult<()> {
         let mut call = room_arguments("save_snapshot", room);
         call.insert("version".to_owned(), number(version).into());
-        call.insert("ttl_ms".to_owned(), number(time(millis(self.options.snapshots.ttl))).into());
+        call.insert("ttl_ms".to_owned(), number(time(millis(ttl))).into());
         call.insert("by".to_owned(), call_name().into());
         let shard = self.known_shard_of(&room.room_id).await?;
         self.shard_call(&scripts::NEW_DATA, &shard, call, bytes).await.map(|_| ())

@@ -13,6 +13,7 @@ use super::{
     effect::{Effect, Effects, HookWork, MessageToRoom, Problem},
     message::{binary_message, check_relayable, game_message, short_name},
     saves::Saves,
+    single,
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter},
@@ -193,7 +194,7 @@ impl RoomContext {
             if attempt.is_some_and(|attempt| attempt.is_refused()) {
                 return;
             }
-            if let Err(error) = adapter.send_to_room(&room_id, &message_type, data, None).await {
+            if let Err(error) = single::send_to_room(adapter.as_ref(), &room_id, &message_type, data, None).await {
                 report_unsent(&effects, &room_id, &message_type, &error);
             }
         };

@@ -31,6 +31,8 @@ pub(crate) struct RoomCore {
     pub(crate) room_type: RoomType,
     /// Whether players find it only by its id.
     pub(crate) is_private: bool,
+    /// The type in its snapshots, by which the backend knows those of a single room.
+    pub(crate) saved_type: RoomType,
     /// The epoch of the current ownership: a new one after the room was offered and claimed back.
     epoch: AtomicU64,
     /// Whether it is frozen, to move to another server. Only its own task then acts on its record.
@@ -129,6 +131,11 @@ impl RoomCore {
             room_id: record.room_id.clone(),
             room_type: record.room_type.defined(),
             is_private: record.room_type.is_private(),
+            saved_type: if record.room_type.is_single() {
+                record.room_type.clone()
+            } else {
+                record.room_type.defined()
+            },
             epoch: AtomicU64::new(record.epoch.0),
             moving: AtomicBool::new(false),
             stirred: Notify::new(),

@@ -9,6 +9,7 @@
 //! | joins, redirects, restarts | `entry_request`, `manager` |
 //! | a player's time in a room, and what is sent again after a move | `session`, `player_message` |
 //! | moves to another server | `migration` |
+//! | rooms that exist once in the cluster | `single`, `manager::single_rooms` |
 //! | the built-in room | `relay` |
 //! | hooks that panic | `actor::after_panic`, `restarts` |
 //! | what keeps a crowd of rooms from filling consensus or the log | `turns`, `releases`, `tally` |
@@ -46,6 +47,7 @@ mod services;
 mod session;
 mod sessions;
 mod shared_values;
+mod single;
 mod stage;
 #[cfg_attr(not(feature = "gateway"), allow(dead_code, reason = "without a relay, no copy is sent"))]
 mod standby;

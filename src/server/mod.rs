@@ -91,6 +91,14 @@ impl Server {
         self.manager.define(room_type, R::CONFIG, hosted::<R>)
     }
 
+    /// Defines a [single room](crate::guide::single_rooms) by the game's [`Room`].
+    ///
+    /// # Errors
+    /// As [`room`](Self::room).
+    pub fn single<R: Room>(&self, name: &str) -> Result<(), InvalidRoomType> {
+        self.manager.define_single(name, R::CONFIG, hosted::<R>)
+    }
+
     /// Serves the game's own HTTP routes on the players' port, from the [start](Self::start) on; later calls change nothing.
     /// Only what is no WebSocket and does not ask for the client for browsers comes to them.
     pub fn routes(&self, routes: Router) {
@@ -111,7 +119,8 @@ impl Server {
     /// Stops this server: its rooms first, then the players' connections. It may be called again. The
     /// adapter stays connected; the code that created it must disconnect it.
     ///
-    /// `graceful`: its rooms move to other servers first, as in [`drain`](Self::drain); otherwise they end.
+    /// `graceful`: its rooms move to other servers first, as in [`drain`](Self::drain); otherwise they end,
+    /// except for single rooms.
     ///
     /// # Errors
     /// The backend's error, if the server could not be unregistered. It has stopped nevertheless, and

@@ -139,8 +139,9 @@ async fn warn_of_unserved_types(
     options: &RedisOptions,
 ) -> Result<(), AdapterError> {
     let servers = target.servers(Consistency::Linearizable).await?;
-    let mut types: BTreeSet<_> = rooms.iter().map(|room| room.room_type.defined()).collect();
-    types.retain(|room_type| !servers.iter().any(|server| server.room_types.contains_key(room_type)));
+    let unserved =
+        rooms.iter().filter(|room| !servers.iter().any(|server| server.room_types.contains_key(&room.room_type)));
+    let types: BTreeSet<_> = unserved.map(|room| room.room_type.defined()).collect();
     let (prefix, ttl) = (&options.prefix, options.snapshots.ttl);
     let limit = if ttl.is_zero() { String::new() } else { format!(" for {}", indicatif::HumanDuration(ttl)) };
     for room_type in types {

@@ -188,7 +188,8 @@ local function make_room(owner_id, owner, new)
     owner = owner_id, reg = owner.epoch, address = owner.address, epoch = text(number),
     state = new.state, maker = new.maker, locked = '0', seats = '0', players = '0',
     options = new.state == 'live' and '' or new.options,
-    created = text(now), updated = text(now), lived = new.state == 'live' and '1' or '0', ttl = call.room_ttl,
+    created = text(now), updated = text(now), lived = new.state == 'live' and '1' or '0',
+    ttl = new.single and '0' or call.room_ttl,
   }
   for _, field in ipairs(SPEC) do
     room[field] = new[field]

@@ -134,7 +134,7 @@ impl RoomActor {
     /// Stores the last snapshot again, so that no copy of what was rolled back counts any more. The standby may not hear
     /// that its copy is withdrawn.
     pub(super) async fn void_copies(&mut self) -> Result<(), Ended> {
-        let (room_id, room_type) = (self.core().room_id.clone(), self.core().room_type.clone());
+        let (room_id, room_type) = (self.core().room_id.clone(), self.core().saved_type.clone());
         let timestamp = self.core().clock.wall_ms();
         let (state, players) = (Value::Null, Vec::new());
         let empty = RoomSnapshot { room_id, room_type, state, players, was_joined: false, version: 0, timestamp };
@@ -244,7 +244,7 @@ impl RoomContext {
 fn snapshot(core: &RoomCore, state: Option<Value>) -> Result<RoomSnapshot, RoomError> {
     Ok(RoomSnapshot {
         room_id: core.room_id.clone(),
-        room_type: core.room_type.clone(),
+        room_type: core.saved_type.clone(),
         state: state.ok_or(RoomError::NothingToSave)?,
         players: core.players().iter().map(Player::snapshot).collect(),
         was_joined: core.was_joined(),

@@ -119,12 +119,12 @@ impl Inner {
 
     async fn on_room_message(self: &Arc<Self>, room_id: &RoomId, payload: &EventPayload) {
         let EventPayload::Message { message_type, data, player_id } = payload else { return };
-        // The former owner may learn of this server's claim before this server has started the room.
-        if message_type == FORWARDED
+        // The sender may learn of this server's claim, or of a new single room, before this server has started the room.
+        if (message_type == FORWARDED || self.defines_single(room_id))
             && self.table.room(room_id).is_none()
             && let Err(error) = self.start_placed_room(room_id, Consistency::Linearizable).await
         {
-            tracing::debug!(room = %room_id, %error, "a forwarded message has not found its room");
+            tracing::debug!(room = %room_id, %error, "a message has not found its room");
         }
         let Some(room) = self.table.room(room_id) else { return };
         match message_type.as_str() {
@@ -161,7 +161,7 @@ impl Inner {
         let record = self.adapter.room(room_id, consistency).await?;
         // A room without a seat was placed by somebody who is about to take one. Started now, it would wait for its first
         // player for ever; the next comparison starts it if need be.
-        let placed = record.filter(|record| record.seat_count > 0);
+        let placed = record.filter(|record| record.seat_count > 0 || record.room_type.is_single());
         match placed.zip(server).filter(|(record, server)| record.server_id.as_ref() == Some(&server.server_id)) {
             Some((record, server)) if !self.table.has_ended(&record.room_id, record.epoch) => {
                 self.start_or_clear(&server, &record).await

@@ -95,6 +95,7 @@ impl DistributedRoomManager {
     ) -> Result<Attempt, JoinError> {
         const ENDED: &str = "every room that was found had just ended: try again";
         let inner = &self.inner;
+        inner.resolve_single(&mut join.request.target).await?;
         let token = round
             .left_behind
             .as_ref()
@@ -152,8 +153,12 @@ impl DistributedRoomManager {
         server: &ServerEpoch,
     ) -> Result<Attempt, JoinError> {
         const ENDED: &str = "the room has just ended here: try again";
+        self.inner.resolve_single(&mut join.request.target).await?;
         let room_id = match &join.request.target {
-            JoinTarget::Room(room_id) => room_id.clone(),
+            JoinTarget::Room(room_id) => {
+                self.inner.ensure_single(room_id).await?;
+                room_id.clone()
+            }
             JoinTarget::Type { room_type, metadata, .. } => {
                 let query = RoomQuery {
                     room_type: Some(room_type.clone()),

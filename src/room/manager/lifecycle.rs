@@ -212,14 +212,15 @@ impl Inner {
         Ok(())
     }
 
-    /// Disposes of all rooms.
+    /// Disposes of all rooms, except that single rooms are parked.
     async fn dispose_rooms(&self) {
         let deadline = Instant::now() + self.options.migration_timeout;
         // A join that began before the phase changed may still start a room.
         while self.table.len() > 0 {
             let rooms = self.table.rooms();
             for room in &rooms {
-                room.stop(Stop::Dispose("the server is stopping".to_owned()));
+                let is_kept = room.core().saved_type.is_single();
+                room.stop(if is_kept { Stop::Park } else { Stop::Dispose("the server is stopping".to_owned()) });
             }
             for room in &rooms {
                 if tokio::time::timeout_at(deadline, room.wait_until_ended()).await.is_err() {

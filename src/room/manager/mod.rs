@@ -12,6 +12,7 @@
 //! | joins and reconnects | `entry`, then `joins`, `seats`, `waitlist`, `shortcut`, `returns` |
 //! | leaving | `players`, `remote_leave` |
 //! | private rooms, and seats for a group | `groups`, `repeated_groups`, `codes` |
+//! | rooms that exist once | `single_rooms` |
 //! | events, and the comparison that finds missed ones | `events`, `reconcile` |
 //! | moving rooms to and from other servers | `migrate`, `drain` |
 //! | starting a room's task | `launch`, `table` |
@@ -41,6 +42,7 @@ mod returns;
 mod routes;
 mod seats;
 mod shortcut;
+mod single_rooms;
 mod snapshots;
 mod table;
 mod waitlist;
@@ -73,6 +75,7 @@ use super::{
     restarts::Restarts,
     services::Services,
     sessions::Sessions,
+    single,
     tally::RoomTally,
     turns::Turns,
 };
@@ -206,19 +209,34 @@ impl DistributedRoomManager {
     pub fn define<R: RoomHooks>(
         &self,
         room_type: &str,
-        mut config: RoomConfig,
+        config: RoomConfig,
         factory: impl Fn() -> R + Send + Sync + 'static,
     ) -> Result<(), InvalidRoomType> {
         let invalid = |problem| InvalidRoomType { room_type: room_type.to_owned(), problem };
         let name = RoomType::new(room_type).map_err(|error| invalid(error.to_string()))?;
+        self.define_as(name, config, factory).map_err(invalid)
+    }
+
+    /// `name`: the type under which the rooms are registered.
+    fn define_as<R: RoomHooks>(
+        &self,
+        name: RoomType,
+        mut config: RoomConfig,
+        factory: impl Fn() -> R + Send + Sync + 'static,
+    ) -> Result<(), String> {
         if config.flush_interval.is_zero() {
             config.flush_interval = self.inner.options.flush_interval;
         }
         if let Some(problem) = config.problem() {
-            return Err(invalid(problem));
+            return Err(problem);
         }
         let factory: Factory = Arc::new(move || Box::new(factory()));
-        self.inner.types.write().insert(name, Definition { config, factory });
+        let mut types = self.inner.types.write();
+        let other_kind = if name.is_single() { Some(name.defined()) } else { RoomType::of_single(&name.as_room_id()) };
+        if other_kind.is_some_and(|other| types.contains_key(&other)) {
+            return Err("a single room and a room type cannot have the same name".to_owned());
+        }
+        types.insert(name, Definition { config, factory });
         self.inner.types_changed.store(true, Ordering::Release);
         self.inner.wake.notify_one();
         Ok(())
@@ -308,7 +326,7 @@ impl DistributedRoomManager {
         data: Value,
         player_id: Option<&PlayerId>,
     ) -> AdapterResult<()> {
-        self.inner.adapter.send_to_room(room_id, message_type, data, player_id).await
+        single::send_to_room(self.inner.adapter.as_ref(), room_id, message_type, data, player_id).await
     }
 }
 
@@ -341,7 +359,8 @@ impl Inner {
     }
 
     fn definition(&self, room_type: &RoomType) -> Option<Definition> {
-        self.types.read().get(&room_type.defined()).cloned()
+        let name = if room_type.is_single() { room_type.clone() } else { room_type.defined() };
+        self.types.read().get(&name).cloned()
     }
 }
 

@@ -22,6 +22,9 @@ impl Inner {
         request: &RoutingRequest,
         attempt: impl Fn(Plan, ServerList) -> F,
     ) -> Result<T, JoinError> {
+        if let Some(room_type) = request.room_type.as_ref().filter(|room_type| room_type.is_single()) {
+            return Err(JoinError::NotFound(format!("{} is a single room: join it by its name", room_type.defined())));
+        }
         let mut later: &[Freshness] = &[];
         let mut servers = if self.adapter.remote_registry().is_none() {
             self.server_list(Freshness::Current).await?

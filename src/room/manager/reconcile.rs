@@ -254,7 +254,8 @@ impl Inner {
     /// The types of rooms that this server runs, those of private rooms included.
     pub(super) fn room_types(&self) -> BTreeMap<RoomType, RoomTypeSpec> {
         let types = self.types.read();
-        let names = |name: &RoomType| [Some(name.clone()), name.private()].into_iter().flatten();
+        let names =
+            |name: &RoomType| [Some(name.clone()), name.private().filter(|_| !name.is_single())].into_iter().flatten();
         types.iter().flat_map(|(name, of)| names(name).map(|name| (name, of.config.spec()))).collect()
     }
 }

@@ -112,13 +112,16 @@ impl Inner {
         Ok(Found::of(grant, &seat.caller))
     }
 
-    /// Takes a seat in one room. A parked room is claimed first, here or by another server.
+    /// Takes a seat in one room. A parked room is claimed first, here or by another server; a single one is created.
     async fn reserve_in(self: &Arc<Self>, seat: &SeatRequest, room_id: &RoomId) -> Result<Found, JoinError> {
         match self.reserve_in_room(seat, room_id).await {
             Err(AdapterError::Rejected(Rejection::RoomParked(_))) => match self.owner(&seat.caller, room_id).await? {
                 Owner::Elsewhere(record) => Ok(Found::Elsewhere(redirect(&record, None))),
                 Owner::Here(_) => self.reserve_in_room(seat, room_id).await.map_err(|error| refusal(&error)),
             },
+            Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) if self.ensure_single(room_id).await?.is_some() => {
+                self.reserve_in_room(seat, room_id).await.map_err(|error| refusal(&error))
+            }
             outcome => outcome.map_err(|error| refusal(&error)),
         }
     }

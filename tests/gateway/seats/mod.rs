@@ -57,19 +57,8 @@ cases! {
 #[cfg(feature = "raft")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_cases_hold_on_raft() {
-    use roomraft::raft::{RaftAdapter, RaftConfig, RaftOptions};
-
-    use super::support::{ports::free_address, wait::DEADLINE};
-
-    let (folder, addresses) = (tempfile::tempdir().unwrap(), [free_address(), free_address()]);
-    let node = |(name, listen): (&str, _)| -> Arc<dyn DistributedAdapter> {
-        let mut config =
-            RaftConfig::new(name.parse().unwrap(), folder.path().join(name), super::cluster::relay().security);
-        (config.listen, config.lease) = (listen, DEADLINE);
-        config.peers = addresses.iter().map(ToString::to_string).collect();
-        Arc::new(RaftAdapter::new(RaftOptions { call_max: DEADLINE, ..RaftOptions::new(config) }))
-    };
-    all_cases([("a", addresses[0]), ("b", addresses[1])].map(node)).await;
+    let folder = tempfile::tempdir().unwrap();
+    all_cases(super::backends::raft_pair(folder.path())).await;
 }
 
 #[cfg(feature = "redis")]

@@ -23,7 +23,7 @@ impl DistributedRoomManager {
         let room_types: BTreeSet<&RoomType> = servers.iter().flat_map(|server| server.room_types.keys()).collect();
         let candidates: Vec<RoomId> = room_types
             .into_iter()
-            .filter(|room_type| room_type.is_private())
+            .filter(|room_type| room_type.is_private() && !room_type.is_single())
             .filter(|room_type| prefix.is_empty() || normalized(room_type.defined().as_str()) == prefix)
             .filter_map(|room_type| id_with(room_type, &code).ok())
             .filter(|room_id| room_id != typed)

@@ -1,0 +1,61 @@
+//! Defines single rooms, and finds them for players who ask by type.
+
+use super::{DistributedRoomManager, Inner, refusal::refusal};
+use crate::{
+    adapter::Freshness,
+    model::{RoomId, RoomRegistration, RoomType},
+    room::{InvalidRoomType, JoinError, JoinTarget, RoomConfig, RoomHooks, single},
+};
+
+impl DistributedRoomManager {
+    /// Defines a [single room](crate::guide::single_rooms): it exists once in the cluster, is created when first needed, and
+    /// has its name as its id. `auto_dispose` is ignored.
+    ///
+    /// # Errors
+    /// [`InvalidRoomType`] if the name is not valid or has more than 113 bytes, or an option is out of range.
+    pub fn define_single<R: RoomHooks>(
+        &self,
+        name: &str,
+        config: RoomConfig,
+        factory: impl Fn() -> R + Send + Sync + 'static,
+    ) -> Result<(), InvalidRoomType> {
+        let invalid = |problem| InvalidRoomType { room_type: name.to_owned(), problem };
+        let room_id = RoomId::new(name).map_err(|error| invalid(error.to_string()))?;
+        let room_type = RoomType::of_single(&room_id)
+            .ok_or_else(|| invalid("the name of a single room has at most 113 bytes".to_owned()))?;
+        self.define_as(room_type, config.auto_dispose(false), factory).map_err(invalid)
+    }
+}
+
+impl Inner {
+    /// The record of the single room of this name, which is registered now if there is none. `None` if no server defines it.
+    pub(crate) async fn ensure_single(&self, name: &RoomId) -> Result<Option<RoomRegistration>, JoinError> {
+        let is_defined = self.defines_single(name);
+        let freshness = if is_defined { Freshness::Current } else { Freshness::Cached };
+        match single::ensure(self.adapter.as_ref(), name, freshness).await.map_err(|error| refusal(&error))? {
+            None if is_defined => {
+                Err(JoinError::Unavailable(format!("no server offers the single room {name} yet: try again")))
+            }
+            record => Ok(record),
+        }
+    }
+
+    /// Replaces a room type by the single room of that name, if there is one.
+    pub(super) async fn resolve_single(&self, target: &mut JoinTarget) -> Result<(), JoinError> {
+        let JoinTarget::Type { room_type, .. } = target else { return Ok(()) };
+        if self.definition(room_type).is_some() {
+            return Ok(());
+        }
+        let name = room_type.as_room_id();
+        let Some(registered) = RoomType::of_single(&name) else { return Ok(()) };
+        let is_served = single::is_served(self.adapter.as_ref(), &registered, Freshness::Cached);
+        if self.defines_single(&name) || is_served.await.map_err(|error| refusal(&error))? {
+            *target = JoinTarget::Room(name);
+        }
+        Ok(())
+    }
+
+    pub(super) fn defines_single(&self, name: &RoomId) -> bool {
+        RoomType::of_single(name).is_some_and(|room_type| self.definition(&room_type).is_some())
+    }
+}

@@ -1,0 +1,90 @@
+//! Registers a single room when it is first needed.
+//!
+//! Its id is its name, so the registry refuses a second one. Servers announce the single rooms that they can run among
+//! their room types, so a server that does not define one finds it too.
+
+use serde_json::Value;
+
+use crate::{
+    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness, server_list},
+    model::{NewRoom, PlayerId, RoomId, RoomRegistration, RoomType, ServerRegistration, ServerStatus},
+    registry::Rejection,
+};
+
+/// The record of the single room of this name, which is registered now if there is none. `None` if no server defines it.
+/// `freshness`: that of the server list which decides this.
+pub(super) async fn ensure(
+    adapter: &dyn DistributedAdapter,
+    name: &RoomId,
+    freshness: Freshness,
+) -> AdapterResult<Option<RoomRegistration>> {
+    let Some(room_type) = RoomType::of_single(name) else { return Ok(None) };
+    let record = match adapter.room(name, Consistency::Local).await? {
+        Some(record) => record,
+        None if is_served(adapter, &room_type, freshness).await? => register(adapter, name, &room_type).await?,
+        None => return Ok(None),
+    };
+    Ok((record.room_type == room_type).then_some(record))
+}
+
+/// Sends a message to a room on any server.
+pub(super) async fn send_to_room(
+    adapter: &dyn DistributedAdapter,
+    room_id: &RoomId,
+    message_type: &str,
+    data: Value,
+    player_id: Option<&PlayerId>,
+) -> AdapterResult<()> {
+    match adapter.send_to_room(room_id, message_type, data.clone(), player_id).await {
+        Err(AdapterError::Rejected(Rejection::RoomUnknown(_)))
+            if ensure(adapter, room_id, Freshness::Cached).await?.is_some() =>
+        {
+            adapter.send_to_room(room_id, message_type, data, player_id).await
+        }
+        outcome => outcome,
+    }
+}
+
+pub(super) async fn is_served(
+    adapter: &dyn DistributedAdapter,
+    room_type: &RoomType,
+    freshness: Freshness,
+) -> AdapterResult<bool> {
+    Ok(server_list(adapter, freshness).await?.iter().any(|server| server.room_types.contains_key(room_type)))
+}
+
+/// Registers the room on the server with the fewest rooms, unless another caller is faster.
+async fn register(
+    adapter: &dyn DistributedAdapter,
+    name: &RoomId,
+    room_type: &RoomType,
+) -> AdapterResult<RoomRegistration> {
+    let servers = server_list(adapter, Freshness::Current).await?;
+    let mut servers: Vec<&ServerRegistration> =
+        servers.iter().filter(|server| server.status == ServerStatus::Online).collect();
+    servers.sort_by_key(|server| server.room_count);
+    for server in servers {
+        let Some(spec) = server.room_types.get(room_type) else { continue };
+        let room = NewRoom { room_id: Some(name.clone()), ..NewRoom::new(room_type.clone(), spec.clone()) };
+        match adapter.register_room(&server.server_epoch(), room).await {
+            Err(AdapterError::Rejected(Rejection::RoomExists(_))) => {
+                let ended = || AdapterError::Unavailable(format!("room {name} has just ended"));
+                return adapter.room(name, Consistency::Linearizable).await?.ok_or_else(ended);
+            }
+            Err(error) if is_server_unfit(&error) => {}
+            outcome => return outcome,
+        }
+    }
+    Err(Rejection::NoCapacity(room_type.defined()).into())
+}
+
+/// Whether a room could not be registered because its server has changed since the list was read.
+pub(super) fn is_server_unfit(error: &AdapterError) -> bool {
+    matches!(
+        error,
+        AdapterError::Fenced { .. }
+            | AdapterError::Rejected(
+                Rejection::ServerFull(_) | Rejection::ServerDraining(_) | Rejection::ServerUnknown(_)
+            )
+    )
+}
