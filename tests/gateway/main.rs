@@ -2,6 +2,7 @@
 #![expect(clippy::expect_used, reason = "a helper of a test that cannot go on fails it")]
 
 mod authentication;
+mod backends;
 mod calls;
 mod cluster;
 mod codes;
@@ -21,6 +22,7 @@ mod relaying;
 mod room_quota;
 mod seats;
 mod servers;
+mod single_rooms;
 mod slow_lines;
 mod strangers;
 #[path = "../support/mod.rs"]
