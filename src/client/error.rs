@@ -2,7 +2,14 @@
 
 use std::time::Duration;
 
-use crate::protocol::ErrorCode;
+use crate::protocol::{ErrorCode, RefusalReason, WANTS_ADDRESSES, WANTS_REASONS};
+
+/// `Refused` cannot get another field, so its message ends in the reason.
+const REASONS: [(RefusalReason, &str); 3] = [
+    (RefusalReason::Full, " (reason: full)"),
+    (RefusalReason::Locked, " (reason: locked)"),
+    (RefusalReason::Unknown, " (reason: unknown)"),
+];
 
 /// Why a call of the client failed. Each message says what to do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -87,6 +94,22 @@ pub enum ClientError {
     /// The client has ended; the last event said why.
     #[error("this client is closed, its last event says why: make a new one with `Client::connect`")]
     Closed,
+}
+
+impl ClientError {
+    /// Why a join or a reconnect was refused with `NOT_FOUND`; `None` for other errors, and from older servers.
+    pub fn reason(&self) -> Option<RefusalReason> {
+        let Self::Refused { code: ErrorCode::NotFound, message } = self else { return None };
+        REASONS.iter().find(|(_, ending)| message.ends_with(ending)).map(|(reason, _)| *reason)
+    }
+}
+
+/// The message of [`ClientError::Refused`].
+pub(crate) fn refusal_text(message: &str, reason: Option<RefusalReason>) -> String {
+    // Older servers add this to each refusal. It is not the game's mistake.
+    let message = message.trim_end_matches(&format!("; unknown fields: {WANTS_ADDRESSES}, {WANTS_REASONS}"));
+    let ending = REASONS.iter().find(|(known, _)| Some(*known) == reason).map_or("", |(_, ending)| ending);
+    format!("{message}{ending}")
 }
 
 pub(crate) fn bad_answer(call: &'static str, error: &serde_json::Error) -> ClientError {

@@ -18,11 +18,13 @@ use tokio_tungstenite::{
     },
 };
 
+use super::error::refusal_text;
 use super::{
     ClientConfig, address,
     exceeded::Exceeded,
     metered::{Metered, Traffic},
 };
+use crate::protocol::refusal_reason;
 use crate::protocol::{Packet, READ_BYTES};
 
 /// The maximum number of pings in a row without an answer.
@@ -107,6 +109,10 @@ impl Socket {
             };
             match message {
                 Message::Text(text) => match Packet::decode(text.as_bytes()) {
+                    Ok(Packet::Error { id, code, message }) => {
+                        let message = refusal_text(&message, refusal_reason(&text));
+                        return Ok(Incoming::Packet(Packet::Error { id, code, message }));
+                    }
                     Ok(packet) => return Ok(Incoming::Packet(packet)),
                     Err(error) => tracing::debug!(%error, "ignored a malformed message from the server"),
                 },

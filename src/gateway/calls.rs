@@ -9,7 +9,7 @@ use tokio::{sync::OwnedSemaphorePermit, time::timeout};
 use super::{
     auth::{AuthError, User},
     config::DuplicateJoinPolicy,
-    connection_state::{ConnectionState, send},
+    connection_state::{ConnectionState, send, send_with_reason},
     listing::list,
     packets::Call,
     room_info::room_info,
@@ -19,7 +19,9 @@ use super::{
 use crate::{
     adapter::AdapterError,
     model::{Epoch, PlayerId, RoomId},
-    protocol::{AuthenticateInput, AuthenticateOutput, CallId, ErrorCode, LeaveRoomOutput, Packet, RoomMessage},
+    protocol::{
+        AuthenticateInput, AuthenticateOutput, CallId, ErrorCode, LeaveRoomOutput, Packet, RefusalReason, RoomMessage,
+    },
     room::{Connection, PlayerMessage},
 };
 
@@ -139,7 +141,7 @@ impl Caller {
             Ok(Some(info)) => self.respond(id, &info),
             Ok(None) => {
                 self.missed().await;
-                self.fail(id, ErrorCode::NotFound, &format!("room {room_id} does not exist"));
+                self.not_found(id, &format!("room {room_id} does not exist"), RefusalReason::Unknown);
             }
             Err(failure) => self.fail_adapter(id, &failure),
         }
@@ -181,6 +183,11 @@ impl Caller {
 
     pub(super) fn fail(&self, id: CallId, code: ErrorCode, message: &str) {
         self.send(&id.error(code, message));
+    }
+
+    pub(super) fn not_found(&self, id: CallId, message: &str, reason: RefusalReason) {
+        let reason = id.wants_reason.then_some(reason);
+        send_with_reason(&self.connection, &id.error(ErrorCode::NotFound, message), reason);
     }
 
     fn fail_adapter(&self, id: CallId, failure: &AdapterError) {

@@ -19,7 +19,7 @@ use tokio::{
 
 use super::{packets::Call, seat::Seat};
 use crate::{
-    protocol::{Packet, RoomMessage},
+    protocol::{Packet, RefusalReason, RoomMessage, encode_refusal},
     room::{Connection, Outgoing, PlayerMessage, Session},
 };
 
@@ -132,8 +132,17 @@ impl ConnectionState {
 
 /// Sends a packet to the player, and counts it if it is an error.
 pub(super) fn send(connection: &Connection, packet: &Packet) {
+    send_with_reason(connection, packet, None);
+}
+
+/// The same; an error packet gets the reason.
+pub(super) fn send_with_reason(connection: &Connection, packet: &Packet, reason: Option<RefusalReason>) {
     if let Packet::Error { code, .. } = packet {
         counter!("roomraft_gateway_errors_total", "code" => code.name().to_owned()).increment(1);
     }
-    connection.send(Outgoing::Text(packet.encode().into()));
+    let text = match (packet, reason) {
+        (Packet::Error { id, code, message }, Some(reason)) => encode_refusal(id, code, message, reason),
+        _ => packet.encode(),
+    };
+    connection.send(Outgoing::Text(text.into()));
 }

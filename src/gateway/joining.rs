@@ -10,14 +10,15 @@ use super::{
     calls::Caller,
     config::DuplicateJoinPolicy,
     packets::{JoinCheck, check_join},
+    room_info::refusal_reason,
     route::Route,
     seat::Seat,
 };
 use crate::{
-    model::RoomId,
+    model::{RoomId, RoomType},
     protocol::{
-        CallId, ErrorCode, JoinRoomInput, JoinRoomOutput, Packet, ReconnectRoomInput, RedirectMessage, check_kept,
-        message, values,
+        CallId, ErrorCode, JoinRoomInput, JoinRoomOutput, Packet, ReconnectRoomInput, RedirectMessage, RefusalReason,
+        check_kept, message, values,
     },
     registry::{METADATA_BYTES_MAX, OPTIONS_BYTES_MAX},
     room::{
@@ -68,6 +69,8 @@ impl Caller {
         let names_room = input.room_id.is_some();
         // A join by id can create a room only with a reservation, which may have expired.
         let may_create = !input.watch && (!names_room || input.reservation.is_some());
+        let wanted_room = input.room_id.clone().or_else(|| input.room_type.as_ref().map(RoomType::as_room_id));
+        let watches = input.watch;
         let admission =
             if may_create { Some(self.shared.room_quota.admit(self.visitor.remote.ip()).await) } else { None };
         let budget = admission.as_ref().map_or(RoomBudget::Unlimited, |admission| admission.budget.clone());
@@ -84,7 +87,13 @@ impl Caller {
             Err(JoinError::NotFound(_)) if names_room => self.missed().await,
             Err(_) => {}
         }
-        self.answer(id, outcome);
+        let reason = match (&outcome, wanted_room) {
+            (Err(JoinError::NotFound(_)), Some(room_id)) if id.wants_reason => {
+                refusal_reason(&self.shared.manager, &room_id, watches).await
+            }
+            _ => RefusalReason::Unknown,
+        };
+        self.answer(id, outcome, reason);
         self.settle_seats(before).await;
     }
 
@@ -103,7 +112,7 @@ impl Caller {
         self.registered = self.registration();
         let outcome = Route::new(self, Some(&id)).enter(request).await;
         let is_seated = matches!(outcome, Ok(None));
-        self.answer(id, outcome);
+        self.answer(id, outcome, RefusalReason::Unknown);
         self.settle_seats(before).await;
         if is_seated {
             self.turn_out_if_banned().await;
@@ -209,14 +218,14 @@ impl Caller {
     }
 
     /// Sends a redirect or an error. The response to a successful join is sent by the room.
-    fn answer(&self, id: CallId, outcome: Result<Option<Redirect>, JoinError>) {
+    fn answer(&self, id: CallId, outcome: Result<Option<Redirect>, JoinError>, reason: RefusalReason) {
         let failure = match outcome {
             Ok(None) => return counter!("roomraft_gateway_joins_total").increment(1),
             Ok(Some(redirect)) => return self.redirect(id, redirect),
             Err(failure) => failure,
         };
         let code = match &failure {
-            JoinError::NotFound(_) => ErrorCode::NotFound,
+            JoinError::NotFound(message) => return self.not_found(id, message, reason),
             JoinError::Unavailable(_) => ErrorCode::Unavailable,
             JoinError::Invalid(_) | JoinError::Refused { .. } => ErrorCode::InvalidRequest,
             JoinError::Internal(_) => ErrorCode::InternalError,

@@ -8,7 +8,8 @@ use crate::{
     model::{PlayerId, Preferences},
     protocol::{
         AuthenticateInput, CallId, ErrorCode, GetRoomInfoInput, JoinRoomInput, ListRoomsInput, Packet, PacketError,
-        ReconnectRoomInput, RoomMessage, WANTS_ADDRESSES, call, call_id, is_message, lenient, message, settle_names,
+        ReconnectRoomInput, RoomMessage, WANTS_ADDRESSES, WANTS_REASONS, call, call_id, is_message, lenient, message,
+        settle_names,
     },
 };
 
@@ -93,7 +94,8 @@ impl Sorter {
 fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
     let fields = input.as_object_mut().filter(|_| matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM));
     let wants_addresses = fields.and_then(|fields| fields.remove(WANTS_ADDRESSES)) == Some(Value::Bool(true));
-    let id = CallId { id, unknown_fields: settle_names(name, &mut input) };
+    let wants_reason = input.as_object_mut().and_then(|fields| fields.remove(WANTS_REASONS)) == Some(Value::Bool(true));
+    let id = CallId { id, unknown_fields: settle_names(name, &mut input), wants_reason };
     Ok(match name {
         call::JOIN_ROOM => {
             // On their own first: serde loses the names of flattened fields.
@@ -233,7 +235,7 @@ mod tests {
     #[test]
     fn a_list_without_input_lists_everything() {
         let action = sort(&mut Sorter::new(2), r#"[0,"a","ListRooms",null]"#);
-        let id = CallId { id: json!("a"), unknown_fields: Vec::new() };
+        let id = CallId { id: json!("a"), unknown_fields: Vec::new(), wants_reason: false };
         assert_eq!(action, Action::Call(Call::List { id, input: ListRoomsInput::default() }));
     }
 

@@ -12,6 +12,9 @@ pub(crate) struct CallId {
     pub(crate) id: Value,
     /// Fields of the call's input that this server does not know. The answer names them: most are spelled wrongly.
     pub(crate) unknown_fields: Vec<String>,
+    /// Whether a refusal is to have its reason. Only the player's gateway sends errors.
+    #[serde(skip)]
+    pub(crate) wants_reason: bool,
 }
 
 impl CallId {

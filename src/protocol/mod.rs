@@ -16,6 +16,7 @@ pub(crate) mod lenient;
 mod limits;
 mod packet;
 mod readable;
+mod reason;
 mod shown_state;
 
 #[cfg(feature = "gateway")]
@@ -29,12 +30,17 @@ pub use error_code::ErrorCode;
 pub(crate) use fields::settle_names;
 #[cfg(feature = "gateway")]
 pub(crate) use limits::{check_kept, check_message, json_bytes, values};
+#[cfg(feature = "client")]
+pub(crate) use packet::refusal_reason;
 pub use packet::{Packet, PacketError};
 #[cfg(feature = "gateway")]
-pub(crate) use packet::{call_id, is_message};
+pub(crate) use packet::{call_id, encode_refusal, is_message};
 pub(crate) use readable::check_readable;
 #[cfg(feature = "gateway")]
 pub(crate) use readable::is_reserved;
+pub use reason::RefusalReason;
+#[cfg(any(feature = "gateway", feature = "client"))]
+pub(crate) use reason::WANTS_REASONS;
 pub(crate) use shown_state::{ShownState, StateUpdate};
 
 /// The largest message in bytes, either way, unless configured otherwise.

@@ -2,6 +2,8 @@
 
 use serde_json::{Value, json};
 
+#[cfg(any(feature = "gateway", feature = "client"))]
+use super::RefusalReason;
 use super::{ErrorCode, lenient};
 use crate::model::safe_integer;
 
@@ -108,6 +110,19 @@ impl Packet {
         }
         .to_string()
     }
+}
+
+/// The text of an error packet whose fifth element has the reason.
+#[cfg(feature = "gateway")]
+pub(crate) fn encode_refusal(id: &Value, code: &ErrorCode, message: &str, reason: RefusalReason) -> String {
+    json!([ERROR, id, code.name(), message, { "reason": reason }]).to_string()
+}
+
+/// The reason in the text of an error packet.
+#[cfg(feature = "client")]
+pub(crate) fn refusal_reason(text: &str) -> Option<RefusalReason> {
+    let mut packet: Value = serde_json::from_str(text).ok()?;
+    serde_json::from_value(packet.get_mut(4)?.get_mut("reason")?.take()).ok()
 }
 
 /// The id of a request, from a text that cannot or must not be parsed as a whole.

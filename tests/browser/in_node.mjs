@@ -16,7 +16,7 @@ assert.deepEqual(await heard, { from: ben.playerId, data: "hello" })
 const [room] = await client.list({ roomType: "relay", metadata: { table: "green" } })
 assert.deepEqual([room.roomId, room.playerCount], [ada.id, 2])
 await Promise.all([ada.leave(), ben.leave()])
-await assert.rejects(client.join("unheard-of"), { name: "RoomraftError", code: "NOT_FOUND" })
+await assert.rejects(client.join("unheard-of"), { name: "RoomraftError", code: "NOT_FOUND", reason: "unknown" })
 
 assert.deepEqual(await play(Client), [])
 // Nothing keeps the process alive now: it ends by itself.

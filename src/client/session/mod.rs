@@ -22,7 +22,7 @@ use super::{
 };
 use crate::protocol::{
     ErrorCode, JoinRoomInput, JoinRoomOutput, Packet, ReconnectRoomInput, RedirectMessage, ShownState, WANTS_ADDRESSES,
-    call,
+    WANTS_REASONS, call,
 };
 
 type Reply<T> = oneshot::Sender<Result<T, ClientError>>;
@@ -326,6 +326,7 @@ impl Session {
             ),
         };
         input[WANTS_ADDRESSES] = true.into();
+        input[WANTS_REASONS] = true.into();
         let exchange = self.exchange(name, input, journey.end()).await;
         let now = self.started.elapsed();
         match exchange {
@@ -338,11 +339,7 @@ impl Session {
                 }
                 Err(error) => Step::GiveUp(bad_answer(name, &error)),
             },
-            Exchange::Refused(code, message) => {
-                // Older servers add this to each refusal. It is not the game's mistake.
-                let message = message.trim_end_matches(&format!("; unknown fields: {WANTS_ADDRESSES}"));
-                journey.on_refused(code, message.to_owned(), now)
-            }
+            Exchange::Refused(code, message) => journey.on_refused(code, message, now),
             Exchange::Failed(error) => Step::GiveUp(error),
             Exchange::Lost(problem) => {
                 self.disconnect(&problem);

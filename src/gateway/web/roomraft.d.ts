@@ -174,7 +174,7 @@ export interface RoomInfo {
 
 /** Why a request failed, or a connection or seat was lost. */
 export class RoomraftError extends Error {
-  constructor(code: string, message: string)
+  constructor(code: string, message: string, reason?: string)
   /**
    * - `NOT_FOUND`: there is no such room type, room or session, or the room is full or locked.
    * - `INVALID_REQUEST`: the request is invalid or too large, the room refused the player, or the browser blocks the address.
@@ -184,4 +184,6 @@ export class RoomraftError extends Error {
    * - `INTERNAL_ERROR`: a bug in the server or the room.
    */
   readonly code: string
+  /** Why a join was refused with `NOT_FOUND`: `full`, `locked` or `unknown`. Older servers give none. */
+  readonly reason: string | undefined
 }

@@ -152,9 +152,10 @@ function countdown(remainingMs, expire, isPaused) {
 export class RoomraftError extends Error {
   name = "RoomraftError"
 
-  constructor(code, message) {
+  constructor(code, message, reason) {
     super(message)
     this.code = code
+    this.reason = reason
   }
 }
 
@@ -285,7 +286,7 @@ const PACKET = { request: 0, response: 1, error: 2, message: 3, heartbeat: 9 }
 const BINARY = Symbol("binary")
 const HANDSHAKE = 0
 const CLOSE_TOO_LARGE = 1009
-const UNKNOWN_CAPABILITY = /; unknown fields: addresses$/
+const UNKNOWN_CAPABILITY = /; unknown fields: addresses, reasons$/
 
 class Link {
   heartbeat = new Heartbeat()
@@ -391,7 +392,7 @@ class Link {
     if (this.error) return
     this.heartbeat.onPacket()
     if (typeof packet !== "string") return this.#pass(BINARY, packet)
-    const [kind, id, data, message] = JSON.parse(packet)
+    const [kind, id, data, message, detail] = JSON.parse(packet)
     if (kind === PACKET.message) return this.#pass(id, data)
     if (kind === PACKET.heartbeat) return this.#confirm(this.heartbeat.onReply(performance.now()))
     const request = (kind === PACKET.response || kind === PACKET.error) && this.#requests.get(id)
@@ -399,7 +400,7 @@ class Link {
     this.#backlog = []
     this.#confirm(request.sentCount)
     if (kind === PACKET.response) request.resolve(data)
-    else request.reject(new RoomraftError(data, message?.replace(UNKNOWN_CAPABILITY, "")))
+    else request.reject(new RoomraftError(data, message?.replace(UNKNOWN_CAPABILITY, ""), detail?.reason))
   }
 
   #pass(name, data) {
@@ -879,7 +880,7 @@ function withNull(value, [key, ...rest]) {
 }
 
 // src/room.js
-const CAPABILITIES = { reservations: true, compactState: true, addresses: true }
+const CAPABILITIES = { reservations: true, compactState: true, addresses: true, reasons: true }
 const RECONNECT_TIMEOUT_MS = 60_000
 const LEAVE_TIMEOUT_MS = 3_000
 const LEAVE_RETRY_MS = 250

@@ -85,7 +85,7 @@ test("while no server takes the room over, the client backs off", async () => {
 })
 
 test("a refusal by an older server does not blame the request for addresses", async () => {
-  const respond = onRequest((id, _, socket) => socket.receive(2, id, "NOT_FOUND", "full; unknown fields: addresses"))
+  const respond = onRequest((id, _, socket) => socket.receive(2, id, "NOT_FOUND", "full; unknown fields: addresses, reasons"))
   await assert.rejects(new Network({ a: { respond } }).join(), { message: "full" })
 })
 

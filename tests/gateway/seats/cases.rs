@@ -1,11 +1,12 @@
 //! What must hold on every backend and route.
 
-use futures_util::future::join_all;
+use futures_util::{SinkExt, StreamExt, future::join_all};
 use roomraft::{
     adapter::Consistency,
     room::{GroupRequest, JoinError},
 };
 use serde_json::json;
+use tokio_tungstenite::tungstenite::Message;
 
 use super::fixture::{Fixture, PICKY, Route};
 use crate::{
@@ -145,4 +146,24 @@ pub(super) async fn leaving_frees_the_seat_of_a_broken_connection(fixture: &Fixt
     ada.leave().await;
     assert_eq!(fixture.seats_taken(&room).await, 1);
     ada.join(&room).await.expect("a seat");
+}
+
+pub(super) async fn a_refusal_says_full_locked_or_unknown(fixture: &Fixture, route: Route) {
+    let (full, _ada, _ben) = fixture.room_of_two(DUEL, route).await;
+    let (locked, _cy, _dee) = fixture.room_of_two(RELAY, route).await;
+    locked.set_locked(true);
+    let adapter = fixture.other.manager().adapter();
+    let record = async || adapter.room(locked.id(), Consistency::Linearizable).await.expect("the backend is there");
+    until("the lock", async || record().await.filter(|record| record.is_locked).ok_or("open")).await;
+    for (room_id, reason) in [(full.id().as_str(), "full"), (locked.id().as_str(), "locked"), ("gone", "unknown")] {
+        let mut socket = fixture.stranger(route).await.player.into_socket();
+        let request = json!([0, 9, "JoinRoom", { "roomId": room_id, "reasons": true }]);
+        socket.send(request.to_string().into()).await.expect("connected");
+        let packet = loop {
+            if let Message::Text(text) = socket.next().await.expect("a response").expect("connected") {
+                break serde_json::from_str::<serde_json::Value>(&text).expect("JSON");
+            }
+        };
+        assert_eq!((&packet[2], &packet[4]), (&json!("NOT_FOUND"), &json!({ "reason": reason })), "{packet}");
+    }
 }

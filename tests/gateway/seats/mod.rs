@@ -50,6 +50,7 @@ cases! {
         reconnecting_on_the_same_connection_sends_the_state,
         two_clients_with_one_token_stop_taking_turns,
         room_info_lists_the_players,
+        a_refusal_says_full_locked_or_unknown,
     ],
     Reject: [leaving_frees_the_seat_of_a_broken_connection],
 }

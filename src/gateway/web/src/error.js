@@ -4,10 +4,11 @@
 export class RoomraftError extends Error {
   name = "RoomraftError"
 
-  /** @param {string} code @param {string} message */
-  constructor(code, message) {
+  /** @param {string} code @param {string} message @param {string} [reason] */
+  constructor(code, message, reason) {
     super(message)
     this.code = code
+    this.reason = reason
   }
 }
 

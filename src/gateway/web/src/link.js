@@ -12,8 +12,8 @@ export const BINARY = Symbol("binary")
 /** The handshake is tracked like a request with this id. */
 const HANDSHAKE = 0
 const CLOSE_TOO_LARGE = 1009
-/** Older servers add this to each refusal of a join. It is not the page's mistake. */
-const UNKNOWN_CAPABILITY = /; unknown fields: addresses$/
+/** Older servers add this to each refusal. It is not the page's mistake. */
+const UNKNOWN_CAPABILITY = /; unknown fields: addresses, reasons$/
 
 /** One WebSocket and its pending requests. It closes once, whatever the reason. */
 export class Link {
@@ -144,7 +144,7 @@ export class Link {
     if (this.error) return
     this.heartbeat.onPacket()
     if (typeof packet !== "string") return this.#pass(BINARY, packet)
-    const [kind, id, data, message] = JSON.parse(packet)
+    const [kind, id, data, message, detail] = JSON.parse(packet)
     if (kind === PACKET.message) return this.#pass(id, data)
     if (kind === PACKET.heartbeat) return this.#confirm(this.heartbeat.onReply(performance.now()))
     const request = (kind === PACKET.response || kind === PACKET.error) && this.#requests.get(id)
@@ -152,7 +152,7 @@ export class Link {
     this.#backlog = []
     this.#confirm(request.sentCount)
     if (kind === PACKET.response) request.resolve(data)
-    else request.reject(new RoomraftError(data, message?.replace(UNKNOWN_CAPABILITY, "")))
+    else request.reject(new RoomraftError(data, message?.replace(UNKNOWN_CAPABILITY, ""), detail?.reason))
   }
 
   /** @param {string | symbol} name @param {any} data */

@@ -16,7 +16,7 @@ import { Reader, updated } from "./state.js"
 /** @typedef {import("./link.js").Link} Link */
 /** @typedef {import("./search.js").Call} Call */
 
-export const CAPABILITIES = { reservations: true, compactState: true, addresses: true }
+export const CAPABILITIES = { reservations: true, compactState: true, addresses: true, reasons: true }
 const RECONNECT_TIMEOUT_MS = 60_000
 const LEAVE_TIMEOUT_MS = 3_000
 const LEAVE_RETRY_MS = 250
