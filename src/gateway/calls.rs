@@ -4,6 +4,7 @@ use std::sync::{Arc, atomic::AtomicBool};
 
 use metrics::counter;
 use serde::Serialize;
+use serde_json::json;
 use tokio::{sync::OwnedSemaphorePermit, time::timeout};
 
 use super::{
@@ -13,15 +14,18 @@ use super::{
     listing::list,
     packets::Call,
     room_info::room_info,
+    room_lists::ListWatch,
     seat::Seat,
     shared::{Shared, Visitor},
 };
 use crate::{
     adapter::AdapterError,
-    model::{Epoch, PlayerId, RoomId},
+    model::{Epoch, PlayerId, RoomId, RoomQuery},
     protocol::{
-        AuthenticateInput, AuthenticateOutput, CallId, ErrorCode, LeaveRoomOutput, Packet, RefusalReason, RoomMessage,
+        AuthenticateInput, AuthenticateOutput, CallId, ErrorCode, LeaveRoomOutput, ListRoomsInput, Packet,
+        RefusalReason, RoomMessage, check_kept,
     },
+    registry::METADATA_BYTES_MAX,
     room::{Connection, PlayerMessage},
 };
 
@@ -37,6 +41,8 @@ pub(super) struct Caller {
     pub(super) player_id: PlayerId,
     /// Its seat; `None` before it has joined, and after it has left.
     pub(super) seat: Option<Seat>,
+    /// The list of rooms that it watches.
+    pub(super) list_watch: Option<ListWatch>,
     /// Whether its client follows redirects, as it said with its last join.
     pub(super) follows_redirects: bool,
     /// How many rooms the player has named that are not there.
@@ -71,6 +77,7 @@ impl Caller {
                 Ok(page) => self.respond(id, &page),
                 Err(failure) => self.fail_adapter(id, &failure),
             },
+            Call::WatchRooms { id, input, .. } => self.watch_rooms(id, input).await,
             Call::Info { id, input } => match self.shared.manager.resolve_code(&input.room_id).await {
                 Ok(room_id) => self.info(id, &room_id).await,
                 Err(failure) => self.fail_adapter(id, &failure),
@@ -134,6 +141,31 @@ impl Caller {
 
     pub(super) fn send(&self, packet: &Packet) {
         send(&self.connection, packet);
+    }
+
+    async fn watch_rooms(&mut self, id: CallId, input: ListRoomsInput) {
+        let manager = &self.shared.manager;
+        if let Err(problem) = check_kept("metadata", &input.metadata, METADATA_BYTES_MAX) {
+            return self.fail(id, ErrorCode::InvalidRequest, &problem);
+        }
+        if !manager.is_serving() {
+            return self.fail(id, ErrorCode::Unavailable, "this server takes no players now: connect to another one");
+        }
+        // This also limits the number of types that are polled.
+        if let Some(room_type) = &input.room_type {
+            match manager.is_served(room_type).await {
+                Ok(true) => {}
+                Ok(false) => {
+                    let problem = format!("room type {room_type} is not served by any server");
+                    return self.not_found(id, &problem, RefusalReason::Unknown);
+                }
+                Err(failure) => return self.fail_adapter(id, &failure),
+            }
+        }
+        self.list_watch = None;
+        self.respond(id, &json!({}));
+        let query = RoomQuery { limit: None, offset: None, ..RoomQuery::from(input) };
+        self.list_watch = Some(self.shared.room_lists.watch(manager, query, self.connection.clone()));
     }
 
     async fn info(&mut self, id: CallId, room_id: &RoomId) {

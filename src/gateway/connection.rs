@@ -63,6 +63,7 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
         user,
         player_id,
         seat: None,
+        list_watch: None,
         follows_redirects: false,
         misses: 0,
         registered: None,

@@ -18,6 +18,7 @@ use super::{
     certificate::Certificate,
     descriptors::connections_within_limit,
     other_servers::OtherServers,
+    room_lists::RoomLists,
     room_quota::RoomQuota,
     shared::{ENDINGS_MAX, Shared},
 };
@@ -133,6 +134,7 @@ impl BoundGateway {
             bound_here,
             relay,
             other_servers,
+            room_lists: RoomLists::default(),
             messages: counter!("roomraft_gateway_messages_total"),
             routes,
         });

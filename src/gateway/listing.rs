@@ -35,7 +35,7 @@ pub(super) async fn list(manager: &DistributedRoomManager, input: ListRoomsInput
 }
 
 /// The first rooms that take no more than `bytes_max` as JSON.
-fn fitting(rooms: impl Iterator<Item = RoomInfo>, bytes_max: usize) -> Vec<RoomInfo> {
+pub(super) fn fitting(rooms: impl Iterator<Item = RoomInfo>, bytes_max: usize) -> Vec<RoomInfo> {
     let mut left = bytes_max;
     let fits = |room: &RoomInfo| {
         // With the comma after it.

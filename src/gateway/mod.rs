@@ -44,6 +44,7 @@ mod proxy_header;
 mod reader;
 mod returning;
 mod room_info;
+mod room_lists;
 mod room_quota;
 mod route;
 mod seat;

@@ -33,6 +33,7 @@ pub(super) enum Call {
     Reconnect { id: CallId, input: ReconnectRoomInput, wants_addresses: bool },
     Leave { id: CallId },
     List { id: CallId, input: ListRoomsInput },
+    WatchRooms { id: CallId, input: ListRoomsInput, wants_addresses: bool },
     Info { id: CallId, input: GetRoomInfoInput },
     Authenticate { id: CallId, input: AuthenticateInput },
     RoomMessage(RoomMessage),
@@ -92,7 +93,8 @@ impl Sorter {
 }
 
 fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
-    let fields = input.as_object_mut().filter(|_| matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM));
+    let fields =
+        input.as_object_mut().filter(|_| matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM | call::WATCH_ROOMS));
     let wants_addresses = fields.and_then(|fields| fields.remove(WANTS_ADDRESSES)) == Some(Value::Bool(true));
     let wants_reason = input.as_object_mut().and_then(|fields| fields.remove(WANTS_REASONS)) == Some(Value::Bool(true));
     let id = CallId { id, unknown_fields: settle_names(name, &mut input), wants_reason };
@@ -109,6 +111,7 @@ fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
         call::RECONNECT_ROOM => Call::Reconnect { input: parse(&id, &mut input)?, id, wants_addresses },
         call::LEAVE_ROOM => Call::Leave { id },
         call::LIST_ROOMS => Call::List { input: parse(&id, &mut input)?, id },
+        call::WATCH_ROOMS => Call::WatchRooms { input: parse(&id, &mut input)?, id, wants_addresses },
         call::GET_ROOM_INFO => Call::Info { input: parse(&id, &mut input)?, id },
         call::AUTHENTICATE => Call::Authenticate { input: parse(&id, &mut input)?, id },
         unknown => {

@@ -13,6 +13,7 @@ use super::{
     auth::{AuthError, Authenticator},
     config::GatewayConfig,
     other_servers::OtherServers,
+    room_lists::RoomLists,
     room_quota::RoomQuota,
 };
 use crate::{
@@ -88,6 +89,7 @@ pub(super) struct Shared {
     /// The way to rooms of other servers; `None`: players are redirected there.
     pub(super) relay: Option<Relay>,
     pub(super) other_servers: OtherServers,
+    pub(super) room_lists: RoomLists,
     /// Counts what players send.
     pub(super) messages: Counter,
     /// The game's own, for requests that are none of players.

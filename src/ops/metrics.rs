@@ -21,9 +21,10 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 const SECONDS: [f64; 13] = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0];
 
 /// The counters without labels. They are there from the start with 0: otherwise Prometheus would not see the first event.
-const COUNTERS: [(&str, &str); 17] = [
+const COUNTERS: [(&str, &str); 18] = [
     ("roomraft_gateway_joins_total", "Players that got a seat, or came back to theirs"),
     ("roomraft_gateway_redirects_total", "Players that were sent to another server"),
+    ("roomraft_gateway_list_reads_total", "Reads of the registry for watched lists of rooms"),
     ("roomraft_gateway_messages_total", "Packets from players"),
     ("roomraft_gateway_connections_refused_total", "Connections of players that were refused"),
     ("roomraft_rooms_failed_total", "Rooms that could not be restored; they are kept with the reason"),

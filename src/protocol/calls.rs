@@ -15,6 +15,8 @@ pub mod call {
     pub const RECONNECT_ROOM: &str = "ReconnectRoom";
     /// List the rooms.
     pub const LIST_ROOMS: &str = "ListRooms";
+    /// Get a list of rooms, and then its changes.
+    pub const WATCH_ROOMS: &str = "WatchRooms";
     /// Describe one room.
     pub const GET_ROOM_INFO: &str = "GetRoomInfo";
     /// Log the player in.

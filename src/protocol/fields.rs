@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{call, lenient::is_empty};
 
 /// The fields of each call's input, as its type in [`calls`](super::calls) has them.
-const KNOWN: [(&str, &[&str]); 6] = [
+const KNOWN: [(&str, &[&str]); 7] = [
     (
         call::JOIN_ROOM,
         &[
@@ -27,6 +27,7 @@ const KNOWN: [(&str, &[&str]); 6] = [
     (call::LEAVE_ROOM, &[]),
     (call::RECONNECT_ROOM, &["sessionToken", "reservations", "compactState", "unreachable"]),
     (call::LIST_ROOMS, &["type", "hasSpace", "notLocked", "metadata", "limit", "offset"]),
+    (call::WATCH_ROOMS, &["type", "hasSpace", "notLocked", "metadata"]),
     (call::GET_ROOM_INFO, &["roomId"]),
     (call::AUTHENTICATE, &["token"]),
 ];
@@ -34,7 +35,7 @@ const KNOWN: [(&str, &[&str]); 6] = [
 const NAMED_MAX: usize = 8;
 const NAME_CHARS_MAX: usize = 64;
 
-/// Gives each field the name that the call's type has for it: `JoinRoom` and `ListRooms` take `type` and `roomType`, and
+/// Gives each field the name that the call's type has for it: `JoinRoom` and the lists take `type` and `roomType`, and
 /// `JoinRoom` takes `metadata` beside `query` too. Returns the names of fields that are unknown.
 pub(crate) fn settle_names(call_name: &str, input: &mut Value) -> Vec<String> {
     let Some(fields) = input.as_object_mut() else { return Vec::new() };
@@ -50,8 +51,9 @@ pub(crate) fn settle_names(call_name: &str, input: &mut Value) -> Vec<String> {
     if let Some(Value::String(room_id)) = fields.get_mut("roomId") {
         *room_id = room_id.trim_matches(['\t', '\r', '\n']).to_owned();
     }
-    let (other, own) = if call_name == call::LIST_ROOMS { ("roomType", "type") } else { ("type", "roomType") };
-    if matches!(call_name, call::JOIN_ROOM | call::LIST_ROOMS)
+    let is_list = matches!(call_name, call::LIST_ROOMS | call::WATCH_ROOMS);
+    let (other, own) = if is_list { ("roomType", "type") } else { ("type", "roomType") };
+    if (is_list || call_name == call::JOIN_ROOM)
         && !fields.contains_key(own)
         && let Some(room_type) = fields.remove(other)
     {

@@ -69,6 +69,9 @@ pub mod message {
     /// Announces the public addresses of a few other servers: `{addresses}`.
     #[cfg(any(feature = "gateway", feature = "client"))]
     pub(crate) const ADDRESSES: &str = "$addresses";
+    /// A watched list of rooms, or its changes.
+    #[cfg(feature = "gateway")]
+    pub(crate) const ROOMS: &str = "$rooms";
     /// Tells a player who is back that its room continues from a copy or snapshot: `{epoch}`.
     pub(crate) const RESTORED: &str = "$restored";
     /// Tells a player that its room stops with everything saved, so that the next `$restored` undoes nothing.

@@ -15,7 +15,11 @@ ben.send("wave", "hello")
 assert.deepEqual(await heard, { from: ben.playerId, data: "hello" })
 const [room] = await client.list({ roomType: "relay", metadata: { table: "green" } })
 assert.deepEqual([room.roomId, room.playerCount], [ada.id, 2])
-await Promise.all([ada.leave(), ben.leave()])
+let onEmpty
+const emptied = new Promise((resolve) => (onEmpty = resolve))
+const stop = await client.watchRooms({ type: "relay", metadata: { table: "green" } }, (rooms) => rooms.length || onEmpty())
+await Promise.all([ada.leave(), ben.leave(), emptied])
+stop()
 await assert.rejects(client.join("unheard-of"), { name: "RoomraftError", code: "NOT_FOUND", reason: "unknown" })
 
 assert.deepEqual(await play(Client), [])

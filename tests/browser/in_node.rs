@@ -46,6 +46,12 @@ fn every_limit_is_reported_by_name() {
     run(&["client/limits.mjs"]);
 }
 
+#[test]
+#[ignore = "needs node"]
+fn a_watched_list_follows_changes_and_outlasts_its_server() {
+    run(&["client/room_lists.mjs"]);
+}
+
 async fn run_with_server(script: &'static str) {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut server = Node::new(folder.path(), "s1").with(&["--adapter", "memory"]);

@@ -30,6 +30,13 @@ export class Client {
   /** Lists the rooms of all servers, oldest first. A long list takes several requests. */
   list(query?: RoomQuery): Promise<RoomInfo[]>
 
+  /**
+   * Calls `handler` with the rooms that match, up to the oldest 1,000, and again with a new array after each change. It
+   * reconnects until it is stopped.
+   * @returns After the first call, a function that stops watching. Rejects with `NOT_FOUND` for an unknown room type.
+   */
+  watchRooms(query: Omit<RoomQuery, "limit" | "offset">, handler: (rooms: RoomInfo[]) => void): Promise<() => void>
+
   /** Describes one room. Rejects with `NOT_FOUND` if it does not exist. */
   info(roomId: string): Promise<RoomInfo>
 }
@@ -149,6 +156,8 @@ export interface Message {
 
 export interface RoomQuery {
   roomType?: string
+  /** The same as `roomType`. */
+  type?: string
   /** `true`: rooms with a free seat; `false`: full ones. */
   hasSpace?: boolean
   /** `true`: unlocked rooms; `false`: locked ones. */

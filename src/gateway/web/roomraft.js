@@ -1109,6 +1109,68 @@ class Room {
   }
 }
 
+// src/room_list.js
+class RoomList {
+  #config
+  #call
+  #handler
+  #rooms = new Map()
+  #search
+  #isStopped = false
+
+  constructor(config, query, handler) {
+    this.#config = config
+    this.#call = { name: "WatchRooms", input: { ...query, addresses: true } }
+    this.#handler = handler
+  }
+
+  async start() {
+    const link = await this.#connect()
+    return new Promise((resolve) => this.#follow(link, () => resolve(() => this.#stop())))
+  }
+
+  #stop() {
+    this.#isStopped = true
+    this.#search?.stop()
+  }
+
+  async #connect() {
+    const { addresses, timeoutMs } = this.#config
+    this.#search = new Search(this.#config)
+    return (await this.#search.run(this.#call, addresses.ordered(), timeoutMs)).link
+  }
+
+  async #follow(link, onList) {
+    for (let lostAt = Date.now(); !this.#isStopped; ) {
+      if (link) {
+        await this.#read(link, onList)
+        this.#config.addresses.onFailed(link.url)
+        lostAt = Date.now()
+      }
+      if (!this.#isStopped) await this.#search?.backOff(Date.now() - lostAt)
+      if (!this.#isStopped) link = await this.#connect().catch(() => undefined)
+    }
+  }
+
+  #read(link, onList) {
+    return new Promise((resolve) => {
+      link.listen((name, data) => {
+        if (name !== "$rooms") return
+        if (data.stale) return link.close()
+        this.#apply(data)
+        onList()
+      }, resolve)
+    })
+  }
+
+  #apply({ whole, rooms, removed = [] }) {
+    if (whole) this.#rooms.clear()
+    for (const roomId of removed) this.#rooms.delete(roomId)
+    for (const room of rooms) this.#rooms.set(room.roomId, room)
+    notify([this.#handler], [...this.#rooms.values()])
+  }
+}
+
 // src/client.js
 const DEFAULT_TIMEOUT_MS = 10_000
 
@@ -1157,6 +1219,12 @@ export class Client {
       if (!nextOffset || found.size >= limit) return [...found.values()]
       page = { ...query, offset: nextOffset, limit: query?.limit && limit - found.size }
     }
+  }
+
+  watchRooms(query, handler) {
+    if (typeof handler !== "function") throw new TypeError("watchRooms takes a query and a function: watchRooms({ type }, (rooms) => …)")
+    this.#checkFilter(query?.metadata)
+    return new RoomList(this.#config, query, handler).start()
   }
 
   info(roomId) {

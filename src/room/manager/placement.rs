@@ -14,6 +14,15 @@ use crate::{
     routing::{Draw, Plan},
 };
 
+#[cfg(feature = "gateway")]
+impl super::DistributedRoomManager {
+    /// Whether any server runs rooms of this type.
+    pub(crate) async fn is_served(&self, room_type: &RoomType) -> AdapterResult<bool> {
+        let is_listed = crate::room::single::is_served(self.adapter().as_ref(), room_type, Freshness::Cached);
+        Ok(self.inner.definition(room_type).is_some() || is_listed.await?)
+    }
+}
+
 impl Inner {
     /// Calls `attempt` with the router's plan and the servers behind it. Where reading servers costs requests, it begins
     /// with the cheapest list, and takes the next one after `NoCapacity`: this server alone, cached counts, current counts.

@@ -11,6 +11,7 @@ import { resolveAddress } from "./address.js"
 import { AddressBook } from "./address_book.js"
 import { Probe } from "./probe.js"
 import { CAPABILITIES, Room } from "./room.js"
+import { RoomList } from "./room_list.js"
 import { Search } from "./search.js"
 
 /** @typedef {import("../roomraft.js").Client} PublicClient */
@@ -86,6 +87,13 @@ export class Client {
       if (!nextOffset || found.size >= limit) return [...found.values()]
       page = { ...query, offset: nextOffset, limit: query?.limit && limit - found.size }
     }
+  }
+
+  /** @type {PublicClient["watchRooms"]} */
+  watchRooms(query, handler) {
+    if (typeof handler !== "function") throw new TypeError("watchRooms takes a query and a function: watchRooms({ type }, (rooms) => …)")
+    this.#checkFilter(query?.metadata)
+    return new RoomList(this.#config, query, handler).start()
   }
 
   /** @type {PublicClient["info"]} */

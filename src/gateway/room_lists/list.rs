@@ -1,0 +1,101 @@
+//! One watched list, and the messages that bring a client from one version of it to the next. Pure.
+
+use std::collections::{HashMap, HashSet};
+
+use serde_json::{Value, json};
+
+use crate::{
+    gateway::listing::fitting,
+    model::{RoomQuery, RoomRegistration},
+    protocol::{MESSAGE_BYTES_MAX, Packet, RoomInfo, message},
+    room::Outgoing,
+};
+
+/// The maximum number of rooms in a list.
+pub(super) const ROOMS_MAX: usize = 1_000;
+/// The maximum size of these rooms as JSON. The rest of a message is for the ids of removed ones.
+const BYTES_MAX: usize = MESSAGE_BYTES_MAX * 3 / 4;
+
+/// A list at one time. Its messages are encoded once for all watchers.
+#[derive(Debug)]
+pub(super) struct Version {
+    number: u64,
+    rooms: Vec<RoomInfo>,
+    whole: Outgoing,
+    /// Since the version before.
+    changes: Outgoing,
+}
+
+impl Version {
+    /// The version after `last`, given the registry's rooms, oldest first; `None` if nothing has changed.
+    pub(super) fn after(last: Option<&Self>, query: &RoomQuery, records: &[RoomRegistration]) -> Option<Self> {
+        let matching = records.iter().filter(|record| query.matches(record)).take(ROOMS_MAX);
+        let rooms = fitting(matching.cloned().map(RoomInfo::from), BYTES_MAX);
+        if last.is_some_and(|last| last.rooms == rooms) {
+            return None;
+        }
+        let changes = rooms_message(changes(last.map_or(&[], |last| &last.rooms), &rooms));
+        let whole = rooms_message(json!({ "whole": true, "rooms": rooms }));
+        Some(Self { number: last.map_or(0, |last| last.number + 1), rooms, whole, changes })
+    }
+
+    /// The message for a client that has the version `known`, which is then this one.
+    pub(super) fn message(&self, known: &mut Option<u64>) -> Outgoing {
+        let is_next = known.replace(self.number).is_some_and(|known| known + 1 == self.number);
+        if is_next { self.changes.clone() } else { self.whole.clone() }
+    }
+}
+
+/// Tells a client that this server cannot keep its list current.
+pub(super) fn stale_message() -> Outgoing {
+    rooms_message(json!({ "stale": true }))
+}
+
+fn changes(before: &[RoomInfo], now: &[RoomInfo]) -> Value {
+    let known: HashMap<_, _> = before.iter().map(|room| (&room.room_id, room)).collect();
+    let present: HashSet<_> = now.iter().map(|room| &room.room_id).collect();
+    let changed: Vec<_> = now.iter().filter(|room| known.get(&room.room_id) != Some(room)).collect();
+    let removed: Vec<_> = before.iter().map(|room| &room.room_id).filter(|id| !present.contains(id)).collect();
+    json!({ "rooms": changed, "removed": removed })
+}
+
+fn rooms_message(data: Value) -> Outgoing {
+    Outgoing::Text(Packet::Message { name: message::ROOMS.to_owned(), data }.encode().into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn room(name: &str, player_count: u32) -> RoomRegistration {
+        RoomRegistration { player_count, ..RoomRegistration::sample(name, 1) }
+    }
+
+    fn data(version: &Version, mut known: Option<u64>) -> Value {
+        let Outgoing::Text(text) = version.message(&mut known) else { panic!("a binary message") };
+        serde_json::from_str::<Value>(&text).unwrap()[2].take()
+    }
+
+    #[test]
+    fn a_client_gets_the_changes_unless_it_has_missed_a_version() {
+        let all = RoomQuery::default();
+        let first = Version::after(None, &all, &[room("a", 1), room("b", 1), room("c", 1)]).unwrap();
+        let records = [room("a", 1), room("c", 2), room("d", 1)];
+        let second = Version::after(Some(&first), &all, &records).unwrap();
+        assert!(Version::after(Some(&second), &all, &records).is_none());
+        let changed = [room("c", 2), room("d", 1)].map(RoomInfo::from);
+        assert_eq!(data(&second, Some(0)), json!({ "rooms": changed, "removed": ["b"] }));
+
+        let third = Version::after(Some(&second), &all, &[]).unwrap();
+        for known in [None, Some(0)] {
+            assert_eq!(data(&third, known), json!({ "whole": true, "rooms": [] }));
+        }
+    }
+
+    #[test]
+    fn a_list_has_the_oldest_rooms() {
+        let records: Vec<_> = (0..=ROOMS_MAX).map(|number| room(&format!("r{number}"), 1)).collect();
+        let version = Version::after(None, &RoomQuery::default(), &records).unwrap();
+        assert_eq!(version.rooms.last().unwrap().room_id.as_str(), "r999");
+    }
+}

@@ -1,0 +1,80 @@
+import { notify } from "./handlers.js"
+import { Search } from "./search.js"
+
+/** @typedef {import("../roomraft.js").RoomInfo} RoomInfo */
+/** @typedef {import("./client.js").Config} Config */
+/** @typedef {import("./link.js").Link} Link */
+
+/** Watches a list of rooms on a connection of its own, through one server after another. */
+export class RoomList {
+  #config
+  #call
+  #handler
+  /** @type {Map<string, RoomInfo>} */
+  #rooms = new Map()
+  /** @type {Search | undefined} */
+  #search
+  #isStopped = false
+
+  /** @param {Config} config @param {object} query @param {(rooms: RoomInfo[]) => void} handler */
+  constructor(config, query, handler) {
+    this.#config = config
+    this.#call = { name: "WatchRooms", input: { ...query, addresses: true } }
+    this.#handler = handler
+  }
+
+  /** @returns {Promise<() => void>} Resolves after the first list, with the function that stops watching. */
+  async start() {
+    const link = await this.#connect()
+    return new Promise((resolve) => this.#follow(link, () => resolve(() => this.#stop())))
+  }
+
+  #stop() {
+    this.#isStopped = true
+    this.#search?.stop()
+  }
+
+  async #connect() {
+    const { addresses, timeoutMs } = this.#config
+    this.#search = new Search(this.#config)
+    return (await this.#search.run(this.#call, addresses.ordered(), timeoutMs)).link
+  }
+
+  /** @param {Link | undefined} link @param {() => void} onList */
+  async #follow(link, onList) {
+    for (let lostAt = Date.now(); !this.#isStopped; ) {
+      if (link) {
+        await this.#read(link, onList)
+        this.#config.addresses.onFailed(link.url)
+        lostAt = Date.now()
+      }
+      if (!this.#isStopped) await this.#search?.backOff(Date.now() - lostAt)
+      // Also a refusal may pass: while a cluster restarts, no server serves the room type.
+      if (!this.#isStopped) link = await this.#connect().catch(() => undefined)
+    }
+  }
+
+  /**
+   * Resolves when the connection has closed.
+   * @param {Link} link
+   * @param {() => void} onList
+   */
+  #read(link, onList) {
+    return new Promise((resolve) => {
+      link.listen((name, data) => {
+        if (name !== "$rooms") return
+        if (data.stale) return link.close()
+        this.#apply(data)
+        onList()
+      }, resolve)
+    })
+  }
+
+  /** @param {{ whole?: boolean, rooms: RoomInfo[], removed?: string[] }} update */
+  #apply({ whole, rooms, removed = [] }) {
+    if (whole) this.#rooms.clear()
+    for (const roomId of removed) this.#rooms.delete(roomId)
+    for (const room of rooms) this.#rooms.set(room.roomId, room)
+    notify([this.#handler], [...this.#rooms.values()])
+  }
+}

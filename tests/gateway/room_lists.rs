@@ -1,0 +1,119 @@
+//! `WatchRooms` sends a list of rooms, and then its changes.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use roomraft::{
+    adapter::{DistributedAdapter, MemoryAdapter},
+    room::ManagerOptions,
+    server::Server,
+};
+use serde_json::{Value, json};
+
+use crate::{
+    backends::on_every_backend,
+    cluster::{RELAY, address, alone, builder, relay, run},
+    support::player::Player,
+};
+
+/// A client's list: the number of players by room id.
+struct Watcher(Player, BTreeMap<String, u64>);
+
+impl Watcher {
+    async fn start(server: &Server, filter: Value) -> Self {
+        let mut player = Player::connect(&address(server)).await.expect("connected");
+        player.call("WatchRooms", filter).await.expect("a known type");
+        Self(player, BTreeMap::new())
+    }
+
+    /// Applies updates until the list is this one.
+    async fn sees(&mut self, expected: &[(&str, u64)]) {
+        let expected: BTreeMap<String, u64> = expected.iter().map(|(id, count)| ((*id).to_owned(), *count)).collect();
+        let text = |value: &Value| value.as_str().expect("an id").to_owned();
+        loop {
+            let update = self.0.message("$rooms").await;
+            let update = update.unwrap_or_else(|error| panic!("{:?} is not {expected:?}: {error:?}", self.1));
+            if update["whole"] == true {
+                self.1.clear();
+            }
+            for id in update["removed"].as_array().into_iter().flatten() {
+                self.1.remove(&text(id));
+            }
+            for room in update["rooms"].as_array().expect("a list") {
+                self.1.insert(text(&room["roomId"]), room["playerCount"].as_u64().expect("a count"));
+            }
+            if self.1 == expected {
+                return;
+            }
+        }
+    }
+}
+
+async fn join(server: &Server, input: Value) -> (Player, String) {
+    let player = Player::connect(&address(server)).await.expect("connected");
+    let (player, place) = player.join_with(input).await.expect("a seat");
+    (player, place.room_id)
+}
+
+async fn each_filter_follows_the_rooms_of_another_server([first, second]: [Arc<dyn DistributedAdapter>; 2]) {
+    let start = |adapter| {
+        let builder = builder(MemoryAdapter::default(), "unused").adapter(adapter).relay(relay());
+        Box::pin(run(builder.distributed(ManagerOptions::default())))
+    };
+    let (a, b) = tokio::join!(start(first), start(second));
+    let on_map = |map| json!({ "roomType": RELAY, "metadata": { "map": map } });
+    let mut icy = Watcher::start(&b, on_map("ice")).await;
+    icy.sees(&[]).await;
+
+    let _hidden = join(&a, json!({ "roomType": RELAY, "private": true, "metadata": { "map": "ice" } })).await;
+    let ((mut ada, ice), (_ben, sand)) = (join(&a, on_map("ice")).await, join(&a, on_map("sand")).await);
+    icy.sees(&[(&ice, 1)]).await;
+    let mut all = Watcher::start(&b, json!({ "type": RELAY })).await;
+    all.sees(&[(&ice, 1), (&sand, 1)]).await;
+
+    let _cy = join(&b, json!({ "roomId": sand })).await;
+    ada.call("LeaveRoom", json!({})).await.expect("she leaves");
+    icy.sees(&[]).await;
+    all.sees(&[(&sand, 2)]).await;
+}
+on_every_backend!(each_filter_follows_the_rooms_of_another_server);
+
+#[tokio::test]
+async fn further_watchers_of_a_list_cost_no_read() {
+    let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
+    // The test has one thread, so this counts for the whole server.
+    let _recording = metrics::set_default_local_recorder(&recorder);
+    let server = alone().await;
+    let began = std::time::Instant::now();
+    let start = async |_| {
+        let mut watcher = Watcher::start(&server, json!({ "type": RELAY })).await;
+        watcher.sees(&[]).await;
+        watcher
+    };
+    let mut watchers = futures_util::future::join_all((0..100).map(start)).await;
+    let (_ada, room) = join(&server, json!({ "roomType": RELAY })).await;
+    for watcher in &mut watchers {
+        watcher.sees(&[(&room, 1)]).await;
+    }
+    let page = recorder.handle().render();
+    let reads = page.lines().find_map(|line| line.strip_prefix("roomraft_gateway_list_reads_total "));
+    let reads: u128 = reads.expect("the metric").parse().unwrap();
+    assert!(reads <= 1 + began.elapsed().as_millis() / 250, "{reads} reads in {:?}", began.elapsed());
+}
+
+#[tokio::test]
+async fn a_server_that_has_lost_the_cluster_ends_its_lists() {
+    let server = alone().await;
+    let mut watcher = Watcher::start(&server, json!({})).await;
+    watcher.sees(&[]).await;
+    server.manager().adapter().disconnect().await.expect("memory");
+    assert_eq!(watcher.0.message("$rooms").await, Ok(json!({ "stale": true })));
+}
+
+#[tokio::test]
+async fn a_mistyped_type_or_field_is_named() {
+    let server = alone().await;
+    let mut player = Player::connect(&address(&server)).await.expect("connected");
+    let refused = player.call("WatchRooms", json!({ "type": "realy" })).await.expect_err("no such type");
+    assert!(refused.code() == "NOT_FOUND" && format!("{refused:?}").contains("realy"), "{refused:?}");
+    assert_eq!(player.call("WatchRooms", json!({ "limit": 5 })).await, Ok(json!({ "unknownFields": ["limit"] })));
+}
