@@ -37,12 +37,14 @@ pub(crate) struct Link {
     pub(crate) delay_us: u64,
     /// A steady delay in microseconds, which is added to that.
     pub(crate) latency_us: u64,
+    /// When that last rose.
+    pub(crate) slowed_ms: Option<u64>,
 }
 
 /// The shortest delay in microseconds.
 const DELAY_MIN_US: u64 = 100;
 /// A local network.
-pub(crate) const GOOD: Link = Link { cuts: 0, lost: 0.0, doubled: 0.0, delay_us: 900, latency_us: 0 };
+pub(crate) const GOOD: Link = Link { cuts: 0, lost: 0.0, doubled: 0.0, delay_us: 900, latency_us: 0, slowed_ms: None };
 
 #[derive(Debug)]
 struct Datagram {
@@ -115,7 +117,11 @@ impl Network {
     }
 
     pub(crate) fn change(&self, from: usize, to: usize, change: impl FnOnce(&mut Link)) {
-        change(self.state.lock().links.entry((from, to)).or_insert(GOOD));
+        let mut state = self.state.lock();
+        let link = state.links.entry((from, to)).or_insert(GOOD);
+        let before = *link;
+        change(link);
+        link.slowed_ms = if link.latency_us > before.latency_us { Some(self.world.now_ms()) } else { before.slowed_ms };
     }
 
     pub(crate) fn change_partner_cuts(&self, node: usize, change: impl FnOnce(&mut u32)) {
