@@ -49,7 +49,7 @@ struct Viewer {
 impl Feed {
     /// Shows everybody what is new to them. `anew`: everything.
     pub(super) fn show<R: Room>(&mut self, room: &R, ctx: &RoomContext, anew: bool) -> Result<(), RoomError> {
-        self.shared.take(&room.view(), ctx, "the state")?;
+        self.shared.take(|| room.view(), ctx, "the state")?;
         let mut before = std::mem::take(&mut self.viewers);
         // Clients take a whole state for a fresh start, and forget what only they see.
         if anew || self.shared.last.replaces(&self.shared.before) {
@@ -94,7 +94,7 @@ impl Feed {
 
     /// Finds out what [`show`](Self::show) would send.
     pub(super) fn check<R: Room>(&mut self, room: &R, ctx: &RoomContext) -> StateCheck {
-        let has_changed = self.shared.differs_from(&room.view());
+        let has_changed = self.shared.differs_from(|| room.view());
         let mut check = StateCheck { has_changed, has_new_viewers: false, weight: self.shared.last.weight() };
         let (players, watchers) = (ctx.players(), ctx.watchers());
         for (index, player) in players.iter().chain(&watchers).enumerate() {
@@ -103,7 +103,7 @@ impl Feed {
             match self.viewers.get_mut(&connection.id()).filter(|viewer| viewer.is(player, &connection)) {
                 None => check.has_new_viewers = true,
                 Some(viewer) if index < players.len() && !check.has_changed => {
-                    check.has_changed = viewer.own.differs_from(&room.view_for(player.id()));
+                    check.has_changed = viewer.own.differs_from(|| room.view_for(player.id()));
                     check.weight += viewer.own.last.weight();
                 }
                 Some(_) => {}
@@ -116,7 +116,7 @@ impl Feed {
         let Some(connection) = player.connection() else { return Ok(()) };
         let Some(Viewer { own, reads_compact, .. }) = self.viewers.get_mut(&connection.id()) else { return Ok(()) };
         let was_nothing = own.last.is_null();
-        own.take(&room.view_for(player.id()), ctx, "`view_for`")?;
+        own.take(|| room.view_for(player.id()), ctx, "`view_for`")?;
         let form = Form { compact: *reads_compact, whole: was_nothing && !own.last.is_null() };
         let sent = own.send(ctx, &[connection], form, OWN);
         // The next patch starts from what the player has.
@@ -133,9 +133,9 @@ impl Viewer {
 }
 
 impl Shown {
-    fn take(&mut self, value: &impl Serialize, ctx: &RoomContext, name: &str) -> Result<(), RoomError> {
+    fn take<V: Serialize>(&mut self, view: impl FnOnce() -> V, ctx: &RoomContext, name: &str) -> Result<(), RoomError> {
         // What cannot be written is not shown: the players still have the last one.
-        self.before.write(value).map_err(|error| RoomError::Game(error.to_string()))?;
+        self.before.write_view(view).map_err(|error| RoomError::Game(error.to_string()))?;
         std::mem::swap(&mut self.last, &mut self.before);
         if self.last.has_unsafe_integer() {
             ctx.effects()
@@ -144,8 +144,8 @@ impl Shown {
         Ok(())
     }
 
-    fn differs_from(&mut self, value: &impl Serialize) -> bool {
-        self.before.write(value).is_err() || !self.before.is_same(&self.last)
+    fn differs_from<V: Serialize>(&mut self, view: impl FnOnce() -> V) -> bool {
+        self.before.write_view(view).is_err() || !self.before.is_same(&self.last)
     }
 
     /// Sends the whole value, or what has changed.

@@ -15,10 +15,11 @@ mod changes;
 mod compact;
 mod json;
 mod lossy;
+mod rounding;
 mod tape;
 mod tape_writer;
 
 pub(crate) use json::{NullFields, Patch};
 pub(crate) use lossy::SAFE_INTEGER_MAX;
+pub use rounding::{hundredths, tenths};
 pub use tape::{Tape, Unwritable};
-pub use tape_writer::{hundredths, tenths};

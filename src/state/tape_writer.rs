@@ -15,29 +15,9 @@ use serde::{
 
 use super::{
     SAFE_INTEGER_MAX,
-    tape::{self, DOUBLE, INT, LARGE, Node, Number, SINGLE, Tape, Unwritable},
+    rounding::{HUNDREDTHS, Rounding, TENTHS},
+    tape::{INT, LARGE, Node, Number, Tape, Unwritable},
 };
-
-/// By these names a tape knows numbers that it must round. Every other format writes them as they are.
-const TENTHS: &str = "$roomraft::tenths";
-const HUNDREDTHS: &str = "$roomraft::hundredths";
-
-/// Shows players a number rounded to tenths, which takes a third to half of the bytes: for a field of a room's state,
-/// `#[serde(serialize_with = "tenths")]`. Saved states keep the exact number.
-///
-/// # Errors
-/// Those of the serializer.
-pub fn tenths<S: Serializer>(number: &(impl Serialize + ?Sized), serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_newtype_struct(TENTHS, number)
-}
-
-/// The same as [`tenths`], rounded to hundredths.
-///
-/// # Errors
-/// Those of the serializer.
-pub fn hundredths<S: Serializer>(number: &(impl Serialize + ?Sized), serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_newtype_struct(HUNDREDTHS, number)
-}
 
 impl Error for Unwritable {
     fn custom<T: Display>(problem: T) -> Self {
@@ -121,19 +101,9 @@ impl Tape {
 
     /// Rounds the number that was written last.
     #[inline]
-    fn round(&mut self, at: usize, per_one: f64, kind: u8) {
-        let Some(Node::Number(number)) = self.nodes.get_mut(at) else { return };
-        let exact = match number.kind {
-            SINGLE => f64::from(number.as_single()),
-            DOUBLE => number.as_double(),
-            _ => return,
-        };
-        let scaled = (exact * per_one).round();
-        // Larger ones have no fraction worth speaking of, and stay as they are.
-        if scaled.abs() < 1e15 {
-            #[expect(clippy::cast_possible_truncation, reason = "it is whole and small enough")]
-            let scaled = scaled as i64;
-            *number = Number::whole(kind, scaled);
+    fn round(&mut self, at: usize, rounding: Rounding) {
+        if let Some(Node::Number(number)) = self.nodes.get_mut(at) {
+            *number = rounding.apply(*number).unwrap_or(*number);
         }
     }
 }
@@ -319,10 +289,8 @@ impl<'a> Serializer for &'a mut Tape {
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<(), Unwritable> {
         let at = self.nodes.len();
         value.serialize(&mut *self)?;
-        match name {
-            TENTHS => self.round(at, 10.0, tape::TENTHS),
-            HUNDREDTHS => self.round(at, 100.0, tape::HUNDREDTHS),
-            _ => {}
+        if let Some(rounding) = [TENTHS, HUNDREDTHS].into_iter().find(|rounding| rounding.name == name) {
+            self.round(at, rounding);
         }
         Ok(())
     }

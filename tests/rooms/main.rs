@@ -11,6 +11,7 @@ mod disposal;
 mod draining;
 mod event_order;
 mod faults;
+mod first_day;
 mod flaky;
 mod heartbeats;
 mod joining;

@@ -1,0 +1,140 @@
+//! Rounds the numbers that players see. Saved states keep them exact.
+
+use std::{cell::RefCell, collections::BTreeMap};
+
+use serde::{Serialize, Serializer};
+
+use super::tape::{self, DOUBLE, Node, Number, SINGLE, Tape, Unwritable};
+
+/// How a number is rounded.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Rounding {
+    /// By this name a tape knows such a number. Other serializers ignore it.
+    pub(super) name: &'static str,
+    per_one: f64,
+    kind: u8,
+}
+
+pub(super) const TENTHS: Rounding = Rounding { name: "$roomraft::tenths", per_one: 10.0, kind: tape::TENTHS };
+pub(super) const HUNDREDTHS: Rounding =
+    Rounding { name: "$roomraft::hundredths", per_one: 100.0, kind: tape::HUNDREDTHS };
+
+thread_local! {
+    /// While a view is built: the numbers that it has rounded, by their bits as an `f64`.
+    static ROUNDED: RefCell<Option<BTreeMap<u64, Number>>> = const { RefCell::new(None) };
+}
+
+/// Shows players a number rounded to tenths, which takes a third to half of the bytes: for a field of a room's state,
+/// `#[serde(serialize_with = "tenths")]`. That also holds in a view that is built with `json!`. Saved states keep the exact
+/// number.
+///
+/// # Errors
+/// Those of the serializer.
+pub fn tenths<S: Serializer>(number: &(impl Serialize + ?Sized), serializer: S) -> Result<S::Ok, S::Error> {
+    TENTHS.serialize(number, serializer)
+}
+
+/// The same as [`tenths`], rounded to hundredths.
+///
+/// # Errors
+/// Those of the serializer.
+pub fn hundredths<S: Serializer>(number: &(impl Serialize + ?Sized), serializer: S) -> Result<S::Ok, S::Error> {
+    HUNDREDTHS.serialize(number, serializer)
+}
+
+impl Rounding {
+    /// `None` for a number that stays as it is.
+    #[inline]
+    pub(super) fn apply(self, number: Number) -> Option<Number> {
+        let exact = match number.kind {
+            SINGLE => f64::from(number.as_single()),
+            DOUBLE => number.as_double(),
+            _ => return None,
+        };
+        let scaled = (exact * self.per_one).round();
+        // Larger ones have no fraction worth speaking of.
+        #[expect(clippy::cast_possible_truncation, reason = "it is whole and small enough")]
+        (scaled.abs() < 1e15).then(|| Number::whole(self.kind, scaled as i64))
+    }
+
+    #[inline]
+    fn serialize<S: Serializer>(self, number: &(impl Serialize + ?Sized), serializer: S) -> Result<S::Ok, S::Error> {
+        if ROUNDED.with_borrow(Option::is_some)
+            && let Some(rounded) = self.round_for_view(number)
+        {
+            return serializer.serialize_f64(rounded);
+        }
+        serializer.serialize_newtype_struct(self.name, number)
+    }
+
+    fn round_for_view(self, number: &(impl Serialize + ?Sized)) -> Option<f64> {
+        let exact = serde_json::to_value(number).ok().filter(serde_json::Value::is_f64)?.as_f64()?;
+        let short = self.apply(Number::double(exact))?;
+        #[expect(clippy::cast_precision_loss, reason = "it is below 1e15")]
+        let rounded = short.unfolded() as f64 / self.per_one;
+        ROUNDED.with_borrow_mut(|known| known.as_mut()?.insert(rounded.to_bits(), short));
+        Some(rounded)
+    }
+}
+
+/// Ends the rounding also after a panic: the thread saves rooms too.
+struct InView;
+
+impl Drop for InView {
+    fn drop(&mut self) {
+        ROUNDED.take();
+    }
+}
+
+impl Tape {
+    /// As [`write`](Self::write), for a view that may itself serialize numbers that are to be rounded, as `json!` does.
+    pub(crate) fn write_view<V: Serialize>(&mut self, build: impl FnOnce() -> V) -> Result<(), Unwritable> {
+        let (view, rounded) = {
+            let _in_view = InView;
+            ROUNDED.set(Some(BTreeMap::new()));
+            (build(), ROUNDED.take().unwrap_or_default())
+        };
+        self.write(&view)?;
+        if !rounded.is_empty() {
+            for node in &mut self.nodes {
+                if let Node::Number(number @ Number { kind: DOUBLE, .. }) = node {
+                    *number = rounded.get(&number.bits).copied().unwrap_or(*number);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[derive(Serialize)]
+    struct Runner {
+        #[serde(serialize_with = "tenths")]
+        a: f32,
+        #[serde(serialize_with = "hundredths")]
+        b: Option<f64>,
+        exact: f64,
+    }
+
+    const RUNNER: Runner = Runner { a: 1.234, b: Some(-5.678), exact: 0.123 };
+
+    #[test]
+    fn a_view_with_json_takes_the_same_bytes_as_the_struct() {
+        let (mut plain, mut built) = (Tape::default(), Tape::default());
+        plain.write_view(|| [&RUNNER]).unwrap();
+        built.write_view(|| json!([RUNNER])).unwrap();
+        assert_eq!(built.to_compact(false), plain.to_compact(false));
+    }
+
+    #[test]
+    fn numbers_are_exact_again_after_a_view_has_panicked() {
+        let view = std::panic::catch_unwind(|| Tape::default().write_view::<()>(|| panic!("a game's bug")));
+        assert!(view.is_err());
+        assert_eq!(json!(RUNNER)["b"], -5.678);
+    }
+}
