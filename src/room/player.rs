@@ -4,19 +4,22 @@ use std::{fmt, sync::Arc};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use serde::Serialize;
-use serde_json::Value;
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Connection, ConnectionId, Outgoing,
+    Connection, ConnectionId, Outgoing, RoomError,
     effect::{Effect, Effects, Problem},
     join_attempt::JoinAttempt,
     message::{binary_message, game_message},
     outbox::Outbox,
     takeovers::Takeovers,
 };
-use crate::model::{PlayerId, PlayerSnapshot, RoomId, SeatId};
+use crate::{
+    model::{PlayerId, PlayerSnapshot, RoomId, SeatId},
+    protocol::lenient,
+};
 
 /// The most bytes that wait for a player who comes back to a room that has moved or started again. If there are more, it gets
 /// none of them.
@@ -114,6 +117,18 @@ impl Player {
     /// A copy of its data.
     pub fn data(&self) -> Value {
         self.inner.state.lock().data.clone()
+    }
+
+    /// Its data as the game's own type. It is read like an input, and missing data counts as `{}`.
+    ///
+    /// # Errors
+    /// [`RoomError::Malformed`], which names the field. Return it from `check_join` or `on_join` to refuse the player.
+    pub fn data_as<T: DeserializeOwned>(&self) -> Result<T, RoomError> {
+        let mut data = self.data();
+        let is_missing = data.is_null();
+        lenient::read(&mut data)
+            .or_else(|problem| if is_missing { lenient::read(&mut json!({})) } else { Err(problem) })
+            .map_err(|problem| RoomError::Malformed(format!("playerData: {problem}")))
     }
 
     /// Replaces its data.
