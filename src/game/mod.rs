@@ -50,13 +50,15 @@ mod room;
 mod saved;
 mod seen;
 mod test_cluster;
+mod test_player;
 mod test_room;
 mod warnings;
 
 pub use exact::Exact;
 pub use hosted::hosted;
 pub use room::Room;
-pub use test_cluster::{TestCluster, TestPlayer};
+pub use test_cluster::TestCluster;
+pub use test_player::TestPlayer;
 pub use test_room::TestRoom;
 
 pub use crate::state::{hundredths, tenths};

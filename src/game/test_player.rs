@@ -1,0 +1,189 @@
+//! A player of a test's cluster.
+
+use std::{fmt, time::Duration};
+
+use serde::Serialize;
+use serde_json::Value;
+use tokio::time::{sleep, timeout};
+
+use super::{
+    seen::Seen,
+    test_cluster::{Server, Servers},
+};
+use crate::{
+    model::{Metadata, PlayerId, RoomType, SeatId},
+    room::{Connection, JoinError, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom},
+};
+
+/// How long a player waits for something before the test fails.
+const PATIENCE: Duration = Duration::from_mins(1);
+const RETRY: Duration = Duration::from_millis(50);
+
+/// A player of a [`TestCluster`](super::TestCluster). Like a real client it comes back to its room when that has moved or has lost its server.
+pub struct TestPlayer {
+    servers: Servers,
+    id: PlayerId,
+    /// Where its room is.
+    server: usize,
+    token: String,
+    connection: Connection,
+    seen: Seen,
+}
+
+impl TestPlayer {
+    pub(super) async fn join(servers: Servers, name: &str, room_type: &RoomType) -> Self {
+        let Ok(id) = PlayerId::new(name) else { panic!("{name:?} is no valid player id") };
+        let (connection, queue) = Connection::new(1 << 20);
+        let mut player = Self { servers, id, server: 0, token: String::new(), connection, seen: Seen::new(queue) };
+        player.take_seat(room_type).await;
+        player
+    }
+
+    /// Its id.
+    pub fn id(&self) -> &PlayerId {
+        &self.id
+    }
+
+    /// The server that runs its room, as far as it knows.
+    pub fn server(&self) -> usize {
+        self.server
+    }
+
+    /// Says something to its room.
+    ///
+    /// # Panics
+    /// If the content is no JSON, or no server has the room for a minute.
+    pub async fn say(&mut self, message_type: &str, data: impl Serialize) {
+        let Ok(data) = serde_json::to_value(data) else { panic!("the content of {message_type} is no JSON") };
+        loop {
+            self.seen.read();
+            // A server without a lease takes messages, and does nothing with them.
+            let server = self.present().filter(|server| server.manager.is_serving() && !server.dead.is_cancelled());
+            if !self.seen.has_moved
+                && let Some(server) = server
+                && server.manager.handle_message(&self.id, message_type, data.clone()).await.is_ok()
+            {
+                return;
+            }
+            self.come_back().await;
+        }
+    }
+
+    /// Waits until the room's state, as this player sees it, is as wanted, and gives it.
+    ///
+    /// # Panics
+    /// If that does not come to pass within a minute.
+    pub async fn sees(&mut self, wanted: impl Fn(&Value) -> bool) -> Value {
+        let outcome = timeout(PATIENCE, async {
+            while !wanted(&self.seen.shown.state) {
+                self.listen().await;
+            }
+        });
+        let in_time = outcome.await.is_ok();
+        assert!(in_time, "{} has never seen what was wanted, only {}", self.id, self.seen.shown.state);
+        self.seen.shown.state.clone()
+    }
+
+    /// Waits for a message of this type, and gives its content; others before it are left out.
+    ///
+    /// # Panics
+    /// If none comes within a minute.
+    pub async fn hears(&mut self, message_type: &str) -> Value {
+        let outcome = timeout(PATIENCE, async {
+            loop {
+                let mut heard = self.seen.heard.drain(..);
+                if let Some((_, data)) = heard.find(|(heard, _)| heard == message_type) {
+                    let rest: Vec<_> = heard.collect();
+                    self.seen.heard = rest;
+                    return data;
+                }
+                drop(heard);
+                self.listen().await;
+            }
+        });
+        let Ok(data) = outcome.await else { panic!("{} has never heard {message_type:?}", self.id) };
+        data
+    }
+
+    /// Takes in the next message, or comes back to a room that is elsewhere.
+    async fn listen(&mut self) {
+        if self.seen.has_moved {
+            return self.come_back().await;
+        }
+        let dead = self.present().map(|server| server.dead).unwrap_or_default();
+        let message = tokio::select! {
+            message = self.seen.queue.recv() => message,
+            () = dead.cancelled() => None,
+        };
+        match message {
+            Some(message) => self.seen.take(message),
+            None => self.come_back().await,
+        }
+    }
+
+    fn present(&self) -> Option<Server> {
+        self.servers.lock().get(self.server).cloned()
+    }
+
+    async fn take_seat(&mut self, room_type: &RoomType) {
+        let (options, metadata) = (Value::Null, Metadata::default());
+        let mut target = JoinTarget::Type { room_type: room_type.clone(), options, metadata };
+        let mut reservation: Option<SeatId> = None;
+        self.server = self.servers.lock().iter().position(|server| !server.dead.is_cancelled()).unwrap_or_default();
+        loop {
+            let Some(server) = self.present() else { panic!("there is no server") };
+            let request = JoinRequest::new(target.clone(), self.id.clone(), self.connection.clone());
+            match server.manager.join(JoinRequest { reservation, ..request }).await {
+                Ok(JoinOutcome::Joined(joined)) => return self.sit_down(joined),
+                Ok(JoinOutcome::Redirect(redirect)) => {
+                    self.server = self.place_of(redirect.server_id.as_ref().map_or("", |id| id.as_str()));
+                    (target, reservation) = (JoinTarget::Room(redirect.room_id), redirect.reservation);
+                }
+                Err(error) => panic!("{} does not get in: {error}", self.id),
+            }
+        }
+    }
+
+    fn sit_down(&mut self, joined: JoinedRoom) {
+        self.token = joined.session_token;
+        self.id = joined.player_id;
+    }
+
+    /// Asks one living server after the other for its seat.
+    async fn come_back(&mut self) {
+        let outcome = timeout(PATIENCE, async {
+            loop {
+                let living: Vec<(usize, Server)> = self.servers.lock().iter().cloned().enumerate().collect();
+                for (place, server) in living.into_iter().filter(|(_, server)| !server.dead.is_cancelled()) {
+                    let (connection, queue) = Connection::new(1 << 20);
+                    match server.manager.reconnect(&self.token, connection.clone(), Box::new(|_| None)).await {
+                        Ok(JoinOutcome::Joined(joined)) => {
+                            self.server = place;
+                            self.connection = connection;
+                            let heard = std::mem::take(&mut self.seen.heard);
+                            self.seen = Seen { heard, ..Seen::new(queue) };
+                            return self.sit_down(joined);
+                        }
+                        Ok(JoinOutcome::Redirect(_)) | Err(JoinError::Unavailable(_)) => {}
+                        Err(error) => panic!("{} has lost its seat: {error}", self.id),
+                    }
+                }
+                sleep(RETRY).await;
+            }
+        });
+        let is_back = outcome.await.is_ok();
+        assert!(is_back, "no server has the room of {}", self.id);
+    }
+
+    fn place_of(&self, name: &str) -> usize {
+        let servers = self.servers.lock();
+        let place = servers.iter().position(|server| server.manager.options().server_id.as_str() == name);
+        place.unwrap_or_default()
+    }
+}
+
+impl fmt::Debug for TestPlayer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TestPlayer").field("id", &self.id).field("server", &self.server).finish_non_exhaustive()
+    }
+}
