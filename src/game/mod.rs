@@ -50,6 +50,7 @@ mod room;
 mod saved;
 mod seen;
 mod test_cluster;
+mod test_game;
 mod test_player;
 mod test_room;
 mod warnings;
@@ -58,6 +59,7 @@ pub use exact::Exact;
 pub use hosted::hosted;
 pub use room::Room;
 pub use test_cluster::TestCluster;
+pub use test_game::TestGame;
 pub use test_player::TestPlayer;
 pub use test_room::TestRoom;
 

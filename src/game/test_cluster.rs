@@ -3,15 +3,16 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use serde_json::Value;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::{Room, TestPlayer, hosted};
+use super::{Room, TestGame, TestPlayer};
 use crate::{
     adapter::{DistributedAdapter, MemoryAdapter, MemoryOptions},
     clock::Clock,
-    model::RoomType,
-    room::{DistributedRoomManager, ManagerOptions},
+    model::{Metadata, RoomId, RoomType},
+    room::{DistributedRoomManager, JoinTarget, ManagerOptions},
     util::threads::do_everything_here,
 };
 
@@ -58,7 +59,7 @@ const SNAPSHOTS: Duration = Duration::from_millis(100);
 pub struct TestCluster {
     memory: MemoryAdapter,
     clock: Clock,
-    room_type: RoomType,
+    game: TestGame,
     servers: Servers,
 }
 
@@ -73,11 +74,15 @@ pub(super) struct Server {
 }
 
 impl TestCluster {
-    /// Starts so many servers, all of which run this type of rooms.
+    /// Starts so many servers, all of which run this type of rooms. For several types, see [`TestGame`].
     ///
     /// # Panics
     /// If the type's name or the room's `CONFIG` is not valid.
     pub async fn start<R: Room>(room_type: &str, servers: usize) -> Self {
+        Self::of(TestGame::new().room::<R>(room_type), servers).await
+    }
+
+    pub(super) async fn of(game: TestGame, servers: usize) -> Self {
         // A thread beside this one would not follow its clock.
         do_everything_here();
         let clock = Clock::runtime();
@@ -87,16 +92,15 @@ impl TestCluster {
             clock: clock.clone(),
             ..MemoryOptions::default()
         };
-        let Ok(room_type) = RoomType::new(room_type) else { panic!("{room_type:?} is no valid room type") };
-        let cluster = Self { memory: MemoryAdapter::new(options), clock, room_type, servers: Servers::default() };
+        let cluster = Self { memory: MemoryAdapter::new(options), clock, game, servers: Servers::default() };
         for place in 0..servers {
-            let server = cluster.server::<R>(place).await;
+            let server = cluster.server(place, &cluster.game).await;
             cluster.servers.lock().push(server);
         }
         cluster
     }
 
-    async fn server<R: Room>(&self, place: usize) -> Server {
+    async fn server(&self, place: usize, game: &TestGame) -> Server {
         let Ok(options) = ManagerOptions::new(&format!("server-{place}"), "test", 1) else {
             unreachable!("the name is valid")
         };
@@ -108,19 +112,36 @@ impl TestCluster {
         };
         let handle = Arc::new(self.memory.sibling());
         let manager = DistributedRoomManager::new(Arc::clone(&handle) as Arc<dyn DistributedAdapter>, options);
-        let defined = manager.define(self.room_type.as_str(), R::CONFIG, hosted::<R>);
-        assert_eq!(defined, Ok(()), "the room's CONFIG is not valid");
+        assert_eq!(game.define_on(&manager), Ok(()), "the room's name or CONFIG is not valid");
         let started = manager.start().await;
         assert!(started.is_ok(), "{started:?}");
         Server { manager, handle, dead: CancellationToken::new() }
     }
 
-    /// A player joins a room through the first server that lives.
+    /// A player joins a room of the first type, through the first server that lives.
     ///
     /// # Panics
     /// If it does not get in.
     pub async fn join(&self, name: &str) -> TestPlayer {
-        TestPlayer::join(Arc::clone(&self.servers), name, &self.room_type).await
+        self.join_type(name, &self.game.first, Value::Null).await
+    }
+
+    /// A player with its data joins any room of a type, or a single room.
+    ///
+    /// # Panics
+    /// If it does not get in.
+    pub async fn join_type(&self, name: &str, room_type: &str, data: Value) -> TestPlayer {
+        let Ok(room_type) = RoomType::new(room_type) else { panic!("{room_type:?} is no valid room type") };
+        let target = JoinTarget::Type { room_type, options: Value::Null, metadata: Metadata::default() };
+        TestPlayer::join(Arc::clone(&self.servers), name, target, data).await
+    }
+
+    /// A player with its data joins this room, such as the [one](TestPlayer::room_id) that another player is in.
+    ///
+    /// # Panics
+    /// If it does not get in.
+    pub async fn join_room(&self, name: &str, room_id: &RoomId, data: Value) -> TestPlayer {
+        TestPlayer::join(Arc::clone(&self.servers), name, JoinTarget::Room(room_id.clone()), data).await
     }
 
     /// A server dies at once, like a process by `kill -9`. The others notice when its lease is over.
@@ -149,16 +170,25 @@ impl TestCluster {
         self.cut_for(server, time).await;
     }
 
-    /// A server is updated: its rooms move to the others, then it starts again with this version of them.
+    /// A server is updated: its rooms move to the others, then it starts again with this version of the first type.
     ///
     /// # Panics
     /// If the room's `CONFIG` is not valid.
     pub async fn deploy<R: Room>(&mut self, place: usize) {
+        let game = self.game.clone().room::<R>(&self.game.first);
+        self.deploy_game(place, &game).await;
+    }
+
+    /// The same with other versions of any types.
+    ///
+    /// # Panics
+    /// If a room's `CONFIG` is not valid.
+    pub async fn deploy_game(&mut self, place: usize, game: &TestGame) {
         let server = self.at(place);
         let stopped = server.manager.stop(true).await;
         assert!(stopped.is_ok(), "{stopped:?}");
         server.dead.cancel();
-        let next = self.server::<R>(place).await;
+        let next = self.server(place, game).await;
         if let Some(server) = self.servers.lock().get_mut(place) {
             *server = next;
         }
@@ -197,6 +227,6 @@ impl TestCluster {
 
 impl fmt::Debug for TestCluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TestCluster").field("room_type", &self.room_type).finish_non_exhaustive()
+        f.debug_struct("TestCluster").field("game", &self.game).finish_non_exhaustive()
     }
 }

@@ -11,7 +11,7 @@ use super::{
     test_cluster::{Server, Servers},
 };
 use crate::{
-    model::{Metadata, PlayerId, RoomType, SeatId},
+    model::{PlayerId, RoomId},
     room::{Connection, JoinError, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom},
 };
 
@@ -22,26 +22,45 @@ const RETRY: Duration = Duration::from_millis(50);
 /// A player of a [`TestCluster`](super::TestCluster). Like a real client it comes back to its room when that has moved or has lost its server.
 pub struct TestPlayer {
     servers: Servers,
-    id: PlayerId,
+    joined: JoinedRoom,
     /// Where its room is.
     server: usize,
-    token: String,
     connection: Connection,
     seen: Seen,
 }
 
 impl TestPlayer {
-    pub(super) async fn join(servers: Servers, name: &str, room_type: &RoomType) -> Self {
+    /// Joins through the first server that lives, and follows redirects.
+    pub(super) async fn join(servers: Servers, name: &str, mut target: JoinTarget, data: Value) -> Self {
         let Ok(id) = PlayerId::new(name) else { panic!("{name:?} is no valid player id") };
         let (connection, queue) = Connection::new(1 << 20);
-        let mut player = Self { servers, id, server: 0, token: String::new(), connection, seen: Seen::new(queue) };
-        player.take_seat(room_type).await;
-        player
+        let all = servers.lock().clone();
+        let (mut place, mut reservation) = (all.iter().position(|server| !server.dead.is_cancelled()), None);
+        loop {
+            let Some(server) = place else { panic!("there is no server") };
+            let request = JoinRequest::new(target, id.clone(), connection.clone());
+            match all[server].manager.join(JoinRequest { reservation, player_data: data.clone(), ..request }).await {
+                Ok(JoinOutcome::Joined(joined)) => {
+                    return Self { servers, joined, server, connection, seen: Seen::new(queue) };
+                }
+                Ok(JoinOutcome::Redirect(redirect)) => {
+                    let owner = redirect.server_id.as_ref();
+                    place = all.iter().position(|server| Some(&server.manager.options().server_id) == owner);
+                    (target, reservation) = (JoinTarget::Room(redirect.room_id), redirect.reservation);
+                }
+                Err(error) => panic!("{id} does not get in: {error}"),
+            }
+        }
     }
 
     /// Its id.
     pub fn id(&self) -> &PlayerId {
-        &self.id
+        &self.joined.player_id
+    }
+
+    /// The id of its room.
+    pub fn room_id(&self) -> &RoomId {
+        &self.joined.room_id
     }
 
     /// The server that runs its room, as far as it knows.
@@ -61,7 +80,7 @@ impl TestPlayer {
             let server = self.present().filter(|server| server.manager.is_serving() && !server.dead.is_cancelled());
             if !self.seen.has_moved
                 && let Some(server) = server
-                && server.manager.handle_message(&self.id, message_type, data.clone()).await.is_ok()
+                && server.manager.handle_message(self.id(), message_type, data.clone()).await.is_ok()
             {
                 return;
             }
@@ -80,7 +99,7 @@ impl TestPlayer {
             }
         });
         let in_time = outcome.await.is_ok();
-        assert!(in_time, "{} has never seen what was wanted, only {}", self.id, self.seen.shown.state);
+        assert!(in_time, "{} has never seen what was wanted, only {}", self.id(), self.seen.shown.state);
         self.seen.shown.state.clone()
     }
 
@@ -101,7 +120,7 @@ impl TestPlayer {
                 self.listen().await;
             }
         });
-        let Ok(data) = outcome.await else { panic!("{} has never heard {message_type:?}", self.id) };
+        let Ok(data) = outcome.await else { panic!("{} has never heard {message_type:?}", self.id()) };
         data
     }
 
@@ -125,30 +144,6 @@ impl TestPlayer {
         self.servers.lock().get(self.server).cloned()
     }
 
-    async fn take_seat(&mut self, room_type: &RoomType) {
-        let (options, metadata) = (Value::Null, Metadata::default());
-        let mut target = JoinTarget::Type { room_type: room_type.clone(), options, metadata };
-        let mut reservation: Option<SeatId> = None;
-        self.server = self.servers.lock().iter().position(|server| !server.dead.is_cancelled()).unwrap_or_default();
-        loop {
-            let Some(server) = self.present() else { panic!("there is no server") };
-            let request = JoinRequest::new(target.clone(), self.id.clone(), self.connection.clone());
-            match server.manager.join(JoinRequest { reservation, ..request }).await {
-                Ok(JoinOutcome::Joined(joined)) => return self.sit_down(joined),
-                Ok(JoinOutcome::Redirect(redirect)) => {
-                    self.server = self.place_of(redirect.server_id.as_ref().map_or("", |id| id.as_str()));
-                    (target, reservation) = (JoinTarget::Room(redirect.room_id), redirect.reservation);
-                }
-                Err(error) => panic!("{} does not get in: {error}", self.id),
-            }
-        }
-    }
-
-    fn sit_down(&mut self, joined: JoinedRoom) {
-        self.token = joined.session_token;
-        self.id = joined.player_id;
-    }
-
     /// Asks one living server after the other for its seat.
     async fn come_back(&mut self) {
         let outcome = timeout(PATIENCE, async {
@@ -156,34 +151,33 @@ impl TestPlayer {
                 let living: Vec<(usize, Server)> = self.servers.lock().iter().cloned().enumerate().collect();
                 for (place, server) in living.into_iter().filter(|(_, server)| !server.dead.is_cancelled()) {
                     let (connection, queue) = Connection::new(1 << 20);
-                    match server.manager.reconnect(&self.token, connection.clone(), Box::new(|_| None)).await {
+                    match server
+                        .manager
+                        .reconnect(&self.joined.session_token, connection.clone(), Box::new(|_| None))
+                        .await
+                    {
                         Ok(JoinOutcome::Joined(joined)) => {
                             self.server = place;
                             self.connection = connection;
                             let heard = std::mem::take(&mut self.seen.heard);
                             self.seen = Seen { heard, ..Seen::new(queue) };
-                            return self.sit_down(joined);
+                            self.joined = joined;
+                            return;
                         }
                         Ok(JoinOutcome::Redirect(_)) | Err(JoinError::Unavailable(_)) => {}
-                        Err(error) => panic!("{} has lost its seat: {error}", self.id),
+                        Err(error) => panic!("{} has lost its seat: {error}", self.id()),
                     }
                 }
                 sleep(RETRY).await;
             }
         });
         let is_back = outcome.await.is_ok();
-        assert!(is_back, "no server has the room of {}", self.id);
-    }
-
-    fn place_of(&self, name: &str) -> usize {
-        let servers = self.servers.lock();
-        let place = servers.iter().position(|server| server.manager.options().server_id.as_str() == name);
-        place.unwrap_or_default()
+        assert!(is_back, "no server has the room of {}", self.id());
     }
 }
 
 impl fmt::Debug for TestPlayer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TestPlayer").field("id", &self.id).field("server", &self.server).finish_non_exhaustive()
+        f.debug_struct("TestPlayer").field("id", self.id()).field("server", &self.server).finish_non_exhaustive()
     }
 }

@@ -1,6 +1,9 @@
 //! What a game's author meets on the first day.
 
-use roomraft::{game::TestRoom, prelude::*};
+use roomraft::{
+    game::{TestGame, TestRoom},
+    prelude::*,
+};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Runner {
@@ -51,4 +54,33 @@ fn player_data_is_read_as_a_type_or_the_field_is_named() {
     assert_eq!(race.runners[0].name, "Ada");
     let refusal = race.try_join("ben", json!({ "lane": "left" })).unwrap_err().to_string();
     assert!(refusal.contains("playerData: lane: invalid type"), "{refusal}");
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Stadium {
+    motto: String,
+}
+
+impl Room for Stadium {
+    type Input = ();
+
+    fn on_create(&mut self, ctx: &mut RoomContext, _: Value) -> Result<(), RoomError> {
+        self.motto = ctx.shared::<&str>().to_string();
+        Ok(())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_test_cluster_has_several_types_and_players_with_data() {
+    let game = TestGame::new().room::<Race>("race").single::<Stadium>("stadium").share("faster");
+    let mut cluster = game.clone().start(2).await;
+    let mut fan = cluster.join_type("fan", "stadium", Value::Null).await;
+    let ada = cluster.join_type("ada", "race", json!({ "name": "Ada" })).await;
+    let mut ben = cluster.join_room("ben", ada.room_id(), json!({ "name": "Ben" })).await;
+
+    cluster.deploy_game(fan.server(), &game).await;
+    cluster.deploy::<Race>(1 - fan.server()).await;
+    ben.sees(|race| race["runners"][0]["name"] == "Ada" && race["runners"][1]["name"] == "Ben").await;
+    cluster.join_type("late", "stadium", Value::Null).await.sees(|stadium| stadium["motto"] == "faster").await;
+    fan.sees(|stadium| stadium["motto"] == "faster").await;
 }
