@@ -11,6 +11,7 @@ mod health;
 mod loadtest;
 mod move_to_redis;
 mod node;
+mod operator_command;
 mod orders;
 mod output;
 mod process_one;
@@ -26,6 +27,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
+use self::operator_command::OperatorCommand;
 use crate::{
     config::{LogFormat, NodeArguments, check_worker_threads, clap_line, variable_warnings},
     node::log_json_error,
@@ -47,36 +49,9 @@ enum Action {
     /// A node of `demo --deploy`
     #[command(hide = true)]
     ReleaseNode(Box<demo::release::ReleaseNode>),
-    /// Show the status of a node, its cluster and its servers
-    Status(status::Arguments),
-    /// List the servers that are online
-    Servers(query::Query),
-    /// List rooms
-    Rooms(rooms::Arguments),
-    /// Move all rooms off a server; it keeps running without rooms until it is stopped
-    Drain(query::ChangeRequest),
-    /// Drain a server and permanently remove its node from the cluster; its process exits
-    Leave(query::ChangeRequest),
-    /// Lock a room so that no new players can join
-    Lock(orders::RoomArguments),
-    /// Unlock a room so that new players can join
-    Unlock(orders::RoomArguments),
-    /// Move a room to another server, with its players
-    Move(orders::MoveArguments),
-    /// Permanently close a room and delete its state
-    Dispose(orders::DisposeArguments),
-    Retry(retry::Arguments),
-    /// Remove a player from its room
-    Kick(orders::KickArguments),
-    /// Lift a player's ban
-    Unban(orders::UnbanArguments),
-    Backup(backup::Arguments),
-    Restore(restore::Arguments),
-    Recover(recover::Arguments),
-    MoveToRedis(move_to_redis::Arguments),
     Loadtest(loadtest::Arguments),
-    /// Generate a cluster secret or print the operator token
-    Cert(cert::Arguments),
+    #[command(flatten)]
+    Operator(OperatorCommand),
 }
 
 /// How a command failed.
@@ -143,9 +118,6 @@ fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
 }
 
 fn act(action: Action) -> Result<(), Failure> {
-    if !matches!(action, Action::Node(_) | Action::ReleaseNode(_) | Action::Demo(_) | Action::Loadtest(_)) {
-        process_one::exit_on_signal()?;
-    }
     // A node writes them to its log.
     if !matches!(action, Action::Node(_) | Action::ReleaseNode(_)) {
         output::warnings(&variable_warnings());
@@ -154,23 +126,7 @@ fn act(action: Action) -> Result<(), Failure> {
         Action::Node(arguments) => node::run(*arguments),
         Action::Demo(arguments) => demo::run(&arguments),
         Action::ReleaseNode(arguments) => demo::release::run(*arguments),
-        Action::Status(arguments) => status::run(&arguments),
-        Action::Servers(query) => servers::run(&query),
-        Action::Rooms(arguments) => rooms::run(&arguments),
-        Action::Drain(request) => drain::run(&request, "/admin/drain"),
-        Action::Leave(request) => drain::run(&request, "/admin/leave"),
-        Action::Lock(arguments) => orders::lock(&arguments),
-        Action::Unlock(arguments) => orders::unlock(&arguments),
-        Action::Move(arguments) => orders::move_room(&arguments),
-        Action::Dispose(arguments) => orders::dispose(&arguments),
-        Action::Retry(arguments) => retry::run(&arguments),
-        Action::Kick(arguments) => orders::kick(&arguments),
-        Action::Unban(arguments) => orders::unban(&arguments),
-        Action::Backup(arguments) => backup::run(&arguments),
-        Action::Restore(arguments) => restore::run(&arguments),
-        Action::Recover(arguments) => recover::run(&arguments),
-        Action::MoveToRedis(arguments) => move_to_redis::run(&arguments),
         Action::Loadtest(arguments) => loadtest::run(&arguments),
-        Action::Cert(arguments) => cert::run(&arguments),
+        Action::Operator(command) => command.run(),
     }
 }
