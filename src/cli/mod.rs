@@ -7,6 +7,7 @@ mod backup;
 mod cert;
 mod demo;
 mod drain;
+mod game;
 mod health;
 mod loadtest;
 mod move_to_redis;
@@ -72,7 +73,7 @@ impl Failure {
         if format == LogFormat::Json { Self::Json(Box::new(self)) } else { self }
     }
 
-    fn report(self, print: fn(&str)) -> ExitCode {
+    fn report(self, print: fn(&str)) -> u8 {
         let (code, line) = match self {
             Self::Fault(line) => (1, line),
             Self::Configuration(line) => (2, line),
@@ -80,7 +81,7 @@ impl Failure {
             Self::Json(failure) => return failure.report(log_json_error),
         };
         print(&line);
-        ExitCode::from(code)
+        code
     }
 }
 
@@ -88,10 +89,7 @@ impl Failure {
 pub fn run() -> ExitCode {
     let outcome = match Command::try_parse() {
         Ok(command) => act(command.action),
-        Err(error)
-            if error.use_stderr()
-                && error.kind() != clap::error::ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand =>
-        {
+        Err(error) if is_mistake(&error) => {
             Err(Failure::Configuration(clap_line(&error)).in_format(usage_error_format()))
         }
         Err(help) => {
@@ -102,7 +100,17 @@ pub fn run() -> ExitCode {
             Ok(())
         }
     };
-    outcome.and_then(|()| output::finish()).map_or_else(|failure| failure.report(output::error), |()| ExitCode::SUCCESS)
+    ExitCode::from(exit_code(outcome))
+}
+
+/// Reports a failure, also one to write the output.
+fn exit_code(outcome: Result<(), Failure>) -> u8 {
+    outcome.and_then(|()| output::finish()).map_or_else(|failure| failure.report(output::error), |()| 0)
+}
+
+/// Whether clap's error is about the command line, and not a help text.
+fn is_mistake(error: &clap::Error) -> bool {
+    error.use_stderr() && error.kind() != clap::error::ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
 }
 
 fn usage_error_format() -> LogFormat {

@@ -58,9 +58,8 @@ pub enum GameError {
     Failed(String),
 }
 
-/// The command line of a game server.
+/// An empty command line, which takes its values from the environment.
 #[derive(Parser)]
-#[command(about = "A game server on roomraft")]
 struct CommandLine {
     #[command(flatten)]
     node: NodeArguments,
@@ -76,22 +75,6 @@ impl Game {
         given
             .map(|given| Self::new(given.node))
             .map_err(|error| GameError::Configuration(clap_line(&error)).logged(LogFormat::of_refused_command_line([])))
-    }
-
-    /// The same, and flags such as `--gateway` override them. With `--help`, or if a flag is wrong, the program ends here.
-    pub fn from_args() -> Self {
-        match CommandLine::try_parse() {
-            Ok(given) => Self::new(given.node),
-            Err(error)
-                if error.use_stderr() && LogFormat::of_refused_command_line(std::env::args_os()) == LogFormat::Json =>
-            {
-                logs::log_json_error(&clap_line(&error));
-                std::process::exit(error.exit_code())
-            }
-            // clap's own text may quote a password.
-            Err(error) if error.use_stderr() => clap::Error::raw(error.kind(), clap_line(&error) + "\n").exit(),
-            Err(help) => help.exit(),
-        }
     }
 
     pub(crate) fn new(arguments: NodeArguments) -> Self {

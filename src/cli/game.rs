@@ -1,0 +1,70 @@
+//! The command line of a game's own binary: the flags of a node, or a command for operators.
+
+use std::process;
+
+use clap::Parser;
+
+use super::{exit_code, is_mistake, operator_command::OperatorCommand, output};
+use crate::{
+    config::{LogFormat, NodeArguments, clap_line, variable_warnings},
+    node::{Game, log_json_error},
+};
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "A game server on roomraft. Without a command, it serves players",
+    args_conflicts_with_subcommands = true
+)]
+struct CommandLine {
+    #[command(subcommand)]
+    command: Option<OperatorCommand>,
+    #[command(flatten)]
+    node: NodeArguments,
+}
+
+impl Game {
+    /// The same as [`from_env`](Self::from_env), and flags such as `--gateway` override the variables.
+    ///
+    /// The program also has the [operators' commands](crate::guide::operation) of `roomraft`, such as `cert secret`,
+    /// `status`, `rooms` and `backup`. It ends here after such a command, with `--help`, or if a flag is wrong.
+    pub fn from_args() -> Self {
+        match CommandLine::try_parse() {
+            Ok(CommandLine { command: None, node }) => Self::new(node),
+            // On another thread, because commands start a runtime and `main` may have one.
+            Ok(CommandLine { command: Some(command), .. }) => {
+                process::exit(std::thread::spawn(move || run(command)).join().map_or(1, i32::from))
+            }
+            Err(error)
+                if is_mistake(&error) && LogFormat::of_refused_command_line(std::env::args_os()) == LogFormat::Json =>
+            {
+                log_json_error(&clap_line(&error));
+                process::exit(error.exit_code())
+            }
+            // clap's own text may quote a password.
+            Err(error) if is_mistake(&error) => clap::Error::raw(error.kind(), clap_line(&error) + "\n").exit(),
+            Err(help) => help.exit(),
+        }
+    }
+}
+
+fn run(command: OperatorCommand) -> u8 {
+    output::warnings(&variable_warnings());
+    exit_code(command.run())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_game_takes_the_flags_of_a_node_or_a_command_with_its_own_flags() {
+        let command = |line: &str| CommandLine::try_parse_from(line.split(' ')).map(|line| line.command);
+        assert!(matches!(command("game --gateway 127.0.0.1:3001"), Ok(None)));
+        assert!(matches!(command("game cert secret"), Ok(Some(OperatorCommand::Cert(_)))));
+        assert!(matches!(command("game status --ops 127.0.0.1:9401"), Ok(Some(OperatorCommand::Status(_)))));
+        assert!(matches!(command("game rooms --type tag"), Ok(Some(OperatorCommand::Rooms(_)))));
+        assert!(matches!(command("game backup --output file"), Ok(Some(OperatorCommand::Backup(_)))));
+        // The command would ignore the flag, and ask another node.
+        assert!(command("game --ops 127.0.0.1:9401 status").is_err());
+    }
+}
