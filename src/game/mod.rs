@@ -40,7 +40,7 @@
 //! |---|---|
 //! | who is shown what | `feed` |
 //! | how a message becomes an `Input` | `input` |
-//! | versions of a saved state | `saved` |
+//! | versions of a saved state | `saved`, `saved_check` |
 
 mod exact;
 mod feed;
@@ -48,6 +48,8 @@ mod hosted;
 mod input;
 mod room;
 mod saved;
+#[cfg(feature = "gateway")]
+mod saved_check;
 mod seen;
 mod test_cluster;
 mod test_game;
@@ -58,6 +60,8 @@ mod warnings;
 pub use exact::Exact;
 pub use hosted::hosted;
 pub use room::Room;
+#[cfg(feature = "gateway")]
+pub(crate) use saved_check::SavedCheck;
 pub use test_cluster::TestCluster;
 pub use test_game::TestGame;
 pub use test_player::TestPlayer;

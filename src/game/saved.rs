@@ -104,7 +104,7 @@ pub(super) fn restored<R: Room>(saved: Value) -> Result<R, RoomError> {
     if state_version < own {
         state = R::upgrade(state_version, state)?;
     }
-    Ok(serde_json::from_value(state)?)
+    serde_path_to_error::deserialize(state).map_err(|error| RoomError::Malformed(error.to_string()))
 }
 
 #[cfg(test)]

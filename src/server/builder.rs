@@ -192,6 +192,7 @@ impl ServerBuilder {
             authenticator: self.authenticator,
             hooks: self.hooks,
             routes: Mutex::default(),
+            saved_checks: Mutex::default(),
             gateway: Mutex::new(GatewayState::Bound(Box::new(bound.relaying(relay.clone())))),
             relay,
             watched_at,

@@ -15,6 +15,7 @@ mod runtime;
 use std::{fmt, net::SocketAddr, sync::Arc};
 
 use axum::Router;
+use futures_util::future::join_all;
 use parking_lot::Mutex;
 use serde_json::Value;
 
@@ -23,7 +24,7 @@ pub use error::ServerError;
 pub use runtime::players_runtime;
 
 use crate::{
-    game::{Room, hosted},
+    game::{Room, SavedCheck, hosted},
     gateway::{Authenticator, BoundGateway, Gateway, Hooks},
     protocol::Packet,
     relay::Relay,
@@ -46,6 +47,8 @@ pub struct Server {
     hooks: Hooks,
     /// The game's own.
     routes: Mutex<Option<Router>>,
+    /// Those that the start has yet to run.
+    saved_checks: Mutex<Vec<SavedCheck>>,
     gateway: Mutex<GatewayState>,
     relay: Option<Relay>,
     /// Where witnesses connect; `None` without fast failover.
@@ -88,7 +91,9 @@ impl Server {
     /// # Errors
     /// [`InvalidRoomType`] if the name is not valid, or an option of the room's `CONFIG` is out of its range.
     pub fn room<R: Room>(&self, room_type: &str) -> Result<(), InvalidRoomType> {
-        self.manager.define(room_type, R::CONFIG, hosted::<R>)
+        self.manager.define(room_type, R::CONFIG, hosted::<R>)?;
+        self.saved_checks.lock().push(SavedCheck::of::<R>(room_type));
+        Ok(())
     }
 
     /// Defines a [single room](crate::guide::single_rooms) by the game's [`Room`].
@@ -96,7 +101,9 @@ impl Server {
     /// # Errors
     /// As [`room`](Self::room).
     pub fn single<R: Room>(&self, name: &str) -> Result<(), InvalidRoomType> {
-        self.manager.define_single(name, R::CONFIG, hosted::<R>)
+        self.manager.define_single(name, R::CONFIG, hosted::<R>)?;
+        self.saved_checks.lock().push(SavedCheck::of::<R>(name));
+        Ok(())
     }
 
     /// Serves the game's own HTTP routes on the players' port, from the [start](Self::start) on; later calls change nothing.
@@ -108,12 +115,17 @@ impl Server {
     /// Accepts players and registers this server. Until it is registered, joins fail with
     /// `UNAVAILABLE`. Does nothing if the server already runs.
     ///
+    /// It then reads one saved room of each [`Room`] type, and logs an error if this release could not restore it.
+    ///
     /// # Errors
     /// [`ServerError::Stopped`] after a stop, else the backend's error. In that case call `start` again
     /// later, or [`stop`](Self::stop): until then the gateway stays open.
     pub async fn start(&self) -> Result<(), ServerError> {
         self.open()?;
-        Ok(self.manager.start().await?)
+        self.manager.start().await?;
+        let checks = std::mem::take(&mut *self.saved_checks.lock());
+        join_all(checks.iter().map(|check| check.run(self.manager.adapter().as_ref()))).await;
+        Ok(())
     }
 
     /// Stops this server: its rooms first, then the players' connections. It may be called again. The

@@ -21,6 +21,7 @@ mod redirects;
 mod relaying;
 mod room_lists;
 mod room_quota;
+mod saved_check;
 mod seats;
 mod servers;
 mod single_rooms;

@@ -1,0 +1,55 @@
+//! A server says at its start if it could not restore the rooms that are saved.
+
+use std::fs;
+
+use roomraft::prelude::*;
+
+use crate::cluster::builder;
+
+#[derive(Default, Serialize, Deserialize)]
+struct Race<Runner> {
+    leader: Runner,
+}
+
+impl<Runner: Default + Serialize + serde::de::DeserializeOwned + Send + 'static> Room for Race<Runner> {
+    type Input = ();
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Old {}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Careless {
+    laps: u32,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Careful {
+    #[serde(default)]
+    laps: u32,
+}
+
+/// Starts a server, and returns it with the errors that it has logged meanwhile.
+async fn start<R: Room>(memory: &MemoryAdapter, name: &str) -> (Server, String) {
+    let log = tempfile::NamedTempFile::new().expect("a file");
+    let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::ERROR).with_ansi(false);
+    let _logging = tracing::subscriber::set_default(subscriber.with_writer(log.reopen().expect("a file")).finish());
+    let server = builder(memory.sibling(), name).build().await.expect("a free port");
+    server.room::<R>("race").expect("a valid type");
+    server.start().await.expect("the backend is there");
+    (server, fs::read_to_string(&log).expect("text"))
+}
+
+#[tokio::test]
+async fn a_new_field_without_a_default_is_named() {
+    let memory = MemoryAdapter::default();
+    let (old, _) = start::<Race<Old>>(&memory, "old").await;
+    let room = old.manager().create(&"race".parse().unwrap(), Value::Null).await.unwrap();
+    room.save().await.unwrap();
+
+    assert_eq!(start::<Race<Careful>>(&memory, "careful").await.1, "");
+    let (_, log) = start::<Race<Careless>>(&memory, "careless").await;
+    for part in ["leader: missing field `laps`", room.id().as_str(), "#[serde(default)]"] {
+        assert!(log.contains(part), "{log}");
+    }
+}
