@@ -375,6 +375,11 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         self.broadcast(DistributedEvent { revision: None, ..event }).await
     }
 
+    async fn send_to_server(&self, server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
+        let node = self.look(Consistency::Local, |registry| registry.server(server_id).map(|server| server.node_id));
+        self.deliver(node.await?.ok_or_else(|| Rejection::ServerUnknown(server_id.clone()))?, event).await
+    }
+
     async fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> AdapterResult<EventStream> {
         if !self.is_open() {
             return Err(AdapterError::Disconnected);

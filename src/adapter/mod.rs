@@ -146,6 +146,12 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
         Ok(())
     }
 
+    /// For this crate's own backends: publishes an event that only one server needs. Others may get it too.
+    #[doc(hidden)]
+    async fn send_to_server(&self, _server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
+        self.publish(event).await
+    }
+
     /// Registers a server as online, with a new lease. If the id was registered already, the rooms of the older epoch
     /// are orphaned at once.
     async fn register_server(&self, server: NewServer) -> AdapterResult<Epoch>;

@@ -5,13 +5,14 @@
 //! | `C` | every event | handles whose program asks for events of all rooms or players; all handles while the fleet has one of format 5 |
 //! | `C:fleet` | events of servers and of the application | every handle |
 //! | `C:NODE` | messages to the node's rooms | that node |
-//! | `C:NODE:rooms` | events of the node's rooms, requests to claim rooms or to send a heartbeat | that node |
+//! | `C:NODE:rooms` | events of the node's rooms, requests to claim rooms or to send a heartbeat, answers to its requests | that node |
 //! | `C:NODE:{SHARD}` | the last two, from one shard | that node, on a Redis Cluster |
 //!
 //! A Redis Cluster copies a plain `PUBLISH` to all its nodes. So scripts prefer the sharded channel there, and publish
 //! events of rooms and players on `C` only while somebody subscribes to it.
 
 use super::{keys::ShardName, options::RedisOptions};
+use crate::model::NodeId;
 
 /// The channels of one handle.
 #[derive(Debug)]
@@ -27,6 +28,11 @@ impl Channels {
         let all = format!("{}{}", options.prefix, options.channel);
         let messages = format!("{all}:{}", options.node_id);
         Self { fleet: format!("{all}:fleet"), rooms: format!("{messages}:rooms"), all, messages }
+    }
+
+    /// The channel `rooms` of any node.
+    pub(super) fn rooms_of(&self, node: NodeId) -> String {
+        format!("{}:{node}:rooms", self.all)
     }
 
     pub(super) fn sharded(&self, shard: &ShardName) -> String {

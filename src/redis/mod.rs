@@ -359,6 +359,12 @@ impl DistributedAdapter for RedisAdapter {
         self.core.link()?.publish(&[&channels.all, &channels.fleet], &json.to_string()).await
     }
 
+    async fn send_to_server(&self, server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
+        let Some(server) = self.core.cached_record(server_id).await? else { return self.publish(event).await };
+        let channel = self.core.channels.rooms_of(server.node_id);
+        self.core.link()?.publish(&[&channel], &event.to_json().to_string()).await
+    }
+
     async fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> AdapterResult<EventStream> {
         let (link, session) = (self.core.link()?, self.session().await?);
         let queue = if Inbox::own_covers(&filter) {
