@@ -13,7 +13,10 @@ pub use crate::{
     adapter::{DistributedAdapter, MemoryAdapter},
     game::{Room, hundredths, tenths},
     model::{Metadata, PlayerId, RoomId, RoomType, ServerId},
-    room::{DistributedRoomManager, ManagerOptions, Player, RelayRoom, RoomConfig, RoomContext, RoomError, SaveConfig},
+    room::{
+        DistributedRoomManager, ManagerOptions, Player, RelayRoom, Reply, RequestError, RoomConfig, RoomContext,
+        RoomError, RoomRequest, SaveConfig,
+    },
 };
 #[cfg(feature = "raft")]
 pub use crate::{

@@ -1,6 +1,11 @@
 //! The client that a game uses: a handle to the session's task.
 
-use std::{collections::BTreeSet, future::Future, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    future::Future,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -15,13 +20,13 @@ use super::{
     error::bad_answer,
     journey::{backoff, is_temporary},
     measure,
-    session::{Request, Session},
+    session::{Request, RoomRequest, Session},
 };
 use crate::{
     model::{RoomId, RoundTrips},
     protocol::{
         AuthenticateInput, AuthenticateOutput, ErrorCode, GetRoomInfoInput, LeaveRoomOutput, ListRoomsInput, Packet,
-        RoomInfo, RoomMessage, call, message,
+        RequestError, RoomInfo, RoomMessage, call, message, read_answer,
     },
 };
 
@@ -87,7 +92,7 @@ impl Client {
         {
             input.preferences.round_trips = self.measure_round_trips(limit).await?;
         }
-        let joined = self.request(|reply| Request::Join { input, reply });
+        let joined = self.command(|reply| Request::Join { input, reply });
         within(patience, call::JOIN_ROOM, joined).await
     }
 
@@ -101,7 +106,7 @@ impl Client {
     /// # Errors
     /// [`ClientError::Closed`].
     pub async fn measure_round_trips(&self, limit: Duration) -> Result<RoundTrips, ClientError> {
-        let known = self.request(|reply| Request::Addresses { reply });
+        let known = self.command(|reply| Request::Addresses { reply });
         let Ok(urls) = timeout(limit, known).await else { return Ok(RoundTrips::default()) };
         Ok(measure::round_trips(urls?, &self.config, limit).await)
     }
@@ -124,8 +129,44 @@ impl Client {
     pub async fn send(&self, message_type: impl Into<String>, data: Value) -> Result<(), ClientError> {
         let data = json!(RoomMessage { message_type: message_type.into(), data });
         let text = Packet::Message { name: message::ROOM_MESSAGE.to_owned(), data }.encode();
-        let sent = self.request(|reply| Request::Send { text, reply });
+        let sent = self.command(|reply| Request::Send { text, reply });
         within(self.config.call_timeout, message::ROOM_MESSAGE, sent).await
+    }
+
+    /// Makes a [request](crate::guide::requests) to the player's room, which handles it once, and returns the answer. It is
+    /// repeated within `call_timeout`, also across reconnects, moves and failovers. At most 100 may be unanswered.
+    ///
+    /// The events must be read meanwhile, or dropped. Those that the room has sent before its answer are queued by then.
+    ///
+    /// # Errors
+    /// [`RequestError`] says whether the room has handled the request. If the future is dropped, that is unknown.
+    pub async fn request<T: DeserializeOwned>(
+        &self,
+        request_type: impl Into<String>,
+        data: Value,
+    ) -> Result<T, RequestError> {
+        self.request_with_timeout(request_type, data, self.config.call_timeout).await
+    }
+
+    /// Like [`request`](Self::request), with another timeout.
+    pub async fn request_with_timeout<T: DeserializeOwned>(
+        &self,
+        request_type: impl Into<String>,
+        data: Value,
+        limit: Duration,
+    ) -> Result<T, RequestError> {
+        let (was_sent, (reply, answer)) = (Arc::new(OnceLock::new()), oneshot::channel());
+        let request = RoomRequest { request_type: request_type.into(), data, was_sent: Arc::clone(&was_sent), reply };
+        let answered = async {
+            self.requests.send(Request::Room(request)).await.ok()?;
+            answer.await.ok()
+        };
+        let cause = match timeout(limit, answered).await {
+            Ok(Some(answer)) => return read_answer(answer?),
+            Ok(None) => ClientError::Closed.to_string(),
+            Err(_) => format!("no answer within {limit:?}"),
+        };
+        Err(RequestError::unanswered(*was_sent.get_or_init(|| false), cause))
     }
 
     /// Lists the cluster's rooms, oldest first. A long list takes several requests; each is retried within `call_timeout`.
@@ -170,7 +211,7 @@ impl Client {
     /// Calls the server; with `retry`, until there is an answer. The caller limits the time.
     async fn ask<T: DeserializeOwned>(&self, name: &'static str, input: Value, retry: bool) -> Result<T, ClientError> {
         for round in 1.. {
-            let answer = self.request(|reply| Request::Call { name, input: input.clone(), reply }).await;
+            let answer = self.command(|reply| Request::Call { name, input: input.clone(), reply }).await;
             let is_retried = match &answer {
                 // The server has not looked at the request, so repeating it is always safe.
                 Err(ClientError::Refused { code: ErrorCode::RateLimited, .. }) => true,
@@ -187,7 +228,7 @@ impl Client {
         Err(ClientError::Closed)
     }
 
-    async fn request<T>(
+    async fn command<T>(
         &self,
         make: impl FnOnce(oneshot::Sender<Result<T, ClientError>>) -> Request,
     ) -> Result<T, ClientError> {

@@ -30,3 +30,5 @@ pub use error::ClientError;
 pub use event::{Event, Events};
 pub use handle::Client;
 pub use joined::Joined;
+
+pub use crate::protocol::RequestError;

@@ -8,8 +8,11 @@ use serde_json::{Value, json};
 use super::{Room, feed::Feed, input, saved};
 use crate::{
     model::PlayerId,
-    protocol::message::ERROR,
-    room::{Player, Problem, RoomContext, RoomError, RoomHooks, SaveConfig, StateCheck, Then},
+    protocol::message::{ERROR, REQUEST},
+    room::{
+        Player, Problem, RoomContext, RoomError, RoomHooks, SaveConfig, StateCheck, Then,
+        requests::{REMOTE_REQUEST, RestoredAnswer},
+    },
     util::log_limit::log_limited,
 };
 
@@ -48,6 +51,7 @@ impl<R: Room> RoomHooks for Hosted<R> {
 
     async fn on_leave(&mut self, ctx: &mut RoomContext, player: &Player, reason: &str) -> Result<(), RoomError> {
         self.room.on_leave(ctx, player, reason);
+        ctx.forget_requests_of(player.id());
         Ok(())
     }
 
@@ -68,7 +72,13 @@ impl<R: Room> RoomHooks for Hosted<R> {
         message_type: &str,
         data: Value,
     ) -> Result<(), RoomError> {
-        self.take_input(ctx, player, input::read(message_type, data));
+        if message_type == REQUEST {
+            ctx.handle_request(player, data, |ctx, request_type, data| {
+                self.room.on_request(ctx, player, input::read(request_type, data)?)
+            });
+        } else {
+            self.take_input(ctx, player, input::read(message_type, data));
+        }
         Ok(())
     }
 
@@ -79,7 +89,11 @@ impl<R: Room> RoomHooks for Hosted<R> {
         data: Value,
         _: Option<&PlayerId>,
     ) -> Result<(), RoomError> {
-        self.room.on_remote_message(ctx, message_type, data);
+        if message_type == REMOTE_REQUEST {
+            ctx.handle_remote_request(data, |ctx, request| self.room.on_remote_request(ctx, request));
+        } else {
+            self.room.on_remote_message(ctx, message_type, data);
+        }
         Ok(())
     }
 
@@ -105,27 +119,35 @@ impl<R: Room> RoomHooks for Hosted<R> {
     }
 
     fn try_save(&self, ctx: &RoomContext) -> Result<Option<Value>, RoomError> {
-        let saved = saved::saved(&self.room)?;
+        let saved = ctx.with_saved_requests(|requests| saved::with_requests(&self.room, requests))?;
         if let Some(warning) = saved.warning {
             ctx.effects().report(Problem::NonFinite, || warning);
         }
         Ok(Some(saved.value))
     }
 
-    fn write_copy(&self, _: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
-        saved::write(&self.room, bytes)
+    fn write_copy(&self, ctx: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
+        ctx.with_saved_requests(|requests| saved::write(&self.room, requests, bytes))
     }
 
     fn saving(&self) -> SaveConfig {
         R::SAVING
     }
 
-    async fn restore(&mut self, ctx: &mut RoomContext, state: Value) -> Result<(), RoomError> {
+    async fn restore(&mut self, ctx: &mut RoomContext, mut state: Value) -> Result<(), RoomError> {
+        let requests = saved::take_requests(&mut state);
         self.room = saved::restored(state)?;
+        if let Some(requests) = requests {
+            ctx.restore_requests(requests)?;
+        }
         self.room.on_restore(ctx)
     }
 
     fn shows_state(&self) -> bool {
+        true
+    }
+
+    fn takes_requests(&self) -> bool {
         true
     }
 
@@ -138,9 +160,22 @@ impl<R: Room> RoomHooks for Hosted<R> {
     }
 
     fn on_work_done(&mut self, ctx: &mut RoomContext, outcome: Box<dyn Any + Send>) -> Result<(), RoomError> {
+        let outcome = match outcome.downcast::<RestoredAnswer>() {
+            Ok(restored) => {
+                let RestoredAnswer(request, answer) = *restored;
+                if let Err(error) = &answer {
+                    log_limited!(warn, room = %ctx.id(), %error, "a request of a restored room has failed");
+                }
+                self.room.on_restored_answer(ctx, request, answer);
+                return Ok(());
+            }
+            Err(outcome) => outcome,
+        };
         let Ok(then) = outcome.downcast::<Then<R>>() else {
             let room = std::any::type_name::<R>();
-            return Err(RoomError::Game(format!("`wait_for` was called with a closure for another room than {room}")));
+            return Err(RoomError::Game(format!(
+                "`wait_for` or `request` was called with a closure for another room than {room}"
+            )));
         };
         then(&mut self.room, ctx);
         Ok(())

@@ -16,7 +16,20 @@ use serde::{
 };
 use serde_json::{Error, Value};
 
-use crate::{protocol::lenient, room::RoomError};
+use crate::{
+    protocol::lenient,
+    room::{RoomError, RoomRequest},
+};
+
+impl RoomRequest {
+    /// Reads it like a player's input: as an enum whose variants are the types of requests.
+    ///
+    /// # Errors
+    /// [`RoomError::Malformed`] names the unknown type or the wrong field.
+    pub fn read<T: DeserializeOwned>(&self) -> Result<T, RoomError> {
+        read(self.request_type(), self.data().clone())
+    }
+}
 
 /// Reads a message. The error says what is wrong with it, for whoever has sent it.
 pub(super) fn read<T: DeserializeOwned>(message_type: &str, mut data: Value) -> Result<T, RoomError> {

@@ -54,6 +54,7 @@ mod seen;
 mod test_cluster;
 mod test_game;
 mod test_player;
+mod test_requests;
 mod test_room;
 mod warnings;
 

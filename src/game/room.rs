@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::{
     model::PlayerId,
-    room::{Player, RoomConfig, RoomContext, RoomError, SaveConfig},
+    room::{Player, RequestError, RoomConfig, RoomContext, RoomError, RoomRequest, SaveConfig},
 };
 
 /// A game's room, which is its own state. Every hook has a default.
@@ -59,6 +59,26 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     /// A player says something. An error is answered to it, as `$error {message}`.
     fn on_input(&mut self, ctx: &mut RoomContext, player: &Player, input: Self::Input) -> Result<(), RoomError> {
         Ok(())
+    }
+
+    /// A player makes a [request](crate::guide::requests), and gets the answer or the error's text. It is called once, however
+    /// often the client repeats the request. Default: [`on_input`](Self::on_input), and the answer is null.
+    fn on_request(&mut self, ctx: &mut RoomContext, player: &Player, input: Self::Input) -> Result<Value, RoomError> {
+        self.on_input(ctx, player, input).map(|()| Value::Null)
+    }
+
+    /// The same for a request of another room or a program; players cannot reach this hook. [`RoomRequest::read`] gives it a
+    /// type. Default: it is refused.
+    fn on_remote_request(&mut self, ctx: &mut RoomContext, request: RoomRequest) -> Result<Value, RoomError> {
+        Err(format!("room {} takes no requests of rooms or programs: it has no `on_remote_request`", ctx.id()).into())
+    }
+
+    /// The outcome of a [`RoomContext::request`] whose closure is gone, because the room was restored in the meantime.
+    /// Default: an error goes to [`on_error`](Self::on_error).
+    fn on_restored_answer(&mut self, ctx: &mut RoomContext, request: RoomRequest, answer: Result<Value, RequestError>) {
+        if let Err(error) = answer {
+            self.on_error(ctx, &error.into());
+        }
     }
 
     /// Called `tick_rate` times a second; `dt` is the time since the last call, in seconds. Ticks that could not run in time

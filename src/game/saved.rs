@@ -6,19 +6,22 @@ use serde_json::Value;
 use super::Room;
 use crate::{
     registry::Rejection,
-    room::{RoomConfig, RoomError, write_json},
+    room::{RoomConfig, RoomError, requests::Requests, write_json},
     state::Tape,
 };
 
 /// What a snapshot has of a room.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Saved<S> {
+struct Saved<'a, S> {
     /// The version of the program that has written it.
     state_version: u32,
     /// The oldest version that can read it.
     readable_by: u32,
     state: S,
+    /// Releases without requests ignore the field. It is read by [`take_requests`].
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    requests: Option<&'a Requests>,
 }
 
 /// A state that can be restored.
@@ -34,7 +37,12 @@ pub(super) struct Restorable {
 /// # Errors
 /// If the state could not be read again: the room would be lost with its server, or stand still at the next release.
 pub(super) fn saved<R: Room>(room: &R) -> Result<Restorable, RoomError> {
-    let mut value = serde_json::to_value(versioned(room)).map_err(|error| unwritable(room, &error))?;
+    with_requests(room, None)
+}
+
+/// The same with the room's requests.
+pub(super) fn with_requests<R: Room>(room: &R, requests: Option<&Requests>) -> Result<Restorable, RoomError> {
+    let mut value = serde_json::to_value(versioned(room, requests)).map_err(|error| unwritable(room, &error))?;
     let state = &mut value["state"];
     let non_finite = non_finite(room);
     // They are null now, which an `Option` or the game's own deserializer may accept.
@@ -54,19 +62,19 @@ pub(super) fn saved<R: Room>(room: &R) -> Result<Restorable, RoomError> {
 }
 
 /// Appends the JSON text of the saved state. It is much quicker than [`saved`], since it does not read the state again.
-pub(super) fn write<R: Room>(room: &R, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
+pub(super) fn write<R: Room>(room: &R, requests: Option<&Requests>, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
     let start = bytes.len();
-    let has_null = write_json(&versioned(room), bytes)?;
+    let has_null = write_json(&versioned(room, requests), bytes)?;
     if has_null && !non_finite(room).is_empty() {
         bytes.truncate(start);
-        write_json(&saved(room)?.value, bytes)?;
+        write_json(&with_requests(room, requests)?.value, bytes)?;
     }
     Ok(())
 }
 
-fn versioned<R: Room>(room: &R) -> Saved<&R> {
+fn versioned<'a, R: Room>(room: &'a R, requests: Option<&'a Requests>) -> Saved<'a, &'a R> {
     let RoomConfig { state_version, readable_by, .. } = R::CONFIG;
-    Saved { state_version, readable_by: readable_by.unwrap_or(state_version), state: room }
+    Saved { state_version, readable_by: readable_by.unwrap_or(state_version), state: room, requests }
 }
 
 /// The numbers that JSON cannot hold, with their JSON pointers.
@@ -90,9 +98,13 @@ fn invalid(problem: String) -> RoomError {
     RoomError::Save(Rejection::Invalid(problem).into())
 }
 
+pub(super) fn take_requests(saved: &mut Value) -> Option<Value> {
+    saved.as_object_mut()?.remove("requests")
+}
+
 /// The room of a saved state.
 pub(super) fn restored<R: Room>(saved: Value) -> Result<R, RoomError> {
-    let Saved { state_version, readable_by, mut state } = serde_json::from_value::<Saved<Value>>(saved)?;
+    let Saved { state_version, readable_by, mut state, .. } = serde_json::from_value::<Saved<Value>>(saved)?;
     let own = R::CONFIG.state_version;
     if own < readable_by {
         let problem = format!(
@@ -162,7 +174,7 @@ mod tests {
         // The shortest text of the second one gives another number if it is read as an `f64` first.
         for best in [0.1, 7.038_531e-26, f32::INFINITY, f32::NAN] {
             let (race, mut copy) = (Race { best, leader: None, laps: vec![9.5] }, Vec::new());
-            write(&race, &mut copy).unwrap();
+            write(&race, None, &mut copy).unwrap();
             assert_eq!(serde_json::from_slice::<Value>(&copy).unwrap(), saved(&race).unwrap().value);
         }
     }

@@ -12,7 +12,7 @@ use std::{
 use futures_util::{FutureExt, task::noop_waker};
 use serde_json::Value;
 
-use super::{Room, hosted::Hosted, saved, seen::Seen, warnings::Warnings};
+use super::{Room, hosted::Hosted, saved, seen::Seen, test_requests::TestRequests, warnings::Warnings};
 use crate::{
     clock::Clock,
     model::{Metadata, PlayerId},
@@ -65,7 +65,8 @@ pub struct TestRoom<R: Room> {
     stage: Stage,
     clock: Clock,
     shared: Arc<SharedValues>,
-    players: BTreeMap<PlayerId, Seen>,
+    pub(super) players: BTreeMap<PlayerId, Seen>,
+    pub(super) requests: TestRequests,
     work: Vec<HookWork>,
     since_tick: Duration,
     ended: Option<String>,
@@ -110,6 +111,7 @@ impl<R: Room> TestRoom<R> {
             clock,
             shared,
             players: BTreeMap::new(),
+            requests: TestRequests::default(),
             work: Vec::new(),
             since_tick: Duration::ZERO,
             ended: None,
@@ -204,10 +206,12 @@ impl<R: Room> TestRoom<R> {
                 self.since_tick = Duration::ZERO;
                 self.hosted.room.on_tick(&mut self.stage.context, period.as_secs_f32());
                 self.settle();
+                self.time_out_requests();
             }
             self.since_tick += left;
         }
         self.clock.advance(left);
+        self.time_out_requests();
         self.settle_and_check();
     }
 
@@ -216,11 +220,13 @@ impl<R: Room> TestRoom<R> {
     /// # Panics
     /// If the state cannot be saved or restored.
     pub fn restart(&mut self) {
-        let saved =
-            saved::saved(&self.hosted.room).unwrap_or_else(|error| panic!("the state cannot be saved: {error}"));
+        let saved = self.context().with_saved_requests(|requests| saved::with_requests(&self.hosted.room, requests));
+        let saved = saved.unwrap_or_else(|error| panic!("the state cannot be saved: {error}"));
         let mut next = Self::bare(Arc::clone(&self.shared), self.clock.clone());
         self.warnings.check_saving(&self.hosted.room);
         next.warnings = std::mem::take(&mut self.warnings);
+        self.collect_responses();
+        next.requests = self.requests.restarted();
         next.stage.context.set_metadata(self.stage.context.metadata());
         if self.stage.context.is_locked() {
             next.stage.context.lock();
@@ -242,6 +248,7 @@ impl<R: Room> TestRoom<R> {
 
     /// The messages that a player got since the last call, by type and content, without the room's state.
     pub fn heard(&mut self, player: &PlayerId) -> Vec<(String, Value)> {
+        self.collect_responses();
         let Some(seen) = self.players.get_mut(player) else { return Vec::new() };
         seen.read();
         std::mem::take(&mut seen.heard)
@@ -287,7 +294,7 @@ impl<R: Room> TestRoom<R> {
         part(seen)
     }
 
-    fn player(&self, id: &PlayerId) -> Player {
+    pub(super) fn player(&self, id: &PlayerId) -> Player {
         match self.stage.context.player(id) {
             Some(player) => player,
             None => panic!("{id} is not in the room"),
@@ -295,7 +302,7 @@ impl<R: Room> TestRoom<R> {
     }
 
     /// Calls a hook, then does what it has asked for.
-    fn call<T>(&mut self, hook: impl FnOnce(&mut Hosted<R>, &mut RoomContext) -> T) -> T {
+    pub(super) fn call<T>(&mut self, hook: impl FnOnce(&mut Hosted<R>, &mut RoomContext) -> T) -> T {
         assert_eq!(self.ended, None, "the room has ended");
         let outcome = hook(&mut self.hosted, &mut self.stage.context);
         self.settle_and_check();
@@ -303,7 +310,7 @@ impl<R: Room> TestRoom<R> {
     }
 
     /// The same for hooks that give no errors of the game.
-    fn report(&mut self, hook: impl FnOnce(&mut Hosted<R>, &mut RoomContext) -> Result<(), RoomError>) {
+    pub(super) fn report(&mut self, hook: impl FnOnce(&mut Hosted<R>, &mut RoomContext) -> Result<(), RoomError>) {
         let outcome = self.call(hook);
         assert!(outcome.is_ok(), "a hook has failed: {outcome:?}");
     }
@@ -322,6 +329,7 @@ impl<R: Room> TestRoom<R> {
         if self.ended.is_some() {
             return;
         }
+        self.stage.context.answers_queued();
         while let Some(effect) = self.stage.effect() {
             match effect {
                 Effect::Remove { player_id, reason } => {
@@ -338,6 +346,7 @@ impl<R: Room> TestRoom<R> {
                     assert!(restored.is_ok(), "the state cannot be saved and restored: {restored:?}");
                 }
                 Effect::Work(work) => self.work.push(work),
+                Effect::Request(_) | Effect::Answer(_) => self.requests.add(effect, self.clock.boot()),
                 Effect::Report(problem, error) => {
                     self.warnings.add(error.to_string());
                     if problem != Problem::UnsafeInteger {
@@ -373,6 +382,9 @@ impl<R: Room> TestRoom<R> {
         }
         let ended = now(self.hosted.on_dispose(&mut self.stage.context));
         assert!(ended.is_ok(), "on_dispose has failed: {ended:?}");
+        while let Some(effect) = self.stage.effect() {
+            self.requests.add(effect, self.clock.boot());
+        }
         self.ended = Some(reason);
     }
 

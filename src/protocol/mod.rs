@@ -17,6 +17,7 @@ mod limits;
 mod packet;
 mod readable;
 mod reason;
+mod request;
 mod shown_state;
 
 #[cfg(feature = "gateway")]
@@ -41,6 +42,8 @@ pub(crate) use readable::is_reserved;
 pub use reason::RefusalReason;
 #[cfg(any(feature = "gateway", feature = "client"))]
 pub(crate) use reason::WANTS_REASONS;
+pub use request::RequestError;
+pub(crate) use request::{RequestMessage, read_answer, read_response};
 pub(crate) use shown_state::{ShownState, StateUpdate};
 
 /// The largest message in bytes, either way, unless configured otherwise.
@@ -86,6 +89,10 @@ pub mod message {
     /// Type of the room message to a player that was removed from its room without having asked for it:
     /// `{roomId, reason, canReconnect}`.
     pub const LEFT: &str = "$left";
+    /// Type of a player's room message that the room answers: `{client, id, oldest, type, data}`.
+    pub(crate) const REQUEST: &str = "$request";
+    /// Type of the room message with that answer: `{client, id, data}` or `{client, id, error: {code, message}}`.
+    pub(crate) const RESPONSE: &str = "$response";
     /// Type of the room message that tells a player what was wrong with its own message: `{message}`.
     pub const ERROR: &str = "$error";
 }

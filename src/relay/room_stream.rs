@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     model::ServerId,
-    protocol::message::{LEFT, ROOM_MESSAGE, UNCERTAIN},
+    protocol::message::{LEFT, REQUEST, ROOM_MESSAGE, UNCERTAIN},
     quic::Peer,
     room::{Connection, JoinError, JoinOutcome, Outgoing, SeatEnd},
 };
@@ -144,7 +144,9 @@ impl RoomStream {
             std::mem::take(&mut state.players)
         };
         for relayed in players.values() {
-            let uncertain = relayed.backlog.lock().lost();
+            let mut uncertain = relayed.backlog.lock().lost();
+            // The client sends these again.
+            uncertain.retain(|(text, _)| !text.starts_with(format!(r#"{{"type":"{REQUEST}""#).as_bytes()));
             if !uncertain.is_empty() {
                 relayed.connection.send(uncertain_message(&uncertain));
             }

@@ -3,6 +3,7 @@
 use std::{any::Any, sync::Arc};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -12,6 +13,7 @@ use super::{
     core::RoomCore,
     effect::{Effect, Effects, HookWork, MessageToRoom, Problem},
     message::{binary_message, check_relayable, game_message, short_name},
+    requests::{Requests, check_message_type},
     saves::Saves,
     single,
 };
@@ -37,11 +39,12 @@ pub struct RoomContext {
     pub(super) core: Arc<RoomCore>,
     pub(super) adapter: Arc<dyn DistributedAdapter>,
     pub(super) saves: Saves,
+    pub(super) requests: Mutex<Option<Box<Requests>>>,
 }
 
 impl RoomContext {
     pub(super) fn new(core: Arc<RoomCore>, adapter: Arc<dyn DistributedAdapter>) -> Self {
-        Self { saves: Saves::new(core.saved_version()), core, adapter }
+        Self { saves: Saves::new(core.saved_version()), core, adapter, requests: Mutex::default() }
     }
 
     /// The room's id.
@@ -185,7 +188,7 @@ impl RoomContext {
     pub fn send_to_room(&self, room_id: &RoomId, message_type: &str, data: &(impl Serialize + ?Sized)) {
         let (adapter, room_id, message_type) = (Arc::clone(&self.adapter), room_id.clone(), message_type.to_owned());
         let (effects, attempt) = (self.effects().clone(), self.core.outbox.join_attempt());
-        let data = match remote_data(data) {
+        let data = match check_message_type(&message_type).and_then(|()| remote_data(data)) {
             Ok(data) => data,
             Err(error) => return report_unsent(&effects, &room_id, &message_type, &error),
         };

@@ -6,7 +6,10 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedSender;
 
-use super::RoomError;
+use super::{
+    RoomError,
+    requests::{OpenRequest, RemoteAnswer},
+};
 use crate::model::{PlayerId, RoomId, RoomUpdate};
 
 /// The most problems that a room remembers: players may choose the types of messages.
@@ -29,6 +32,10 @@ pub(crate) enum Effect {
     Work(HookWork),
     /// A message goes to another room, even if this one has ended.
     SendToRoom(MessageToRoom),
+    /// A request goes to another room, even if this one has ended.
+    Request(Box<OpenRequest>),
+    /// An answer goes to another room or a program.
+    Answer(RemoteAnswer),
     /// The room's author is told of a problem.
     Report(Problem, RoomError),
     /// The backend has lost the last snapshot.
@@ -47,6 +54,8 @@ pub(crate) enum Problem {
     RemoteQueue,
     /// Too many messages wait for this room.
     Mailbox,
+    /// Too many rooms and programs have made requests.
+    RequestSenders,
     /// Too many messages wait for a player's return.
     ReturnQueue,
     Metadata,

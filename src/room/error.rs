@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{adapter::AdapterError, model::RoomId, registry::Rejection};
+use crate::{adapter::AdapterError, model::RoomId, protocol::RequestError, registry::Rejection};
 
 /// An error of a room: what its hooks return, and what [`on_error`](super::RoomHooks::on_error) gets.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -40,6 +40,9 @@ pub enum RoomError {
     /// The room has ended.
     #[error("the room has ended")]
     Ended,
+    /// A request to another room has failed.
+    #[error(transparent)]
+    Request(#[from] RequestError),
 }
 
 impl RoomError {

@@ -116,6 +116,12 @@ pub trait RoomHooks: Send + 'static {
         false
     }
 
+    /// Whether the room handles `$request` messages, for [`game::Room`](crate::game::Room).
+    #[doc(hidden)]
+    fn takes_requests(&self) -> bool {
+        false
+    }
+
     /// Sends players what has changed since the last call; `anew`: everything.
     #[doc(hidden)]
     fn show_state(&mut self, ctx: &mut RoomContext, anew: bool) -> Result<(), RoomError> {

@@ -85,7 +85,7 @@ pub(crate) fn patch_message(message_type: &str, patch: &Patch) -> Outgoing {
     }
 }
 
-fn written_message(message_type: &str, data: &str, fields: &str) -> Outgoing {
+pub(super) fn written_message(message_type: &str, data: &str, fields: &str) -> Outgoing {
     // Formatted as text, because building a `Value` would copy the data.
     let message_type = Value::from(message_type);
     Outgoing::Text(Arc::from(format!(r#"[3,"{ROOM_MESSAGE}",{{"type":{message_type},"data":{data}{fields}}}]"#)))

@@ -8,6 +8,7 @@
 //! | when a room is saved, and what waits for it | `saves`, `actor::saving`, `outbox` |
 //! | joins, redirects, restarts | `entry_request`, `manager` |
 //! | a player's time in a room, and what is sent again after a move | `session`, `player_message` |
+//! | messages that are answered | `requests` |
 //! | moves to another server | `migration` |
 //! | rooms that exist once in the cluster | `single`, `manager::single_rooms` |
 //! | the built-in room | `relay` |
@@ -38,6 +39,7 @@ mod player_message;
 mod relay;
 mod releases;
 mod request;
+pub(crate) mod requests;
 mod restarts;
 mod sampling;
 mod save_config;
@@ -57,7 +59,7 @@ mod token;
 mod turns;
 mod unsafe_integers;
 
-pub use crate::protocol::message::LEFT as LEFT_MESSAGE;
+pub use crate::protocol::{RequestError, message::LEFT as LEFT_MESSAGE};
 pub(crate) use budget::RoomBudget;
 pub use config::{
     FLUSH_INTERVAL_LIMIT, InvalidRoomType, MAX_PLAYERS_LIMIT, RECONNECT_GRACE_LIMIT, RoomConfig, TICK_RATE_LIMIT,
@@ -86,6 +88,7 @@ pub use player::Player;
 pub(crate) use player_message::PlayerMessage;
 pub use relay::RelayRoom;
 pub use request::{GroupRequest, GroupSeats, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder};
+pub use requests::{Reply, RoomRequest};
 #[cfg(feature = "gateway")]
 pub(crate) use sampling::Sampling;
 pub use save_config::SaveConfig;

@@ -23,6 +23,7 @@ mod partition;
 mod recovery;
 mod regions;
 mod relay;
+mod requests;
 mod restart;
 mod rollbacks;
 mod rolling;

@@ -23,9 +23,13 @@ mod probe;
 mod redirects;
 mod refusals;
 mod relay;
+mod requests;
 mod restarts;
 mod sandbox;
 mod sessions;
+#[path = "../support/shop.rs"]
+#[expect(dead_code, unreachable_pub, reason = "other test binaries use the rest")]
+mod shop;
 mod snapshots;
 mod standby;
 mod support;

@@ -19,6 +19,7 @@ pub mod ports;
 pub mod process;
 #[cfg(feature = "redis")]
 pub mod redis;
+pub mod shop;
 pub mod signals;
 pub mod standby;
 pub mod wait;

@@ -37,6 +37,10 @@ impl Session {
             Incoming::Packet(Packet::Message { name, data }) if name == message::ROOM_MESSAGE => {
                 let update = StateUpdate::of(&data);
                 match serde_json::from_value(data) {
+                    Ok(RoomMessage { message_type, data }) if message_type == message::RESPONSE => {
+                        self.has_unsaved = true;
+                        self.room_requests.receive(data);
+                    }
                     Ok(RoomMessage { message_type, data }) => {
                         self.has_unsaved |= message_type != message::LEFT;
                         // Word of a room that the player has left meanwhile says nothing about the present one.
@@ -75,7 +79,12 @@ impl Session {
                 self.addresses.learn(data["addresses"].as_array().into_iter().flatten().filter_map(Value::as_str));
             }
             message::SAVED => self.has_unsaved = false,
-            message::RESTORED if self.has_unsaved => self.events.push(Event::RolledBack),
+            message::RESTORED => {
+                self.room_requests.repeat_now();
+                if self.has_unsaved {
+                    self.events.push(Event::RolledBack);
+                }
+            }
             _ => {}
         }
     }

@@ -1,6 +1,7 @@
 //! The task of one client: it owns the socket, performs what a [`Journey`] decides, and reports events.
 
 mod incoming;
+mod room_requests;
 
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 
@@ -9,6 +10,9 @@ use tokio::{
     sync::{mpsc, oneshot},
     time::{Instant, sleep_until, timeout},
 };
+
+pub(crate) use room_requests::RoomRequest;
+use room_requests::RoomRequests;
 
 use super::{
     ClientConfig, ClientError, Event, Joined, address,
@@ -33,6 +37,7 @@ pub(crate) enum Request {
     Join { input: Box<JoinRoomInput>, reply: Reply<Joined> },
     Call { name: &'static str, input: Value, reply: Reply<Value> },
     Send { text: String, reply: Reply<()> },
+    Room(RoomRequest),
     Addresses { reply: Reply<Vec<String>> },
 }
 
@@ -75,6 +80,7 @@ pub(crate) struct Session {
     credentials: Option<Value>,
     open_calls: BTreeMap<u64, OpenCall>,
     next_id: u64,
+    room_requests: RoomRequests,
     requests: mpsc::Receiver<Request>,
     events: EventQueue,
 }
@@ -103,6 +109,7 @@ impl Session {
             credentials: None,
             open_calls: BTreeMap::new(),
             next_id: 1,
+            room_requests: RoomRequests::new(),
             requests,
             events: EventQueue::new(events),
         })
@@ -128,6 +135,7 @@ impl Session {
     /// Runs until the client is dropped, or the connection cannot be restored.
     pub(crate) async fn work(mut self) {
         let reason = loop {
+            self.send_room_requests().await;
             let Some(socket) = self.socket.as_mut() else {
                 match self.recover().await {
                     Ok(()) => continue,
@@ -146,11 +154,13 @@ impl Session {
                     Err(problem) => if let Err(reason) = self.on_read_failure(&problem) { break reason },
                 },
                 () = self.events.flush(), if !is_clear => {}
+                () = self.room_requests.due() => {}
             }
         };
         self.requests.close();
         while self.requests.try_recv().is_ok() {}
         self.disconnect("closed");
+        self.room_requests.fail_all(&reason);
         self.events.push(Event::Closed { reason });
         self.events.flush().await;
     }
@@ -165,6 +175,7 @@ impl Session {
                 let _ = reply.send(joined);
             }
             Request::Call { name, input, reply } => self.call(name, input, reply).await,
+            Request::Room(request) => self.room_requests.add(request),
             Request::Addresses { reply } => {
                 let _ = reply.send(Ok(self.addresses.used().to_vec()));
             }
@@ -266,6 +277,7 @@ impl Session {
                     self.seat_token = Some(session_token.clone());
                     self.shown = ShownState::default();
                     self.room_id = room_id.to_string();
+                    self.room_requests.repeat_now();
                     return Ok(Some(Joined { room_id, player_id, session_token }));
                 }
                 Step::Arrived(_) => return Ok(None),

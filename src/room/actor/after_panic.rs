@@ -71,7 +71,11 @@ impl RoomActor {
     async fn is_unused(&mut self) -> bool {
         let waits =
             self.keep_empty.for_first_player || self.keep_empty.until.is_some_and(|until| until > Instant::now());
-        if waits || !self.core().config.auto_dispose || self.core().player_count() > 0 {
+        if waits
+            || self.context.has_open_requests()
+            || !self.core().config.auto_dispose
+            || self.core().player_count() > 0
+        {
             return false;
         }
         matches!(is_vacant(&self.services, self.handle.core()).await, Ok(Vacancy::Free))

@@ -13,6 +13,7 @@ use crate::{
         Connection, ConnectionId, JoinError, JoinedRoom, Responder, RoomError,
         migration::Forwarded,
         player_message::PlayerMessage,
+        requests::{OpenRequest, Outcome},
         saves::{Reason, Unsaved},
         token::SessionToken,
     },
@@ -85,6 +86,8 @@ pub(super) enum Done {
     Vacant(AdapterResult<Vacancy>),
     /// What the work of a hook gave.
     Worked(Result<Box<dyn Any + Send>, RoomError>),
+    /// The outcome of one of the room's requests.
+    Answered(Box<OpenRequest>, Outcome),
 }
 
 /// The registry's answer to a player that reconnects.

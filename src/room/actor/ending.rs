@@ -8,7 +8,7 @@ use super::{
     RoomActor, RoomCommand,
     guard::{HookOf, guard_for},
     is_loss, leave_to_others,
-    saving::LAST_MAX,
+    saving::{Batch, LAST_MAX},
 };
 use crate::{
     adapter::AdapterError,
@@ -32,6 +32,10 @@ impl RoomActor {
         }
         if matches!(ended, Ended::Disposed(_)) {
             self.finish_saving().await;
+        }
+        if matches!(ended, Ended::Panicked(_)) && !self.transfer.is_restoring {
+            let answers = self.context.fail_requests_after_panic();
+            self.send_requests_and_answers(Vec::new(), answers);
         }
         let ended = match ended {
             Ended::Parked => self.park().await,
@@ -95,10 +99,13 @@ impl RoomActor {
 
     /// Sends what the room's last hooks had to say to other rooms. Nothing else that they have asked for matters any more.
     fn send_last_room_messages(&mut self) {
-        let mut messages = std::mem::take(&mut self.output.last_hook.room_messages);
+        let Batch { room_messages: mut messages, mut requests, mut answers, .. } =
+            std::mem::take(&mut self.output.last_hook);
         while let Ok(effect) = self.receivers.effects.try_recv() {
             match effect {
                 Effect::SendToRoom(message) => messages.push(message),
+                Effect::Request(open) => requests.push(*open),
+                Effect::Answer(answer) => answers.push(answer),
                 Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
                 Effect::Report(_, error) => {
                     log_limited!(warn, room = %self.core().room_id, %error, "a room's last hooks failed");
@@ -107,6 +114,7 @@ impl RoomActor {
             }
         }
         self.output.room_messages.send(messages, &self.handle.core().effects);
+        self.send_requests_and_answers(requests, answers);
     }
 
     /// Gives the messages that the room has not come to back to those who can send them elsewhere.

@@ -26,6 +26,7 @@ mod move_in;
 mod move_out;
 mod patches;
 mod record;
+mod requests;
 mod rollback;
 mod room_messages;
 mod saving;
@@ -33,6 +34,7 @@ mod spectators;
 mod timers;
 
 use std::{
+    any::Any,
     collections::{BTreeMap, BTreeSet},
     pin::{Pin, pin},
     sync::Arc,
@@ -57,14 +59,15 @@ use saving::Output;
 use timers::{Timer, Timers};
 
 use super::{
-    RoomContext, RoomHandle, RoomHooks,
+    RoomContext, RoomError, RoomHandle, RoomHooks,
     core::{Ended, RoomCore},
     error::is_loss,
+    requests::REMOTE_REQUEST,
     services::Services,
 };
 use crate::{
     model::{PlayerId, SeatId},
-    protocol::RoomMessage,
+    protocol::{RoomMessage, message::REQUEST},
     room::effect::{Effect, Problem},
     util::log_limit::log_limited,
 };
@@ -330,7 +333,10 @@ impl RoomActor {
                 self.patches.schedule.ticked();
                 self.check(outcome).await;
             }
-            Item::Timer(Timer::Snapshot) => self.perform(self.context.saves.interval_passed()).await,
+            Item::Timer(Timer::Snapshot) => {
+                self.context.expire_requests();
+                self.perform(self.context.saves.interval_passed()).await;
+            }
             Item::Timer(Timer::Copy) => self.copy().await,
             Item::Timer(Timer::Grace) => self.remove_expired().await,
             Item::Timer(Timer::Vacancy) => self.ask_vacancy(),
@@ -357,12 +363,17 @@ impl RoomActor {
             Done::Vacant(answer) => self.vacant(&answer),
             Done::Worked(outcome) => {
                 self.output.running_work -= 1;
-                let (room, context) = (&mut self.room, &mut self.context);
-                let name = HookOf(self.handle.room_type(), "on_work_done");
-                let done = outcome.and_then(|outcome| guard_call(name, || room.on_work_done(context, outcome))?);
-                self.check(done).await;
+                self.work_done(outcome).await;
             }
+            Done::Answered(open, outcome) => self.work_done(Ok(self.context.close_request(*open, outcome))).await,
         }
+    }
+
+    async fn work_done(&mut self, outcome: Result<Box<dyn Any + Send>, RoomError>) {
+        let (room, context) = (&mut self.room, &mut self.context);
+        let name = HookOf(self.handle.room_type(), "on_work_done");
+        let done = outcome.and_then(|outcome| guard_call(name, || room.on_work_done(context, outcome))?);
+        self.check(done).await;
     }
 
     async fn handle_command(&mut self, command: RoomCommand) {
@@ -386,6 +397,11 @@ impl RoomActor {
                 message.set_handled();
             }
             RoomCommand::Forwarded(item) => self.handle_forwarded(item).await,
+            RoomCommand::Remote { message_type, data, .. }
+                if message_type == REMOTE_REQUEST && !self.room.takes_requests() =>
+            {
+                self.context.reject_remote_request(data);
+            }
             RoomCommand::Remote { message_type, data, player_id } => {
                 let hook = self.room.on_remote_message(&mut self.context, &message_type, data, player_id.as_ref());
                 let outcome = guard(HookOf(self.handle.room_type(), "on_remote_message"), hook).await;
@@ -400,6 +416,9 @@ impl RoomActor {
 
     async fn deliver(&mut self, player_id: &PlayerId, message_type: &str, data: serde_json::Value) {
         let Some(player) = self.core().player(player_id) else { return };
+        if message_type == REQUEST && !self.room.takes_requests() {
+            return RoomContext::reject_request(&player, &data);
+        }
         let hook = self.room.on_message(&mut self.context, &player, message_type, data);
         let outcome = guard(HookOf(self.handle.room_type(), "on_message"), hook).await;
         self.check(outcome).await;
@@ -429,6 +448,8 @@ impl RoomActor {
             Effect::Save => self.context.saves.request(),
             Effect::Work(work) => self.output.last_hook.work.push(work),
             Effect::SendToRoom(message) => self.output.last_hook.room_messages.push(message),
+            Effect::Request(open) => self.output.last_hook.requests.push(*open),
+            Effect::Answer(answer) => self.output.last_hook.answers.push(answer),
             Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
             Effect::Report(_, error) => self.check(Err(error)).await,
             Effect::SaveAgain => self.save_again().await,

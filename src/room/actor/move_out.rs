@@ -36,6 +36,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const FROZEN_FOR_WORK_MAX: Duration = Duration::from_millis(500);
 /// The same for the one attempt halfway to the deadline, for rooms whose hooks always have work under way.
 const FROZEN_AT_LAST_MAX: Duration = Duration::from_secs(2);
+/// How long it waits for the answers to its requests. It moves without them, and sends the requests again.
+const FROZEN_FOR_ANSWERS_MAX: Duration = Duration::from_millis(400);
 
 /// A request to move a room to another server.
 pub(crate) struct MoveOrder {
@@ -119,20 +121,24 @@ impl RoomActor {
 
     /// Waits for the calls to the registry that are under way, so that none of them comes after the offer.
     pub(super) async fn wait_until_idle(&mut self, deadline: Instant) -> Result<(), MigrationError> {
+        let answers_deadline = deadline.min(Instant::now() + FROZEN_FOR_ANSWERS_MAX);
         loop {
             if let Err(ended) = self.finish_hook().await {
                 self.ending = Some(ended);
                 return Err(MigrationError::NotHere(self.core().room_id.clone()));
             }
-            if self.is_idle() && self.absent.returning.is_empty() && self.record.update == RoomUpdate::default() {
+            let is_idle =
+                self.is_idle() && self.absent.returning.is_empty() && self.record.update == RoomUpdate::default();
+            if is_idle && (!self.context.has_open_requests() || answers_deadline <= Instant::now()) {
                 break;
             }
-            match timeout_at(deadline, self.work.next()).await {
+            match timeout_at(if is_idle { answers_deadline } else { deadline }, self.work.next()).await {
                 Ok(Some(done)) => {
                     self.core().outbox.cork();
                     self.handle_done(done).await;
                 }
                 Ok(None) => tokio::task::yield_now().await,
+                Err(_) if is_idle => break,
                 Err(_) => return Err(MigrationError::TimedOut(self.core().room_id.clone())),
             }
         }

@@ -74,7 +74,7 @@ impl RoomActor {
     /// Asks the registry whether every seat is free.
     pub(super) fn ask_vacancy(&mut self) {
         self.timers.vacancy = Some(Instant::now() + VACANCY_RETRY);
-        if self.record.is_busy || !self.absent.returning.is_empty() {
+        if self.record.is_busy || !self.absent.returning.is_empty() || self.context.has_open_requests() {
             return;
         }
         self.record.is_busy = true;
@@ -86,7 +86,7 @@ impl RoomActor {
     pub(super) fn vacant(&mut self, answer: &AdapterResult<Vacancy>) {
         self.record.is_busy = false;
         match answer {
-            Ok(Vacancy::Free) if self.core().player_count() == 0 => {
+            Ok(Vacancy::Free) if self.core().player_count() == 0 && !self.context.has_open_requests() => {
                 self.ending = Some(Ended::Disposed("the last player has left".to_owned()));
             }
             Ok(Vacancy::Taken) => {}

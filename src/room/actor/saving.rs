@@ -27,6 +27,7 @@ use crate::{
         Player, RoomContext, RoomError,
         core::{Ended, RoomCore},
         effect::{Effect, HookWork, MessageToRoom, Problem},
+        requests::{OpenRequest, RemoteAnswer},
         saves::{Awaited, Reason, Step, Unsaved},
     },
     util::log_limit::log_limited,
@@ -51,6 +52,8 @@ pub(super) struct Output {
 pub(super) struct Batch {
     pub(super) work: Vec<HookWork>,
     pub(super) room_messages: Vec<MessageToRoom>,
+    pub(super) requests: Vec<OpenRequest>,
+    pub(super) answers: Vec<RemoteAnswer>,
     pub(super) update: RoomUpdate,
     /// Told when the batch's messages are out.
     settled: Vec<oneshot::Sender<()>>,
@@ -163,10 +166,13 @@ impl RoomActor {
     /// Lets the last hook's output out, or adds it to the last batch.
     pub(super) fn queue_output(&mut self) {
         self.context.saves.output_queued();
+        self.context.answers_queued();
         let newer = std::mem::take(&mut self.output.last_hook);
         let Some(last) = self.output.held.back_mut() else { return self.let_out(newer) };
         last.work.extend(newer.work);
         last.room_messages.extend(newer.room_messages);
+        last.requests.extend(newer.requests);
+        last.answers.extend(newer.answers);
         last.update = merged(std::mem::take(&mut last.update), newer.update);
     }
 
@@ -186,6 +192,7 @@ impl RoomActor {
         }
         self.record.change(batch.update);
         self.output.room_messages.send(batch.room_messages, &self.handle.core().effects);
+        self.send_requests_and_answers(batch.requests, batch.answers);
         for work in batch.work {
             self.output.running_work += 1;
             // It ends together with the room.
@@ -201,7 +208,9 @@ impl RoomActor {
         }
         self.core().outbox.drop_unsaved();
         self.core().players().iter().for_each(Player::forget_waiting);
-        for Batch { update, settled, .. } in std::mem::take(&mut self.output.held) {
+        self.context.forget_answers();
+        for Batch { update, settled, requests, .. } in std::mem::take(&mut self.output.held) {
+            self.drop_requests(requests);
             // The room goes on as it is now, and its record with it.
             self.let_out(Batch { update, settled, ..Batch::default() });
         }
@@ -213,7 +222,7 @@ impl RoomActor {
 impl RoomContext {
     /// Performs an awaited save. It needs no more than the context, since a hook may be the one who waits.
     pub(in crate::room) async fn save_state(&mut self, state: Option<Value>) -> Result<u64, RoomError> {
-        let Self { core, adapter, saves } = self;
+        let Self { core, adapter, saves, .. } = self;
         let save = async {
             let mut next = saves.save_now(snapshot(core, state)?)?;
             loop {

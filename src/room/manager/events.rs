@@ -15,7 +15,7 @@ use crate::{
         AdapterError, AdapterResult, CLAIM_REQUEST, CLAIMED, Consistency, EventItem, HEARTBEAT_REQUEST, own_events,
     },
     model::{DistributedEvent, EventKind, EventPayload, RoomId},
-    room::migration::FORWARDED,
+    room::{migration::FORWARDED, requests::ANSWER},
 };
 
 impl Inner {
@@ -101,6 +101,7 @@ impl Inner {
             // A remote registry asks only as many servers as it needs.
             (EventKind::ServerOffline, _) if self.adapter.remote_registry().is_none() => self.wake.notify_one(),
             (EventKind::Custom(kind), _) if kind == CLAIM_REQUEST => self.claim_now.notify_one(),
+            (EventKind::Custom(kind), _) if kind == ANSWER => self.services.courier.receive_answer(&event.payload),
             (EventKind::Custom(kind), _) if kind == CLAIMED => self.handovers.send_replace(()),
             (EventKind::Custom(kind), _) if kind == HEARTBEAT_REQUEST => self.heartbeat_now.notify_one(),
             #[cfg(feature = "gateway")]

@@ -38,6 +38,7 @@ mod refusal;
 #[cfg(feature = "gateway")]
 mod remote_leave;
 mod repeated_groups;
+mod requests;
 mod returns;
 mod routes;
 mod seats;
@@ -72,6 +73,7 @@ use super::{
     InvalidRoomType, JoinError, RoomConfig, RoomHandle, RoomHooks,
     lease_deadline::LeaseDeadline,
     releases::{ReleaseWriter, Releases},
+    requests::{Courier, check_message_type},
     restarts::Restarts,
     services::Services,
     sessions::Sessions,
@@ -164,6 +166,7 @@ impl DistributedRoomManager {
             lease: Arc::new(LeaseDeadline::new(options.clock.clone())),
             sessions: Arc::new(Sessions::default()),
             releases,
+            courier: Courier::new(Arc::clone(&adapter), options.server_id.clone(), options.clock.clone()),
             turns: Turns::new(options.snapshot_interval),
             restarts: Restarts::default(),
             tally: RoomTally::default(),
@@ -326,6 +329,7 @@ impl DistributedRoomManager {
         data: Value,
         player_id: Option<&PlayerId>,
     ) -> AdapterResult<()> {
+        check_message_type(message_type)?;
         single::send_to_room(self.inner.adapter.as_ref(), room_id, message_type, data, player_id).await
     }
 }

@@ -1,0 +1,33 @@
+//! Requests of the program to rooms.
+
+use std::time::Duration;
+
+use serde::{Serialize, de::DeserializeOwned};
+
+use super::{DistributedRoomManager, Phase};
+use crate::{
+    protocol::RequestError,
+    room::requests::{Request, read_outcome},
+};
+
+impl DistributedRoomManager {
+    /// Sends a [request](crate::guide::requests) to a room on any server, whose `on_remote_request` gets it once, and returns
+    /// the answer. `target` is a [`RoomId`](crate::model::RoomId) or the name of a single room. The request is repeated until
+    /// `timeout`, also while the room moves or fails over. A timeout of more than an hour counts as an hour.
+    ///
+    /// # Errors
+    /// [`RequestError`] says whether the room has handled the request. If the future is dropped, that is unknown.
+    pub async fn request<T: DeserializeOwned>(
+        &self,
+        target: impl AsRef<str>,
+        request_type: &str,
+        data: &(impl Serialize + ?Sized),
+        timeout: Duration,
+    ) -> Result<T, RequestError> {
+        if matches!(*self.inner.phase.borrow(), Phase::New | Phase::Stopped) {
+            return Err(RequestError::NotHandled("this server is not running: call `start` first".to_owned()));
+        }
+        let request = Request::new(target.as_ref(), request_type, data)?;
+        read_outcome(self.inner.services.courier.ask_for_program(request, timeout).await)
+    }
+}

@@ -1,0 +1,236 @@
+//! Carries the requests of this server's rooms and program to other rooms, and repeats them until they are answered.
+//!
+//! A request travels as a message to its room. The answer goes to the server that has asked, so it also reaches a program,
+//! or a room that has ended. Either may be lost.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::{
+    sync::{Semaphore, oneshot},
+    time::{Instant, sleep, sleep_until},
+};
+
+use super::{
+    Outcome, outcome_bytes,
+    outgoing::{Request, TIMEOUT_MAX},
+};
+use crate::{
+    adapter::{AdapterError, AdapterResult, DistributedAdapter},
+    clock::{Clock, millis},
+    model::{DistributedEvent, EventKind, EventPayload, RoomId, ServerId},
+    protocol::RequestError,
+    registry::Rejection,
+    room::single,
+};
+
+/// The type of the room message that carries a request. Games cannot send it themselves.
+pub(crate) const REMOTE_REQUEST: &str = "$remoteRequest";
+/// The kind of the event that carries an answer.
+pub(in crate::room) const ANSWER: &str = "roomraft:answer";
+
+/// The pause before a request is repeated. It doubles each time.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// Fits into an event of every backend, also if each byte is escaped.
+const ANSWER_BYTES_MAX: usize = 256 * 1024;
+/// The most unanswered requests of the program.
+const PROGRAM_REQUESTS_MAX: usize = 1_024;
+
+/// One sending of a request.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct RemoteRequest {
+    pub(crate) request: Request,
+    /// `None` for a program.
+    pub(crate) sender: Option<RoomId>,
+    pub(crate) address: ReturnAddress,
+    /// For how long it may be repeated.
+    pub(crate) remaining_ms: u64,
+}
+
+/// Who waits for an answer.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct ReturnAddress {
+    pub(crate) server: ServerId,
+    pub(crate) ticket: u64,
+}
+
+/// An answer to a room or program.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct RemoteAnswer {
+    pub(crate) address: ReturnAddress,
+    pub(crate) outcome: Outcome,
+}
+
+#[derive(Debug)]
+pub(crate) struct Courier {
+    adapter: Arc<dyn DistributedAdapter>,
+    server_id: ServerId,
+    clock: Clock,
+    /// By ticket.
+    waiting: Mutex<BTreeMap<u64, oneshot::Sender<Outcome>>>,
+    /// The program's clients that have no request now, with their last ids. Each makes one request at a time, so a room
+    /// keeps one answer for each, however many requests the program makes.
+    idle_clients: Mutex<Vec<(String, u64)>>,
+    program_requests: Semaphore,
+}
+
+/// What is known about the sendings of a request.
+#[derive(Default)]
+struct Progress {
+    /// How many may have reached the room.
+    sendings: u32,
+    last_error: Option<AdapterError>,
+}
+
+impl Courier {
+    pub(in crate::room) fn new(adapter: Arc<dyn DistributedAdapter>, server_id: ServerId, clock: Clock) -> Self {
+        let program_requests = Semaphore::new(PROGRAM_REQUESTS_MAX);
+        Self { adapter, server_id, clock, waiting: Mutex::default(), idle_clients: Mutex::default(), program_requests }
+    }
+
+    /// Makes a request of the program.
+    pub(in crate::room) async fn ask_for_program(&self, request: Request, timeout: Duration) -> Outcome {
+        let _permit = self.program_requests.try_acquire().map_err(|_| {
+            RequestError::NotHandled(format!("this server has {PROGRAM_REQUESTS_MAX} unanswered requests already"))
+        })?;
+        let (client, last_id) = self.idle_clients.lock().pop().unwrap_or_else(|| (new_client(), 0));
+        let id = last_id + 1;
+        let request = request.numbered(client.clone(), id, id);
+        let _release = OnDrop(Some(|| self.idle_clients.lock().push((client, id))));
+        self.ask(request, None, timeout, false).await
+    }
+
+    /// Sends a request until its outcome is known. `was_sent`: another server may have sent it before.
+    pub(in crate::room) async fn ask(
+        &self,
+        request: Request,
+        sender: Option<RoomId>,
+        timeout: Duration,
+        was_sent: bool,
+    ) -> Outcome {
+        let deadline = Instant::now() + timeout.min(TIMEOUT_MAX);
+        let (ticket, (answer, answered)) = (rand::random(), oneshot::channel());
+        self.waiting.lock().insert(ticket, answer);
+        let _release = OnDrop(Some(|| drop(self.waiting.lock().remove(&ticket))));
+        let address = ReturnAddress { server: self.server_id.clone(), ticket };
+        let mut message = RemoteRequest { request, sender, address, remaining_ms: 0 };
+        let mut progress = Progress { sendings: was_sent.into(), last_error: None };
+        let outcome = tokio::select! {
+            biased;
+            Ok(outcome) = answered => Some(outcome),
+            () = sleep_until(deadline) => None,
+            () = self.repeat(&mut message, deadline, &mut progress) => None,
+        };
+        match outcome {
+            // It says nothing about the other sendings.
+            Some(Err(RequestError::NotHandled(cause))) => Err(RequestError::unanswered(progress.sendings > 1, cause)),
+            Some(outcome) => outcome,
+            None => {
+                let silence = || format!("room {} did not answer within {timeout:?}", message.request.target);
+                let cause = progress.last_error.map_or_else(silence, |error| error.to_string());
+                Err(RequestError::unanswered(progress.sendings > 0, cause))
+            }
+        }
+    }
+
+    /// Sends an answer of one of this server's rooms, in the background.
+    pub(in crate::room) fn send_answer(&self, mut answer: RemoteAnswer) {
+        let bytes = outcome_bytes(&answer.outcome);
+        if bytes > ANSWER_BYTES_MAX {
+            let problem = format!("it has {bytes} bytes, at most {ANSWER_BYTES_MAX} are allowed");
+            answer.outcome = Err(RequestError::BadAnswer(problem));
+        }
+        if answer.address.server == self.server_id {
+            return self.resolve(answer);
+        }
+        let event = DistributedEvent {
+            kind: EventKind::from_name(ANSWER),
+            server_id: Some(self.server_id.clone()),
+            room_id: None,
+            payload: EventPayload::Json(json!(answer)),
+            timestamp: self.clock.wall_ms(),
+            revision: None,
+        };
+        let adapter = Arc::clone(&self.adapter);
+        tokio::spawn(async move {
+            if let Err(error) = adapter.send_to_server(&answer.address.server, event).await {
+                tracing::debug!(%error, "an answer was not sent: it is left to the request's repetition");
+            }
+        });
+    }
+
+    /// Handles an event of the kind [`ANSWER`].
+    pub(in crate::room) fn receive_answer(&self, payload: &EventPayload) {
+        if let EventPayload::Json(answer) = payload
+            && let Ok(answer) = RemoteAnswer::deserialize(answer)
+        {
+            self.resolve(answer);
+        }
+    }
+
+    fn resolve(&self, answer: RemoteAnswer) {
+        if let Some(waiting) = self.waiting.lock().remove(&answer.address.ticket) {
+            // The caller may just have given up.
+            let _ = waiting.send(answer.outcome);
+        }
+    }
+
+    /// Returns only when another sending would be useless.
+    async fn repeat(&self, message: &mut RemoteRequest, deadline: Instant, progress: &mut Progress) {
+        let mut pause = PAUSE_MIN;
+        // After the deadline the room may have forgotten the id.
+        while Instant::now() < deadline {
+            message.remaining_ms = millis(deadline.saturating_duration_since(Instant::now()));
+            let data: Value = json!(message);
+            progress.sendings += 1;
+            let sent = single::send_to_room(&*self.adapter, &message.request.target, REMOTE_REQUEST, data, None).await;
+            progress.last_error = sent.err();
+            match &progress.last_error {
+                None | Some(AdapterError::Timeout(_)) => {}
+                Some(error) => {
+                    progress.sendings -= 1;
+                    if is_final(error) {
+                        return;
+                    }
+                }
+            }
+            sleep(pause).await;
+            pause = (pause * 2).min(PAUSE_MAX);
+        }
+    }
+}
+
+/// Refuses the type of requests for a message: a game may pass on types that players have chosen.
+pub(in crate::room) fn check_message_type(message_type: &str) -> AdapterResult<()> {
+    if message_type == REMOTE_REQUEST {
+        return Err(Rejection::Invalid(format!("the message type {REMOTE_REQUEST} is reserved for requests")).into());
+    }
+    Ok(())
+}
+
+/// A name under which requests are numbered.
+pub(super) fn new_client() -> String {
+    format!("{:016x}", rand::random::<u64>())
+}
+
+fn is_final(error: &AdapterError) -> bool {
+    matches!(
+        error,
+        AdapterError::TooLarge { .. } | AdapterError::Rejected(Rejection::RoomUnknown(_) | Rejection::Invalid(_))
+    )
+}
+
+/// Cleans up also when the caller drops the future.
+struct OnDrop<F: FnOnce()>(Option<F>);
+
+impl<F: FnOnce()> Drop for OnDrop<F> {
+    fn drop(&mut self) {
+        if let Some(clean_up) = self.0.take() {
+            clean_up();
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! From a request that arrives in a room to its answer.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{
+    Outcome, RemoteAnswer, RemoteRequest, ReturnAddress, RoomRequest,
+    ledger::{Admission, Arrival, REMOTE_SENDERS_MAX, RequestKey, Sender},
+    outgoing::TIMEOUT_MAX,
+};
+use crate::{
+    model::PlayerId,
+    protocol::{
+        RequestError, RequestMessage, lenient,
+        message::{ERROR, RESPONSE},
+    },
+    room::{Effect, Outgoing, Player, Problem, RoomContext, RoomError, message::written_message, unsafe_integers},
+    util::log_limit::log_limited,
+};
+
+const CLIENT_BYTES_MAX: usize = 32;
+/// How long an id is kept beyond its request's timeout: for delays on the way, and for the clocks of the sender's servers.
+const KEEP_MARGIN: Duration = Duration::from_secs(30);
+const NO_GAME_ROOM: &str = "this room takes no requests: only a `game::Room` does";
+
+/// A request that is [answered later](RoomContext::answer_later). Keep it in the room's state to answer after a restore.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[must_use = "the request times out unless this is passed to `ctx.answer`"]
+pub struct Reply(Option<RequestKey>);
+
+/// The requests that the running hook deals with.
+#[derive(Debug, Default)]
+pub(super) struct CurrentHook {
+    /// The one that the hook's result answers.
+    request: Option<RequestKey>,
+    is_deferred: bool,
+    /// Their answers have not left yet.
+    answered: Vec<(RequestKey, Option<ReturnAddress>)>,
+}
+
+impl RoomContext {
+    /// In `on_request` or `on_remote_request`: leaves the request open until [`answer`](Self::answer) is called, for example
+    /// after [`wait_for`](Self::wait_for) or [`request`](Self::request). An `Ok` of the hook is ignored; an error still
+    /// refuses the request. Anywhere else it returns a reply that answers nobody.
+    pub fn answer_later(&self) -> Reply {
+        self.with_requests(|requests| {
+            requests.hook.is_deferred = true;
+            Reply(requests.hook.request.clone())
+        })
+    }
+
+    /// Answers or refuses a request that was [left open](Self::answer_later). Only the first answer counts.
+    pub fn answer(&self, reply: Reply, answer: Result<Value, RoomError>) {
+        let Reply(Some(key)) = reply else { return };
+        let outcome = self.outcome(&key, answer);
+        let address = self.with_requests(|requests| {
+            let address = requests.handled.answer(&key, &outcome)?;
+            requests.hook.answered.push((key.clone(), address.clone()));
+            Some(address)
+        });
+        if let Some(address) = address {
+            self.respond(&key, address, outcome);
+        }
+    }
+
+    /// Handles the content of a player's `$request`. `hook` gets its type and data, unless it is a repetition.
+    pub(crate) fn handle_request(
+        &mut self,
+        player: &Player,
+        mut message: Value,
+        hook: impl FnOnce(&mut Self, &str, Value) -> Result<Value, RoomError>,
+    ) {
+        let data = message.get_mut("data").map(Value::take).unwrap_or_default();
+        let RequestMessage { client, id, oldest, request_type, .. } = match read_request(&mut message) {
+            Ok(request) => request,
+            Err(problem) => return reject(player, &message, &problem),
+        };
+        let key = RequestKey { sender: Sender(Some(player.id().clone()), client), id };
+        let arrival = Arrival { key, oldest, may_roll_back: false, keep: Duration::ZERO, address: None };
+        self.handle(arrival, |ctx| hook(ctx, &request_type, data));
+    }
+
+    /// The same for a request of a room or program.
+    pub(crate) fn handle_remote_request(
+        &mut self,
+        message: Value,
+        hook: impl FnOnce(&mut Self, RoomRequest) -> Result<Value, RoomError>,
+    ) {
+        let Some(RemoteRequest { request, sender, address, remaining_ms }) = self.read_remote(message) else { return };
+        let arrival = Arrival {
+            key: RequestKey { sender: Sender(None, request.client.clone()), id: request.id },
+            oldest: request.oldest,
+            may_roll_back: sender.is_some(),
+            keep: Duration::from_millis(remaining_ms).min(TIMEOUT_MAX) + KEEP_MARGIN,
+            address: Some(address),
+        };
+        self.handle(arrival, |ctx| hook(ctx, request.for_hook(sender)));
+    }
+
+    /// Answers a player's `$request` in a room that is no `game::Room`.
+    pub(in crate::room) fn reject_request(player: &Player, message: &Value) {
+        reject(player, message, NO_GAME_ROOM);
+    }
+
+    /// The same for a request of a room or program.
+    pub(in crate::room) fn reject_remote_request(&self, message: Value) {
+        if let Some(RemoteRequest { address, .. }) = self.read_remote(message) {
+            let outcome = Err(RequestError::Refused(NO_GAME_ROOM.to_owned()));
+            self.effects().send(Effect::Answer(RemoteAnswer { address, outcome }));
+        }
+    }
+
+    pub(crate) fn forget_requests_of(&mut self, player: &PlayerId) {
+        if let Some(requests) = self.requests.get_mut() {
+            requests.handled.remove_player(player);
+        }
+    }
+
+    pub(in crate::room) fn expire_requests(&mut self) {
+        if let Some(requests) = self.requests.get_mut() {
+            requests.handled.expire(self.core.clock.boot());
+        }
+    }
+
+    /// A requested save has failed, and its output is dropped: a repetition must not get those answers either.
+    pub(in crate::room) fn forget_answers(&mut self) {
+        if let Some(requests) = self.requests.get_mut() {
+            requests.handled.forget_answers();
+        }
+    }
+
+    /// The last hook's answers are on their way.
+    pub(crate) fn answers_queued(&mut self) {
+        if let Some(requests) = self.requests.get_mut() {
+            requests.hook.answered.clear();
+        }
+    }
+
+    /// Fails the requests that may have caused a panic, so that their repetition does not cause the next one. Players are
+    /// told at once; the answers to others are returned.
+    pub(in crate::room) fn fail_requests_after_panic(&mut self) -> Vec<RemoteAnswer> {
+        let Some(requests) = self.requests.get_mut() else { return Vec::new() };
+        let outcome = Err(RequestError::TimedOut("the room has failed, and goes back to its saved state".to_owned()));
+        let mut remote = Vec::new();
+        for (key, address) in requests.handled.open().chain(requests.hook.answered.drain(..)) {
+            let player = key.sender.0.as_ref().and_then(|player| self.core.player(player));
+            if let Some(connection) = player.and_then(|player| player.connection()) {
+                connection.send(response(&key, &outcome));
+            }
+            remote.extend(address.map(|address| RemoteAnswer { address, outcome: outcome.clone() }));
+        }
+        remote
+    }
+
+    fn handle(&mut self, arrival: Arrival, hook: impl FnOnce(&mut Self) -> Result<Value, RoomError>) {
+        let now = self.clock().boot();
+        let outcome = match self.with_requests(|requests| requests.handled.admit(&arrival, now)) {
+            Admission::Handle => return self.call_hook(arrival.key, hook),
+            Admission::Wait => return,
+            Admission::Repeat(outcome) => outcome,
+            Admission::Forgotten => Err(RequestError::TimedOut("the room no longer has its answer".to_owned())),
+            Admission::TooManySenders => {
+                let problem = format!("room {} has recent requests of {REMOTE_SENDERS_MAX} other senders", self.id());
+                self.effects().report(Problem::RequestSenders, || format!("requests are refused: {problem}"));
+                Err(RequestError::NotHandled(problem))
+            }
+        };
+        self.respond(&arrival.key, arrival.address, outcome);
+    }
+
+    fn call_hook(&mut self, key: RequestKey, hook: impl FnOnce(&mut Self) -> Result<Value, RoomError>) {
+        self.with_requests(|requests| (requests.hook.request, requests.hook.is_deferred) = (Some(key), false));
+        let answer = hook(self);
+        let (key, is_deferred) =
+            self.with_requests(|requests| (requests.hook.request.take(), requests.hook.is_deferred));
+        if !is_deferred || answer.is_err() {
+            self.answer(Reply(key), answer);
+        }
+    }
+
+    fn outcome(&self, key: &RequestKey, answer: Result<Value, RoomError>) -> Outcome {
+        let answer = answer.map_err(|error| match error {
+            // The room has passed the request on, and does not know the outcome either.
+            RoomError::Request(RequestError::TimedOut(cause) | RequestError::BadAnswer(cause)) => {
+                RequestError::TimedOut(cause)
+            }
+            error => RequestError::Refused(error.to_string()),
+        })?;
+        let (text, has_unsafe_integer) =
+            unsafe_integers::to_json(&answer).map_err(|error| RequestError::BadAnswer(error.to_string()))?;
+        if has_unsafe_integer && key.sender.0.is_some() {
+            self.effects().report_unsafe_integer(|| "the answer to a request".to_owned());
+        }
+        Ok(text)
+    }
+
+    fn respond(&self, key: &RequestKey, address: Option<ReturnAddress>, outcome: Outcome) {
+        if let Some(address) = address {
+            self.effects().send(Effect::Answer(RemoteAnswer { address, outcome }));
+        } else if let Some(player) = key.sender.0.as_ref().and_then(|player| self.player(player)) {
+            player.send_outgoing(&response(key, &outcome));
+        }
+    }
+
+    fn read_remote(&self, message: Value) -> Option<RemoteRequest> {
+        let read = serde_json::from_value(message);
+        read.map_err(|error| log_limited!(warn, room = %self.id(), %error, "ignored a malformed request")).ok()
+    }
+}
+
+fn read_request(message: &mut Value) -> Result<RequestMessage, String> {
+    let request: RequestMessage =
+        lenient::read(message).map_err(|problem| format!("a $request is {{client, id, type, data}}: {problem}"))?;
+    if request.client.len() > CLIENT_BYTES_MAX {
+        return Err(format!("the `client` of a $request may have {CLIENT_BYTES_MAX} bytes at most"));
+    }
+    Ok(request)
+}
+
+fn reject(player: &Player, message: &Value, problem: &str) {
+    if message["id"].is_null() {
+        return player.send(ERROR, &json!({ "message": problem }));
+    }
+    let error = RequestError::NotHandled(problem.to_owned());
+    let client = message["client"].as_str().unwrap_or_default();
+    player.send(RESPONSE, &json!({ "client": client, "id": message["id"], "error": error }));
+}
+
+fn response(RequestKey { sender: Sender(_, client), id }: &RequestKey, outcome: &Outcome) -> Outgoing {
+    let client = Value::from(client.as_str());
+    let content = match outcome {
+        Ok(data) => format!(r#"{{"client":{client},"id":{id},"data":{data}}}"#),
+        Err(error) => format!(r#"{{"client":{client},"id":{id},"error":{}}}"#, json!(error)),
+    };
+    written_message(RESPONSE, &content, "")
+}

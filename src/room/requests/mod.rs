@@ -1,0 +1,84 @@
+//! Requests: messages that are answered, and handled once however often they are sent.
+//!
+//! A sender repeats a request until it has the answer. The room keeps recent answers as a part of its saved state, so they
+//! are copied, moved and rolled back together with what the requests have changed. Answers are output like any other: they
+//! wait for a requested save.
+//!
+//! | to understand | read |
+//! |---|---|
+//! | which requests a room has handled | `ledger` |
+//! | from a request to its answer | `incoming` |
+//! | a room's own requests | `outgoing`, `actor::requests` |
+//! | the way between servers, and repetition | `courier` |
+
+mod courier;
+mod incoming;
+mod ledger;
+mod outgoing;
+mod room_request;
+
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::Value;
+
+pub(super) use courier::{ANSWER, Courier, check_message_type};
+pub(crate) use courier::{REMOTE_REQUEST, RemoteAnswer, RemoteRequest, ReturnAddress};
+pub use incoming::Reply;
+use ledger::Ledger;
+pub(crate) use outgoing::{OpenRequest, Request, RestoredAnswer};
+pub use room_request::RoomRequest;
+
+use super::{RoomContext, RoomError};
+use crate::protocol::{RequestError, read_answer};
+
+/// The JSON text of an answer, or why there is none. As text it is cheap to measure and copy, and cannot nest a snapshot too
+/// deep.
+pub(crate) type Outcome = Result<String, RequestError>;
+
+/// The requests of one room. It exists from the first request on.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Requests {
+    #[serde(default)]
+    handled: Ledger,
+    #[serde(default)]
+    sent: outgoing::Sent,
+    #[serde(skip)]
+    hook: incoming::CurrentHook,
+}
+
+impl RoomContext {
+    /// Gives access to what is saved with the room's state, if there is anything.
+    pub(crate) fn with_saved_requests<T>(&self, read: impl FnOnce(Option<&Requests>) -> T) -> T {
+        let requests = self.requests.lock();
+        read(requests.as_deref().filter(|requests| !requests.handled.is_empty() || !requests.sent.is_empty()))
+    }
+
+    /// Continues from what was saved, and sends the unanswered requests again.
+    pub(crate) fn restore_requests(&self, saved: Value) -> Result<(), RoomError> {
+        let mut requests: Requests = serde_json::from_value(saved)?;
+        requests.handled.restart(self.clock().boot());
+        self.send_again(&requests.sent);
+        *self.requests.lock() = Some(Box::new(requests));
+        Ok(())
+    }
+
+    fn with_requests<T>(&self, change: impl FnOnce(&mut Requests) -> T) -> T {
+        change(self.requests.lock().get_or_insert_default())
+    }
+}
+
+/// Reads an outcome as the type that the caller expects.
+pub(crate) fn read_outcome<T: DeserializeOwned>(outcome: Outcome) -> Result<T, RequestError> {
+    read_answer(serde_json::from_str(&outcome?).map_err(|error| RequestError::BadAnswer(error.to_string()))?)
+}
+
+fn outcome_bytes(outcome: &Outcome) -> usize {
+    match outcome {
+        Ok(text)
+        | Err(
+            RequestError::Refused(text)
+            | RequestError::TimedOut(text)
+            | RequestError::NotHandled(text)
+            | RequestError::BadAnswer(text),
+        ) => text.len(),
+    }
+}

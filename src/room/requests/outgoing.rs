@@ -1,0 +1,203 @@
+//! A room's own requests. They are a part of its saved state until their outcome is known.
+
+use std::{any::Any, fmt, future::ready, time::Duration};
+
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::Value;
+
+use super::{Outcome, RoomRequest, courier::new_client, read_outcome};
+use crate::{
+    clock::millis,
+    model::RoomId,
+    protocol::{RequestError, check_readable},
+    room::{Effect, RoomContext, Then},
+};
+
+/// Longer than a failover takes with the default lease of any backend.
+const TIMEOUT: Duration = Duration::from_mins(1);
+pub(super) const TIMEOUT_MAX: Duration = Duration::from_hours(1);
+/// The largest type and data of a request.
+const REQUEST_BYTES_MAX: usize = 64 * 1024;
+/// The most unanswered requests of a room, and their size.
+const OPEN_MAX: usize = 256;
+const OPEN_BYTES_MAX: usize = 128 * 1024;
+
+/// A request of a room or program, as it is sent and saved.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Request {
+    pub(super) client: String,
+    pub(super) id: u64,
+    /// The lowest id that the client still waited for when it made this request.
+    pub(super) oldest: u64,
+    pub(super) target: RoomId,
+    #[serde(rename = "type")]
+    kind: String,
+    /// JSON text.
+    data: String,
+}
+
+/// A room's unanswered requests.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Sent {
+    /// With their deadlines by the wall clock, the only one that the room's next server shares.
+    open: Vec<(Request, u64)>,
+    /// The client's name and its last id. After a rollback the same id could mean another request, so they are not saved.
+    #[serde(skip)]
+    client: Option<(String, u64)>,
+}
+
+/// A request for the room's task to send.
+pub(crate) struct OpenRequest {
+    pub(in crate::room) request: Request,
+    pub(crate) timeout: Duration,
+    /// `None` if the request was made before the room was restored.
+    then: Option<Callback>,
+}
+
+/// Makes what `on_work_done` gets.
+type Callback = Box<dyn FnOnce(Outcome) -> Box<dyn Any + Send> + Send>;
+
+/// What `on_work_done` gets for a request without a callback.
+pub(crate) struct RestoredAnswer(pub(crate) RoomRequest, pub(crate) Result<Value, RequestError>);
+
+impl RoomContext {
+    /// Sends a [request](crate::guide::requests) to a room on any server, whose `on_remote_request` gets it once. `target` is
+    /// a [`RoomId`] or the name of a single room. The request is repeated for a minute, also while that room moves or fails
+    /// over. Then, or with the answer, `then` is called like a hook. Only for a [`game::Room`](crate::game::Room), whose type
+    /// is that of the closure's first argument.
+    ///
+    /// An unanswered request is saved with this room. If the room is restored, the request is sent again, and its outcome goes
+    /// to `on_restored_answer` instead of `then`. If the room is disposed of, the request is still repeated, but nothing is
+    /// called. Requests may arrive in any order.
+    pub fn request<R: 'static, T: DeserializeOwned + Send + 'static>(
+        &self,
+        target: impl AsRef<str>,
+        request_type: &str,
+        data: &(impl Serialize + ?Sized),
+        then: impl FnOnce(&mut R, &mut Self, Result<T, RequestError>) + Send + 'static,
+    ) {
+        self.request_with_timeout(target, request_type, data, TIMEOUT, then);
+    }
+
+    /// Like [`request`](Self::request), with another timeout. More than an hour counts as an hour.
+    pub fn request_with_timeout<R: 'static, T: DeserializeOwned + Send + 'static>(
+        &self,
+        target: impl AsRef<str>,
+        request_type: &str,
+        data: &(impl Serialize + ?Sized),
+        timeout: Duration,
+        then: impl FnOnce(&mut R, &mut Self, Result<T, RequestError>) + Send + 'static,
+    ) {
+        let timeout = timeout.min(TIMEOUT_MAX);
+        let deadline_ms = self.clock().wall_ms() + millis(timeout);
+        let request = Request::new(target.as_ref(), request_type, data)
+            .and_then(|request| self.with_requests(|requests| requests.sent.add(request, deadline_ms)));
+        match request {
+            Ok(request) => {
+                let then: Callback = Box::new(|outcome| {
+                    let then: Then<R> = Box::new(|room, ctx| then(room, ctx, read_outcome(outcome)));
+                    Box::new(then)
+                });
+                self.effects().send(Effect::Request(Box::new(OpenRequest { request, timeout, then: Some(then) })));
+            }
+            Err(error) => self.wait_for(ready(Err(error)), then),
+        }
+    }
+
+    pub(in crate::room) fn has_open_requests(&self) -> bool {
+        self.requests.lock().as_ref().is_some_and(|requests| !requests.sent.is_empty())
+    }
+
+    /// Removes a request from the saved state. Returns what `on_work_done` gets.
+    pub(crate) fn close_request(&self, open: OpenRequest, outcome: Outcome) -> Box<dyn Any + Send> {
+        let Request { client, id, .. } = &open.request;
+        self.with_requests(|requests| requests.sent.open.retain(|(sent, _)| (&sent.client, &sent.id) != (client, id)));
+        match open.then {
+            Some(then) => then(outcome),
+            None => Box::new(RestoredAnswer(open.for_hook(self), read_outcome(outcome))),
+        }
+    }
+
+    pub(super) fn send_again(&self, sent: &Sent) {
+        for (request, deadline_ms) in &sent.open {
+            let timeout = Duration::from_millis(deadline_ms.saturating_sub(self.clock().wall_ms()));
+            self.effects().send(Effect::Request(Box::new(OpenRequest {
+                request: request.clone(),
+                timeout,
+                then: None,
+            })));
+        }
+    }
+}
+
+impl Request {
+    /// A request without a client or id yet.
+    pub(crate) fn new(
+        target: &str,
+        request_type: &str,
+        data: &(impl Serialize + ?Sized),
+    ) -> Result<Self, RequestError> {
+        let target = RoomId::new(target).map_err(|error| RequestError::NotHandled(error.to_string()))?;
+        let unwritable = |problem| RequestError::NotHandled(format!("its data cannot be sent as JSON: {problem}"));
+        let data = serde_json::to_string(data).map_err(|error| unwritable(error.to_string()))?;
+        check_readable(data.as_bytes()).map_err(unwritable)?;
+        let request = Self { client: String::new(), id: 0, oldest: 0, target, kind: request_type.to_owned(), data };
+        match request.bytes() {
+            0..=REQUEST_BYTES_MAX => Ok(request),
+            bytes => {
+                Err(RequestError::NotHandled(format!("it has {bytes} bytes, at most {REQUEST_BYTES_MAX} are allowed")))
+            }
+        }
+    }
+
+    pub(crate) fn numbered(self, client: String, id: u64, oldest: u64) -> Self {
+        Self { client, id, oldest, ..self }
+    }
+
+    pub(super) fn for_hook(&self, sender: Option<RoomId>) -> RoomRequest {
+        // `new` has checked that it can be read.
+        let data = serde_json::from_str(&self.data).unwrap_or_default();
+        RoomRequest { sender, target: self.target.clone(), request_type: self.kind.clone(), data }
+    }
+
+    fn bytes(&self) -> usize {
+        self.kind.len() + self.data.len()
+    }
+}
+
+impl Sent {
+    pub(super) fn is_empty(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    fn add(&mut self, request: Request, deadline_ms: u64) -> Result<Request, RequestError> {
+        let bytes = request.bytes() + self.open.iter().map(|(open, _)| open.bytes()).sum::<usize>();
+        if self.open.len() >= OPEN_MAX || bytes > OPEN_BYTES_MAX {
+            let limit = format!("a room may have {OPEN_MAX} unanswered requests, with {OPEN_BYTES_MAX} bytes in all");
+            return Err(RequestError::NotHandled(limit));
+        }
+        let (client, id) = self.client.get_or_insert_with(|| (new_client(), 0));
+        *id += 1;
+        let oldest = self.open.iter().find(|(open, _)| open.client == *client).map_or(*id, |(open, _)| open.id);
+        let request = request.numbered(client.clone(), *id, oldest);
+        self.open.push((request.clone(), deadline_ms));
+        Ok(request)
+    }
+}
+
+impl OpenRequest {
+    /// Whether it was made before the room was restored, and so may have been sent already.
+    pub(crate) fn is_restored(&self) -> bool {
+        self.then.is_none()
+    }
+
+    pub(crate) fn for_hook(&self, ctx: &RoomContext) -> RoomRequest {
+        self.request.for_hook(Some(ctx.id().clone()))
+    }
+}
+
+impl fmt::Debug for OpenRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OpenRequest").field("request", &self.request).finish_non_exhaustive()
+    }
+}

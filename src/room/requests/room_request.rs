@@ -1,0 +1,36 @@
+//! A request between rooms, as hooks get it.
+
+use serde_json::Value;
+
+use crate::model::RoomId;
+
+/// A [request](crate::guide::requests) of a room or a program to a room.
+#[derive(Debug, Clone, PartialEq)]
+pub struct RoomRequest {
+    pub(super) sender: Option<RoomId>,
+    pub(super) target: RoomId,
+    pub(super) request_type: String,
+    pub(super) data: Value,
+}
+
+impl RoomRequest {
+    /// The room that asks; `None` for a program.
+    pub fn sender(&self) -> Option<&RoomId> {
+        self.sender.as_ref()
+    }
+
+    /// The room that is asked.
+    pub fn target(&self) -> &RoomId {
+        &self.target
+    }
+
+    /// Its type.
+    pub fn request_type(&self) -> &str {
+        &self.request_type
+    }
+
+    /// Its data.
+    pub fn data(&self) -> &Value {
+        &self.data
+    }
+}

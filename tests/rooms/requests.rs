@@ -1,0 +1,275 @@
+//! Requests of players, rooms and programs.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use futures_util::future::join_all;
+use roomraft::{
+    game::{TestRoom, hosted},
+    prelude::*,
+};
+use tokio::{sync::Semaphore, time::sleep};
+
+use super::{
+    flaky::Flaky,
+    shop::{Bank, Order, Shop},
+    support::{Guest, backend, bare, eventually, joined, record, say},
+};
+
+const MINUTE: Duration = Duration::from_mins(1);
+
+/// A server with shops, and perhaps the bank.
+async fn serving(backend: &Arc<dyn DistributedAdapter>, name: &str, has_bank: bool) -> DistributedRoomManager {
+    let manager = bare(backend, name, |_| {});
+    manager.define("probe", Shop::CONFIG, hosted::<Shop>).expect("a valid type");
+    if has_bank {
+        manager.define_single("bank", Bank::CONFIG, hosted::<Bank>).expect("a valid name");
+    }
+    manager.start().await.expect("the backend is there");
+    manager
+}
+
+/// A backend whose saves wait for a permit.
+fn gated(backend: &Arc<dyn DistributedAdapter>) -> (Arc<dyn DistributedAdapter>, Arc<Flaky>) {
+    let flaky = Arc::new(Flaky::new(Arc::clone(backend)));
+    flaky.save_gate.get_or_init(|| Semaphore::new(0));
+    (Arc::clone(&flaky) as Arc<dyn DistributedAdapter>, flaky)
+}
+
+fn open_gate(flaky: &Flaky) {
+    flaky.save_gate.get().expect("a gate").add_permits(1_000);
+}
+
+async fn ask(manager: &DistributedRoomManager, guest: &Guest, id: u64, request_type: &str, thing: &str) {
+    let request = json!({ "client": "c", "id": id, "type": request_type, "data": { "id": thing } });
+    say(manager, guest, "$request", request).await;
+}
+
+async fn accounts(manager: &DistributedRoomManager) -> Vec<String> {
+    manager.request("bank", "accounts", &(), MINUTE).await.expect("an answer")
+}
+
+/// Moves a player's room, and brings the player there.
+async fn follow(guest: &Guest, from: &DistributedRoomManager, to: &DistributedRoomManager) -> Guest {
+    let room = from.player_room(&guest.id).expect("it is in a room");
+    let token = room.player(&guest.id).and_then(|player| player.session_token()).expect("a session");
+    from.migrate_room(room.id(), &to.options().server_id).await.expect("moved");
+    let back = guest.again();
+    joined(back.reconnect(to, &token).await);
+    back
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repetition_gets_the_first_answer_also_after_a_move() {
+    let backend = backend();
+    let (first, second) = (serving(&backend, "s1", false).await, serving(&backend, "s2", false).await);
+    let mut ann = Guest::new("ann");
+    let room = ann.enter(&first).await.room_id;
+    first.save_snapshot(&room).await.expect("saved");
+    let saved = backend.load_snapshot(&room).await.expect("connected").expect("a snapshot").state;
+    assert_eq!(saved.get("requests"), None, "a room without requests saves none");
+    ask(&first, &ann, 1, "buy", "hat").await;
+    assert_eq!(ann.next_of("$response").await, json!({ "client": "c", "id": 1, "data": 1 }));
+
+    let mut ann = follow(&ann, &first, &second).await;
+    ask(&second, &ann, 1, "buy", "hat").await;
+    ask(&second, &ann, 2, "buy", "hat").await;
+    assert_eq!(ann.next_of("$response").await["data"], 1);
+    assert_eq!(ann.next_of("$response").await["data"], 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_answer_and_its_repetition_wait_for_the_save() {
+    let (backend, flaky) = gated(&backend());
+    let manager = serving(&backend, "s1", false).await;
+    let mut ann = Guest::new("ann");
+    ann.enter(&manager).await;
+    ann.next_of("$state").await;
+    ask(&manager, &ann, 1, "buy", "hat").await;
+    ask(&manager, &ann, 1, "buy", "hat").await;
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(ann.waiting(), 0);
+    open_gate(&flaky);
+    for _ in 0..2 {
+        assert_eq!(ann.next_of("$response").await["data"], 1);
+    }
+}
+
+#[tokio::test]
+async fn an_answer_whose_save_has_failed_is_not_given_to_a_repetition() {
+    let manager = serving(&backend(), "s1", false).await;
+    let mut ann = Guest::new("ann");
+    ann.enter(&manager).await;
+    ann.next_of("$state").await;
+    ask(&manager, &ann, 1, "buy", &"x".repeat(1 << 20)).await;
+    // The whole state follows the failure.
+    ann.next_of("$state").await;
+    ask(&manager, &ann, 1, "buy", "").await;
+    assert_eq!(ann.next_of("$response").await["error"]["code"], "TIMEOUT");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_causes_a_panic_gets_a_final_error() {
+    let manager = serving(&backend(), "s1", false).await;
+    let mut ann = Guest::new("ann");
+    ann.enter(&manager).await;
+    ask(&manager, &ann, 1, "panic", "").await;
+    assert_eq!(ann.next_of("$response").await["error"]["code"], "TIMEOUT");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_room_that_moves_with_an_unanswered_request_sends_it_again() {
+    let backend = backend();
+    let (slow, flaky) = gated(&backend);
+    let (first, second) = (serving(&backend, "s1", false).await, serving(&backend, "s2", false).await);
+    let mut ann = Guest::new("ann");
+    ann.enter(&first).await;
+    serving(&slow, "s3", true).await;
+    ask(&first, &ann, 1, "pay", "hat").await;
+    eventually("the bank saves", async || flaky.saving.load(Ordering::SeqCst) > 0).await;
+    ann = follow(&ann, &first, &second).await;
+    open_gate(&flaky);
+    assert_eq!(ann.next_of("$response").await["data"], 1);
+    assert_eq!(accounts(&first).await, ["hat"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_leaves_only_after_the_save_of_its_room() {
+    let backend = backend();
+    let (slow, flaky) = gated(&backend);
+    let shops = serving(&slow, "s1", false).await;
+    let mut ann = Guest::new("ann");
+    ann.enter(&shops).await;
+    let banks = serving(&backend, "s2", true).await;
+    ask(&shops, &ann, 1, "pay", "hat").await;
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(accounts(&banks).await, [""; 0]);
+    open_gate(&flaky);
+    assert_eq!(ann.next_of("$response").await["data"], 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_empty_room_stays_for_its_answer_and_a_disposed_one_still_delivers() {
+    let backend = backend();
+    let (slow, flaky) = gated(&backend);
+    let shops = serving(&backend, "s1", false).await;
+    let ann = Guest::new("ann");
+    let room = ann.enter(&shops).await.room_id;
+    let banks = serving(&slow, "s2", true).await;
+    ask(&shops, &ann, 1, "pay", "hat").await;
+    shops.leave(&ann.id, "left").await;
+    sleep(Duration::from_secs(10)).await;
+    assert!(record(&backend, &room).await.is_some());
+    open_gate(&flaky);
+    eventually("the shop ends", async || record(&backend, &room).await.is_none()).await;
+
+    let mut ben = Guest::new("ben");
+    let room = shops.create(&"probe".parse().expect("a type"), Value::Null).await.expect("capacity");
+    joined(ben.join_room(&shops, room.id(), None).await);
+    ask(&shops, &ben, 1, "close", "").await;
+    assert_eq!(ben.next_of("$response").await["data"], 0);
+    eventually("the bank has both", async || accounts(&banks).await == ["hat", "closed"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_requests_of_a_program_are_handled_once_while_the_room_moves() {
+    let backend = backend();
+    let servers = [serving(&backend, "s1", true).await, serving(&backend, "s2", true).await];
+    let (program, bank) = (serving(&backend, "s3", false).await, RoomId::new("bank").expect("an id"));
+    let book = async |number: u64| {
+        sleep(Duration::from_millis(number / 10)).await;
+        program.request::<usize>(&bank, "book", &number.to_string(), MINUTE).await.expect("an answer")
+    };
+    let keep_moving = async {
+        loop {
+            for (from, to) in [(&servers[0], &servers[1]), (&servers[1], &servers[0])] {
+                // It may be on the other server.
+                let _ = from.migrate_room(&bank, &to.options().server_id).await;
+                sleep(Duration::from_millis(3)).await;
+            }
+        }
+    };
+    let places = tokio::select! {
+        places = join_all((0..1_000).map(book)) => places,
+        () = keep_moving => unreachable!(),
+    };
+    let booked = accounts(&program).await;
+    assert_eq!(booked.len(), 1_000);
+    assert!(places.iter().enumerate().all(|(number, place)| booked[place - 1] == number.to_string()));
+    assert!(record(&backend, &bank).await.expect("the bank").snapshot_version > Some(20));
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_failure_says_whether_the_request_was_handled() {
+    let (backend, flaky) = gated(&backend());
+    let manager = serving(&backend, "s1", true).await;
+    manager.define_single("old", RoomConfig::new(), RelayRoom::default).expect("a valid name");
+    let failure = async |room: &str, request_type: &str, data: Value| {
+        let failed = manager.request::<u32>(room, request_type, &data, MINUTE).await;
+        format!("{:?}", failed.expect_err("no answer"))
+    };
+    let large = "x".repeat(70_000);
+    let cases = [
+        (failure("nowhere", "book", Value::Null).await, "NotHandled", "nowhere"),
+        (failure("", "book", Value::Null).await, "NotHandled", "empty"),
+        (failure("bank", "book", json!(large)).await, "NotHandled", "65536"),
+        (failure("bank", "rob", Value::Null).await, "Refused", "only book, accounts"),
+        (failure("bank", "accounts", Value::Null).await, "BadAnswer", "u32"),
+        (failure("bank", "statement", json!(300_000)).await, "BadAnswer", "262144"),
+        (failure("bank", "book", json!("hat")).await, "TimedOut", "60s"),
+        (failure("old", "book", Value::Null).await, "Refused", "game::Room"),
+    ];
+    for (failure, kind, cause) in cases {
+        assert!(failure.starts_with(kind) && failure.contains(cause), "{failure} is not {kind} for {cause}");
+    }
+    open_gate(&flaky);
+    assert_eq!(accounts(&manager).await, ["hat"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn players_and_messages_do_not_reach_the_hook_for_rooms() {
+    let manager = serving(&backend(), "s1", true).await;
+    let (mut eve, bank) = (Guest::new("eve"), RoomId::new("bank").expect("an id"));
+    joined(eve.join_room(&manager, &bank, None).await);
+    say(&manager, &eve, "$request", json!({ "id": 1, "type": "book", "data": "gold" })).await;
+    assert_eq!(eve.next_of("$response").await["error"]["code"], "REFUSED");
+    say(&manager, &eve, "$remoteRequest", Value::Null).await;
+    eve.next_of("$error").await;
+    manager.send_to_remote_room(&bank, "$remoteRequest", Value::Null, None).await.expect_err("reserved");
+    assert_eq!(accounts(&manager).await, [""; 0]);
+}
+
+#[test]
+fn a_test_room_answers_and_its_own_requests_survive_a_restart_and_time_out() {
+    let mut shop = TestRoom::<Shop>::new();
+    let ada = shop.join("ada");
+    assert_eq!(shop.request(&ada, Order::Buy { id: "hat".into() }), Ok(json!(1)));
+    assert_eq!(shop.request(&ada, Order::Refuse), Err(RequestError::Refused("not for sale".into())));
+    assert!(matches!(shop.remote_request("book", "hat"), Err(RequestError::Refused(_))));
+    for id in ["cap", "boot"] {
+        assert!(matches!(shop.request(&ada, Order::Pay { id: id.into() }), Err(RequestError::TimedOut(_))));
+    }
+    shop.advance(MINUTE / 2);
+    shop.restart();
+    let open = shop.open_requests();
+    assert_eq!((open.len(), open[0].target().as_str(), open[0].data()), (2, "bank", &json!("cap")));
+    shop.answer("book", Ok(json!(7)));
+    assert_eq!(shop.late_answers(), [Ok(json!(7))]);
+    shop.advance(MINUTE / 2);
+    assert!(matches!(shop.late_answers()[..], [Err(RequestError::TimedOut(_))]));
+    assert_eq!(shop.heard(&ada), []);
+}
+
+#[test]
+fn a_room_with_too_many_unanswered_requests_is_told_at_once() {
+    let mut shop = TestRoom::<Shop>::new();
+    let ada = shop.join("ada");
+    for _ in 0..256 {
+        shop.request(&ada, Order::Accounts).expect_err("the bank has not answered");
+    }
+    let last = shop.request(&ada, Order::Accounts);
+    assert!(matches!(&last, Err(RequestError::Refused(cause)) if cause.contains("256 unanswered")), "{last:?}");
+    assert_eq!(shop.open_requests().len(), 256);
+}
