@@ -52,6 +52,12 @@ fn a_watched_list_follows_changes_and_outlasts_its_server() {
     run(&["client/room_lists.mjs"]);
 }
 
+#[test]
+#[ignore = "needs node"]
+fn a_request_is_repeated_until_it_has_one_outcome() {
+    run(&["client/requests.mjs"]);
+}
+
 async fn run_with_server(script: &'static str) {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut server = Node::new(folder.path(), "s1").with(&["--adapter", "memory"]);

@@ -10,6 +10,7 @@ mod in_chromium;
 mod in_node;
 mod last_release;
 mod operators_page;
+mod requests;
 mod states;
 #[path = "../support/mod.rs"]
 mod support;

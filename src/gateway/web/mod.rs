@@ -77,6 +77,6 @@ mod tests {
     #[test]
     fn the_client_is_small() {
         let [client, _] = &*FILES;
-        assert!(client.compressed.len() <= 11 * 1024, "a page loads {} bytes", client.compressed.len());
+        assert!(client.compressed.len() <= 12 * 1024, "a page loads {} bytes", client.compressed.len());
     }
 }

@@ -91,6 +91,17 @@ export interface Room {
   send(type: string, data?: unknown): boolean
 
   /**
+   * Makes a request, and resolves with the room's answer. {@link state} already shows what the request has changed.
+   *
+   * The room handles it once: the client repeats it until the timeout, also across reconnects, moves and failovers. At most
+   * 100 may be unanswered. It rejects with a {@link RoomraftError}, whose code says what happened:
+   * - `REFUSED`: the room refused it; the message is the room's text.
+   * - `TIMEOUT`: the room may or may not have handled it.
+   * - any other: the room has not handled it.
+   */
+  request<T = any>(type: string, data?: unknown, options?: RequestOptions): Promise<T>
+
+  /**
    * Calls `handler` for each message of this type. The latest 1,000 messages are kept until the first handler is added.
    *
    * The type `$error`, with `{ message }`, reports a rejected message or an exceeded limit. Without a handler, it is logged
@@ -131,6 +142,11 @@ export interface Room {
 
   /** Leaves the room. Never rejects: without a connection, the server frees the seat after the room's grace period. */
   leave(): Promise<void>
+}
+
+export interface RequestOptions {
+  /** How long the request is repeated, in milliseconds. Default: {@link ClientOptions.timeoutMs}. */
+  timeoutMs?: number
 }
 
 /**
@@ -188,6 +204,7 @@ export class RoomraftError extends Error {
    * - `NOT_FOUND`: there is no such room type, room or session, or the room is full or locked.
    * - `INVALID_REQUEST`: the request is invalid or too large, the room refused the player, or the browser blocks the address.
    * - `UNAUTHORIZED`: the login is missing or invalid.
+   * - `REFUSED`: the room refused a {@link Room.request}; the message gives the reason.
    * - `REMOVED`: the room closed or removed the player; the message gives the reason.
    * - `UNAVAILABLE`, `RATE_LIMITED`, `TIMEOUT`, `CONNECTION_CLOSED`: a temporary failure; try again later.
    * - `INTERNAL_ERROR`: a bug in the server or the room.

@@ -450,6 +450,7 @@ function openSocket(Socket, url) {
 }
 
 // src/outbox.js
+const REQUEST = "$request"
 const QUEUED_MAX = 200
 const QUEUED_KIB_MAX = 64
 
@@ -477,13 +478,12 @@ class Outbox {
   }
 
   #transmit(packet, link) {
-    const limit = link.messageBytesMax
-    if (packet.length * 3 <= limit || new TextEncoder().encode(packet).length <= limit) {
+    if (fits(packet, link)) {
       link.send(packet)
       return true
     }
     const [{ type }] = toMessages([packet])
-    this.#reportLimit(`"${type}" was not sent: it exceeds the server's message size limit of ${limit} bytes`)
+    this.#reportLimit(`"${type}" was not sent: it exceeds the server's message size limit of ${link.messageBytesMax} bytes`)
     return false
   }
 
@@ -500,8 +500,95 @@ class Outbox {
   }
 }
 
+function fits(packet, { messageBytesMax }) {
+  return packet.length * 3 <= messageBytesMax || new TextEncoder().encode(packet).length <= messageBytesMax
+}
+
+function withoutRequests(messages) {
+  return messages.filter(({ type }) => type !== REQUEST)
+}
+
 function toMessages(packets) {
   return packets.map((packet) => JSON.parse(packet)[2])
+}
+
+// src/requests.js
+const PENDING_MAX = 100
+const REPEAT_MS = 2_000
+
+class Requests {
+  #client = Math.random().toString(36).slice(2)
+  #lastId = 0
+  #pending = new Map()
+  #link
+
+  constructor(link) {
+    this.#link = link
+  }
+
+  async request(type, data, timeoutMs) {
+    if (typeof type !== "string") throw new TypeError("the type of a request must be a string")
+    if (!(timeoutMs > 0)) throw new TypeError("timeoutMs must be a positive number")
+    if (this.#pending.size >= PENDING_MAX) {
+      throw new RoomraftError("RATE_LIMITED", `"${type}" was not sent: ${PENDING_MAX} requests are unanswered already`)
+    }
+    const content = JSON.stringify({ type, data })
+    const id = ++this.#lastId
+    const expire = () => this.#giveUp(id, `no answer within ${timeoutMs / 1000} s`)
+    const cancel = countdown(timeoutMs, expire, () => this.#link()?.heartbeat.isTransferring)
+    return new Promise((resolve, reject) => {
+      this.#pending.set(id, { type, content, wasSent: false, resolve, reject })
+      this.#send(id)
+    }).finally(cancel)
+  }
+
+  receive({ client, id, data, error }) {
+    const request = client === this.#client ? this.#take(id) : undefined
+    if (error) request?.reject(new RoomraftError(error.code, error.message))
+    else request?.resolve(data)
+  }
+
+  repeatAll() {
+    for (const id of this.#pending.keys()) this.#send(id)
+  }
+
+  giveUpAll(cause) {
+    for (const id of this.#pending.keys()) this.#giveUp(id, cause)
+  }
+
+  #send(id) {
+    const [request, link] = [this.#pending.get(id), this.#link()]
+    if (!request || !link || link.error) return
+    const [oldest] = this.#pending.keys()
+    const content = `{"client":"${this.#client}","id":${id},"oldest":${oldest},${request.content.slice(1)}`
+    const packet = `[${PACKET.message},"RoomMessage",{"type":"${REQUEST}","data":${content}}]`
+    if (!fits(packet, link)) {
+      return this.#giveUp(id, `it exceeds the server's message size limit of ${link.messageBytesMax} bytes`, "INVALID_REQUEST")
+    }
+    request.wasSent = true
+    link.send(packet)
+    this.#repeatLater(id, request)
+  }
+
+  #repeatLater(id, request) {
+    const repeat = () => (this.#link()?.heartbeat.isTransferring ? this.#repeatLater(id, request) : this.#send(id))
+    clearTimeout(request.timer)
+    request.timer = setTimeout(repeat, REPEAT_MS)
+  }
+
+  #giveUp(id, cause, code = "UNAVAILABLE") {
+    const request = this.#take(id)
+    if (!request) return
+    const outcome = request.wasSent ? "may or may not have been handled" : "was not sent"
+    request.reject(new RoomraftError(request.wasSent ? "TIMEOUT" : code, `"${request.type}" ${outcome}: ${cause}`))
+  }
+
+  #take(id) {
+    const request = this.#pending.get(id)
+    this.#pending.delete(id)
+    clearTimeout(request?.timer)
+    return request
+  }
 }
 
 // src/rollbacks.js
@@ -905,6 +992,7 @@ class Room {
   #inbox = new Inbox()
   #rollbacks = new Rollbacks()
   #outbox = new Outbox((message) => this.#inbox.reportLimit(message))
+  #requests = new Requests(() => this.#link)
   #statusHandlers = new Set()
   #stateHandlers = new Set()
   #settleFirstState = () => {}
@@ -941,6 +1029,12 @@ class Room {
 
   send(type, data) {
     return this.#status !== "left" && this.#outbox.send({ type, data }, this.#link)
+  }
+
+  async request(type, data, { timeoutMs = this.#config.timeoutMs } = {}) {
+    if (this.#status === "left") throw new RoomraftError("UNAVAILABLE", `"${type}" was not sent: the player has left the room`)
+    if (!this.token) throw new RoomraftError("INVALID_REQUEST", `"${type}" was not sent: spectators cannot make requests`)
+    return this.#requests.request(type, data, timeoutMs)
   }
 
   onMessage(type, handler) {
@@ -995,9 +1089,12 @@ class Room {
     } else if (name === "$redirect") {
       const moved = new RoomraftError("UNAVAILABLE", "the room has moved to another server")
       this.#reconnect(moved, resolveRedirect(data.address, this.address))
+    } else if (name === "$restored") {
+      this.#requests.repeatAll()
     } else if (name === "$uncertain") {
+      const uncertain = withoutRequests(data.messages)
       const error = new RoomraftError("UNAVAILABLE", "the room's server was lost")
-      notify(this.#statusHandlers, this.#status, { error, uncertain: data.messages, unsent: [] })
+      if (uncertain.length) notify(this.#statusHandlers, this.#status, { error, uncertain, unsent: [] })
     }
   }
 
@@ -1011,6 +1108,7 @@ class Room {
 
   #receiveMessage(message) {
     const { type, data, whole } = message
+    if (type === "$response") return this.#requests.receive(data)
     if (type === "$own") return this.#setOwn(updated(this.own, message))
     if (type === "$state") this.#setState(updated(this.state, message), data, whole)
     this.#inbox.deliver(type, data)
@@ -1047,6 +1145,7 @@ class Room {
     this.playerId = response.playerId
     this.token = response.sessionToken
     this.#outbox.flush(link)
+    this.#requests.repeatAll()
     this.#setStatus("playing")
     link.listen(
       (name, data) => {
@@ -1088,6 +1187,7 @@ class Room {
     for (const event of WAKE_EVENTS) globalThis.removeEventListener?.(event, this.#wake)
     this.#search?.stop()
     this.#settleFirstState(error)
+    this.#requests.giveUpAll(error?.message ?? "the player has left the room")
     this.#setStatus("left", error, this.#disconnect(), this.#outbox.drain())
   }
 
@@ -1100,7 +1200,7 @@ class Room {
 
   #setStatus(status, error, uncertain = [], unsent = []) {
     this.#status = status
-    notify(this.#statusHandlers, status, { error, uncertain: toMessages(uncertain), unsent: toMessages(unsent) })
+    notify(this.#statusHandlers, status, { error, uncertain: withoutRequests(toMessages(uncertain)), unsent: toMessages(unsent) })
   }
 
   #wake = () => {

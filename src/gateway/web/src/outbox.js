@@ -3,6 +3,7 @@ import { PACKET, totalLength } from "./link.js"
 /** @typedef {import("../roomraft.js").Message} Message */
 /** @typedef {import("./link.js").Link} Link */
 
+export const REQUEST = "$request"
 /** The queue is sent at once, so it must fit into a burst of the server's rate limit. */
 const QUEUED_MAX = 200
 const QUEUED_KIB_MAX = 64
@@ -37,15 +38,13 @@ export class Outbox {
 
   /** @param {string} packet @param {Link} link */
   #transmit(packet, link) {
-    const limit = link.messageBytesMax
-    // A UTF-16 unit takes at most three bytes, so most packets need no encoding here.
-    if (packet.length * 3 <= limit || new TextEncoder().encode(packet).length <= limit) {
+    if (fits(packet, link)) {
       link.send(packet)
       return true
     }
     // The server would close the connection, and lose the following messages too.
     const [{ type }] = toMessages([packet])
-    this.#reportLimit(`"${type}" was not sent: it exceeds the server's message size limit of ${limit} bytes`)
+    this.#reportLimit(`"${type}" was not sent: it exceeds the server's message size limit of ${link.messageBytesMax} bytes`)
     return false
   }
 
@@ -61,6 +60,20 @@ export class Outbox {
     this.#hasReportedOverflow = true
     return false
   }
+}
+
+/** @param {string} packet @param {Link} link */
+export function fits(packet, { messageBytesMax }) {
+  // A UTF-16 unit takes at most three bytes, so most packets need no encoding here.
+  return packet.length * 3 <= messageBytesMax || new TextEncoder().encode(packet).length <= messageBytesMax
+}
+
+/**
+ * Requests are sent again, so they are never uncertain.
+ * @param {Message[]} messages
+ */
+export function withoutRequests(messages) {
+  return messages.filter(({ type }) => type !== REQUEST)
 }
 
 /** @param {string[]} packets @returns {Message[]} */

@@ -4,7 +4,8 @@ import { RoomraftError } from "./error.js"
 import { notify, subscribe } from "./handlers.js"
 import { Inbox } from "./inbox.js"
 import { BINARY } from "./link.js"
-import { Outbox, toMessages } from "./outbox.js"
+import { Outbox, toMessages, withoutRequests } from "./outbox.js"
+import { Requests } from "./requests.js"
 import { Rollbacks } from "./rollbacks.js"
 import { Search } from "./search.js"
 import { Reader, updated } from "./state.js"
@@ -51,6 +52,7 @@ export class Room {
   #inbox = new Inbox()
   #rollbacks = new Rollbacks()
   #outbox = new Outbox((message) => this.#inbox.reportLimit(message))
+  #requests = new Requests(() => this.#link)
   /** @type {Set<(status: Status, detail: StatusDetail) => void>} */
   #statusHandlers = new Set()
   /** @type {Set<(state: any, changes: any) => void>} */
@@ -94,6 +96,13 @@ export class Room {
   /** @type {PublicRoom["send"]} */
   send(type, data) {
     return this.#status !== "left" && this.#outbox.send({ type, data }, this.#link)
+  }
+
+  /** @type {PublicRoom["request"]} */
+  async request(type, data, { timeoutMs = this.#config.timeoutMs } = {}) {
+    if (this.#status === "left") throw new RoomraftError("UNAVAILABLE", `"${type}" was not sent: the player has left the room`)
+    if (!this.token) throw new RoomraftError("INVALID_REQUEST", `"${type}" was not sent: spectators cannot make requests`)
+    return this.#requests.request(type, data, timeoutMs)
   }
 
   /** @type {PublicRoom["onMessage"]} */
@@ -156,9 +165,12 @@ export class Room {
     } else if (name === "$redirect") {
       const moved = new RoomraftError("UNAVAILABLE", "the room has moved to another server")
       this.#reconnect(moved, resolveRedirect(data.address, this.address))
+    } else if (name === "$restored") {
+      this.#requests.repeatAll()
     } else if (name === "$uncertain") {
+      const uncertain = withoutRequests(data.messages)
       const error = new RoomraftError("UNAVAILABLE", "the room's server was lost")
-      notify(this.#statusHandlers, this.#status, { error, uncertain: data.messages, unsent: [] })
+      if (uncertain.length) notify(this.#statusHandlers, this.#status, { error, uncertain, unsent: [] })
     }
   }
 
@@ -174,6 +186,7 @@ export class Room {
   /** @param {{ type: string, data: any, whole: boolean }} message */
   #receiveMessage(message) {
     const { type, data, whole } = message
+    if (type === "$response") return this.#requests.receive(data)
     if (type === "$own") return this.#setOwn(updated(this.own, message))
     if (type === "$state") this.#setState(updated(this.state, message), data, whole)
     this.#inbox.deliver(type, data)
@@ -214,6 +227,7 @@ export class Room {
     this.playerId = response.playerId
     this.token = response.sessionToken
     this.#outbox.flush(link)
+    this.#requests.repeatAll()
     this.#setStatus("playing")
     link.listen(
       (name, data) => {
@@ -262,6 +276,7 @@ export class Room {
     for (const event of WAKE_EVENTS) globalThis.removeEventListener?.(event, this.#wake)
     this.#search?.stop()
     this.#settleFirstState(error)
+    this.#requests.giveUpAll(error?.message ?? "the player has left the room")
     this.#setStatus("left", error, this.#disconnect(), this.#outbox.drain())
   }
 
@@ -276,7 +291,7 @@ export class Room {
   /** @param {Status} status @param {RoomraftError} [error] @param {string[]} uncertain @param {string[]} unsent */
   #setStatus(status, error, uncertain = [], unsent = []) {
     this.#status = status
-    notify(this.#statusHandlers, status, { error, uncertain: toMessages(uncertain), unsent: toMessages(unsent) })
+    notify(this.#statusHandlers, status, { error, uncertain: withoutRequests(toMessages(uncertain)), unsent: toMessages(unsent) })
   }
 
   #wake = () => {

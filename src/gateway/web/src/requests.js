@@ -1,0 +1,106 @@
+import { countdown } from "./countdown.js"
+import { RoomraftError } from "./error.js"
+import { PACKET } from "./link.js"
+import { fits, REQUEST } from "./outbox.js"
+
+/** @typedef {import("./link.js").Link} Link */
+/**
+ * @typedef {object} PendingRequest
+ * @property {string} type
+ * @property {string} content The JSON of its type and data, from the time of the call.
+ * @property {boolean} wasSent
+ * @property {number} [timer] For its next sending.
+ * @property {(answer: any) => void} resolve
+ * @property {(error: RoomraftError) => void} reject
+ */
+
+/** All are sent at once after a reconnect, so they must fit into a burst of the server's rate limit. */
+const PENDING_MAX = 100
+/** After this time without an answer a request is sent again: a relay may have lost either. */
+const REPEAT_MS = 2_000
+
+/** Sends a room's requests until they are answered. The room recognises a repetition by its id. */
+export class Requests {
+  /** Tells these ids from those that the seat has used before a page reload. */
+  #client = Math.random().toString(36).slice(2)
+  #lastId = 0
+  /** @type {Map<number, PendingRequest>} */
+  #pending = new Map()
+  #link
+
+  /** @param {() => Link | undefined} link Returns the connection that has the seat. */
+  constructor(link) {
+    this.#link = link
+  }
+
+  /** @param {string} type @param {unknown} data @param {number} timeoutMs @returns {Promise<any>} */
+  async request(type, data, timeoutMs) {
+    if (typeof type !== "string") throw new TypeError("the type of a request must be a string")
+    if (!(timeoutMs > 0)) throw new TypeError("timeoutMs must be a positive number")
+    if (this.#pending.size >= PENDING_MAX) {
+      throw new RoomraftError("RATE_LIMITED", `"${type}" was not sent: ${PENDING_MAX} requests are unanswered already`)
+    }
+    const content = JSON.stringify({ type, data })
+    const id = ++this.#lastId
+    const expire = () => this.#giveUp(id, `no answer within ${timeoutMs / 1000} s`)
+    const cancel = countdown(timeoutMs, expire, () => this.#link()?.heartbeat.isTransferring)
+    return new Promise((resolve, reject) => {
+      this.#pending.set(id, { type, content, wasSent: false, resolve, reject })
+      this.#send(id)
+    }).finally(cancel)
+  }
+
+  /** @param {{ client: string, id: number, data?: any, error?: { code: string, message: string } }} response */
+  receive({ client, id, data, error }) {
+    const request = client === this.#client ? this.#take(id) : undefined
+    if (error) request?.reject(new RoomraftError(error.code, error.message))
+    else request?.resolve(data)
+  }
+
+  repeatAll() {
+    for (const id of this.#pending.keys()) this.#send(id)
+  }
+
+  /** @param {string} cause */
+  giveUpAll(cause) {
+    for (const id of this.#pending.keys()) this.#giveUp(id, cause)
+  }
+
+  /** @param {number} id */
+  #send(id) {
+    const [request, link] = [this.#pending.get(id), this.#link()]
+    if (!request || !link || link.error) return
+    const [oldest] = this.#pending.keys()
+    const content = `{"client":"${this.#client}","id":${id},"oldest":${oldest},${request.content.slice(1)}`
+    const packet = `[${PACKET.message},"RoomMessage",{"type":"${REQUEST}","data":${content}}]`
+    if (!fits(packet, link)) {
+      return this.#giveUp(id, `it exceeds the server's message size limit of ${link.messageBytesMax} bytes`, "INVALID_REQUEST")
+    }
+    request.wasSent = true
+    link.send(packet)
+    this.#repeatLater(id, request)
+  }
+
+  /** @param {number} id @param {PendingRequest} request */
+  #repeatLater(id, request) {
+    const repeat = () => (this.#link()?.heartbeat.isTransferring ? this.#repeatLater(id, request) : this.#send(id))
+    clearTimeout(request.timer)
+    request.timer = setTimeout(repeat, REPEAT_MS)
+  }
+
+  /** @param {number} id @param {string} cause @param {string} code For a request that was never sent. */
+  #giveUp(id, cause, code = "UNAVAILABLE") {
+    const request = this.#take(id)
+    if (!request) return
+    const outcome = request.wasSent ? "may or may not have been handled" : "was not sent"
+    request.reject(new RoomraftError(request.wasSent ? "TIMEOUT" : code, `"${request.type}" ${outcome}: ${cause}`))
+  }
+
+  /** @param {number} id */
+  #take(id) {
+    const request = this.#pending.get(id)
+    this.#pending.delete(id)
+    clearTimeout(request?.timer)
+    return request
+  }
+}
