@@ -31,10 +31,13 @@ type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 
 /// Plays every block of the page that needs no more servers than there are. Returns how many lines came true.
 ///
+/// `fence` follows the backticks of those blocks: `text`, or `json` for those that need a game's room.
+///
 /// # Errors
 /// The first line that did not, and what came instead.
-pub(crate) async fn play(servers: &[String]) -> Outcome<usize> {
-    let blocks = PAGE.split("```text\n").skip(1).filter_map(|rest| rest.split("```").next());
+pub(crate) async fn play(servers: &[String], fence: &str) -> Outcome<usize> {
+    let fence = format!("```{fence}\n");
+    let blocks = PAGE.split(&fence).skip(1).filter_map(|rest| rest.split("```").next());
     let mut lines = 0;
     for block in blocks.filter(|block| servers.len() > 1 || !block.contains("@2")) {
         let (mut sockets, mut known) = (HashMap::new(), BTreeMap::new());
@@ -118,6 +121,6 @@ async fn main() -> Outcome<()> {
     if servers.is_empty() {
         return Err("give the address of a server's players, such as 127.0.0.1:3000".into());
     }
-    println!("{} lines came true", play(&servers).await?);
+    println!("{} lines came true", play(&servers, "text").await?);
     Ok(())
 }

@@ -1,6 +1,9 @@
 //! The page for authors of clients is true: every exchange in it happens.
 
-use super::cluster::{address, pair};
+use super::{
+    cluster::{address, alone, pair},
+    requests::with_shops,
+};
 
 #[expect(dead_code, reason = "an example has a main function")]
 #[path = "../../examples/exchanges.rs"]
@@ -9,6 +12,14 @@ mod page;
 #[tokio::test]
 async fn the_page_of_the_protocol_says_what_servers_say() {
     let (a, b) = pair().await;
-    let lines = page::play(&[address(&a), address(&b)]).await.unwrap_or_else(|problem| panic!("{problem}"));
+    let lines = page::play(&[address(&a), address(&b)], "text").await.unwrap_or_else(|problem| panic!("{problem}"));
     assert!(lines > 50, "{lines}");
+}
+
+#[tokio::test]
+async fn its_requests_are_what_a_game_answers() {
+    let server = alone().await;
+    with_shops(&server).await;
+    let lines = page::play(&[address(&server)], "json").await.unwrap_or_else(|problem| panic!("{problem}"));
+    assert!(lines > 10, "{lines}");
 }

@@ -19,6 +19,7 @@ mod proxies;
 mod raw;
 mod redirects;
 mod relaying;
+mod requests;
 mod room_lists;
 mod room_quota;
 mod saved_check;

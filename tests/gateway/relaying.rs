@@ -337,6 +337,7 @@ async fn a_player_learns_what_the_lost_server_of_its_room_may_not_have_handled()
     let joined = bob.call("JoinRoom", json!({ "roomId": a.manager().rooms()[0].id() })).await;
     assert_eq!(joined[0], 1, "{joined}");
     bob.say(json!([3, "RoomMessage", { "type": "buy", "data": 7 }])).await;
+    bob.say(json!([3, "RoomMessage", { "type": "$request", "data": { "id": 1, "type": "buy" } }])).await;
     // The answer says that the gateway has sent on what was before it.
     assert_eq!(bob.call("ListRooms", json!({})).await[0], 1);
     network.cut_off(&listen[0]);
