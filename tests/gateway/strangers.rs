@@ -47,6 +47,7 @@ async fn every_page_may_load_the_client_and_asks_whether_it_has_changed() {
     for (path, kind, part) in [
         ("/roomraft.js", "text/javascript", "export class Client"),
         ("/roomraft.d.ts", "application/typescript", "export interface Room"),
+        ("/Roomraft.cs", "text/plain", "public sealed class Client"),
     ] {
         let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\norigin: https://play.example.com\r\n");
         let answer = exchange(&server, format!("{request}\r\n").as_bytes()).await;

@@ -1,7 +1,8 @@
-//! The client for browsers, which every gateway serves: `GET /roomraft.js` and its types, `GET /roomraft.d.ts`.
+//! The clients that every gateway serves: `GET /roomraft.js` with its types, `GET /roomraft.d.ts`, and `GET /Roomraft.cs`.
 //!
 //! This folder is also the npm package `roomraft`. Pages of any origin may load it: who may connect is decided elsewhere.
-//! `build.mjs` generates `roomraft.js` from the modules in `src`. The result is committed, so the crate builds without Node.
+//! `build.mjs` generates `roomraft.js` from the modules in `src`, and `Roomraft.cs` from the files in `csharp`. The results
+//! are committed, so the crate builds without Node.
 
 use std::{io::Write, sync::LazyLock};
 
@@ -16,10 +17,11 @@ use flate2::{Compression, write::GzEncoder};
 /// The client for browsers.
 pub(crate) const CLIENT: &str = include_str!("roomraft.js");
 
-static FILES: LazyLock<[File; 2]> = LazyLock::new(|| {
+static FILES: LazyLock<[File; 3]> = LazyLock::new(|| {
     [
         File::new("/roomraft.js", "text/javascript; charset=utf-8", CLIENT),
         File::new("/roomraft.d.ts", "application/typescript; charset=utf-8", include_str!("roomraft.d.ts")),
+        File::new("/Roomraft.cs", "text/plain; charset=utf-8", include_str!("Roomraft.cs")),
     ]
 });
 
@@ -76,7 +78,7 @@ mod tests {
 
     #[test]
     fn the_client_is_small() {
-        let [client, _] = &*FILES;
+        let [client, ..] = &*FILES;
         assert!(client.compressed.len() <= 12 * 1024, "a page loads {} bytes", client.compressed.len());
     }
 }

@@ -1,0 +1,157 @@
+namespace Roomraft.Internal
+{
+    using System;
+    using System.Collections.Generic;
+    using System.Linq;
+    using System.Threading;
+    using System.Threading.Tasks;
+
+    /// <summary>What the rooms and searches of one client share, and the way from the game's calls into the loop.</summary>
+    sealed class Context
+    {
+        const double AttemptMinMs = 10000;
+        /// <summary>How many ended rooms may wait for the Update that delivers their last events.</summary>
+        const int EndedMax = 100;
+
+        public readonly ClientOptions Options;
+        public readonly Loop Loop;
+        public readonly AddressBook Addresses;
+        public readonly Random Random;
+        /// <summary>How long the last successful handshake took.</summary>
+        public double HandshakeMs;
+        /// <summary>Raised when connections may be dead, or possible again.</summary>
+        public event Action Woken;
+
+        readonly SynchronizationContext _gameContext = SynchronizationContext.Current;
+        readonly HashSet<Action> _cancellations = new HashSet<Action>();
+        volatile Backlog[] _backlogs = new Backlog[0];
+        volatile bool _isDisposed;
+
+        public Context(string[] urls, ClientOptions options)
+        {
+            Options = options;
+            Random = options.Random ?? new Random(Guid.NewGuid().GetHashCode());
+            Loop = new Loop(options.UseThreads, options.Clock, Log);
+            Addresses = new AddressBook(urls, Loop, Random);
+        }
+
+        /// <summary>For a call of the API, including retries.</summary>
+        public double TimeoutMs => Options.Timeout.TotalMilliseconds;
+
+        /// <summary>For one handshake or request.</summary>
+        public double AttemptMs => Math.Max(TimeoutMs, AttemptMinMs);
+
+        public JsonValue ToJson(object value) => JsonValue.From(value, Options.Naming);
+
+        /// <summary>For a field that is left out if the game has not set it.</summary>
+        public JsonValue Optional(object value) => value == null ? null : ToJson(value);
+
+        public void Log(string message) => Options.Log?.Invoke($"roomraft: {message}");
+
+        public void Wake() => Loop.Post(() => Woken?.Invoke());
+
+        /// <summary>
+        /// Runs a call of the game in the loop. <paramref name="abort"/> must make its task end; without one, it runs to
+        /// its end.
+        /// </summary>
+        public Task<T> Call<T>(Func<Task<T>> start, Action abort, CancellationToken cancellation)
+        {
+            if (cancellation.IsCancellationRequested) return Task.FromCanceled<T>(cancellation);
+            var result = new TaskCompletionSource<T>();
+            Loop.Post(() => Forward(start, abort, cancellation, result));
+            return result.Task;
+        }
+
+        public void ThrowIfDisposed()
+        {
+            if (_isDisposed) throw new ObjectDisposedException(nameof(Client));
+        }
+
+        /// <summary>
+        /// Asks the game for the player's login, on the thread that has made the client if that is an engine's.
+        /// </summary>
+        public Task<string> LoginToken()
+        {
+            if (Options.TokenProvider == null) return Task.FromResult(Options.Token);
+            var token = new Promise<string>(Loop);
+            Loop.Outside(() =>
+            {
+                if (_gameContext == null) Provide(token);
+                else _gameContext.Post(_ => Provide(token), null);
+            });
+            return token.Task;
+        }
+
+        /// <summary>Includes a backlog in <see cref="Update"/> and <see cref="Dispose"/>.</summary>
+        public void Register(Backlog backlog)
+        {
+            var forgotten = _backlogs.Where(each => each.HasEnded).Reverse()
+                .Where((each, newer) => each.IsEmpty || newer >= EndedMax);
+            _backlogs = _backlogs.Except(forgotten).Concat(new[] { backlog }).ToArray();
+        }
+
+        public void Update(Backlog only = null)
+        {
+            Loop.Poll();
+            List<Exception> errors = null;
+            if (only != null) only.Deliver(ref errors);
+            else foreach (var backlog in _backlogs) backlog.Deliver(ref errors);
+            if (errors != null) throw new AggregateException("a handler has thrown an exception", errors);
+        }
+
+        public void Dispose() => Loop.Post(() =>
+        {
+            _isDisposed = true;
+            foreach (var cancel in _cancellations.ToArray()) cancel();
+            foreach (var backlog in _backlogs) backlog.Owner.Dispose();
+            _backlogs = new Backlog[0];
+        });
+
+        async void Forward<T>(Func<Task<T>> start, Action abort, CancellationToken cancellation, TaskCompletionSource<T> result)
+        {
+            var isCancelled = false;
+            Action cancel = () =>
+            {
+                isCancelled = true;
+                abort();
+            };
+            if (abort != null) _cancellations.Add(cancel);
+            var registration = cancellation.Register(() => Loop.Post(() =>
+            {
+                if (_cancellations.Contains(cancel)) cancel();
+            }));
+            var value = default(T);
+            Exception failure = null;
+            try
+            {
+                value = await start();
+            }
+            catch (Exception error)
+            {
+                failure = error;
+            }
+            _cancellations.Remove(cancel);
+            Loop.Outside(() =>
+            {
+                // This waits for a running callback, which waits for the loop's lock.
+                registration.Dispose();
+                if (isCancelled) result.TrySetCanceled(cancellation);
+                else if (failure != null) result.SetException(failure);
+                else result.SetResult(value);
+            });
+        }
+
+        async void Provide(Promise<string> token)
+        {
+            try
+            {
+                token.Resolve(await Options.TokenProvider());
+            }
+            catch (Exception error)
+            {
+                token.Reject(new RoomraftException(ErrorCodes.Unauthorized, $"the TokenProvider failed: {error.Message}",
+                    null, error));
+            }
+        }
+    }
+}

@@ -1,0 +1,203 @@
+namespace Roomraft.Internal
+{
+    using System;
+    using System.Collections.Generic;
+    using System.Linq;
+    using System.Threading.Tasks;
+
+    /// <summary>The loop's side of a <see cref="Room"/>: takes the seat, keeps it across connections, and gives it up.</summary>
+    sealed class Seat
+    {
+        public const double ReconnectTimeoutMs = 60000;
+        const double LeaveTimeoutMs = 3000;
+        const double LeaveRetryMs = 250;
+
+        public readonly RoomState State;
+        public readonly Inbox Inbox;
+        public readonly Requests Requests;
+        public volatile string Id = "", PlayerId = "", Token = "";
+        public volatile RoomStatus Status = RoomStatus.Reconnecting;
+        public Action<StatusChange> OnStatus;
+        public Action OnRollback;
+
+        readonly Context _context;
+        readonly Line _line;
+        readonly Outbox _outbox;
+        readonly Rollbacks _rollbacks = new Rollbacks();
+        readonly Promise<bool> _firstState;
+        Task<bool> _leaving;
+
+        public Seat(Context context, Backlog backlog)
+        {
+            _context = context;
+            _line = new Line(context, Receive, error => Reconnect(error, null));
+            _firstState = new Promise<bool>(context.Loop);
+            State = new RoomState(context.Loop, backlog);
+            Inbox = new Inbox(context, backlog);
+            Requests = new Requests(context.Loop, () => Link);
+            _outbox = new Outbox(Inbox.ReceiveError);
+        }
+
+        public Link Link => _line.Link;
+
+        public async Task Enter(Call call)
+        {
+            try
+            {
+                var response = await Take(call, _context.TimeoutMs, null);
+                Action expire = () => Finish(new RoomraftException(ErrorCodes.Timeout, "the room did not send its state"));
+                if (response["state"].IsTrue && !State.HasArrived)
+                {
+                    using (_context.Loop.Countdown(_context.TimeoutMs, expire, () => Link?.IsTransferring == true))
+                        await _firstState.Task;
+                }
+                State.IsHandedOut = true;
+            }
+            catch (RoomraftException)
+            {
+                Finish(null);
+                throw;
+            }
+        }
+
+        /// <summary>Ends a join that the game has cancelled. The server may be giving the seat just now.</summary>
+        public void Abandon()
+        {
+            var link = Link ?? _line.Asked;
+            if (link != null && link.Error == null) link.Request("LeaveRoom", JsonValue.EmptyObject);
+            Finish(null);
+        }
+
+        public bool Send(string packet, string type) => Status != RoomStatus.Left && _outbox.Send(packet, type, Link);
+
+        public Requests.Request Request(JsonValue message, double timeoutMs)
+        {
+            if (Status == RoomStatus.Left) throw new RoomraftException(ErrorCodes.Unavailable, "the player has left the room");
+            if (Token == "") throw new RoomraftException(ErrorCodes.InvalidRequest, "a spectator cannot make requests");
+            return Requests.Start(message, timeoutMs);
+        }
+
+        public Task<bool> Leave() => _leaving = _leaving ?? LeaveOnce();
+
+        async Task<bool> LeaveOnce()
+        {
+            // If this fails, the server frees the seat after the room's grace period.
+            for (var remainingMs = LeaveTimeoutMs; Link != null && remainingMs > 0; remainingMs -= LeaveRetryMs)
+            {
+                try
+                {
+                    await Link.Request("LeaveRoom", JsonValue.EmptyObject, remainingMs);
+                    break;
+                }
+                catch (RoomraftException error)
+                {
+                    if (error.Code != ErrorCodes.RateLimited) break;
+                }
+                await _context.Loop.Delay(LeaveRetryMs);
+            }
+            Finish(null);
+            return true;
+        }
+
+        async Task<JsonValue> Take(Call call, double timeoutMs, string target)
+        {
+            var response = await _line.Connect(call, timeoutMs, target);
+            Id = response["roomId"].StringOrNull ?? "";
+            PlayerId = response["playerId"].StringOrNull ?? "";
+            Token = response["sessionToken"].StringOrNull ?? "";
+            _outbox.Flush(Link);
+            Requests.SendAll();
+            SetStatus(RoomStatus.Playing, null);
+            _line.Listen();
+            return response;
+        }
+
+        void Receive(Incoming message)
+        {
+            if (_rollbacks.Observe(message)) OnRollback();
+            var data = message.Data;
+            if (State.Apply(message))
+            {
+                if (State.HasArrived && !State.IsHandedOut) _firstState.Resolve(true);
+            }
+            else if (message.Bytes != null) Inbox.Receive(message.Bytes, message.Size);
+            else if (message.Name == "RoomMessage") ReceiveFromRoom(new Message(data), message.Size);
+            else if (message.Name == "$restored") Requests.SendAll();
+            else if (message.Name == "$uncertain") ReportUncertain(data["messages"]);
+            else if (message.Name == "$redirect")
+            {
+                var moved = new RoomraftException(ErrorCodes.Unavailable, "the room has moved to another server");
+                Reconnect(moved, Urls.ResolveRedirect(data["address"].StringOrNull, Link.Url));
+            }
+        }
+
+        void ReceiveFromRoom(Message message, int size)
+        {
+            var data = message.Data;
+            switch (message.Type)
+            {
+                case "$response":
+                    Requests.OnResponse(data);
+                    break;
+                case "$error":
+                    Inbox.ReceiveError(new RoomraftException(data["code"].StringOrNull ?? ErrorCodes.InvalidRequest,
+                        data["message"].StringOrNull));
+                    break;
+                case "$left":
+                    var removed = new RoomraftException(ErrorCodes.Removed, data["reason"].StringOrNull);
+                    if (data["canReconnect"].IsTrue) Reconnect(removed, null);
+                    else Finish(removed);
+                    break;
+                default:
+                    Inbox.Receive(message, size);
+                    break;
+            }
+        }
+
+        void ReportUncertain(JsonValue messages)
+        {
+            var uncertain = WithoutRequests(messages.Values.Select(message => new Message(message)));
+            var error = new RoomraftException(ErrorCodes.Unavailable, "the room's server was lost");
+            if (uncertain.Length > 0) OnStatus(new StatusChange(Status, error, uncertain, new Message[0]));
+        }
+
+        async void Reconnect(RoomraftException cause, string target)
+        {
+            if (_leaving != null) Finish(null);
+            if (Link == null) return;
+            SetStatus(RoomStatus.Reconnecting, cause, _line.Disconnect());
+            try
+            {
+                // Spectators have no seat, and so no token.
+                await Take(Token != "" ? Call.Reconnect(Token) : Call.Spectate(Id), ReconnectTimeoutMs, target);
+            }
+            catch (RoomraftException error)
+            {
+                Finish(error);
+            }
+        }
+
+        /// <summary>The error says why the seat was lost; there is none if the player left.</summary>
+        void Finish(RoomraftException error)
+        {
+            if (Status == RoomStatus.Left) return;
+            var cause = error ?? new RoomraftException(ErrorCodes.ConnectionClosed, "the player has left the room");
+            _firstState.Reject(cause);
+            Requests.GiveUpAll(cause.Message);
+            SetStatus(RoomStatus.Left, error, _line.Close(), _outbox.Drain());
+        }
+
+        void SetStatus(RoomStatus status, RoomraftException error, string[] uncertain = null, string[] unsent = null)
+        {
+            Status = status;
+            if (State.IsHandedOut || status == RoomStatus.Left)
+                OnStatus(new StatusChange(status, error, ToMessages(uncertain), ToMessages(unsent)));
+        }
+
+        static Message[] ToMessages(string[] packets) => WithoutRequests((packets ?? new string[0]).Select(Outbox.ToMessage));
+
+        /// <summary>Requests are repeated, and have an outcome of their own.</summary>
+        static Message[] WithoutRequests(IEnumerable<Message> messages) =>
+            messages.Where(message => message.Type != Requests.RequestType).ToArray();
+    }
+}

@@ -1,0 +1,163 @@
+namespace Roomraft.Internal
+{
+    using System;
+    using System.Collections;
+    using System.Collections.Generic;
+    using System.Globalization;
+    using System.Linq;
+
+    /// <summary>Converts JSON to the game's types.</summary>
+    static class FromJson
+    {
+        const int ShownMax = 60;
+        static readonly CultureInfo Invariant = CultureInfo.InvariantCulture;
+
+        public static object Convert(JsonValue json, Type type)
+        {
+            try
+            {
+                return Read(json, type);
+            }
+            catch (Mismatch mismatch)
+            {
+                throw new FormatException($"cannot read JSON as {type.Name}: {mismatch.Description}");
+            }
+        }
+
+        static object Read(JsonValue json, Type type)
+        {
+            if (type == typeof(JsonValue) || type == typeof(object)) return json;
+            var underlying = Nullable.GetUnderlyingType(type);
+            if (json.IsNull) return underlying != null || !type.IsValueType ? (object)null : throw Expected(type, json);
+            type = underlying ?? type;
+            if (type.IsEnum) return Variant(json, type);
+            if (Type.GetTypeCode(type) != TypeCode.Object || type == typeof(Guid) || type == typeof(DateTimeOffset))
+                return Simple(json, type);
+            var shape = Shape.Of(type);
+            if (shape.IsDictionary) return Dictionary(json, type, shape.Item.GetGenericArguments());
+            if (shape.Item != null) return Collection(json, type, shape.Item);
+            if (Shape.IsBuiltIn(type) && !shape.IsTuple)
+                throw new Mismatch($"{type.Name} is not supported: use a number or a string");
+            return Record(json, type, shape);
+        }
+
+        static object Child(JsonValue parent, int at, Type type)
+        {
+            try
+            {
+                return Read(parent[at], type);
+            }
+            catch (Mismatch mismatch)
+            {
+                throw mismatch.Below(parent.Kind == JsonKind.Object ? parent.KeyArray[at] : at.ToString());
+            }
+        }
+
+        static object Simple(JsonValue json, Type type)
+        {
+            var text = json.StringOrNull;
+            if (type == typeof(string)) return text ?? throw Expected(type, json);
+            if (type == typeof(bool)) return json.Kind == JsonKind.Boolean ? json.IsTrue : throw Expected(type, json);
+            try
+            {
+                if (type == typeof(char)) return char.Parse(text ?? "");
+                if (type == typeof(Guid)) return Guid.Parse(text ?? "");
+                if (type == typeof(DateTime)) return DateTime.Parse(text ?? "", Invariant, DateTimeStyles.RoundtripKind);
+                if (type == typeof(DateTimeOffset)) return DateTimeOffset.Parse(text ?? "", Invariant);
+                // Keys, and the server's Exact, are numbers in strings.
+                return Number(text != null ? JsonText.Parse(text) : json, type) ?? throw Expected(type, json);
+            }
+            catch (Exception error) when (error is FormatException || error is OverflowException)
+            {
+                throw Expected(type, json);
+            }
+        }
+
+        /// <summary>Returns null if it is no number, or a fraction where an integer is needed.</summary>
+        static object Number(JsonValue json, Type type)
+        {
+            if (json.Kind != JsonKind.Number) return null;
+            if (type == typeof(double)) return json.Number;
+            if (type == typeof(float)) return (float)json.Number;
+            if (json.Text == null && type != typeof(decimal))
+                return json.Number % 1 == 0 ? System.Convert.ChangeType(json.Number, type, Invariant) : null;
+            var exact = decimal.Parse(JsonText.Digits(json), NumberStyles.Float, Invariant);
+            return type == typeof(decimal) || exact % 1 == 0 ? System.Convert.ChangeType(exact, type, Invariant) : null;
+        }
+
+        static object Variant(JsonValue json, Type type)
+        {
+            if (json.Kind == JsonKind.Number) return Enum.ToObject(type, Simple(json, Enum.GetUnderlyingType(type)));
+            return Shape.Of(type).Find(json.StringOrNull ?? "")?.Read(null) ?? throw Expected(type, json);
+        }
+
+        static object Dictionary(JsonValue json, Type type, Type[] pair)
+        {
+            if (json.Kind != JsonKind.Object) throw Expected(type, json);
+            var concrete = type.IsInterface ? typeof(Dictionary<,>).MakeGenericType(pair) : type;
+            var dictionary = Create(concrete) as IDictionary ?? throw Unsupported(type);
+            for (var at = 0; at < json.Count; at++)
+                dictionary[Read(JsonValue.Of(json.KeyArray[at]), pair[0])] = Child(json, at, pair[1]);
+            return dictionary;
+        }
+
+        static object Collection(JsonValue json, Type type, Type item)
+        {
+            if (json.Kind != JsonKind.Array) throw Expected(type, json);
+            var items = Array.CreateInstance(item, json.Count);
+            for (var at = 0; at < json.Count; at++) items.SetValue(Child(json, at, item), at);
+            if (type.IsInstanceOfType(items)) return items;
+            if (typeof(IList).IsAssignableFrom(type) && Shape.Of(type).HasEmptyConstructor)
+            {
+                var list = (IList)Create(type);
+                foreach (var each in items) list.Add(each);
+                return list;
+            }
+            var copying = type.GetConstructors().Where(candidate => candidate.GetParameters().Length == 1)
+                .FirstOrDefault(candidate => candidate.GetParameters()[0].ParameterType.IsInstanceOfType(items));
+            return copying?.Invoke(new object[] { items }) ?? throw Unsupported(type);
+        }
+
+        /// <summary>An array fills the members in their order, as for a tuple or a vector.</summary>
+        static object Record(JsonValue json, Type type, Shape shape)
+        {
+            var isArray = json.Kind == JsonKind.Array && (type.IsValueType || shape.IsTuple);
+            if (!isArray && json.Kind != JsonKind.Object) throw Expected(type, json);
+            var target = shape.HasEmptyConstructor ? Create(type) : Construct(json, type, shape);
+            for (var at = 0; at < json.Count; at++)
+            {
+                var member = isArray ? shape.Members.ElementAtOrDefault(at) : shape.Find(json.KeyArray[at]);
+                member?.Write(target, Child(json, at, member.Type));
+            }
+            return target;
+        }
+
+        static object Create(Type type) =>
+            !type.IsAbstract && Shape.Of(type).HasEmptyConstructor
+                ? Activator.CreateInstance(type, true) : throw Unsupported(type);
+
+        static object Construct(JsonValue json, Type type, Shape shape)
+        {
+            if (type.IsAbstract || shape.Constructor == null) throw Unsupported(type);
+            var keys = json.KeyArray.Select(Shape.Simplified).ToList();
+            var arguments = shape.Constructor.GetParameters().Select(parameter =>
+            {
+                var name = shape.Find(parameter.Name)?.Name(JsonNaming.AsDeclared) ?? parameter.Name;
+                var at = json.Kind == JsonKind.Array ? parameter.Position : keys.IndexOf(Shape.Simplified(name));
+                if (at >= 0) return Child(json, at, parameter.ParameterType);
+                return parameter.HasDefaultValue ? parameter.DefaultValue : null;
+            });
+            return shape.Constructor.Invoke(arguments.ToArray());
+        }
+
+        static Mismatch Unsupported(Type type) =>
+            new Mismatch($"{type.Name} cannot be created: it is abstract, or its constructor is missing or was stripped");
+
+        static Mismatch Expected(Type type, JsonValue found)
+        {
+            var text = found.ToString();
+            if (text.Length > ShownMax) text = text.Substring(0, ShownMax) + "...";
+            return new Mismatch($"expected {type.Name}, found {text}");
+        }
+    }
+}

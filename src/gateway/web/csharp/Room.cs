@@ -1,0 +1,227 @@
+namespace Roomraft
+{
+    using System;
+    using System.Threading;
+    using System.Threading.Tasks;
+    using Roomraft.Internal;
+
+    /// <summary>
+    /// A seat in a room. It reconnects by itself. Handlers run only in <see cref="Update"/>, on the thread that calls it;
+    /// everything else may be used from any thread.
+    /// </summary>
+    public sealed class Room : IDisposable
+    {
+        const int NoticesMax = 1000;
+
+        readonly Context _context;
+        readonly Backlog _backlog;
+        readonly Seat _seat;
+        readonly Backlog.Lane _notices = new Backlog.Lane { CountMax = NoticesMax };
+        readonly Handlers<Action> _rollbackHandlers = new Handlers<Action>();
+
+        internal Room(Context context)
+        {
+            _context = context;
+            _backlog = new Backlog(this);
+            _seat = new Seat(context, _backlog);
+            _seat.OnRollback = () => _backlog.Add(_notices, () => _rollbackHandlers.ForEach(_backlog.Call));
+            _seat.OnStatus = change =>
+            {
+                _backlog.Add(_notices, () => _backlog.Raise(StatusChanged, change));
+                if (change.Status == RoomStatus.Left) _backlog.HasEnded = true;
+            };
+        }
+
+        /// <summary>
+        /// Raised when <see cref="Status"/> has changed. It is also raised if the room's server fails while the connection
+        /// stays open: the status is then still playing, and <see cref="StatusChange.Uncertain"/> lists the affected messages.
+        /// </summary>
+        public event Action<StatusChange> StatusChanged;
+
+        /// <summary>
+        /// Raised with the current <see cref="State"/>, then for each new one. The second argument has the changed fields,
+        /// with null for removed ones; a changed array appears whole.
+        /// </summary>
+        public event Action<JsonValue, JsonValue> StateChanged
+        {
+            add => _seat.State.Shared.Add(value,
+                (state, previous) => value(state, Patches.Between(previous ?? JsonValue.Null, state)));
+            remove => _seat.State.Shared.Remove(value);
+        }
+
+        /// <summary>
+        /// Raised for every message of the game. The latest 1,000 are kept until a first message handler is added.
+        /// </summary>
+        public event Action<Message> MessageReceived
+        {
+            add => _seat.Inbox.Add(value, value);
+            remove => _seat.Inbox.Remove(value);
+        }
+
+        /// <summary>Raised for every binary message of the game.</summary>
+        public event Action<byte[]> BinaryReceived
+        {
+            add => _seat.Inbox.Add(value, value);
+            remove => _seat.Inbox.Remove(value);
+        }
+
+        /// <summary>
+        /// Raised when the room rejects a message, or a limit is exceeded. Without a handler, the error is logged.
+        /// </summary>
+        public event Action<RoomraftException> ErrorReceived
+        {
+            add => _seat.Inbox.ErrorHandlers.Add(value, value);
+            remove => _seat.Inbox.ErrorHandlers.Remove(value);
+        }
+
+        /// <summary>
+        /// Raised when the room has lost its server and continues from a copy or snapshot: what happened since then is
+        /// undone, and the next state shows that. Discard predictions and buffered states here.
+        /// </summary>
+        public event Action RolledBack
+        {
+            add => _rollbackHandlers.Add(value, value);
+            remove => _rollbackHandlers.Remove(value);
+        }
+
+        /// <summary>The room's id, for others to join.</summary>
+        public string Id => _seat.Id;
+
+        /// <summary>The player's id, which stays the same across reconnects.</summary>
+        public string PlayerId => _seat.PlayerId;
+
+        /// <summary>
+        /// The session token for <see cref="Client.ReconnectAsync"/>. Keep it secret: it gives access to the seat.
+        /// </summary>
+        public string Token => _seat.Token;
+
+        /// <summary>The player's team, counted from 0, if the room comes from <see cref="Client.FindMatchAsync"/>.</summary>
+        public int? Team { get; internal set; }
+
+        /// <summary>The status right now, which may be ahead of <see cref="StatusChanged"/>.</summary>
+        public RoomStatus Status => _seat.Status;
+
+        /// <summary>The URL of the current connection; empty while there is none.</summary>
+        public string Address => _seat.Link?.Url ?? "";
+
+        /// <summary>The last measured round-trip time; null before the first measurement.</summary>
+        public TimeSpan? Ping => _context.Loop.Run(() =>
+            _seat.Link?.Heartbeat.PingMs == null
+                ? (TimeSpan?)null : TimeSpan.FromMilliseconds(_seat.Link.Heartbeat.PingMs.Value));
+
+        /// <summary>
+        /// The state that all players see, as of the join or the last <see cref="Update"/>. JSON null if there is none.
+        /// </summary>
+        public JsonValue State => _seat.State.Shared.Value ?? JsonValue.Null;
+
+        /// <summary>
+        /// The state that only this player sees, as of the last <see cref="Update"/>. JSON null if there is none.
+        /// </summary>
+        public JsonValue Own => _seat.State.Own.Value ?? JsonValue.Null;
+
+        /// <summary>
+        /// Applies what has arrived and calls the handlers. Call it in every frame. The player keeps its seat without it, but
+        /// only the latest 10,000 messages or 8 MiB and the latest 32 states are kept.
+        /// </summary>
+        /// <exception cref="AggregateException">Handlers have thrown. All others have run.</exception>
+        public void Update() => _context.Update(_backlog);
+
+        /// <summary>
+        /// Calls the handler with the current state, then with each new one. Dispose of the result to stop that.
+        /// </summary>
+        public IDisposable OnState<T>(Action<T> handler) => _seat.State.Shared.Add(handler, (state, _) => handler(state.As<T>()));
+
+        /// <summary>
+        /// Like <see cref="OnState{T}"/>, for <see cref="Own"/>. The handler gets the default value when that is gone.
+        /// </summary>
+        public IDisposable OnOwn<T>(Action<T> handler) =>
+            _seat.State.Own.Add(handler,
+                (own, _) => handler(own.IsNull && typeof(T) != typeof(JsonValue) ? default(T) : own.As<T>()));
+
+        /// <summary>Calls the handler with the data of each message of this type. Dispose of the result to stop that.</summary>
+        public IDisposable OnMessage<T>(string type, Action<T> handler)
+        {
+            if (type == null) throw new ArgumentNullException(nameof(type));
+            if (type == "$state" || type == "$own" || type == "$error" || type == "$left")
+                throw new ArgumentException($"{type} is not a message here: use OnState, OnOwn, ErrorReceived or StatusChanged");
+            return _seat.Inbox.Add<Message>(handler, message =>
+            {
+                if (message.Type == type) handler(message.Data.As<T>());
+            });
+        }
+
+        /// <summary>Like <see cref="OnMessage{T}"/>, with the data as it is.</summary>
+        public IDisposable OnMessage(string type, Action<JsonValue> handler) => OnMessage<JsonValue>(type, handler);
+
+        /// <summary>
+        /// Sends a message. While reconnecting, up to 200 messages and 64 KiB are queued, and sent in order later.
+        /// </summary>
+        /// <returns>False if the player has left, or a limit is exceeded, which <see cref="ErrorReceived"/> names.</returns>
+        /// <exception cref="ArgumentException">JSON cannot express the data.</exception>
+        public bool Send(string type, object data = null)
+        {
+            var packet = Link.RoomMessage(ToMessage(type, data));
+            return _context.Loop.Run(() => _seat.Send(packet, type));
+        }
+
+        /// <summary>
+        /// Sends a request and returns the room's answer. It is repeated across reconnects and moves, and handled once. The
+        /// task does not wait for <see cref="Update"/>, so <see cref="State"/> may show the effect only after the next one.
+        /// </summary>
+        /// <exception cref="RoomraftException">
+        /// <see cref="ErrorCodes.Refused"/>: the room has refused it. <see cref="ErrorCodes.Timeout"/>: it may or may not have
+        /// been handled, as after a cancellation. Any other code: it was not handled.
+        /// </exception>
+        public Task<T> RequestAsync<T>(
+            string type, object data = null, TimeSpan? timeout = null,
+            CancellationToken cancellationToken = default(CancellationToken))
+        {
+            if (timeout <= TimeSpan.Zero) throw new ArgumentOutOfRangeException(nameof(timeout), "the timeout must be positive");
+            var message = ToMessage(type, data);
+            Requests.Request request = null;
+            Func<Task<T>> ask = async () =>
+            {
+                request = _seat.Request(message, timeout?.TotalMilliseconds ?? _context.TimeoutMs);
+                return (await request.Answer.Task).As<T>();
+            };
+            return _context.Call(ask, () => _seat.Requests.GiveUp(request, "it was cancelled"), cancellationToken);
+        }
+
+        /// <summary>Like <see cref="RequestAsync{T}"/>, with the answer as it is.</summary>
+        public Task<JsonValue> RequestAsync(
+            string type, object data = null, TimeSpan? timeout = null,
+            CancellationToken cancellationToken = default(CancellationToken)) =>
+            RequestAsync<JsonValue>(type, data, timeout, cancellationToken);
+
+        /// <summary>
+        /// Leaves the room. It never fails: without a connection, the server frees the seat after the room's grace period.
+        /// </summary>
+        public Task LeaveAsync() => _context.Call(_seat.Leave, null, CancellationToken.None);
+
+        /// <summary>Leaves the room without waiting, and calls no more handlers.</summary>
+        public void Dispose()
+        {
+            _backlog.Mute();
+            _context.Loop.Post(() => _seat.Leave());
+        }
+
+        internal static Task<Room> Enter(Context context, Call call, CancellationToken cancellation)
+        {
+            context.ThrowIfDisposed();
+            var room = new Room(context);
+            return context.Call(() => room.Enter(call), room.Abandon, cancellation);
+        }
+
+        internal void Abandon() => _seat.Abandon();
+
+        internal async Task<Room> Enter(Call call)
+        {
+            await _seat.Enter(call);
+            _context.Register(_backlog);
+            return this;
+        }
+
+        JsonValue ToMessage(string type, object data) =>
+            Message.ToJson(type ?? throw new ArgumentNullException(nameof(type)), _context.ToJson(data));
+    }
+}

@@ -1,0 +1,58 @@
+namespace Roomraft
+{
+    using System.Collections.Generic;
+
+    /// <summary>Whether a player has its seat and a connection.</summary>
+    public enum RoomStatus
+    {
+        /// <summary>It has both.</summary>
+        Playing,
+        /// <summary>The connection was lost, or the room has moved. The client tries all addresses for a minute.</summary>
+        Reconnecting,
+        /// <summary>The player left, was removed, or could not reconnect. This is final.</summary>
+        Left,
+    }
+
+    /// <summary>The argument of <see cref="Room.StatusChanged"/>.</summary>
+    public sealed class StatusChange
+    {
+        internal StatusChange(RoomStatus status, RoomraftException error, Message[] uncertain, Message[] unsent)
+        {
+            Status = status;
+            Error = error;
+            Uncertain = uncertain;
+            Unsent = unsent;
+        }
+
+        /// <summary>The status after the change.</summary>
+        public RoomStatus Status { get; }
+
+        /// <summary>The cause; null after a successful reconnect or <see cref="Room.LeaveAsync"/>.</summary>
+        public RoomraftException Error { get; }
+
+        /// <summary>Messages that may or may not have reached the room. The client does not send them again.</summary>
+        public IReadOnlyList<Message> Uncertain { get; }
+
+        /// <summary>Queued messages that were never sent.</summary>
+        public IReadOnlyList<Message> Unsent { get; }
+    }
+
+    /// <summary>A message to or from a room.</summary>
+    public sealed class Message
+    {
+        internal Message(JsonValue json)
+        {
+            Type = json["type"].StringOrNull ?? "";
+            Data = json["data"];
+        }
+
+        /// <summary>Its name.</summary>
+        public string Type { get; }
+
+        /// <summary>Its content.</summary>
+        public JsonValue Data { get; }
+
+        internal static JsonValue ToJson(string type, JsonValue data) =>
+            JsonValue.Object(new[] { "type", "data" }, new[] { JsonValue.Of(type), data });
+    }
+}
