@@ -29,6 +29,11 @@ install_eslint() {
   { has npm || install npm; } && npm install --prefix "$target/eslint" --no-audit --no-fund --ignore-scripts eslint@9.39.5
 }
 
+# Debian has no .NET SDK.
+install_dotnet() {
+  has micromamba && micromamba create -y -q -p "$target/dotnet" -c conda-forge dotnet-sdk
+}
+
 # leave_out WHAT REMEDY [PATTERN OF TESTS]
 leave_out() {
   left_out+=("$1: $2")
@@ -53,7 +58,14 @@ prepare_tools() {
   { has node && [ -d /usr/share/nodejs/ws ]; } || install nodejs node-ws ||
     leave_out "the browser client in Node" "install Debian's nodejs and node-ws" in_node
   has tsc || install node-typescript || leave_out "JavaScript type checks" "install TypeScript (tsc)"
-  PATH="$PATH:$target/prometheus/usr/bin"
+  PATH="$PATH:$target/prometheus/usr/bin:$target/dotnet/lib/dotnet"
+  { has mcs && has mono; } || install mono-mcs mono-runtime ||
+    leave_out "the C# client on Mono" "install mono-mcs and mono-runtime" in_mono
+  if ! { has dotnet && [ -n "$(dotnet --list-sdks)" ]; } && ! install_dotnet; then
+    # Not required in CI: apt-get cannot install it, and Mono runs the same tests.
+    echo "The C# client is not tested on .NET: install the .NET SDK or micromamba."
+    unavailable_tests+=(in_dotnet)
+  fi
   [ -x "$eslint" ] || install_eslint || leave_out "JavaScript lints" "install npm"
   has prometheus || unpack prometheus || leave_out "alerts and the dashboard" "install prometheus" prometheus
   release=$(tests/last_release commit 2>/dev/null) ||

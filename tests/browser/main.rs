@@ -1,10 +1,11 @@
-//! The client for browsers and Node, in a real Chromium and a real Node, at real servers that are killed.
+//! The JavaScript client in Chromium and Node, and the C# client on Mono and .NET, at real servers that are killed.
 //!
-//! They need Debian's `chromium`, `nodejs` and `node-ws`, so plain runs leave them out; `tests/run` has them.
+//! They need those programs, so plain runs leave them out; `tests/run` has them.
 #![expect(clippy::expect_used, reason = "a test fails by a panic")]
 
 mod arena;
 mod chromium;
+mod csharp;
 mod demo_page;
 mod in_chromium;
 mod in_node;

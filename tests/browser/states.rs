@@ -6,6 +6,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use proptest::{prelude::*, strategy::ValueTree, test_runner::TestRunner};
 use roomraft::state::Tape;
 use serde_json::{Value, json};
+use tempfile::NamedTempFile;
 
 /// States with everything that JSON has, and keys that JavaScript puts into another order.
 fn states() -> impl Strategy<Value = Value> {
@@ -26,9 +27,8 @@ fn states() -> impl Strategy<Value = Value> {
     })
 }
 
-#[test]
-#[ignore = "needs node"]
-fn it_has_the_state_that_the_server_has_in_node() {
+/// A file of compact messages, each with the state that it leads to.
+pub(crate) fn corpus() -> NamedTempFile {
     let mut runner = TestRunner::deterministic();
     let (mut last, mut next) = (Tape::default(), Tape::default());
     let mut messages = Vec::new();
@@ -45,10 +45,16 @@ fn it_has_the_state_that_the_server_has_in_node() {
         std::mem::swap(&mut last, &mut next);
     }
     assert!(messages.len() > 1_000, "most states differ");
-    let folder = tempfile::tempdir().expect("a throwaway folder");
-    let file = folder.path().join("messages.json");
+    let file = NamedTempFile::new().expect("a throwaway file");
     std::fs::write(&file, json!(messages).to_string()).expect("written");
+    file
+}
+
+#[test]
+#[ignore = "needs node"]
+fn it_has_the_state_that_the_server_has_in_node() {
+    let file = corpus();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/browser/states.mjs");
-    let played = Command::new("node").arg(script).arg(file).output().expect("node");
+    let played = Command::new("node").arg(script).arg(file.path()).output().expect("node");
     assert!(played.status.success(), "{played:?}");
 }

@@ -1,0 +1,157 @@
+//! The C# client, on Mono and on .NET. The scenarios are in `tests/csharp`.
+
+pub(crate) mod program;
+
+use std::{fs, path::Path};
+
+use jsonwebtoken::{EncodingKey, Header, encode, get_current_timestamp};
+use nix::sys::signal::Signal;
+use serde_json::json;
+
+use self::program::{Program, Runtime};
+use crate::{
+    in_chromium::{ARENA, saved},
+    support::process::{Cluster, Node},
+};
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+
+/// Makes a test of each function for each runtime.
+macro_rules! on_both_runtimes {
+    ($($test:ident)*) => {
+        on_both_runtimes!(@ in_mono Mono "needs mono" $($test)*);
+        on_both_runtimes!(@ in_dotnet Dotnet "needs dotnet" $($test)*);
+    };
+    (@ $module:ident $runtime:ident $needs:literal $($test:ident)*) => {
+        mod $module {
+            $(
+                #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+                #[ignore = $needs]
+                async fn $test() {
+                    super::$test(super::Runtime::$runtime).await;
+                }
+            )*
+        }
+    };
+}
+
+on_both_runtimes! {
+    json_maps_to_types
+    without_threads_it_handles_slow_dead_and_limited_servers
+    it_has_the_state_that_the_server_has
+    players_meet_through_redirects
+    a_player_logs_in
+    a_game_that_does_not_update_outlives_its_server
+    what_a_silent_server_was_sent_is_uncertain
+    a_player_follows_its_room_from_a_server_that_stops
+    a_player_and_a_spectator_see_a_typed_state_and_its_rollback
+    the_samples_of_the_guide_compile_and_the_first_one_plays
+}
+
+async fn json_maps_to_types(runtime: Runtime) {
+    run(runtime, &["Mapping"]).await;
+}
+
+async fn without_threads_it_handles_slow_dead_and_limited_servers(runtime: Runtime) {
+    for class in ["Connecting", "Failover", "Limits", "Asking"] {
+        run(runtime, &[class]).await;
+    }
+}
+
+async fn it_has_the_state_that_the_server_has(runtime: Runtime) {
+    let corpus = crate::states::corpus();
+    run(runtime, &["States", corpus.path().to_str().expect("text")]).await;
+}
+
+async fn players_meet_through_redirects(runtime: Runtime) {
+    play(runtime, "PlayersMeetThroughRedirectsAndHearEachOtherInUpdate", Cluster::started(3, ARENA).await).await;
+}
+
+async fn a_player_logs_in(runtime: Runtime) {
+    let folder = tempfile::tempdir().expect("a throwaway folder");
+    let (file, secret) = (folder.path().join("key"), "a secret of this test, and long enough");
+    fs::write(&file, secret).expect("written");
+    let flags = ["--adapter", "memory", "--jwt-key", file.to_str().expect("text")];
+    let mut node = Node::new(folder.path(), "s1").with(&flags);
+    node.start();
+    node.ready().await;
+    let claims = json!({ "sub": "ada", "exp": get_current_timestamp() + 600 });
+    let token = encode(&Header::default(), &claims, &EncodingKey::from_secret(secret.as_bytes())).expect("a token");
+    run(runtime, &["Live.APlayerLogsIn", &node.gateway, &token]).await;
+}
+
+async fn a_game_that_does_not_update_outlives_its_server(runtime: Runtime) {
+    play(runtime, "AGameThatDoesNotUpdateKeepsItsSeatWhenItsServerIsKilled", Cluster::started(3, ARENA).await).await;
+}
+
+async fn what_a_silent_server_was_sent_is_uncertain(runtime: Runtime) {
+    play(runtime, "WhatASilentServerWasSentIsUncertain", Cluster::started(3, ARENA).await).await;
+}
+
+async fn a_player_follows_its_room_from_a_server_that_stops(runtime: Runtime) {
+    play(runtime, "APlayerFollowsItsRoomFromAServerThatStops", Cluster::started(3, ARENA).await).await;
+}
+
+async fn a_player_and_a_spectator_see_a_typed_state_and_its_rollback(runtime: Runtime) {
+    let cluster = game(3, "arena::serve", &["--snapshot-interval-ms", "100"]).await;
+    play(runtime, "APlayerAndASpectatorSeeATypedStateAndItsRollback", cluster).await;
+}
+
+async fn the_samples_of_the_guide_compile_and_the_first_one_plays(runtime: Runtime) {
+    let page = read("src/guide/csharp.md");
+    let samples: Vec<_> = page.split("```csharp\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
+    let stubs = read("tests/csharp/engines/Stubs.cs");
+    for engine in ["-define:UNITY_5_3_OR_NEWER;UNITY_WEBGL", "-define:GODOT"] {
+        // With a file for documentation, the compiler checks the client's XML comments; the samples have none.
+        let flags = [engine, "-doc:program.xml", "-nowarn:1591"];
+        Program::compile(runtime, &[&samples[..], &[&stubs]].concat(), &flags).await;
+    }
+    let cluster = game(1, "arena::serve", &["--bootstrap-expect", "1"]).await;
+    let mut player = Program::compile(runtime, &samples[..1], &[]).await.start(&[&cluster.any().gateway]);
+    assert!(player.line().await.is_some_and(|line| line.starts_with("at the wall")));
+    assert_eq!(player.line().await, None);
+}
+
+/// Servers that run the game of an ignored test.
+async fn game(count: usize, test: &'static str, arguments: &[&str]) -> Cluster {
+    let mut cluster = Cluster::new(count, arguments);
+    for node in &mut cluster.nodes {
+        node.serve_by(test);
+        node.set_flags_as_variables();
+    }
+    cluster.start().await;
+    cluster
+}
+
+/// Runs a scenario of `Live.cs`, and does to the servers what it orders.
+async fn play(runtime: Runtime, scenario: &str, mut cluster: Cluster) {
+    let arguments = [vec![format!("Live.{scenario}")], cluster.gateways()].concat();
+    let mut program = scenarios(runtime).await.start(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
+    while let Some(order) = program.line().await {
+        let (action, gateway) = order.split_once(' ').expect("an action and a gateway");
+        saved(&cluster).await;
+        let node = cluster.nodes.iter_mut().find(|node| node.gateway == gateway).expect("one of the nodes");
+        match action {
+            "pause" => node.signal(Signal::SIGSTOP),
+            "stop" => node.signal(Signal::SIGTERM),
+            _ => node.kill(),
+        }
+        program.tell("done").await;
+    }
+}
+
+async fn run(runtime: Runtime, arguments: &[&str]) {
+    assert_eq!(scenarios(runtime).await.start(arguments).line().await, None);
+}
+
+async fn scenarios(runtime: Runtime) -> Program {
+    let entries = fs::read_dir(Path::new(ROOT).join("tests/csharp")).expect("a folder");
+    let files = entries.map(|entry| entry.expect("an entry").path()).filter(|path| path.is_file());
+    // With this directive, errors name the real file.
+    let sources: Vec<_> = files.map(|path| format!("#line 1 \"{}\"\n{}", path.display(), read(&path))).collect();
+    Program::compile(runtime, &sources.iter().map(String::as_str).collect::<Vec<_>>(), &[]).await
+}
+
+fn read(path: impl AsRef<Path>) -> String {
+    fs::read_to_string(Path::new(ROOT).join(path)).expect("a readable file")
+}

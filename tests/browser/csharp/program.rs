@@ -1,0 +1,131 @@
+//! Compiles C# with the client, and runs it.
+
+use std::{
+    fs::{self, File},
+    hash::{DefaultHasher, Hash, Hasher},
+    path::{Path, PathBuf},
+    process::Stdio,
+    time::Duration,
+};
+
+use tokio::{
+    io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines},
+    process::{Child, ChildStdout, Command},
+    time::timeout,
+};
+
+const CLIENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/gateway/web/Roomraft.cs");
+const RUNTIME_CONFIG: &str =
+    r#"{"runtimeOptions":{"rollForward":"Major","framework":{"name":"Microsoft.NETCore.App","version":"6.0.0"}}}"#;
+/// Longer than the programs' own timeouts, whose messages say more.
+const SILENCE_MAX: Duration = Duration::from_mins(2);
+
+#[derive(Debug, Clone, Copy, Hash)]
+pub(crate) enum Runtime {
+    /// Its compiler knows C# 7.
+    Mono,
+    /// Compiles as C# 8 against .NET Standard 2.0, a subset of 2.1: the SDK has no reference assembly for that.
+    Dotnet,
+}
+
+/// A compiled program.
+pub(crate) struct Program {
+    runtime: Runtime,
+    path: PathBuf,
+}
+
+impl Program {
+    /// Compiles these source texts with `Roomraft.cs`; warnings are errors. Test processes share the result.
+    pub(crate) async fn compile(runtime: Runtime, sources: &[&str], flags: &[&str]) -> Self {
+        let client = fs::read_to_string(CLIENT).expect("the client");
+        let mut hasher = DefaultHasher::new();
+        (runtime, &client, sources, flags).hash(&mut hasher);
+        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("csharp/{:016x}", hasher.finish()));
+        fs::create_dir_all(&folder).expect("a folder");
+        let lock = File::create(folder.join("lock")).expect("a lock file");
+        tokio::task::block_in_place(|| lock.lock()).expect("the lock");
+        let done = folder.join("done");
+        if !done.exists() {
+            let mut compiler = compiler(runtime).await;
+            compiler.current_dir(&folder).args(["-warnaserror", "-debug", "-out:program.exe"]).args(flags).arg(CLIENT);
+            for (number, source) in sources.iter().enumerate() {
+                let name = format!("{number}.cs");
+                fs::write(folder.join(&name), source).expect("written");
+                compiler.arg(name);
+            }
+            output(&mut compiler).await;
+            fs::write(folder.join("program.runtimeconfig.json"), RUNTIME_CONFIG).expect("written");
+            File::create(done).expect("written");
+        }
+        Self { runtime, path: folder.join("program.exe") }
+    }
+
+    /// Starts it. Its standard error goes to the test's, and it is killed when the result is dropped.
+    pub(crate) fn start(&self, arguments: &[&str]) -> Running {
+        let mut command = match self.runtime {
+            Runtime::Mono => Command::new("mono"),
+            Runtime::Dotnet => dotnet(),
+        };
+        command.arg(&self.path).args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
+        let mut child = command.spawn().expect("the runtime starts");
+        let lines = BufReader::new(child.stdout.take().expect("a pipe")).lines();
+        Running { child, lines }
+    }
+}
+
+/// A program that talks with the test in lines.
+pub(crate) struct Running {
+    child: Child,
+    lines: Lines<BufReader<ChildStdout>>,
+}
+
+impl Running {
+    /// The next line that it prints; `None` once it has ended, which must be with success.
+    pub(crate) async fn line(&mut self) -> Option<String> {
+        let line = timeout(SILENCE_MAX, self.lines.next_line()).await.expect("the program goes on").expect("text");
+        if line.is_none() {
+            let status = self.child.wait().await.expect("its exit");
+            assert!(status.success(), "the C# program has failed with {status}: see its standard error");
+        }
+        line
+    }
+
+    /// Writes a line to its standard input.
+    pub(crate) async fn tell(&mut self, line: &str) {
+        let input = self.child.stdin.as_mut().expect("a pipe");
+        input.write_all(format!("{line}\n").as_bytes()).await.expect("the program reads");
+    }
+}
+
+/// For .NET, the compiler is called directly: `dotnet build` would download packages, and leave servers running.
+async fn compiler(runtime: Runtime) -> Command {
+    if matches!(runtime, Runtime::Mono) {
+        return Command::new("mcs");
+    }
+    let sdks = output(dotnet().arg("--list-sdks")).await;
+    let (version, folder) = sdks.lines().last().and_then(|line| line.split_once(" [")).expect("a .NET SDK");
+    let sdk = Path::new(folder.trim_end_matches(']')).join(version);
+    let mut command = dotnet();
+    command.arg(sdk.join("Roslyn/bincore/csc.dll")).args([
+        "-nologo",
+        "-langversion:8",
+        "-warn:9999",
+        "-debug:portable",
+    ]);
+    command.arg(format!("-reference:{}", sdk.join("ref/netstandard.dll").display()));
+    command
+}
+
+fn dotnet() -> Command {
+    let mut command = Command::new("dotnet");
+    // Without the second, it needs the ICU library.
+    command.env("DOTNET_CLI_TELEMETRY_OPTOUT", "1").env("DOTNET_SYSTEM_GLOBALIZATION_INVARIANT", "1");
+    command
+}
+
+async fn output(command: &mut Command) -> String {
+    let output = command.output().await.expect("the compiler is installed: see tests/tools.sh");
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(output.status.success(), "{text}");
+    text
+}

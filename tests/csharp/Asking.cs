@@ -1,0 +1,145 @@
+using System;
+using System.Collections.Generic;
+using System.Linq;
+using System.Threading;
+using Roomraft;
+using static Check;
+
+/// <summary>Requests, live lists and queues at bad moments.</summary>
+static class Asking
+{
+    public static void ARequestIsRepeatedWithItsIdUntilItIsAnsweredAndIsNeverUncertain()
+    {
+        var network = new Network();
+        var room = network.Join();
+        var price = room.RequestAsync<int>("buy", new { ItemId = 7 });
+        var first = network.Last.Messages.Single();
+        Equal(Json("{'item_id': 7}"), first["data"]["data"]);
+        network.Last.Break();
+        network.Advance(2000);
+        network.Last.Receive("[3, '$restored', {'epoch': 2}]");
+        network.Last.Receive($"[3, '$uncertain', {{'messages': [{first}]}}]");
+        Items($"{first} | {first} | {first}", network.Last.Messages);
+        network.Last.FromRoom("$response", "{'client': 'other', 'id': 1, 'data': 1}");
+        network.Last.FromRoom("$response", $"{{'client': {first["data"]["client"]}, 'id': 1, 'data': 30}}");
+        Equal(30, network.Run(price));
+        network.Advance(5000);
+        Equal(3, network.Last.Messages.Count());
+        Items("Reconnecting CONNECTION_CLOSED | Playing", network.Told);
+    }
+
+    public static void AnUnansweredRequestSaysWhetherItMayHaveBeenHandled()
+    {
+        var network = new Network();
+        var room = network.Join();
+        var sent = room.RequestAsync("buy", null, TimeSpan.FromSeconds(3));
+        network["a"] = Server.Down;
+        network.Last.Break();
+        var queued = room.RequestAsync("buy");
+        Contains("may or may not", Fails("TIMEOUT", () => network.Run(sent)).Message);
+        Equal(3000, network.Now);
+        room.LeaveAsync();
+        Contains("was not sent", Fails("UNAVAILABLE", () => network.Run(queued)).Message);
+        Fails("UNAVAILABLE", () => network.Run(room.RequestAsync("buy")));
+    }
+
+    public static void RequestsAreLimitedInNumberAndSizeAndCanBeCancelled()
+    {
+        var network = new Network();
+        var room = network.Join();
+        network.Last.Receive("[3, '$limits', {'messageBytes': 500}]");
+        Contains("size limit",
+            Fails("INVALID_REQUEST", () => network.Run(room.RequestAsync("draw", new string('x', 500)))).Message);
+        var cancellation = new CancellationTokenSource();
+        var oldest = room.RequestAsync("buy", cancellationToken: cancellation.Token);
+        for (var count = 1; count < 100; count++) room.RequestAsync("buy");
+        Fails("RATE_LIMITED", () => network.Run(room.RequestAsync("buy")));
+        cancellation.Cancel();
+        Throws<OperationCanceledException>(() => network.Run(oldest));
+        room.RequestAsync("buy");
+        Items("2 | 3", network.Last.Messages.Skip(99).Select(message => message["data"]["oldest"]));
+    }
+
+    public static void AWatchedListFollowsItsChangesAcrossALongOutage()
+    {
+        var network = new Network { ["a"] = Listing("{'roomId': 'x'}, {'roomId': 'y'}, {'roomId': 'z'}") };
+        var watcher = network.Run(network.Connect().WatchRoomsAsync());
+        var lists = new List<string>();
+        watcher.Changed += rooms => lists.Add(string.Concat(rooms.Select(room => room.RoomId + room.PlayerCount)));
+        network.Last.Receive("[3, '$rooms', {'rooms': [{'roomId': 'n'}, {'roomId': 'x', 'playerCount': 2}], 'removed': ['y']}]");
+        network["a"] = Server.Down;
+        network.Last.Break();
+        network.Advance(100000);
+        network["a"] = Listing("{'roomId': 'q'}");
+        network.Advance(3000);
+        Items("x0y0z0 | x2z0n0 | q0", lists);
+        watcher.Dispose();
+        Equal(0, network.OpenCount);
+    }
+
+    public static void AWatchLeavesAStaleServerAndOutlastsRefusals()
+    {
+        var network = new Network { ["a"] = Listing("") };
+        var watcher = network.Run(network.Connect().WatchRoomsAsync());
+        network["a"] = Server.Refusing("'NOT_FOUND', 'no such type'");
+        network.Last.Receive("[3, '$rooms', {'stale': true}]");
+        network.Advance(9000);
+        Equal(6, network.Sockets.Count);
+        Contains("outdated: no such type", network.Warnings.Single());
+        Fails("NOT_FOUND", () => network.Run(network.Client.WatchRoomsAsync()));
+        network["a"] = Listing("{'roomId': 'q'}");
+        network.Until(() => watcher.Rooms.Count == 1);
+        Equal(1, network.OpenCount);
+    }
+
+    public static void ATicketKeepsItsWaitingTimeAcrossALostServerAndAnExpiredSeat()
+    {
+        var network = new Network();
+        var waits = new List<double>();
+        var options = new MatchOptions { PlayerData = "Ada", OnWait = wait => waits.Add(wait.Waited.TotalSeconds) };
+        var finding = network.Connect().FindMatchAsync("tag", options);
+        network.Advance(100000);
+        network.Last.Receive("[3, '$waiting', {'waitedMs': 100000, 'resume': 'signed'}]");
+        network.Last.Break();
+        foreach (var seatServer in new[] { Server.Refusing("'NOT_FOUND', 'expired'"), new Server() })
+        {
+            network["a"] = new Server();
+            network.Advance(3000);
+            Equal(Json("{'queue': 'tag', 'addresses': true, 'resume': 'signed'}"), network.Last.Sent[0][3]);
+            network["a"] = seatServer;
+            network.Last.Receive("[3, '$match', {'roomId': 'room', 'reservation': 'seat', 'team': 1}]");
+            network.Advance(0);
+        }
+        Equal(1, network.Run(finding).Team);
+        Items("\"seat\" | \"Ada\" | 1",
+            new object[] { network.Last.Sent[0][3]["reservation"], network.Last.Sent[0][3]["playerData"], network.OpenCount });
+        Items("100", waits);
+    }
+
+    public static void ATicketEndsWhenItIsRefusedOrCancelled()
+    {
+        var network = new Network();
+        network.After(100,
+            () => network.Last.Receive("[3, '$unmatched', {'code': 'NOT_FOUND', 'message': 'no', 'reason': 'full'}]"));
+        Equal(RefusalReasons.Full, Fails("NOT_FOUND", () => network.Run(network.Connect().FindMatchAsync("tag"))).Reason);
+        foreach (var isMatched in new[] { false, true })
+        {
+            var cancellation = new CancellationTokenSource();
+            var finding = network.Client.FindMatchAsync("tag", null, cancellation.Token);
+            network.Advance(100);
+            network.Last.Server.Respond = Server.Ignore;
+            if (isMatched) network["a"] = Server.OnRequest(Server.Ignore);
+            if (isMatched) network.Last.Receive("[3, '$match', {'roomId': 'room', 'reservation': 'seat', 'team': 0}]");
+            network.After(100, cancellation.Cancel);
+            Throws<OperationCanceledException>(() => network.Run(finding));
+            Items(isMatched ? "JoinRoom | LeaveRoom" : "FindMatch", network.Last.Calls);
+            Equal(0, network.OpenCount);
+        }
+    }
+
+    static Server Listing(string rooms) => Server.OnRequest((packet, socket) =>
+    {
+        Server.Accept(packet, socket);
+        socket.Receive($"[3, '$rooms', {{'whole': true, 'rooms': [{rooms}]}}]");
+    });
+}

@@ -1,0 +1,104 @@
+using System;
+using System.Collections.Generic;
+using System.IO;
+using System.Linq;
+using Roomraft;
+using static Check;
+
+static class States
+{
+    /// <summary>The argument is a file of compact messages, each with the state that it leads to.</summary>
+    public static void ItHasTheStateThatTheServerHas()
+    {
+        var updates = JsonValue.Parse(File.ReadAllText(Harness.Arguments[0])).Values;
+        var network = new Network();
+        var room = network.Join();
+        var states = updates.Select(update =>
+        {
+            network.Last.Listener.OnBinary(Convert.FromBase64String(update["message"].As<string>()));
+            room.Update();
+            return room.State;
+        }).ToList();
+        for (var at = 0; at < updates.Count; at++)
+        {
+            Equal(updates[at]["state"], states[at]);
+            Equal(states[at], JsonValue.Parse(states[at].ToString()));
+        }
+        That(ReferenceEquals(states.Last()["board"], states[states.Count - 2]["board"]), "unchanged parts are shared");
+    }
+
+    public static void JsonPatchesAreAppliedAndChangesAreReported()
+    {
+        var network = new Network();
+        var room = network.Join();
+        var changes = new List<string>();
+        room.StateChanged += (state, changed) => changes.Add(changed.ToString().Replace("\"", ""));
+        network.Last.ShowState("{'ada': {'target': 1, 'shield': 2, 'x': 3}, 'door': {'open': true}}");
+        network.Last.FromRoom("$state", "{'ada': {'target': null, 'shield': null}}",
+            ", 'patch': true, 'nulls': [['ada', 'target']]");
+        network.Last.FromRoom("$state", "{'door': {'locked': true}}");
+        That(room.State.IsNull, "the state changes only in Update");
+        room.Update();
+        Equal(Json("{'ada': {'target': null, 'x': 3}, 'door': {'locked': true}}"), room.State);
+        Items("{ada:{target:null,shield:null}} | {door:{locked:true,open:null}}", changes.Skip(1));
+    }
+
+    public static void ALateHandlerGetsTheCurrentStateUntilItIsRemoved()
+    {
+        var network = new Network();
+        var room = network.Join();
+        network.Last.ShowState("1");
+        room.Update();
+        var seen = new List<int>();
+        using (room.OnState<int>(seen.Add)) network.Advance(100);
+        network.Last.ShowState("2");
+        room.Update();
+        Items("1", seen);
+    }
+
+    public static void ThePrivateStateIsGoneOnlyIfItDoesNotFollowAWholeState()
+    {
+        var network = new Network();
+        var room = network.Join();
+        var hands = new List<string>();
+        room.OnOwn<int[]>(hand => hands.Add(hand == null ? "gone" : string.Join(",", hand)));
+        foreach (var own in new[] { "[1, 2]", "[2]", null })
+        {
+            network.Last.ShowState("{}");
+            if (own != null) network.Last.FromRoom("$own", own, ", 'whole': true");
+            network.Advance(2000);
+        }
+        Items("1,2 | 2 | gone", hands);
+    }
+
+    public static void AJoinFailsIfThePlayerIsRemovedBeforeTheFirstStateOrNoneComes()
+    {
+        var network = new Network { ["a"] = Server.Answering("{'roomId': 'room', 'state': true}") };
+        Contains("did not send its state", Fails("TIMEOUT", () => network.Join()).Message);
+        network.After(100, () => network.Last.FromRoom("$left", "{'reason': 'over'}"));
+        Equal("over", Fails("REMOVED", () => network.Join()).Message);
+        Equal(0, network.OpenCount);
+    }
+
+    public static void AStateThatCannotBeReadIsFetchedAgain()
+    {
+        var network = new Network();
+        network.Join();
+        network.Last.Listener.OnBinary(new byte[] { (byte)'$', (byte)'r', (byte)'f', 0, 9, 2, 5 });
+        network.Advance(0);
+        Items("Reconnecting CONNECTION_CLOSED | Playing", network.Told);
+    }
+
+    public static void AHandlerThatThrowsDoesNotStopTheOthers()
+    {
+        var network = new Network();
+        var room = network.Join();
+        var seen = new List<string>();
+        room.OnMessage<int>("hit", _ => { });
+        room.MessageReceived += message => seen.Add(message.Type);
+        network.Last.FromRoom("hit", "'hard'");
+        network.Last.FromRoom("miss", "null");
+        Contains("expected Int32, found \"hard\"", Throws<AggregateException>(room.Update).InnerException.Message);
+        Items("hit | miss", seen);
+    }
+}
