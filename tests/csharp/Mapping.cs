@@ -27,6 +27,7 @@ public static class Mapping
         public ulong AccountID { get; set; }
         [JsonKey("hp")] public byte Health;
         [JsonSkip] public int Cached = 3;
+        [NonSerialized] public int Hidden;
     }
 
     public sealed class Arena

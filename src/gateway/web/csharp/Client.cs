@@ -7,14 +7,14 @@ namespace Roomraft
     using System.Threading.Tasks;
     using Roomraft.Internal;
 
-    // Client - Context: what everything below shares
-    //   |        + Loop: runs the protocol, one step at a time
-    //   |        + AddressBook: which servers to try, in which order
-    //   + Room - Seat: a seat, kept across connections
-    //      |       + Line - Search: retries a call and follows redirects
-    //      |       |          + Connector - Link, Heartbeat: one connection
-    //      |       + RoomState, Outbox, Requests
-    //      + Backlog, Inbox, Latest: what waits for Update
+    // The parts, from the top:
+    //   Client, Room, RoomWatcher    the API, for any thread
+    //   Backlog, Inbox, Latest       what waits for Update
+    //   Context, Loop                run all of the following, one step at a time
+    //   Seat, Ticket                 a seat or a place in a queue, with RoomState, Outbox and Requests
+    //   Line                         replaces a lost connection
+    //   Search, AddressBook          retry a call at one server after another, and follow redirects
+    //   Connector, Link, Heartbeat   open and run one connection, on an ITransport
 
     /// <summary>
     /// Finds and joins rooms in one cluster. Each room has its own connection. All calls retry temporary failures at every

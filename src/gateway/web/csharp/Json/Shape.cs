@@ -18,7 +18,7 @@ namespace Roomraft.Internal
         Shape(Type type)
         {
             var flags = BindingFlags.Public | (type.IsEnum ? BindingFlags.Static : BindingFlags.Instance);
-            var fields = type.GetFields(flags).Where(field => !field.IsNotSerialized);
+            var fields = type.GetFields(flags).Where(field => !field.IsDefined(typeof(NonSerializedAttribute)));
             var members = fields.Concat<MemberInfo>(type.GetProperties(flags).Where(HoldsData));
             Members = members.Where(member => !member.IsDefined(typeof(JsonSkipAttribute)))
                 .Select(member => new Member(member)).ToArray();
