@@ -58,7 +58,7 @@ prepare_tools() {
   { has node && [ -d /usr/share/nodejs/ws ]; } || install nodejs node-ws ||
     leave_out "the browser client in Node" "install Debian's nodejs and node-ws" in_node
   has tsc || install node-typescript || leave_out "JavaScript type checks" "install TypeScript (tsc)"
-  PATH="$PATH:$target/prometheus/usr/bin:$target/dotnet/lib/dotnet"
+  PATH="$target/dotnet/lib/dotnet:$PATH:$target/prometheus/usr/bin"
   { has mcs && has mono; } || install mono-mcs mono-runtime ||
     leave_out "the C# client on Mono" "install mono-mcs and mono-runtime" in_mono
   if ! { has dotnet && [ -n "$(dotnet --list-sdks)" ]; } && ! install_dotnet; then
