@@ -60,7 +60,10 @@ impl RoomActor {
         };
         made?;
         self.apply_effects().await?;
+        // Requests leave once the room is live, and wait for a save that this hook has asked for.
+        let requests = std::mem::take(&mut self.output.last_hook.requests);
         self.queue_output();
+        self.output.last_hook.requests = requests;
         let mut update = std::mem::take(&mut self.record.update);
         update.state = Some(RoomState::Live);
         if self.transfer.former_owner.is_some() {
