@@ -3,7 +3,7 @@
 use std::{fmt, time::Duration};
 
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -12,6 +12,11 @@ use super::{
 };
 use crate::{
     model::{PlayerId, RoomId},
+    protocol::{
+        RequestError,
+        message::{REQUEST, RESPONSE},
+        read_response,
+    },
     room::{Connection, JoinError, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom},
 };
 
@@ -27,6 +32,7 @@ pub struct TestPlayer {
     server: usize,
     connection: Connection,
     seen: Seen,
+    last_request: u64,
 }
 
 impl TestPlayer {
@@ -41,7 +47,7 @@ impl TestPlayer {
             let request = JoinRequest::new(target, id.clone(), connection.clone());
             match all[server].manager.join(JoinRequest { reservation, player_data: data.clone(), ..request }).await {
                 Ok(JoinOutcome::Joined(joined)) => {
-                    return Self { servers, joined, server, connection, seen: Seen::new(queue) };
+                    return Self { servers, joined, server, connection, seen: Seen::new(queue), last_request: 0 };
                 }
                 Ok(JoinOutcome::Redirect(redirect)) => {
                     let owner = redirect.server_id.as_ref();
@@ -86,6 +92,36 @@ impl TestPlayer {
             }
             self.come_back().await;
         }
+    }
+
+    /// Makes a [request](crate::guide::requests), and repeats it whenever the player has to come back to its room.
+    ///
+    /// # Errors
+    /// The room's refusal, or [`RequestError::TimedOut`] after a minute.
+    ///
+    /// # Panics
+    /// As [`say`](Self::say).
+    pub async fn request(&mut self, request_type: &str, data: impl Serialize) -> Result<Value, RequestError> {
+        self.last_request += 1;
+        let id = self.last_request;
+        let request = json!({ "id": id, "oldest": id, "type": request_type, "data": data });
+        let outcome = timeout(PATIENCE, async {
+            let mut sent_on = None;
+            loop {
+                let mut responses = self.seen.heard.extract_if(.., |(heard, _)| heard == RESPONSE);
+                if let Some((_, response)) = responses.find(|(_, response)| response["id"] == id) {
+                    return read_response(response);
+                }
+                drop(responses);
+                if sent_on == Some(self.connection.id()) {
+                    self.listen().await;
+                } else {
+                    self.say(REQUEST, &request).await;
+                    sent_on = Some(self.connection.id());
+                }
+            }
+        });
+        outcome.await.unwrap_or_else(|_| Err(RequestError::TimedOut(format!("no answer within {PATIENCE:?}"))))
     }
 
     /// Waits until the room's state, as this player sees it, is as wanted, and gives it.

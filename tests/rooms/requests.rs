@@ -7,7 +7,7 @@ use std::{
 
 use futures_util::future::join_all;
 use roomraft::{
-    game::{TestRoom, hosted},
+    game::{TestCluster, TestRoom, hosted},
     prelude::*,
 };
 use tokio::{sync::Semaphore, time::sleep};
@@ -148,6 +148,46 @@ async fn a_request_leaves_only_after_the_save_of_its_room() {
     assert_eq!(accounts(&banks).await, [""; 0]);
     open_gate(&flaky);
     assert_eq!(ann.next_of("$response").await["data"], 1);
+}
+
+/// Reports to the bank that it was created.
+#[derive(Default, Serialize, Deserialize)]
+struct Founder {}
+
+impl Room for Founder {
+    type Input = ();
+
+    fn on_create(&mut self, ctx: &mut RoomContext, _: Value) -> Result<(), RoomError> {
+        ctx.request("bank", "book", "founded", |_: &mut Self, _, _: Result<Value, _>| {});
+        ctx.save();
+        Ok(())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_of_on_create_waits_for_its_save_too() {
+    let backend = backend();
+    let (slow, flaky) = gated(&backend);
+    let (founders, banks) = (bare(&slow, "s1", |_| {}), serving(&backend, "s2", true).await);
+    founders.define("founder", Founder::CONFIG, hosted::<Founder>).expect("a valid type");
+    founders.start().await.expect("the backend is there");
+    founders.create(&"founder".parse().expect("a type"), Value::Null).await.expect("capacity");
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(accounts(&banks).await, [""; 0]);
+    open_gate(&flaky);
+    eventually("the bank has it", async || accounts(&banks).await == ["founded"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_test_player_repeats_its_request_across_a_crash() {
+    let mut cluster = TestCluster::start::<Shop>("shop", 2).await;
+    let mut ada = cluster.join("ada").await;
+    assert_eq!(ada.request("buy", json!({ "id": "hat" })).await, Ok(json!(1)));
+    let server = ada.server();
+    let (answer, ()) = tokio::join!(biased; ada.request("buy", json!({ "id": "cap" })), cluster.kill(server));
+    assert_eq!(answer, Ok(json!(2)));
+    assert_eq!(ada.request("buy", json!({ "id": "boot" })).await, Ok(json!(3)));
+    assert_ne!(ada.server(), server);
 }
 
 #[tokio::test(start_paused = true)]
