@@ -70,6 +70,8 @@ async fn play_line(
     }
     let got = loop {
         match timeout(PATIENCE, socket.next()).await?.ok_or("the connection has ended")?? {
+            // It is repeated at any time.
+            Message::Text(text) if text.contains("$waiting") && !packet.contains("$waiting") => {}
             Message::Text(text) => break serde_json::from_str(&text)?,
             Message::Close(frame) => break json!({ "closed": frame.map(|frame| u16::from(frame.code)) }),
             _ => {}

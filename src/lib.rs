@@ -17,6 +17,7 @@
 //! node                  | one game server as a process: builds, starts and stops the parts below
 //! server   config       | the game server to embed, in one piece · a node's flags, variables and file
 //! gateway  ops          | players' WebSockets · health, status and metrics for operators
+//! matchmaking           | queues: tickets at the gateways, one owner for each queue, the matcher
 //! relay                 | carries packets between players' gateways and the servers of their rooms
 //! partners              | the two servers that each server stays connected to · the copies of its rooms there
 //! game                  | the Room trait that a game implements · who sees what of its state · rooms in tests
@@ -96,6 +97,8 @@ pub mod gateway;
 // Only for rustdoc, so that editing a page does not rebuild the crate.
 #[cfg(any(doc, doctest))]
 pub mod guide;
+#[cfg(feature = "gateway")]
+pub mod matchmaking;
 pub mod model;
 #[cfg(feature = "cli")]
 pub mod node;

@@ -3,6 +3,8 @@
 pub use serde::{Deserialize, Serialize};
 pub use serde_json::{self, Value, json};
 
+#[cfg(feature = "gateway")]
+pub use crate::matchmaking::Queue;
 #[cfg(feature = "cli")]
 pub use crate::node::{Game, GameError};
 #[cfg(feature = "redis")]

@@ -19,8 +19,8 @@ use crate::{
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, NodeId, OrphanClaim, PlayerId,
         Revision, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomState,
-        RoomType, RoomUpdate, SeatConfirmation, SeatGrant, SeatRelease, SeatRequest, SeatState, ServerEpoch, ServerId,
-        ServerRegistration, ServerStatus, ServerUpdate,
+        RoomType, RoomUpdate, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, SeatState, ServerEpoch,
+        ServerId, ServerRegistration, ServerStatus, ServerUpdate,
     },
     protocol::check_readable,
     registry::{Format, Operation, Registry, Rejection, Reply},
@@ -278,6 +278,12 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         let seats = self.look(Consistency::Local, |registry| registry.seats(room_id)).await?;
         let players = seats.into_iter().filter(|seat| seat.state != SeatState::Held);
         Ok(players.map(|seat| seat.player_id).collect())
+    }
+
+    async fn held_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
+        let seats = self.look(Consistency::Local, |registry| registry.seats(room_id)).await?;
+        let held = seats.into_iter().filter(|seat| seat.state == SeatState::Held);
+        Ok(held.map(|seat| (seat.player_id, seat.seat_id)).collect())
     }
 
     async fn totals(&self, server_id: &ServerId) -> AdapterResult<Totals> {

@@ -58,7 +58,7 @@ pub(crate) use remote::{
 use crate::model::{
     DistributedEvent, Epoch, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId, Revision, RoomClaim, RoomEpoch,
     RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomUpdate, SeatConfirmation,
-    SeatGrant, SeatRelease, SeatRequest, ServerEpoch, ServerId, ServerRegistration, ServerUpdate,
+    SeatGrant, SeatId, SeatRelease, SeatRequest, ServerEpoch, ServerId, ServerRegistration, ServerUpdate,
 };
 use crate::registry::{ATTEMPTS_MAX, Rejection};
 
@@ -150,6 +150,12 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     #[doc(hidden)]
     async fn send_to_server(&self, _server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
         self.publish(event).await
+    }
+
+    /// For this crate's own backends: the held seats of a room, as this handle knows them now.
+    #[doc(hidden)]
+    async fn held_seats(&self, _room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
+        Ok(Vec::new())
     }
 
     /// Registers a server as online, with a new lease. If the id was registered already, the rooms of the older epoch

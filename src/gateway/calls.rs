@@ -20,6 +20,7 @@ use super::{
 };
 use crate::{
     adapter::AdapterError,
+    matchmaking::TicketGuard,
     model::{Epoch, PlayerId, RoomId, RoomQuery},
     protocol::{
         AuthenticateInput, AuthenticateOutput, CallId, ErrorCode, LeaveRoomOutput, ListRoomsInput, Packet,
@@ -43,6 +44,8 @@ pub(super) struct Caller {
     pub(super) seat: Option<Seat>,
     /// The list of rooms that it watches.
     pub(super) list_watch: Option<ListWatch>,
+    /// Its place in a queue, if it has entered one.
+    pub(super) ticket: Option<TicketGuard>,
     /// Whether its client follows redirects, as it said with its last join.
     pub(super) follows_redirects: bool,
     /// How many rooms the player has named that are not there.
@@ -82,6 +85,8 @@ impl Caller {
                 Ok(room_id) => self.info(id, &room_id).await,
                 Err(failure) => self.fail_adapter(id, &failure),
             },
+            Call::FindMatch { id, input, .. } => self.find_match(id, *input).await,
+            Call::LeaveQueue { id } => self.leave_queue(id),
             Call::Authenticate { id, input } => self.authenticate(id, &input).await,
             Call::RoomMessage(message) => self.forward_to_room(message, memory).await,
         }

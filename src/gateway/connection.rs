@@ -64,6 +64,7 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
         player_id,
         seat: None,
         list_watch: None,
+        ticket: None,
         follows_redirects: false,
         misses: 0,
         registered: None,

@@ -15,7 +15,7 @@ use super::{
     seat::Seat,
 };
 use crate::{
-    model::{RoomId, RoomType},
+    model::{PlayerId, RoomId, RoomType},
     protocol::{
         CallId, ErrorCode, JoinRoomInput, JoinRoomOutput, Packet, ReconnectRoomInput, RedirectMessage, RefusalReason,
         check_kept, message, values,
@@ -61,7 +61,7 @@ impl Caller {
             // The player may have authenticated while it was in a room under a random id.
             self.player_id = user.player_id.clone();
             // Without the registry nobody joins anyway.
-            if let Some(problem) = self.ban().await {
+            if let Some(problem) = self.ban_of(&self.player_id).await {
                 return self.fail(id, ErrorCode::Unauthorized, &problem);
             }
         }
@@ -186,15 +186,15 @@ impl Caller {
         Some(EntryRequest::join(join))
     }
 
-    /// Why the player may join no room, if it may not.
-    async fn ban(&self) -> Option<String> {
-        let left = self.shared.manager.banned_for(&self.player_id).await.ok()??;
+    /// Why a player may join no room, if it may not.
+    pub(super) async fn ban_of(&self, player_id: &PlayerId) -> Option<String> {
+        let left = self.shared.manager.banned_for(player_id).await.ok()??;
         Some(format!("you may join no room for another {} s", left.as_secs() + 1))
     }
 
     /// A seat may have been reserved for a player who is banned, or have waited for it while its room had no server.
     pub(super) async fn turn_out_if_banned(&mut self) {
-        let Some(reason) = self.ban().await else { return };
+        let Some(reason) = self.ban_of(&self.player_id).await else { return };
         if let Some(seat) = &self.seat {
             self.connection.send(left_message(&seat.joined.room_id, &reason, false));
         }

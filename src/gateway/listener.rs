@@ -23,6 +23,7 @@ use super::{
     shared::{ENDINGS_MAX, Shared},
 };
 use crate::{
+    matchmaking::Queues,
     relay::Relay,
     room::{Connection, ConnectionId, DistributedRoomManager, Outgoing},
 };
@@ -66,6 +67,7 @@ pub struct BoundGateway {
     relay: Option<Relay>,
     routes: Option<Router>,
     rooms_per_address: Option<usize>,
+    queues: Queues,
 }
 
 impl fmt::Debug for BoundGateway {
@@ -78,6 +80,11 @@ impl BoundGateway {
     /// Where it listens.
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// The queues that its players can enter.
+    pub(crate) fn queues(&self) -> Queues {
+        self.queues.clone()
     }
 
     /// Has players relayed to rooms of other servers.
@@ -107,7 +114,7 @@ impl BoundGateway {
         authenticator: Arc<dyn Authenticator>,
         hooks: Hooks,
     ) -> Gateway {
-        let Self { listener, certificate, address, config, relay, routes, rooms_per_address } = self;
+        let Self { listener, certificate, address, config, relay, routes, rooms_per_address, queues } = self;
         // Enough for each connection to have its own room while its previous one is still ending.
         let rooms_per_address = rooms_per_address.unwrap_or(config.connections_per_address.saturating_mul(2));
         let room_quota = RoomQuota::new(rooms_per_address, manager.clone());
@@ -135,6 +142,7 @@ impl BoundGateway {
             relay,
             other_servers,
             room_lists: RoomLists::default(),
+            queues,
             messages: counter!("roomraft_gateway_messages_total"),
             routes,
         });
@@ -168,7 +176,16 @@ impl Gateway {
         };
         let bound = listen(config.listen).and_then(|listener| Ok((listener.local_addr()?, listener)));
         let (address, listener) = bound.map_err(|source| GatewayError::Bind { address: config.listen, source })?;
-        Ok(BoundGateway { listener, certificate, address, config, relay: None, routes: None, rooms_per_address: None })
+        Ok(BoundGateway {
+            listener,
+            certificate,
+            address,
+            config,
+            relay: None,
+            routes: None,
+            rooms_per_address: None,
+            queues: Queues::new(),
+        })
     }
 
     /// Where it listens.

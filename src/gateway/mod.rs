@@ -41,6 +41,7 @@ mod other_servers;
 mod packet_rate;
 mod packets;
 mod proxy_header;
+mod queueing;
 mod reader;
 mod returning;
 mod room_info;

@@ -7,9 +7,9 @@ use super::{DuplicateJoinPolicy, User};
 use crate::{
     model::{PlayerId, Preferences},
     protocol::{
-        AuthenticateInput, CallId, ErrorCode, GetRoomInfoInput, JoinRoomInput, ListRoomsInput, Packet, PacketError,
-        ReconnectRoomInput, RoomMessage, WANTS_ADDRESSES, WANTS_REASONS, call, call_id, is_message, lenient, message,
-        settle_names,
+        AuthenticateInput, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput, JoinRoomInput, ListRoomsInput, Packet,
+        PacketError, ReconnectRoomInput, RoomMessage, WANTS_ADDRESSES, WANTS_REASONS, call, call_id, is_message,
+        lenient, message, settle_names,
     },
 };
 
@@ -35,6 +35,8 @@ pub(super) enum Call {
     List { id: CallId, input: ListRoomsInput },
     WatchRooms { id: CallId, input: ListRoomsInput, wants_addresses: bool },
     Info { id: CallId, input: GetRoomInfoInput },
+    FindMatch { id: CallId, input: Box<FindMatchInput>, wants_addresses: bool },
+    LeaveQueue { id: CallId },
     Authenticate { id: CallId, input: AuthenticateInput },
     RoomMessage(RoomMessage),
 }
@@ -93,8 +95,9 @@ impl Sorter {
 }
 
 fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
-    let fields =
-        input.as_object_mut().filter(|_| matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM | call::WATCH_ROOMS));
+    let fields = input
+        .as_object_mut()
+        .filter(|_| matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM | call::WATCH_ROOMS | call::FIND_MATCH));
     let wants_addresses = fields.and_then(|fields| fields.remove(WANTS_ADDRESSES)) == Some(Value::Bool(true));
     let wants_reason = input.as_object_mut().and_then(|fields| fields.remove(WANTS_REASONS)) == Some(Value::Bool(true));
     let id = CallId { id, unknown_fields: settle_names(name, &mut input), wants_reason };
@@ -113,6 +116,8 @@ fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
         call::LIST_ROOMS => Call::List { input: parse(&id, &mut input)?, id },
         call::WATCH_ROOMS => Call::WatchRooms { input: parse(&id, &mut input)?, id, wants_addresses },
         call::GET_ROOM_INFO => Call::Info { input: parse(&id, &mut input)?, id },
+        call::FIND_MATCH => Call::FindMatch { input: parse(&id, &mut input)?, id, wants_addresses },
+        call::LEAVE_QUEUE => Call::LeaveQueue { id },
         call::AUTHENTICATE => Call::Authenticate { input: parse(&id, &mut input)?, id },
         unknown => {
             let message = format!("there is no call {:?}", unknown.chars().take(64).collect::<String>());

@@ -167,7 +167,8 @@ impl Reader {
     fn announce_addresses(&self, call: &Call) {
         if let Call::Join { wants_addresses: true, .. }
         | Call::Reconnect { wants_addresses: true, .. }
-        | Call::WatchRooms { wants_addresses: true, .. } = call
+        | Call::WatchRooms { wants_addresses: true, .. }
+        | Call::FindMatch { wants_addresses: true, .. } = call
         {
             let addresses = self.shared.other_servers.sample();
             if !addresses.is_empty() {

@@ -17,6 +17,7 @@ use super::{
     room_quota::RoomQuota,
 };
 use crate::{
+    matchmaking::Queues,
     relay::Relay,
     room::{Connection, ConnectionId, DistributedRoomManager},
 };
@@ -90,6 +91,7 @@ pub(super) struct Shared {
     pub(super) relay: Option<Relay>,
     pub(super) other_servers: OtherServers,
     pub(super) room_lists: RoomLists,
+    pub(super) queues: Queues,
     /// Counts what players send.
     pub(super) messages: Counter,
     /// The game's own, for requests that are none of players.

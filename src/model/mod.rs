@@ -8,6 +8,7 @@
 mod event;
 mod ids;
 mod json_only;
+mod match_seat;
 mod metadata;
 mod migration;
 mod numbers;
@@ -22,12 +23,15 @@ mod snapshot;
 
 pub use event::{DistributedEvent, EventKind, EventPayload, InvalidEvent, Revision};
 pub use ids::{Epoch, InvalidId, LockToken, NodeId, PlayerId, RoomId, RoomType, SeatId, ServerId};
+pub(crate) use match_seat::MATCH_LABEL;
 pub use metadata::Metadata;
 pub use migration::{MigrationStage, RoomMigration, RoomOffer};
 pub(crate) use numbers::{SAFE_INTEGER_MAX, safe_integer};
 pub use place::{Coordinates, InvalidPlace, Place, REGION_BYTES_MAX};
 pub use query::RoomQuery;
 pub use room::{NewRoom, RoomEpoch, RoomFailure, RoomRegistration, RoomState, RoomUpdate};
+#[cfg(feature = "gateway")]
+pub(crate) use round_trips::bare as bare_address;
 pub use round_trips::{InvalidRoundTrips, ROUND_TRIP_MS_MAX, ROUND_TRIPS_MAX, RoundTrips};
 pub use route::{Preferences, RoutingRequest, RoutingResult};
 pub use seat::{

@@ -102,7 +102,7 @@ fn is_name(name: &str) -> bool {
 }
 
 /// An address without its scheme and its trailing slash, so that each server has only one name.
-fn bare(address: &str) -> &str {
+pub(crate) fn bare(address: &str) -> &str {
     let address = address.strip_prefix("ws://").or_else(|| address.strip_prefix("wss://")).unwrap_or(address);
     address.strip_suffix('/').unwrap_or(address)
 }

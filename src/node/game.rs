@@ -13,6 +13,7 @@ use super::{NodeFault, Ready, Setup, StopSignals, logs, run};
 use crate::{
     config::{ConfigError, LogFormat, NodeArguments, NodeConfig, check_worker_threads, clap_line},
     game::Room,
+    matchmaking::Queue,
     room::DistributedRoomManager,
     server::{ServerBuilder, players_runtime},
     util::threads,
@@ -95,6 +96,12 @@ impl Game {
         let name = name.to_owned();
         self.seats = self.seats.max(R::CONFIG.max_players);
         self.setup.prepare.push(Box::new(move |server| server.single::<R>(&name)));
+        self
+    }
+
+    /// Serves a [queue](crate::guide::matchmaking) in which players wait for matches.
+    pub fn queue(mut self, name: &str, queue: Queue) -> Self {
+        self.setup.queues.push((name.to_owned(), queue));
         self
     }
 

@@ -43,6 +43,7 @@ use crate::{
     adapter::DistributedAdapter,
     certificate::ExpiryMonitor,
     config::{ConfigError, NodeConfig},
+    matchmaking::{Queue, SkillMatcher},
     model::ServerId,
     ops::{OpsListener, OpsState, OpsToken, install_metrics},
     platform::process::raise_open_files_limit,
@@ -59,6 +60,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 struct Setup {
     build: Vec<Box<dyn FnOnce(ServerBuilder) -> ServerBuilder + Send>>,
     prepare: Vec<Prepare>,
+    queues: Vec<(String, Queue)>,
 }
 
 /// Done with the server before it starts.
@@ -251,5 +253,18 @@ async fn server(config: &NodeConfig, setup: Setup, adapter: Arc<dyn DistributedA
         let defined = server.define(room_type.as_str(), room, move || RelayRoom::new(saving));
         defined.map_err(|error| ConfigError::new(&format!("--room: {error}")))?;
     }
+    define_queues(&server, setup.queues, config)?;
     Ok(server)
+}
+
+/// Defines the game's queues. Without any, the built-in room type `relay` gets one of the same name.
+fn define_queues(server: &Server, mut queues: Vec<(String, Queue)>, config: &NodeConfig) -> Result<(), NodeFault> {
+    let relay = config.rooms.iter().find(|(room_type, spec)| room_type.as_str() == "relay" && spec.max_players > 1);
+    if let Some((_, spec)) = relay.filter(|_| queues.is_empty()) {
+        let matcher = SkillMatcher::new().fill_wait(Duration::from_secs(1));
+        let queue = Queue::new("relay").players(2..=spec.max_players.min(100) as usize).matcher(matcher);
+        queues.push(("relay".to_owned(), queue));
+    }
+    let define = |(name, queue): (String, Queue)| server.queue(&name, queue);
+    queues.into_iter().try_for_each(define).map_err(|error| NodeFault::Other(error.to_string()))
 }

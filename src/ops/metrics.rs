@@ -5,7 +5,7 @@ use std::{sync::OnceLock, time::Duration};
 use ::metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge};
 use axum::{extract::State, http::header, response::IntoResponse};
 use futures_util::future::try_join;
-use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use tokio::time::timeout;
 
 use super::{
@@ -17,8 +17,10 @@ use crate::adapter::{Freshness, server_list};
 /// The timeout for reading the registry. A scrape must succeed while Redis is down, or no alert can report that.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The upper ends of the buckets of all histograms, which count seconds.
+/// The upper ends of the buckets of histograms, which count seconds.
 const SECONDS: [f64; 13] = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0];
+/// Those for waiting in a queue.
+const WAIT_SECONDS: [f64; 10] = [0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 60.0, 120.0, 300.0];
 
 /// The counters without labels. They are there from the start with 0: otherwise Prometheus would not see the first event.
 const COUNTERS: [(&str, &str); 18] = [
@@ -49,7 +51,9 @@ static RECORDER: OnceLock<Option<PrometheusHandle>> = OnceLock::new();
 pub fn install_metrics() -> bool {
     RECORDER
         .get_or_init(|| {
-            let handle = PrometheusBuilder::new().set_buckets(&SECONDS).ok()?.install_recorder().ok()?;
+            let builder = PrometheusBuilder::new().set_buckets(&SECONDS).ok()?;
+            let waits = Matcher::Full("roomraft_queue_wait_seconds".to_owned());
+            let handle = builder.set_buckets_for_metric(waits, &WAIT_SECONDS).ok()?.install_recorder().ok()?;
             describe_gauge!("roomraft_servers", "Servers online, as this node knows them");
             describe_gauge!("roomraft_rooms", "Rooms, in the cluster and on this server");
             describe_gauge!("roomraft_failed_rooms", "Rooms that several servers could not restore");
@@ -105,6 +109,9 @@ pub fn install_metrics() -> bool {
                 "roomraft_gateway_connections_dropped_total",
                 "Connections that this server ended, and why"
             );
+            describe_gauge!("roomraft_queue_players", "Players who wait in a queue that this server owns");
+            describe_histogram!("roomraft_queue_wait_seconds", "How long players waited for their match");
+            describe_counter!("roomraft_queue_matches_total", "Matches that a queue has started or filled");
             describe_counter!("roomraft_slow_hooks_total", "Hooks of rooms that took too long");
             for (name, what) in COUNTERS {
                 describe_counter!(name, what);

@@ -7,13 +7,21 @@ use axum::{
     http::{StatusCode, header::CONTENT_TYPE},
     response::{IntoResponse, Response},
 };
+use serde::Deserialize;
 use tokio::time::timeout;
 
 use super::{ANSWER_TIME, OpsState, failure, token::authorize};
 use crate::{
+    model::Preferences,
     protocol::lenient,
     room::{GroupRequest, JoinError},
 };
+
+/// The field of the body that a [`GroupRequest`] does not have.
+#[derive(Deserialize)]
+struct Near {
+    preferences: Option<Vec<Preferences>>,
+}
 
 pub(super) async fn reserve(State(state): State<OpsState>, request: Request) -> Response {
     let headers = request.headers();
@@ -25,12 +33,12 @@ pub(super) async fn reserve(State(state): State<OpsState>, request: Request) -> 
         return failure(status, format!("{problem}: name that or ROOMRAFT_BACKEND_KEY"));
     }
     // A stranger's body is never waited for, and nobody's for ever.
-    let request = match timeout(ANSWER_TIME, read_body(request)).await {
+    let (request, preferences) = match timeout(ANSWER_TIME, read_body(request)).await {
         Ok(Ok(request)) => request,
         Ok(Err(problem)) => return failure(StatusCode::BAD_REQUEST, problem),
         Err(_) => return failure(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time: send it again"),
     };
-    match state.manager.reserve(request).await {
+    match state.manager.reserve_near(request, preferences).await {
         Ok(seats) => Json(seats).into_response(),
         Err(error) => {
             let status = match &error {
@@ -44,12 +52,14 @@ pub(super) async fn reserve(State(state): State<OpsState>, request: Request) -> 
     }
 }
 
-async fn read_body(request: Request) -> Result<GroupRequest, String> {
+async fn read_body(request: Request) -> Result<(GroupRequest, Vec<Preferences>), String> {
     // Foreign web pages can send other content types without a preflight request.
     let content_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
     if !content_type.is_some_and(|name| name.trim().to_ascii_lowercase().ends_with("json")) {
         return Err("the request needs `Content-Type: application/json`".to_owned());
     }
     let body = Bytes::from_request(request, &()).await.map_err(|problem| problem.body_text())?;
-    lenient::read(&mut lenient::parse(&body).map_err(|error| format!("the body is not JSON: {error}"))?)
+    let mut body = lenient::parse(&body).map_err(|error| format!("the body is not JSON: {error}"))?;
+    let request = lenient::read(&mut body)?;
+    Ok((request, lenient::read::<Near>(&mut body)?.preferences.unwrap_or_default()))
 }

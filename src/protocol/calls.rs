@@ -19,6 +19,10 @@ pub mod call {
     pub const WATCH_ROOMS: &str = "WatchRooms";
     /// Describe one room.
     pub const GET_ROOM_INFO: &str = "GetRoomInfo";
+    /// Wait in a queue for a match.
+    pub const FIND_MATCH: &str = "FindMatch";
+    /// Stop waiting.
+    pub const LEAVE_QUEUE: &str = "LeaveQueue";
     /// Log the player in.
     pub const AUTHENTICATE: &str = "Authenticate";
 }

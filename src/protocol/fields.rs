@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{call, lenient::is_empty};
 
 /// The fields of each call's input, as its type in [`calls`](super::calls) has them.
-const KNOWN: [(&str, &[&str]); 7] = [
+const KNOWN: [(&str, &[&str]); 8] = [
     (
         call::JOIN_ROOM,
         &[
@@ -29,6 +29,7 @@ const KNOWN: [(&str, &[&str]); 7] = [
     (call::LIST_ROOMS, &["type", "hasSpace", "notLocked", "metadata", "limit", "offset"]),
     (call::WATCH_ROOMS, &["type", "hasSpace", "notLocked", "metadata"]),
     (call::GET_ROOM_INFO, &["roomId"]),
+    (call::FIND_MATCH, &["queue", "skill", "region", "roundTrips", "attributes", "party", "resume"]),
     (call::AUTHENTICATE, &["token"]),
 ];
 /// How many unknown fields are named, and how much of each name.

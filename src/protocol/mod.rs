@@ -11,6 +11,8 @@ mod calls;
 mod error_code;
 #[cfg(feature = "gateway")]
 mod fields;
+#[cfg(feature = "gateway")]
+mod find_match;
 pub(crate) mod lenient;
 #[cfg(feature = "gateway")]
 mod limits;
@@ -29,6 +31,8 @@ pub use calls::{
 pub use error_code::ErrorCode;
 #[cfg(feature = "gateway")]
 pub(crate) use fields::settle_names;
+#[cfg(feature = "gateway")]
+pub(crate) use find_match::FindMatchInput;
 #[cfg(feature = "gateway")]
 pub(crate) use limits::{check_kept, check_message, json_bytes, values};
 #[cfg(feature = "client")]
@@ -82,6 +86,12 @@ pub mod message {
     /// Tells a player which of its messages its room may or may not have handled, since the room's server was lost:
     /// `{messages: [{type, data}]}`. Nobody sends them again.
     pub const UNCERTAIN: &str = "$uncertain";
+    /// Tells a player in a queue how long it has waited: `{waitedMs, expectedMs?, players?, resume?}`.
+    pub const WAITING: &str = "$waiting";
+    /// Gives a player in a queue its seat: `{roomId, reservation, team}`.
+    pub const MATCH: &str = "$match";
+    /// Tells a player that it has left the queue without a match: `{code, message, reason}`.
+    pub const UNMATCHED: &str = "$unmatched";
     /// Type of the room message with the state that all players see, or with what has changed of it.
     pub const STATE: &str = "$state";
     /// The same for what only this player sees.

@@ -5,7 +5,7 @@
 //! | `C` | every event | handles whose program asks for events of all rooms or players; all handles while the fleet has one of format 5 |
 //! | `C:fleet` | events of servers and of the application | every handle |
 //! | `C:NODE` | messages to the node's rooms | that node |
-//! | `C:NODE:rooms` | events of the node's rooms, requests to claim rooms or to send a heartbeat, answers to its requests | that node |
+//! | `C:NODE:rooms` | events of the node's rooms, requests to claim rooms or to send a heartbeat, answers to its requests and tickets | that node |
 //! | `C:NODE:{SHARD}` | the last two, from one shard | that node, on a Redis Cluster |
 //!
 //! A Redis Cluster copies a plain `PUBLISH` to all its nodes. So scripts prefer the sharded channel there, and publish

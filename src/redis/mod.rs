@@ -89,7 +89,7 @@ use crate::{
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
         Revision, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomType,
-        RoomTypeSpec, RoomUpdate, SeatConfirmation, SeatGrant, SeatRelease, SeatRequest, ServerEpoch, ServerId,
+        RoomTypeSpec, RoomUpdate, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, ServerEpoch, ServerId,
         ServerRegistration, ServerUpdate,
     },
 };
@@ -299,6 +299,10 @@ impl DistributedAdapter for RedisAdapter {
 
     async fn players(&self, room_id: &RoomId) -> AdapterResult<Vec<PlayerId>> {
         self.core.players(room_id).await
+    }
+
+    async fn held_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
+        self.core.held_seats(room_id).await
     }
 
     async fn totals(&self, server_id: &ServerId) -> AdapterResult<Totals> {

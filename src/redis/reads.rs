@@ -5,7 +5,7 @@ use futures_util::future::try_join_all;
 use super::{arguments::arguments, core::Core, keys::ShardName, records, scripts};
 use crate::{
     adapter::{AdapterResult, Totals},
-    model::{PlayerId, RoomId, RoomQuery, RoomRegistration, RoomType, ServerId},
+    model::{PlayerId, RoomId, RoomQuery, RoomRegistration, RoomType, SeatId, ServerId},
 };
 
 /// How many rooms one script call reads at most.
@@ -33,6 +33,15 @@ impl Core {
         let call = arguments!({ "op": "players", "room": room_id });
         let names = self.shard_plain(&scripts::READS, &shard, call).await?.texts()?;
         Ok(names.into_iter().filter_map(|name| PlayerId::new(name).ok()).collect())
+    }
+
+    pub(super) async fn held_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
+        let Some(shard) = self.shard_of(room_id).await? else { return Ok(Vec::new()) };
+        let call = arguments!({ "op": "held_seats", "room": room_id });
+        let seats = self.shard_plain(&scripts::READS, &shard, call).await?.texts()?;
+        let parse =
+            |seat: &String| seat.split_once(' ').and_then(|(id, player)| player.parse().ok().zip(id.parse().ok()));
+        Ok(seats.iter().filter_map(parse).collect())
     }
 
     /// The rooms that match a filter. They are read in chunks, so a change during the read may be seen or not.

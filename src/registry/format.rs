@@ -12,7 +12,7 @@
 //! | [`Third`](Format::Third) | The members agree on the longest lease of a server that a leader grants. |
 //! | [`Fourth`](Format::Fourth) | The players of a lost server keep their seats for at least 15 s, also in rooms without a time to reconnect. |
 //! | [`Fifth`](Format::Fifth) | The players of a parked room keep their seats for at least a minute, those of a room that could not be restored for an hour, and for ten minutes once it runs again. Such a room does not expire before it has run again. |
-//! | [`Sixth`](Format::Sixth) | A join compares the numbers in metadata by value: `3` matches `3.0`. |
+//! | [`Sixth`](Format::Sixth) | A join compares the numbers in metadata by value: `3` matches `3.0`. A seat of a queue's match is held also on the caller's own server. |
 
 use serde::{Deserialize, Serialize};
 
@@ -31,7 +31,7 @@ pub enum Format {
     Fourth,
     /// Players can return to a room that could not be restored at first.
     Fifth,
-    /// Numbers in metadata are compared by value.
+    /// Numbers in metadata are compared by value; seats can be held for matches.
     Sixth,
 }
 

@@ -78,7 +78,9 @@ impl Registry {
         created: bool,
     ) -> Outcome {
         let owner = self.rooms.get(&number).and_then(|room| room.registration.server_id.as_ref());
-        let local = owner == Some(&request.caller.server_id);
+        // The player of a match is not connected to the caller, which only runs the queue.
+        let is_in_match = self.format >= Format::Sixth && request.seat_id.team().is_some();
+        let local = owner == Some(&request.caller.server_id) && !is_in_match;
         if !local && !created && self.holds_too_many(request.address_hash) {
             return Err(Rejection::TooManyReservations.into());
         }

@@ -20,7 +20,7 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter},
     clock::Clock,
-    model::{Metadata, PlayerId, RoomId, RoomType, RoomUpdate},
+    model::{MATCH_LABEL, Metadata, PlayerId, RoomId, RoomType, RoomUpdate},
     protocol::check_readable,
     registry::Rejection,
     util::log_limit::log_limited,
@@ -139,7 +139,12 @@ impl RoomContext {
     }
 
     /// Replaces its attributes, here and in the registry. Above 16 KiB of JSON the old ones stay, and `on_error` is called.
-    pub fn set_metadata(&self, metadata: Metadata) {
+    pub fn set_metadata(&self, mut metadata: Metadata) {
+        if let Some(label) = self.core.metadata().value(MATCH_LABEL) {
+            // The queue knows its match by this.
+            metadata =
+                metadata.entries().clone().into_iter().chain([(MATCH_LABEL.to_owned(), label.clone())]).collect();
+        }
         if let Err(problem) = check_metadata(&metadata) {
             return self.effects().report(Problem::Metadata, || format!("set_metadata is ignored: {problem}"));
         }

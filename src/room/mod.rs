@@ -77,6 +77,8 @@ pub use handle::RoomHandle;
 pub use handlers::MessageHandlers;
 pub use hooks::RoomHooks;
 pub(crate) use hooks::StateCheck;
+#[cfg(feature = "gateway")]
+pub(crate) use manager::NewMatch;
 pub use manager::{DistributedRoomManager, ManagerOptions, OrderError, RoomOrder};
 #[cfg(feature = "gateway")]
 pub(crate) use message::joined_response;

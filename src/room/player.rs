@@ -104,6 +104,11 @@ impl Player {
         self.inner.seat_id
     }
 
+    /// Its team, counted from 0, if a [queue](crate::guide::matchmaking) has given it its seat.
+    pub fn team(&self) -> Option<usize> {
+        self.inner.seat_id.team()
+    }
+
     /// Its session token, a secret; `None` if it has not reconnected since its room was restored.
     pub fn session_token(&self) -> Option<String> {
         self.inner.state.lock().session_token.clone()

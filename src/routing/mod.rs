@@ -54,12 +54,14 @@
 #![deny(clippy::disallowed_types, clippy::disallowed_methods)]
 
 mod balanced;
+mod group;
 mod nearness;
 mod strategy;
 
 use std::fmt;
 
 pub use balanced::LoadBalancedRouter;
+pub(crate) use group::best_for_group;
 pub use strategy::{Strategy, UnknownStrategy};
 
 use crate::model::{RoutingRequest, ServerId, ServerRegistration};

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use crate::model::{Place, RoutingRequest, ServerRegistration};
 
 /// In one tier, distances exceed the shortest one by this at most, in kilometres.
-const NEARBY_KM: f64 = 100.0;
+pub(super) const NEARBY_KM: f64 = 100.0;
 /// The distance of a server in the player's own region: less than any real distance.
 const OWN_REGION_KM: f64 = -1_000.0;
 /// In one tier, round trips exceed the shortest one by this at most, in milliseconds: they always vary that much.
@@ -42,11 +42,16 @@ pub(super) fn by_round_trip<'s>(
     servers: Vec<&'s ServerRegistration>,
     request: &RoutingRequest,
 ) -> Vec<Vec<&'s ServerRegistration>> {
-    tiers(servers, |server| request.preferences.round_trips.to(server), |shortest| ALIKE_MS.max(shortest * ALIKE_SHARE))
+    tiers(servers, |server| request.preferences.round_trips.to(server), alike_ms)
+}
+
+/// By how much a round trip may exceed the shortest one in its tier.
+pub(super) fn alike_ms(shortest: f64) -> f64 {
+    ALIKE_MS.max(shortest * ALIKE_SHARE)
 }
 
 /// Groups servers by cost, a distance or a time; unknown costs come last. Within a tier the order stays.
-fn tiers(
+pub(super) fn tiers(
     servers: Vec<&ServerRegistration>,
     cost: impl Fn(&ServerRegistration) -> Option<f64>,
     alike: impl Fn(f64) -> f64,

@@ -193,6 +193,7 @@ impl ServerBuilder {
             hooks: self.hooks,
             routes: Mutex::default(),
             saved_checks: Mutex::default(),
+            queues: bound.queues(),
             gateway: Mutex::new(GatewayState::Bound(Box::new(bound.relaying(relay.clone())))),
             relay,
             watched_at,

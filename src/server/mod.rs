@@ -26,6 +26,7 @@ pub use runtime::players_runtime;
 use crate::{
     game::{Room, SavedCheck, hosted},
     gateway::{Authenticator, BoundGateway, Gateway, Hooks},
+    matchmaking::{InvalidQueue, Queue, Queues},
     protocol::Packet,
     relay::Relay,
     room::{
@@ -50,6 +51,7 @@ pub struct Server {
     /// Those that the start has yet to run.
     saved_checks: Mutex<Vec<SavedCheck>>,
     gateway: Mutex<GatewayState>,
+    queues: Queues,
     relay: Option<Relay>,
     /// Where witnesses connect; `None` without fast failover.
     watched_at: Option<SocketAddr>,
@@ -106,6 +108,14 @@ impl Server {
         Ok(())
     }
 
+    /// Defines a [queue](crate::guide::matchmaking) in which players wait for matches. Define its room type first.
+    ///
+    /// # Errors
+    /// [`InvalidQueue`] if the name is taken or not valid, an option is out of range, or a match does not fit the room type.
+    pub fn queue(&self, name: &str, queue: Queue) -> Result<(), InvalidQueue> {
+        self.queues.define(&self.manager, name, queue)
+    }
+
     /// Serves the game's own HTTP routes on the players' port, from the [start](Self::start) on; later calls change nothing.
     /// Only what is no WebSocket and does not ask for the client for browsers comes to them.
     pub fn routes(&self, routes: Router) {
@@ -152,6 +162,7 @@ impl Server {
         if let GatewayState::Open(gateway) = gateway {
             gateway.stop().await;
         }
+        self.queues.stop();
         if let Some(relay) = &self.relay {
             relay.close().await;
         }

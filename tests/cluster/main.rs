@@ -20,6 +20,7 @@ mod migration;
 mod monitoring;
 mod one_address;
 mod partition;
+mod queues;
 mod recovery;
 mod regions;
 mod relay;

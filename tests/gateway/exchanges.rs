@@ -1,7 +1,9 @@
 //! The page for authors of clients is true: every exchange in it happens.
 
+use roomraft::matchmaking::Queue;
+
 use super::{
-    cluster::{address, alone, pair},
+    cluster::{RELAY, address, alone, pair},
     requests::with_shops,
 };
 
@@ -12,6 +14,9 @@ mod page;
 #[tokio::test]
 async fn the_page_of_the_protocol_says_what_servers_say() {
     let (a, b) = pair().await;
+    for server in [&a, &b] {
+        server.queue(RELAY, Queue::new(RELAY)).expect("a valid queue");
+    }
     let lines = page::play(&[address(&a), address(&b)], "text").await.unwrap_or_else(|problem| panic!("{problem}"));
     assert!(lines > 50, "{lines}");
 }

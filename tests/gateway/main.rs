@@ -16,6 +16,7 @@ mod named_limits;
 mod other_servers;
 mod parting;
 mod proxies;
+mod queues;
 mod raw;
 mod redirects;
 mod relaying;

@@ -14,6 +14,7 @@ mod redis_faults;
 mod redis_fleet;
 mod redis_identity;
 mod redis_joining;
+mod redis_queues;
 mod redis_relaying;
 mod redis_servers;
 mod redis_setups;

@@ -17,6 +17,7 @@ pub mod network;
 pub mod player;
 pub mod ports;
 pub mod process;
+pub mod queues;
 #[cfg(feature = "redis")]
 pub mod redis;
 pub mod shop;

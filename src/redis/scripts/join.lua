@@ -44,7 +44,8 @@ local function check_held()
 end
 
 local function take_seat(room, created)
-  local is_local = room.owner == call.caller
+  -- A seat of a match (see model/match_seat.rs) is always held.
+  local is_local = room.owner == call.caller and string.sub(call.seat, 1, 8) ~= '7ea35ea7'
   if not is_local and not created then
     check_held()
   end

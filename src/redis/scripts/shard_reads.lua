@@ -134,9 +134,20 @@ local function players()
   return { 'OK', list }
 end
 
+-- The held seats of a room, each as its id, a space and its player.
+local function held_seats()
+  local list = {}
+  for _, entry in ipairs(seats_of({ id = call.room })) do
+    if entry.seat.state == 'h' then
+      list[#list + 1] = entry.id .. ' ' .. entry.seat.player
+    end
+  end
+  return { 'OK', list }
+end
+
 local operations = {
   room = room, players = players, find = find, rooms = rooms, counts = counts, loads = loads, older = older,
-  totals = totals, audience = set_audience, tick = tick, claim_round = claim_round,
+  totals = totals, audience = set_audience, tick = tick, claim_round = claim_round, held_seats = held_seats,
 }
 
 return answer(function()

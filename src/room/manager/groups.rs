@@ -1,7 +1,7 @@
 //! Rooms for people who know each other: private ones, and seats for a group.
 //!
-//! A group gets all its seats or none. They are taken one by one in a room that has enough of them: if somebody else was
-//! faster, those that were taken are given back, and a new room is made. Each player then has a session token for a seat
+//! A group gets all its seats or none. They are taken together in a room that has enough of them: if somebody else was
+//! faster, those that were granted are given back, and a new room is made. Each player then has a session token for a seat
 //! from which it seems to be away; so it comes to its room as everybody comes back to one.
 
 use std::{sync::Arc, time::Duration};
@@ -12,10 +12,11 @@ use super::{
     DistributedRoomManager, Inner,
     codes::private_id,
     entry::ATTEMPTS,
+    group_seats::preferring,
     launch::options_text,
     refusal::{is_room_closed, refusal},
     repeated_groups::Tokens,
-    seats::Found,
+    seats::is_joined_here,
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, ServerList},
@@ -44,10 +45,23 @@ impl DistributedRoomManager {
     /// # Errors
     /// [`JoinError::Invalid`] if the group is empty, names a player twice, is larger than the room, or is in it with
     /// tokens that this server does not know; else as
-    /// [`join`](Self::join). After an error, seats on other servers may be held until their time is over.
+    /// [`join`](Self::join). After a timeout, seats on other servers may be held until their time is over.
     pub async fn reserve(&self, request: GroupRequest) -> Result<GroupSeats, JoinError> {
+        self.reserve_near(request, Vec::new()).await
+    }
+
+    /// The same on the server that is [best for all](crate::guide::routing#the-server-for-a-group) players, given the
+    /// preferences of each. A new room there is preferred to an open one further away.
+    ///
+    /// # Errors
+    /// As [`reserve`](Self::reserve).
+    pub async fn reserve_near(
+        &self,
+        request: GroupRequest,
+        preferences: Vec<Preferences>,
+    ) -> Result<GroupSeats, JoinError> {
         let inner = Arc::clone(&self.inner);
-        let seats = self.inner.tasks.spawn(async move { inner.reserve_group_once(request).await });
+        let seats = self.inner.tasks.spawn(async move { inner.reserve_group_once(request, &preferences).await });
         seats.await.unwrap_or_else(|error| Err(JoinError::Internal(format!("the task of the group failed: {error}"))))
     }
 }
@@ -57,6 +71,7 @@ impl Inner {
     pub(super) async fn reserve_group(
         self: &Arc<Self>,
         request: &GroupRequest,
+        preferences: &[Preferences],
         earlier: Option<&GroupSeats>,
     ) -> Result<GroupSeats, JoinError> {
         let server = self.require_accepting().await?;
@@ -69,16 +84,19 @@ impl Inner {
         {
             return Ok(GroupSeats { room_id: room_id.clone(), players });
         }
-        let issued = Tokens::new();
+        let (issued, servers) = (Tokens::new(), self.servers_for_group(preferences, &request.room_type).await?);
+        let is_near = |room: &RoomRegistration| {
+            servers.is_empty() || servers.iter().any(|near| room.server_id.as_ref() == Some(near))
+        };
         for attempt in 0..ATTEMPTS {
             // Groups that have collided would all find the same open room again, so each makes its own.
-            let open = if request.private || attempt > 0 { None } else { self.room_for(request, &[]).await? };
+            let open = if request.private || attempt > 0 { None } else { self.room_for(request, is_near).await? };
             let is_new = open.is_none();
             let room = if let Some(room) = open {
                 room
             } else {
                 let GroupRequest { room_type, options, metadata, private, .. } = request;
-                self.place_room(&Preferences::default(), room_type, options, metadata, *private).await?
+                self.place_room(&preferring(&servers), room_type, options, metadata, *private).await?
             };
             let seats = if free_seats(&room) < players.len() {
                 let (count, most) = (players.len(), room.max_players);
@@ -132,7 +150,7 @@ impl Inner {
     pub(super) async fn room_for(
         &self,
         request: &GroupRequest,
-        besides: &[RoomId],
+        is_wanted: impl Fn(&RoomRegistration) -> bool,
     ) -> Result<Option<RoomRegistration>, JoinError> {
         let query = RoomQuery {
             room_type: Some(request.room_type.clone()),
@@ -144,7 +162,7 @@ impl Inner {
         };
         let mut rooms = self.adapter.rooms(&query, Consistency::Local).await.map_err(|error| refusal(&error))?;
         let fits = |room: &RoomRegistration| free_seats(room) >= request.players.len().max(1);
-        rooms.retain(|room| room.server_id.is_some() && fits(room) && !besides.contains(&room.room_id));
+        rooms.retain(|room| room.server_id.is_some() && fits(room) && is_wanted(room));
         let own = rooms.iter().position(|room| room.server_id.as_ref() == Some(&self.options.server_id));
         Ok((!rooms.is_empty()).then(|| rooms.swap_remove(own.unwrap_or(0))))
     }
@@ -159,13 +177,11 @@ impl Inner {
         hold: Duration,
         issued: &Tokens,
     ) -> Result<Option<Tokens>, JoinError> {
-        let mut tokens = Tokens::new();
-        let mut here = Vec::new();
-        let mut failure = None;
+        let (mut tokens, mut requests) = (Tokens::new(), Vec::new());
         for player_id in players {
             let earlier = issued.get(player_id).and_then(|text| SessionToken::parse(text));
             let token = earlier.map_or_else(|| SessionToken::random(SeatId::random()), |(_, token)| token);
-            let request = SeatRequest {
+            requests.push(SeatRequest {
                 seat_id: token.seat_id(),
                 player_id: player_id.clone(),
                 target: SeatTarget::Room(room_id.clone()),
@@ -173,24 +189,28 @@ impl Inner {
                 token: token.hash(),
                 hold_ms: millis(hold),
                 address_hash: 0,
-            };
-            match self.reserve(request).await.map(|grant| Found::of(grant, server)) {
-                Ok(Found::Here(grant)) => {
-                    here.push(grant.seat.seat_id);
-                    self.ensure_running(server, &grant.room)?;
-                }
-                Ok(Found::Elsewhere(_)) => {}
-                Err(error) => {
-                    failure = Some(error);
-                    break;
-                }
-            }
+            });
             tokens.insert(player_id.clone(), token.text(room_id));
+        }
+        let (grants, failure) = self.take_seats(&requests).await;
+        let (here, mut elsewhere): (Vec<_>, Vec<_>) =
+            grants.into_iter().partition(|grant| is_joined_here(grant, server));
+        if let Some(grant) = here.last() {
+            self.ensure_running(server, &grant.room)?;
         }
         // A seat on this server is joined at once; until its player comes, it is away.
         let away_ms = if failure.is_none() { millis(hold) } else { 0 };
-        for seat_id in here {
-            self.services.releases.release(SeatRelease { room_id: room_id.clone(), seat_id, away_ms });
+        for grant in here {
+            self.services.releases.release(SeatRelease {
+                room_id: room_id.clone(),
+                seat_id: grant.seat.seat_id,
+                away_ms,
+            });
+        }
+        if failure.is_some() {
+            // A player who has a token already may be taking that seat.
+            elsewhere.retain(|grant| !issued.contains_key(&grant.seat.player_id));
+            self.free_unused_seats(&elsewhere).await;
         }
         match failure {
             None => Ok(Some(tokens)),

@@ -117,7 +117,10 @@ impl DistributedRoomManager {
             if let Some(token) = Box::pin(resumable_session(&room, &seat.player_id)).await {
                 return Box::pin(self.try_reconnect(&token, None, player, round)).await;
             }
-            found = Box::pin(inner.wait_for_seat(&seat, &room)).await;
+            // A player who has lost its seat in a match gets no other one.
+            if join.request.reservation.and_then(SeatId::team).is_none() {
+                found = Box::pin(inner.wait_for_seat(&seat, &room)).await;
+            }
         }
         let found = found?;
         round.left_behind = None;
@@ -194,7 +197,7 @@ impl Inner {
             return None;
         }
         let wanted = GroupRequest { metadata: metadata.clone(), ..GroupRequest::new(room_type.clone(), Vec::new()) };
-        if let Some(room) = self.room_for(&wanted, &join.refused_by).await.ok()? {
+        if let Some(room) = self.room_for(&wanted, |room| !join.refused_by.contains(&room.room_id)).await.ok()? {
             return Some(room.room_id);
         }
         join.budget.check().ok()?;

@@ -58,6 +58,8 @@ impl Inner {
             Admission::Running(room) => Some(room),
             Admission::New(room, spawn) => {
                 self.table.set_task(&room, spawn());
+                #[cfg(feature = "gateway")]
+                self.announce_if_match(record, &room);
                 Some(room)
             }
             Admission::Over => None,

@@ -11,7 +11,8 @@
 //! | servers that are reported dead, this one included | `deaths` |
 //! | joins and reconnects | `entry`, then `joins`, `seats`, `waitlist`, `shortcut`, `returns` |
 //! | leaving | `players`, `remote_leave` |
-//! | private rooms, and seats for a group | `groups`, `repeated_groups`, `codes` |
+//! | private rooms, and seats for a group | `groups`, `group_seats`, `repeated_groups`, `codes` |
+//! | rooms and seats for the matches of queues | `matches` |
 //! | rooms that exist once | `single_rooms` |
 //! | events, and the comparison that finds missed ones | `events`, `reconcile` |
 //! | moving rooms to and from other servers | `migrate`, `drain` |
@@ -23,11 +24,14 @@ mod deaths;
 mod drain;
 mod entry;
 mod events;
+mod group_seats;
 mod groups;
 mod heartbeats;
 mod joins;
 mod launch;
 mod lifecycle;
+#[cfg(feature = "gateway")]
+mod matches;
 mod migrate;
 mod operators;
 mod options;
@@ -63,6 +67,8 @@ use serde_json::Value;
 use tokio::sync::{Notify, broadcast, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
+#[cfg(feature = "gateway")]
+pub(crate) use matches::NewMatch;
 pub use operators::{OrderError, RoomOrder};
 pub use options::ManagerOptions;
 use repeated_groups::RecentGroups;
@@ -126,6 +132,8 @@ struct Inner {
     services: Arc<Services>,
     table: Arc<RoomTable>,
     recent_groups: RecentGroups,
+    #[cfg(feature = "gateway")]
+    match_watchers: matches::MatchWatchers,
     shortcut_pause: ShortcutPause,
     types: RwLock<BTreeMap<RoomType, Definition>>,
     types_changed: AtomicBool,
@@ -182,6 +190,8 @@ impl DistributedRoomManager {
             services: Arc::new(services),
             table: Arc::default(),
             recent_groups: RecentGroups::default(),
+            #[cfg(feature = "gateway")]
+            match_watchers: Mutex::default(),
             shortcut_pause: ShortcutPause::default(),
             types: RwLock::default(),
             types_changed: AtomicBool::new(false),

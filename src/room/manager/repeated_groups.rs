@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use super::{Inner, refusal::refusal};
 use crate::{
     adapter::Consistency,
-    model::{PlayerId, RoomId},
+    model::{PlayerId, Preferences, RoomId},
     room::{GroupRequest, GroupSeats, JoinError},
 };
 
@@ -32,12 +32,13 @@ impl Inner {
     pub(super) async fn reserve_group_once(
         self: &Arc<Self>,
         mut request: GroupRequest,
+        preferences: &[Preferences],
     ) -> Result<GroupSeats, JoinError> {
         request.players.sort();
         let key: [u8; 32] = Sha256::digest(json!(request).to_string()).into();
         let entry = Arc::clone(self.recent_groups.lock().entry(key).or_default());
         let mut earlier = entry.lock().await;
-        let seats = self.reserve_group(&request, earlier.as_ref()).await;
+        let seats = self.reserve_group(&request, preferences, earlier.as_ref()).await;
         if let Ok(seats) = &seats {
             *earlier = Some(seats.clone());
         }

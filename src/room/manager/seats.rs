@@ -38,11 +38,15 @@ pub(super) enum Found {
 
 impl Found {
     pub(super) fn of(grant: SeatGrant, caller: &ServerEpoch) -> Self {
-        if grant.room.server_id.as_ref() == Some(&caller.server_id) && grant.seat.state == SeatState::Joined {
+        if is_joined_here(&grant, caller) {
             return Self::Here(Box::new(grant));
         }
         Self::Elsewhere(redirect(&grant.room, Some(grant.seat.seat_id)))
     }
+}
+
+pub(super) fn is_joined_here(grant: &SeatGrant, caller: &ServerEpoch) -> bool {
+    grant.room.server_id.as_ref() == Some(&caller.server_id) && grant.seat.state == SeatState::Joined
 }
 
 /// Whether this server or another one owns a room, with the room's record.
@@ -144,6 +148,12 @@ impl Inner {
             Ok(Owner::Elsewhere(record)) => return Ok(Ok(Found::Elsewhere(redirect(&record, Some(seat_id))))),
             Ok(Owner::Here(record)) => match self.confirm(record.room_epoch(), seat_id, seat.token).await? {
                 Some(grant) => return Ok(Ok(Found::Here(Box::new(grant)))),
+                // Somebody else may have replaced the player in its team.
+                None if seat_id.team().is_some() => {
+                    return Err(JoinError::NotFound(
+                        "this seat in the match is gone: enter the queue again".to_owned(),
+                    ));
+                }
                 None => record.room_type,
             },
             Err(JoinError::NotFound(_)) => {

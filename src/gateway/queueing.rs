@@ -1,0 +1,51 @@
+//! `FindMatch` and `LeaveQueue`: a connection has at most one ticket, which ends with it.
+
+use serde_json::json;
+
+use super::calls::Caller;
+use crate::{
+    matchmaking::{Entrant, Party},
+    protocol::{CallId, ErrorCode, FindMatchInput, LeaveRoomOutput, RefusalReason},
+};
+
+impl Caller {
+    pub(super) async fn find_match(&mut self, id: CallId, input: FindMatchInput) {
+        self.ticket = None;
+        match self.enter_queue(&id, input).await {
+            Ok(()) => {}
+            Err((ErrorCode::NotFound, problem)) => self.not_found(id, &problem, RefusalReason::Unknown),
+            Err((code, problem)) => self.fail(id, code, &problem),
+        }
+    }
+
+    pub(super) fn leave_queue(&mut self, id: CallId) {
+        self.ticket = None;
+        self.respond(id, &LeaveRoomOutput { success: true });
+    }
+
+    async fn enter_queue(&mut self, id: &CallId, input: FindMatchInput) -> Result<(), (ErrorCode, String)> {
+        if self.shared.authenticator.is_required() && self.user.is_none() {
+            return Err((ErrorCode::Unauthorized, self.visitor.login_required()));
+        }
+        let queue = self.shared.queues.client(&input.queue).map_err(|problem| (ErrorCode::NotFound, problem))?;
+        let player_id = self.user.as_ref().map_or(&self.player_id, |user| &user.player_id).clone();
+        if self.user.is_some()
+            && let Some(problem) = self.ban_of(&player_id).await
+        {
+            return Err((ErrorCode::Unauthorized, problem));
+        }
+        let entrant = Entrant {
+            player_id,
+            profile: self.user.as_ref().map(|user| user.profile.clone()),
+            skill: input.skill.unwrap_or(0.0),
+            region: input.region,
+            round_trips: input.round_trips.unwrap_or_default(),
+            attributes: input.attributes.unwrap_or_default(),
+            party: input.party.map(|party| Party::new(party.code, party.size)),
+        };
+        let admitted = queue.admit(entrant, input.resume.as_deref()).await?;
+        self.respond(id.clone(), &json!({}));
+        self.ticket = Some(queue.enter(admitted, &self.connection));
+        Ok(())
+    }
+}

@@ -1,0 +1,119 @@
+//! What every server does for a queue: it keeps the tickets of its own players, and reports the matches that it runs.
+
+mod link;
+mod reports;
+mod tickets;
+
+use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
+
+use futures_util::FutureExt;
+use parking_lot::Mutex;
+use tokio::{
+    sync::{Notify, watch},
+    time::{Instant, timeout},
+};
+
+use link::Link;
+use tickets::Tickets;
+
+use super::{
+    Entrant,
+    queues::DefinedQueue,
+    resume::ResumeKey,
+    wire::{PlayerTicket, TicketId},
+};
+use crate::{
+    model::PlayerId,
+    protocol::ErrorCode,
+    room::{Connection, ConnectionId},
+};
+
+/// The time limit of the game's check.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a client with a resume token waits for a server that has not heard from the owner yet.
+const KEY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A gateway's access to one queue.
+pub(crate) struct QueueClient {
+    queue: Arc<DefinedQueue>,
+    tickets: Mutex<Tickets>,
+    /// Tells the link that there is something to send.
+    wake: Notify,
+    /// Known once the owner has replied.
+    key: watch::Sender<Option<ResumeKey>>,
+}
+
+/// A player that may enter.
+pub(crate) struct Admitted(PlayerTicket);
+
+/// Takes a player out of the queue when it is dropped.
+pub(crate) struct TicketGuard {
+    client: Arc<QueueClient>,
+    player_id: PlayerId,
+    connection: ConnectionId,
+}
+
+impl QueueClient {
+    pub(super) fn new(queue: Arc<DefinedQueue>) -> (Arc<Self>, Link) {
+        let tickets = Mutex::new(Tickets::new(queue.options.capacity, queue.manager.options().clock.clone()));
+        let client = Arc::new(Self { queue, tickets, wake: Notify::new(), key: watch::Sender::new(None) });
+        (Arc::clone(&client), Link::new(client))
+    }
+
+    /// Runs the game's check, and finds out how long the player has waited before.
+    pub(crate) async fn admit(&self, entrant: Entrant, resume: Option<&str>) -> Result<Admitted, (ErrorCode, String)> {
+        let (player_id, has_login) = (entrant.player_id.clone(), entrant.profile.is_some());
+        let entrant = self.check(entrant).await?;
+        entrant.validate(self.queue.options.teams).map_err(|problem| (ErrorCode::InvalidRequest, problem))?;
+        let now_ms = self.queue.manager.options().clock.wall_ms();
+        let resumed = match resume {
+            Some(token) => self.key().await?.verify(token, now_ms),
+            None => None,
+        };
+        // Without a login, only the token says who the player is.
+        let resumed = resumed.filter(|id| !has_login || id.player_id == player_id);
+        let Entrant { skill, region, round_trips, attributes, party, .. } = entrant;
+        Ok(Admitted(PlayerTicket {
+            waited_ms: resumed.as_ref().map_or(0, |id| now_ms.saturating_sub(id.entered_us / 1000)),
+            is_repeated: resumed.is_some(),
+            id: resumed.unwrap_or_else(|| TicketId { player_id, entered_us: self.tickets.lock().next_entry_us() }),
+            skill,
+            region,
+            round_trips,
+            attributes,
+            party: party.filter(|party| party.size > 1),
+        }))
+    }
+
+    /// Enters a player. Its connection gets `$waiting`, and at last `$match` or `$unmatched`.
+    pub(crate) fn enter(self: Arc<Self>, Admitted(ticket): Admitted, connection: &Connection) -> TicketGuard {
+        let player_id = ticket.id.player_id.clone();
+        self.tickets.lock().enter(ticket, connection.clone(), Instant::now());
+        self.wake.notify_one();
+        TicketGuard { client: self, player_id, connection: connection.id() }
+    }
+
+    async fn check(&self, entrant: Entrant) -> Result<Entrant, (ErrorCode, String)> {
+        let Some(check) = &self.queue.options.check else { return Ok(entrant) };
+        match timeout(CHECK_TIMEOUT, AssertUnwindSafe(async { check(entrant).await }).catch_unwind()).await {
+            Ok(Ok(checked)) => checked.map_err(|reason| (ErrorCode::InvalidRequest, reason)),
+            Ok(Err(_)) => Err((ErrorCode::InternalError, "the queue's check has panicked".to_owned())),
+            Err(_) => Err((ErrorCode::Unavailable, "the queue's check took too long: try again".to_owned())),
+        }
+    }
+
+    async fn key(&self) -> Result<ResumeKey, (ErrorCode, String)> {
+        let mut key = self.key.subscribe();
+        self.wake.notify_one();
+        let known = timeout(KEY_TIMEOUT, key.wait_for(Option::is_some)).await.ok().and_then(|key| *key.ok()?);
+        known.ok_or_else(|| (ErrorCode::Unavailable, "the queue's server does not answer: try again".to_owned()))
+    }
+}
+
+impl Drop for TicketGuard {
+    fn drop(&mut self) {
+        if self.client.tickets.lock().leave(&self.player_id, self.connection) {
+            self.client.wake.notify_one();
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! The interface of a matcher, and the rules that its matches must follow.
+
+use super::Ticket;
+use crate::model::{Metadata, ServerId};
+
+/// Decides who plays with whom. Any `Fn(&Pool) -> Vec<Match>` is a matcher.
+///
+/// It is called up to ten times a second, on a thread where it may compute for a while. It should depend on the pool
+/// alone: a match can fail to get its seats, and the queue can move to another server at any time.
+pub trait Matcher: Send + Sync + 'static {
+    /// The matches to start or fill now, most urgent first. Tickets that are in none of them keep waiting. A match that
+    /// breaks a rule of [`Pool::check`] is logged and ignored.
+    fn find_matches(&self, pool: &Pool) -> Vec<Match>;
+}
+
+impl<F: Fn(&Pool) -> Vec<Match> + Send + Sync + 'static> Matcher for F {
+    fn find_matches(&self, pool: &Pool) -> Vec<Match> {
+        self(pool)
+    }
+}
+
+/// The input of a [`Matcher`].
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Pool {
+    /// The teams of the queue's matches.
+    pub teams: Teams,
+    /// The waiting tickets, in no particular order.
+    pub tickets: Vec<Ticket>,
+    /// The queue's unlocked matches that have free seats, oldest first.
+    pub running: Vec<RunningMatch>,
+}
+
+/// The number and size of the teams in a match. A game without teams has one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Teams {
+    /// How many teams there are.
+    pub count: usize,
+    /// The fewest players in each team of a new match.
+    pub players_min: usize,
+    /// The most players in a team.
+    pub players_max: usize,
+}
+
+/// A match that can take more players.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct RunningMatch {
+    /// The number of players in each team, including those who are on their way.
+    pub team_sizes: Vec<usize>,
+    /// How many more players it can take in all.
+    pub free_seats: usize,
+    /// The mean skill of the players that it started with.
+    pub skill: f64,
+    /// Their most common region.
+    pub region: Option<String>,
+    /// Their attributes.
+    pub attributes: Metadata,
+    /// The server that runs it.
+    pub server_id: ServerId,
+    /// That server's address for players.
+    pub server_address: String,
+}
+
+/// Tickets that are to play together.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Match {
+    /// The match that they join, as an index into [`Pool::running`]; `None` for a new one.
+    pub running: Option<usize>,
+    /// For each team, indexes into [`Pool::tickets`]. A new room gets the attributes of the first ticket.
+    pub teams: Vec<Vec<usize>>,
+}
+
+impl Match {
+    /// A new match.
+    pub fn new(teams: Vec<Vec<usize>>) -> Self {
+        Self { running: None, teams }
+    }
+
+    /// More players for a running match.
+    pub fn filling(running: usize, teams: Vec<Vec<usize>>) -> Self {
+        Self { running: Some(running), teams }
+    }
+}
+
+impl Teams {
+    /// `count` teams of a size such as `4` or `1..=4`.
+    pub fn new(count: usize, size: impl Into<super::TeamSize>) -> Self {
+        let size = size.into();
+        Self { count, players_min: size.min, players_max: size.max }
+    }
+
+    /// The players of a full match.
+    pub fn seats(&self) -> usize {
+        self.count.saturating_mul(self.players_max)
+    }
+}
+
+impl RunningMatch {
+    /// A match without region and attributes, for tests of a matcher.
+    pub fn new(server_id: ServerId, team_sizes: Vec<usize>, free_seats: usize, skill: f64) -> Self {
+        let (server_address, attributes) = (String::new(), Metadata::default());
+        Self { team_sizes, free_seats, skill, region: None, attributes, server_id, server_address }
+    }
+}
+
+impl Pool {
+    /// A pool without running matches, for tests of a matcher.
+    pub fn new(teams: Teams, tickets: Vec<Ticket>) -> Self {
+        Self { teams, tickets, running: Vec::new() }
+    }
+
+    /// Checks each match: it has the queue's number of teams, their sizes are in range, its indexes exist, and no
+    /// ticket or running match is used twice. An error names the broken rule.
+    pub fn check(&self, matches: &[Match]) -> Vec<Result<(), &'static str>> {
+        let (mut tickets, mut running) = (vec![false; self.tickets.len()], vec![false; self.running.len()]);
+        let check = |found: &Match| {
+            if !found.teams.iter().flatten().all(|index| claim(&mut tickets, *index)) {
+                return Err("a ticket does not exist, or is used twice");
+            }
+            if !found.running.is_none_or(|index| claim(&mut running, index)) {
+                return Err("a running match does not exist, or is filled twice");
+            }
+            self.check_sizes(found)
+        };
+        matches.iter().map(check).collect()
+    }
+
+    fn check_sizes(&self, found: &Match) -> Result<(), &'static str> {
+        let Teams { count, players_min, players_max } = self.teams;
+        if found.teams.len() != count {
+            return Err("the number of teams is not that of the queue");
+        }
+        let size = |team: &Vec<usize>| team.iter().map(|index| self.tickets[*index].players().len()).sum::<usize>();
+        let sizes = || found.teams.iter().map(size);
+        let fits = match found.running.map(|index| &self.running[index]) {
+            None => sizes().all(|size| (players_min..=players_max).contains(&size)),
+            Some(running) => {
+                (1..=running.free_seats).contains(&sizes().sum())
+                    && sizes().zip(&running.team_sizes).all(|(more, size)| more == 0 || size + more <= players_max)
+            }
+        };
+        if fits { Ok(()) } else { Err("a team has too few or too many players") }
+    }
+}
+
+/// Marks an index as used; `false` if it was already, or does not exist.
+fn claim(used: &mut [bool], index: usize) -> bool {
+    used.get_mut(index).is_some_and(|is_used| !std::mem::replace(is_used, true))
+}

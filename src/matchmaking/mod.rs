@@ -1,0 +1,30 @@
+//! Matchmaking: players wait in a [`Queue`] until its [`Matcher`] puts them into a match. The
+//! [guide](crate::guide::matchmaking) shows how to use it.
+//!
+//! ```text
+//! player ─ gateway_side: its tickets, and reports of this server's matches
+//!               │ batches (wire)                    ▲ replies
+//!               ▼                                   │
+//!          queue_room: a single room ─► owner: all tickets ─► matcher ─► seats in a private room
+//! ```
+//!
+//! The owner keeps nothing that the other servers cannot send again. After a lost message, a move or a failover, each
+//! starts a new session and sends all its tickets and matches. Only rooms and seats are written to the registry.
+
+mod gateway_side;
+mod matcher;
+mod owner;
+mod queue;
+mod queue_room;
+mod queues;
+mod resume;
+mod skill_matcher;
+mod ticket;
+mod wire;
+
+pub(crate) use gateway_side::{QueueClient, TicketGuard};
+pub use matcher::{Match, Matcher, Pool, RunningMatch, Teams};
+pub use queue::{Entrant, InvalidQueue, Party, Queue, TeamSize};
+pub(crate) use queues::Queues;
+pub use skill_matcher::SkillMatcher;
+pub use ticket::Ticket;

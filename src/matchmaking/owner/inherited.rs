@@ -1,0 +1,37 @@
+//! Finds the seats that a queue's earlier owner has handed out, and whose players have not come yet.
+//!
+//! No server can report those: only the registry knows them.
+
+use futures_util::future::try_join_all;
+
+use super::matches::Seat;
+use crate::{
+    adapter::{AdapterResult, Consistency},
+    matchmaking::queues::DefinedQueue,
+    model::{MATCH_LABEL, PlayerId, RoomQuery, RoomRegistration},
+};
+
+/// How many rooms are read at the same time.
+const READS_MAX: usize = 64;
+
+pub(super) async fn held_seats(queue: &DefinedQueue) -> AdapterResult<Vec<(PlayerId, Seat)>> {
+    let query = RoomQuery { room_type: queue.match_type.private(), ..RoomQuery::default() };
+    let mut rooms = queue.manager.adapter().rooms(&query, Consistency::Linearizable).await?;
+    rooms.retain(|room| {
+        let label = room.metadata.value(MATCH_LABEL);
+        room.seat_count > room.player_count && label.is_some_and(|label| label["queue"] == queue.name)
+    });
+    let mut held = Vec::new();
+    for rooms in rooms.chunks(READS_MAX) {
+        held.extend(try_join_all(rooms.iter().map(|room| held_in(queue, room))).await?.into_iter().flatten());
+    }
+    Ok(held)
+}
+
+async fn held_in(queue: &DefinedQueue, room: &RoomRegistration) -> AdapterResult<Vec<(PlayerId, Seat)>> {
+    // For a room without an owner, any name will do until its next server reports it.
+    let server_id = room.server_id.as_ref().unwrap_or(&queue.manager.options().server_id);
+    let seat = |seat_id| Seat { server_id: server_id.clone(), room_id: room.room_id.clone(), seat_id };
+    let held = queue.manager.adapter().held_seats(&room.room_id).await?.into_iter();
+    Ok(held.filter(|(_, seat_id)| seat_id.team().is_some()).map(|(player_id, id)| (player_id, seat(id))).collect())
+}

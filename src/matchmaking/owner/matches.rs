@@ -1,0 +1,229 @@
+//! The queue's running matches: what their servers report, and the seats that this owner has handed out.
+
+use std::{collections::HashMap, time::Duration};
+
+use tokio::time::Instant;
+
+use crate::{
+    matchmaking::{
+        RunningMatch, Teams,
+        wire::{HEARTBEAT, MatchReport, TicketId},
+    },
+    model::{PlayerId, RoomId, SeatId, ServerId},
+};
+
+/// How long the players of a match count as seated after its server's session has ended. It may be reported again.
+const LOST_MAX: Duration = Duration::from_secs(5);
+
+pub(super) struct Matches {
+    rooms: HashMap<RoomId, Known>,
+    /// Each player's one seat, held or taken.
+    seats: HashMap<PlayerId, (RoomId, SeatId)>,
+    teams: Teams,
+    /// How long until a held seat has either expired, or been reported as taken.
+    hold: Duration,
+}
+
+struct Known {
+    server_id: ServerId,
+    report: Option<MatchReport>,
+    held: Vec<Held>,
+    since: Instant,
+    /// It is not filled before this time.
+    open_at: Instant,
+    is_being_filled: bool,
+    lost_at: Option<Instant>,
+}
+
+pub(super) struct Held {
+    pub(super) ticket: TicketId,
+    /// The gateway that was told of the seat; `None` if the player has left the queue.
+    pub(super) gateway: Option<ServerId>,
+    seat_id: SeatId,
+    until: Instant,
+}
+
+/// A seat, and the server that can withdraw it.
+#[derive(Debug, Clone)]
+#[expect(clippy::struct_field_names, reason = "the names that these ids have everywhere")]
+pub(super) struct Seat {
+    pub(super) server_id: ServerId,
+    pub(super) room_id: RoomId,
+    pub(super) seat_id: SeatId,
+}
+
+impl Matches {
+    pub(super) fn new(teams: Teams, seat_hold: Duration) -> Self {
+        Self { rooms: HashMap::new(), seats: HashMap::new(), teams, hold: seat_hold + 2 * HEARTBEAT }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.rooms.is_empty()
+    }
+
+    pub(super) fn is_seated(&self, player_id: &PlayerId) -> bool {
+        self.seats.contains_key(player_id)
+    }
+
+    pub(super) fn seat(&self, player_id: &PlayerId) -> Option<Seat> {
+        let (room_id, seat_id) = self.seats.get(player_id)?.clone();
+        Some(Seat { server_id: self.rooms.get(&room_id)?.server_id.clone(), room_id, seat_id })
+    }
+
+    /// The seat that is held for this very ticket.
+    pub(super) fn held_for(&mut self, ticket: &TicketId) -> Option<(Seat, &mut Held)> {
+        let seat = self.seat(&ticket.player_id)?;
+        let held = self.rooms.get_mut(&seat.room_id)?.held.iter_mut().find(|held| held.ticket == *ticket)?;
+        (held.seat_id == seat.seat_id).then_some((seat, held))
+    }
+
+    /// Notes a seat that the registry has granted. Returns the player's other seat, if one was reported meanwhile.
+    pub(super) fn hold(
+        &mut self,
+        seat: Seat,
+        ticket: TicketId,
+        gateway: Option<ServerId>,
+        now: Instant,
+    ) -> Option<Seat> {
+        let Seat { server_id, room_id, seat_id } = seat;
+        let other = self.seat(&ticket.player_id);
+        self.seats.insert(ticket.player_id.clone(), (room_id.clone(), seat_id));
+        let known = self.rooms.entry(room_id).or_insert_with(|| Known::new(server_id, now, now));
+        known.held.push(Held { ticket, gateway, seat_id, until: now + self.hold });
+        other
+    }
+
+    /// Returns the other seats of players who turn out to have two.
+    pub(super) fn on_report(&mut self, server_id: &ServerId, report: MatchReport, now: Instant) -> Vec<Seat> {
+        let room_id = report.room_id.clone();
+        // An earlier owner may have handed out seats in a room that is new to this one.
+        let known =
+            self.rooms.entry(room_id.clone()).or_insert_with(|| Known::new(server_id.clone(), now, now + self.hold));
+        (known.server_id, known.lost_at) = (server_id.clone(), None);
+        let seats = report.seats.clone();
+        let before = known.report.replace(report).map(|report| report.seats).unwrap_or_default();
+        known.held.retain(|held| seats.iter().all(|(_, seat_id)| *seat_id != held.seat_id));
+        for (player_id, seat_id) in before.iter().filter(|seat| !seats.contains(seat)) {
+            unseat(&mut self.seats, player_id, *seat_id);
+        }
+        let mut others = Vec::new();
+        for (player_id, seat_id) in seats.into_iter().filter(|seat| !before.contains(seat)) {
+            others.extend(self.seat(&player_id).filter(|other| other.seat_id != seat_id));
+            self.seats.insert(player_id, (room_id.clone(), seat_id));
+        }
+        others
+    }
+
+    pub(super) fn on_freed(&mut self, room_id: &RoomId, seat_id: SeatId) {
+        let Some(known) = self.rooms.get_mut(room_id) else { return };
+        for held in known.held.extract_if(.., |held| held.seat_id == seat_id) {
+            unseat(&mut self.seats, &held.ticket.player_id, seat_id);
+        }
+    }
+
+    pub(super) fn on_ended(&mut self, server_id: &ServerId, room_id: &RoomId) {
+        // After a move, the new server's report may come first.
+        if self.rooms.get(room_id).is_some_and(|known| known.server_id == *server_id)
+            && let Some(known) = self.rooms.remove(room_id)
+        {
+            known.unseat_all(&mut self.seats);
+        }
+    }
+
+    pub(super) fn on_session_end(&mut self, server_id: &ServerId, now: Instant) {
+        for known in self.rooms.values_mut().filter(|known| known.server_id == *server_id && known.report.is_some()) {
+            known.lost_at.get_or_insert(now);
+        }
+    }
+
+    pub(super) fn expire(&mut self, now: Instant) {
+        self.rooms.retain(|_, known| {
+            for held in known.held.extract_if(.., |held| held.until <= now) {
+                unseat(&mut self.seats, &held.ticket.player_id, held.seat_id);
+            }
+            let is_unknown = known.report.is_none() || known.lost_at.is_some_and(|at| now - at > LOST_MAX);
+            let is_over = is_unknown && known.held.is_empty() && !known.is_being_filled;
+            if is_over {
+                known.unseat_all(&mut self.seats);
+            }
+            !is_over
+        });
+    }
+
+    /// Keeps a match from being offered while seats in it are taken.
+    pub(super) fn begin_filling(&mut self, room_id: &RoomId) {
+        if let Some(known) = self.rooms.get_mut(room_id) {
+            known.is_being_filled = true;
+        }
+    }
+
+    pub(super) fn end_filling(&mut self, room_id: &RoomId, open_at: Instant) {
+        if let Some(known) = self.rooms.get_mut(room_id) {
+            (known.is_being_filled, known.open_at) = (false, open_at);
+        }
+    }
+
+    /// The matches that can take players, oldest first.
+    pub(super) fn open(&self, now: Instant) -> (Vec<RoomId>, Vec<RunningMatch>) {
+        let unlocked = self.rooms.iter().filter(|(_, known)| known.has_free_seats(self.teams));
+        let mut open: Vec<_> = unlocked
+            .filter_map(|(room_id, known)| Some((known.since, room_id, known.view(self.teams, now)?)))
+            .collect();
+        open.sort_unstable_by_key(|(since, room_id, _)| (*since, *room_id));
+        open.into_iter().map(|(_, room_id, running)| (room_id.clone(), running)).unzip()
+    }
+
+    /// One match; `None` while its seats are not known for sure.
+    pub(super) fn view(&self, room_id: &RoomId, now: Instant) -> Option<RunningMatch> {
+        self.rooms.get(room_id)?.view(self.teams, now)
+    }
+
+    /// A seat of each party that is in a match, by the party's key.
+    pub(super) fn parties(&self) -> HashMap<u32, (RoomId, SeatId)> {
+        self.seats.values().filter_map(|seat| Some((seat.1.party()?, seat.clone()))).collect()
+    }
+}
+
+impl Known {
+    fn new(server_id: ServerId, since: Instant, open_at: Instant) -> Self {
+        Self { server_id, report: None, held: Vec::new(), since, open_at, is_being_filled: false, lost_at: None }
+    }
+
+    fn free_seats(&self, report: &MatchReport, teams: Teams) -> usize {
+        report.free_seats.min(teams.seats().saturating_sub(report.seats.len())).saturating_sub(self.held.len())
+    }
+
+    fn has_free_seats(&self, teams: Teams) -> bool {
+        self.report.as_ref().is_some_and(|report| self.free_seats(report, teams) > 0)
+    }
+
+    fn view(&self, teams: Teams, now: Instant) -> Option<RunningMatch> {
+        let is_certain = self.open_at <= now && !self.is_being_filled && self.lost_at.is_none();
+        let report = self.report.as_ref().filter(|_| is_certain)?;
+        let seats =
+            || report.seats.iter().map(|(_, seat_id)| *seat_id).chain(self.held.iter().map(|held| held.seat_id));
+        Some(RunningMatch {
+            team_sizes: (0..teams.count).map(|team| seats().filter(|seat| seat.team() == Some(team)).count()).collect(),
+            free_seats: self.free_seats(report, teams),
+            skill: report.label.skill,
+            region: report.label.region.clone(),
+            attributes: report.label.attributes.clone(),
+            server_id: self.server_id.clone(),
+            server_address: report.server_address.clone(),
+        })
+    }
+
+    fn unseat_all(&self, seats: &mut HashMap<PlayerId, (RoomId, SeatId)>) {
+        let taken = self.report.iter().flat_map(|report| &report.seats).map(|(player_id, seat)| (player_id, *seat));
+        for (player_id, seat_id) in taken.chain(self.held.iter().map(|held| (&held.ticket.player_id, held.seat_id))) {
+            unseat(seats, player_id, seat_id);
+        }
+    }
+}
+
+/// Forgets a player's seat, unless it has a newer one.
+fn unseat(seats: &mut HashMap<PlayerId, (RoomId, SeatId)>, player_id: &PlayerId, seat_id: SeatId) {
+    if seats.get(player_id).is_some_and(|(_, present)| *present == seat_id) {
+        seats.remove(player_id);
+    }
+}

@@ -1,0 +1,80 @@
+//! Gets the players of a match their room and their seats.
+
+use serde_json::json;
+
+use super::waiting::Waiting;
+use crate::{
+    matchmaking::{
+        Party, Ticket,
+        queues::DefinedQueue,
+        ticket::key,
+        wire::{MatchLabel, TicketId},
+    },
+    model::{MATCH_LABEL, Place, PlayerId, Preferences, RoomId, RoomRegistration, SeatId, ServerId},
+    room::{JoinError, NewMatch},
+};
+
+/// A match that the matcher has found.
+pub(super) struct Seating {
+    /// `None` for a new room.
+    pub(super) room_id: Option<RoomId>,
+    pub(super) members: Vec<Member>,
+}
+
+pub(super) struct Member {
+    pub(super) id: TicketId,
+    pub(super) seat_id: SeatId,
+    ticket: Ticket,
+    gateway: ServerId,
+}
+
+impl Member {
+    pub(super) fn new(waiting: &Waiting, team: usize) -> Self {
+        let seat_id = SeatId::in_match(team, waiting.party.as_ref().map(party_key));
+        Self { id: waiting.id.clone(), seat_id, ticket: waiting.ticket.clone(), gateway: waiting.gateway.clone() }
+    }
+
+    /// Among equally near servers, the player's own saves a relay or a redirect.
+    fn preferences(&self) -> Preferences {
+        Preferences {
+            preferred_server_id: Some(self.gateway.clone()),
+            place: Place { region: self.ticket.region().map(str::to_owned), coordinates: None },
+            round_trips: self.ticket.round_trips().clone(),
+        }
+    }
+}
+
+impl Seating {
+    /// Takes all seats or none.
+    pub(super) async fn take_seats(&self, queue: &DefinedQueue) -> Result<RoomRegistration, JoinError> {
+        let seats: Vec<_> = self.members.iter().map(|member| (member.id.player_id.clone(), member.seat_id)).collect();
+        let hold = queue.options.seat_hold;
+        match &self.room_id {
+            Some(room_id) => queue.manager.hold_seats(room_id, &seats, hold).await,
+            None => queue.manager.create_match(&self.new_match(queue), &seats, hold).await,
+        }
+    }
+
+    fn new_match(&self, queue: &DefinedQueue) -> NewMatch {
+        let all = Ticket::merged(&self.members.iter().map(|member| &member.ticket).collect::<Vec<_>>());
+        let (region, attributes) = (all.region().map(str::to_owned), all.attributes().clone());
+        let label = MatchLabel { queue: queue.name.clone(), skill: all.skill(), region, attributes };
+        let team = |team| -> Vec<&PlayerId> {
+            let members = self.members.iter().filter(|member| member.seat_id.team() == Some(team));
+            members.map(|member| &member.id.player_id).collect()
+        };
+        let teams: Vec<_> = (0..queue.options.teams.count).map(team).collect();
+        let metadata = all.attributes().entries().clone().into_iter().chain([(MATCH_LABEL.to_owned(), json!(label))]);
+        NewMatch {
+            room_type: queue.match_type.clone(),
+            options: json!({ "queue": queue.name, "teams": teams }),
+            metadata: metadata.collect(),
+            preferences: self.members.iter().map(Member::preferences).collect(),
+        }
+    }
+}
+
+/// What the seats of a party's members have in common; never 0.
+pub(super) fn party_key(party: &Party) -> u32 {
+    u32::try_from(key(&party.code) >> 32).unwrap_or(1).max(1)
+}

@@ -1,0 +1,101 @@
+//! The owner's sessions with the servers: which batches count, and what each server is to be sent.
+
+use std::{collections::HashMap, time::Duration};
+
+use tokio::time::Instant;
+
+use crate::{
+    matchmaking::wire::{Batch, Order, Reply, Status, in_messages},
+    model::ServerId,
+};
+
+/// The tickets of a server that has been silent for this long are not matched: it may be dead.
+const DOUBTFUL: Duration = Duration::from_millis(1500);
+/// After this long, its session ends.
+const SILENCE_MAX: Duration = Duration::from_secs(4);
+
+#[derive(Default)]
+pub(super) struct Sessions {
+    open: HashMap<ServerId, Session>,
+    /// The sessions that are to be told to start again.
+    rejected: HashMap<ServerId, u64>,
+}
+
+struct Session {
+    id: u64,
+    batches: u64,
+    replies: u64,
+    heard: Instant,
+    owes_reply: bool,
+    orders: Vec<Order>,
+}
+
+/// What a batch is to its session.
+pub(super) enum Arrival {
+    First,
+    Next,
+    /// It must be ignored.
+    OutOfStep,
+}
+
+impl Sessions {
+    pub(super) fn is_empty(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    pub(super) fn on_batch(&mut self, batch: &Batch, now: Instant) -> Arrival {
+        match self.open.get_mut(&batch.server_id) {
+            Some(session) if (session.id, session.batches) == (batch.session, batch.serial) => {
+                (session.batches, session.heard, session.owes_reply) = (batch.serial + 1, now, true);
+                Arrival::Next
+            }
+            _ if batch.serial == 0 => {
+                let orders = Vec::new();
+                let session =
+                    Session { id: batch.session, batches: 1, replies: 0, heard: now, owes_reply: true, orders };
+                self.open.insert(batch.server_id.clone(), session);
+                Arrival::First
+            }
+            _ => {
+                self.rejected.insert(batch.server_id.clone(), batch.session);
+                Arrival::OutOfStep
+            }
+        }
+    }
+
+    /// Dropped if the server has no session.
+    pub(super) fn order(&mut self, server_id: &ServerId, order: Order) {
+        if let Some(session) = self.open.get_mut(server_id) {
+            session.orders.push(order);
+        }
+    }
+
+    pub(super) fn doubtful(&self, now: Instant) -> Vec<ServerId> {
+        let doubtful = self.open.iter().filter(|(_, session)| now - session.heard > DOUBTFUL);
+        doubtful.map(|(server_id, _)| server_id.clone()).collect()
+    }
+
+    /// Ends the sessions of silent servers, and returns these.
+    pub(super) fn expire(&mut self, now: Instant) -> Vec<ServerId> {
+        self.open.extract_if(|_, session| now - session.heard > SILENCE_MAX).map(|(server_id, _)| server_id).collect()
+    }
+
+    pub(super) fn take_replies(&mut self, status: &Status) -> Vec<(ServerId, Vec<Reply>)> {
+        let rejection = |session| vec![Reply { session, serial: 0, status: None, orders: Vec::new() }];
+        let rejections = self.rejected.drain().map(|(server_id, session)| (server_id, rejection(session)));
+        let due = self.open.iter_mut().filter(|(_, session)| session.owes_reply || !session.orders.is_empty());
+        rejections.chain(due.map(|(server_id, session)| (server_id.clone(), session.take_replies(status)))).collect()
+    }
+}
+
+impl Session {
+    fn take_replies(&mut self, status: &Status) -> Vec<Reply> {
+        self.owes_reply = false;
+        let messages = in_messages(std::mem::take(&mut self.orders));
+        let reply = |orders| {
+            self.replies += 1;
+            Reply { session: self.id, serial: self.replies - 1, status: Some(status.clone()), orders }
+        };
+        messages.into_iter().map(reply).collect()
+    }
+}

@@ -1,0 +1,282 @@
+//! The decisions of a queue's owner. No I/O and no clock.
+//!
+//! A player is in at most one match of the queue: a ticket is not matched while its player has a seat. That seat is
+//! withdrawn first, as a join makes a player leave its room.
+
+use std::{collections::HashSet, time::Duration};
+
+use tokio::time::Instant;
+
+use super::{
+    matches::{Matches, Seat},
+    seating::{Member, Seating, party_key},
+    sessions::{Arrival, Sessions},
+    waiting::{Waiting, WaitingList},
+};
+use crate::{
+    clock::millis,
+    matchmaking::{
+        Match, Pool, Queue, Teams,
+        resume::ResumeKey,
+        wire::{Batch, HEARTBEAT, Order, PlayerTicket, Refusal, Reply, Status, TicketId, Update},
+    },
+    model::{PlayerId, RoomId, RoomRegistration, ServerId},
+    room::JoinError,
+};
+
+/// How long nothing is tried again after seats were refused.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// Time between two searches for tickets that are stuck.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// The weight of the newest waiting time in the expected one.
+const NEWEST_WEIGHT: f64 = 0.1;
+
+pub(super) struct State {
+    sessions: Sessions,
+    waiting: WaitingList,
+    matches: Matches,
+    /// The players for whom seats are being taken.
+    being_seated: HashSet<PlayerId>,
+    teams: Teams,
+    capacity: usize,
+    key: ResumeKey,
+    expected_wait: Option<Duration>,
+    /// No match is made before this time.
+    paused_until: Instant,
+    sweep_at: Instant,
+}
+
+impl State {
+    pub(super) fn new(queue: &Queue, key: ResumeKey, is_restored: bool, now: Instant) -> Self {
+        Self {
+            sessions: Sessions::default(),
+            waiting: WaitingList::default(),
+            matches: Matches::new(queue.teams, queue.seat_hold),
+            being_seated: HashSet::new(),
+            teams: queue.teams,
+            capacity: queue.capacity,
+            key,
+            expected_wait: None,
+            // Until all servers have noticed the new owner, and have sent their tickets and matches.
+            paused_until: if is_restored { now + 2 * HEARTBEAT } else { now },
+            sweep_at: now,
+        }
+    }
+
+    /// Notes the seats that an earlier owner has handed out, and that are still held.
+    pub(super) fn inherit(&mut self, held: Vec<(PlayerId, Seat)>, now: Instant) {
+        for (player_id, seat) in held {
+            self.matches.hold(seat, TicketId { player_id, entered_us: 0 }, None, now);
+        }
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.sessions.is_empty() && self.matches.is_empty()
+    }
+
+    pub(super) fn players(&self) -> usize {
+        self.waiting.len()
+    }
+
+    pub(super) fn players_being_seated(&self) -> usize {
+        self.being_seated.len()
+    }
+
+    pub(super) fn take_replies(&mut self) -> Vec<(ServerId, Vec<Reply>)> {
+        let status = Status { key: self.key, players: self.players(), expected_ms: self.expected_wait.map(millis) };
+        self.sessions.take_replies(&status)
+    }
+
+    pub(super) fn on_batch(&mut self, batch: Batch, now: Instant) {
+        match self.sessions.on_batch(&batch, now) {
+            Arrival::First => self.forget_server(&batch.server_id, now),
+            Arrival::Next => {}
+            Arrival::OutOfStep => return,
+        }
+        let server_id = &batch.server_id;
+        for update in batch.updates {
+            match update {
+                Update::Entered(ticket) => self.enter(*ticket, server_id, now),
+                Update::Left(id) => self.leave(&id, server_id, now),
+                Update::Running(report) => {
+                    let others = self.matches.on_report(server_id, *report, now);
+                    self.withdraw(others);
+                }
+                Update::Ended(room_id) => self.matches.on_ended(server_id, &room_id),
+                Update::Freed(room_id, seat_id) => self.matches.on_freed(&room_id, seat_id),
+            }
+        }
+    }
+
+    pub(super) fn expire(&mut self, now: Instant) {
+        for server_id in self.sessions.expire(now) {
+            self.forget_server(&server_id, now);
+        }
+        self.matches.expire(now);
+        if now >= self.sweep_at {
+            self.sweep_at = now + SWEEP_INTERVAL;
+            for player_id in self.waiting.abandoned(now) {
+                self.refuse(&player_id, Refusal::PartyIncomplete, now);
+            }
+            // The first order may have been lost, or the seat was reported after the ticket.
+            let seats = self.waiting.players().filter_map(|waiting| self.matches.seat(&waiting.id.player_id));
+            self.withdraw(seats.collect::<Vec<_>>());
+        }
+    }
+
+    /// The matcher's input, and the rooms of its running matches; `None` if there is nothing to match.
+    pub(super) fn pool(&self, now: Instant) -> Option<(Pool, Vec<RoomId>)> {
+        if now < self.paused_until {
+            return None;
+        }
+        let doubtful = self.sessions.doubtful(now);
+        let tickets =
+            self.waiting.tickets(now, |waiting| self.is_free(waiting) && !doubtful.contains(&waiting.gateway));
+        (!tickets.is_empty()).then(|| {
+            let (room_ids, running) = self.matches.open(now);
+            (Pool { teams: self.teams, tickets, running }, room_ids)
+        })
+    }
+
+    /// `found`: a valid match from the latest pool.
+    pub(super) fn begin_seating(&mut self, pool: &Pool, found: &Match, room_id: Option<RoomId>) -> Seating {
+        let mut members = Vec::new();
+        for (team, tickets) in found.teams.iter().enumerate() {
+            let players = tickets.iter().flat_map(|index| pool.tickets[*index].players());
+            members.extend(players.filter_map(|player_id| Some(Member::new(self.waiting.player(player_id)?, team))));
+        }
+        self.begin(Seating { room_id, members })
+    }
+
+    /// A server may have died when only some members of a party had heard of their match. The others follow them.
+    pub(super) fn reunite_parties(&mut self, now: Instant) -> Vec<Seating> {
+        let is_left_behind = |members: &Vec<&Waiting>| members.iter().all(|it| it.is_repeated && self.is_free(it));
+        let (mut seated, mut seatings, mut too_late) = (None, Vec::<Seating>::new(), Vec::new());
+        for members in self.waiting.incomplete_parties().filter(is_left_behind) {
+            let seated = seated.get_or_insert_with(|| self.matches.parties());
+            let party = members.first().and_then(|member| member.party.as_ref());
+            let Some((room_id, seat_id)) = party.and_then(|party| seated.get(&party_key(party))) else { continue };
+            let (Some(running), Some(team)) = (self.matches.view(room_id, now), seat_id.team()) else { continue };
+            let team_size = running.team_sizes.get(team).map_or(usize::MAX, |size| size + members.len());
+            if members.len() > running.free_seats || team_size > self.teams.players_max {
+                too_late.extend(members.iter().map(|member| member.id.player_id.clone()));
+            } else if seatings.iter().all(|other| other.room_id.as_ref() != Some(room_id)) {
+                let members = members.iter().map(|member| Member::new(member, team)).collect();
+                seatings.push(Seating { room_id: Some(room_id.clone()), members });
+            }
+        }
+        for player_id in too_late {
+            self.refuse(&player_id, Refusal::PartyHasStarted, now);
+        }
+        seatings.into_iter().map(|seating| self.begin(seating)).collect()
+    }
+
+    /// Tells the players of their seats, and returns how long each has waited.
+    pub(super) fn on_seats_taken(&mut self, seating: &Seating, room: &RoomRegistration, now: Instant) -> Vec<Duration> {
+        self.end(seating, now);
+        let Some(server_id) = &room.server_id else { return Vec::new() };
+        let mut waits = Vec::new();
+        for Member { id, seat_id, .. } in &seating.members {
+            let seat = Seat { server_id: server_id.clone(), room_id: room.room_id.clone(), seat_id: *seat_id };
+            let is_waiting = self.waiting.player(&id.player_id).is_some_and(|waiting| waiting.id == *id);
+            let matched = is_waiting.then(|| self.waiting.remove(&id.player_id, now)).flatten();
+            let other = self.matches.hold(seat.clone(), id.clone(), matched.as_ref().map(|it| it.gateway.clone()), now);
+            self.withdraw(other);
+            let Some(matched) = matched else {
+                self.withdraw([seat]);
+                continue;
+            };
+            self.sessions.order(&matched.gateway, Order::Matched(id.clone(), seat.room_id, seat.seat_id));
+            let waited = matched.waited(now);
+            let blend = |old: Duration| old.mul_f64(1.0 - NEWEST_WEIGHT) + waited.mul_f64(NEWEST_WEIGHT);
+            self.expected_wait = Some(self.expected_wait.map_or(waited, blend));
+            waits.push(waited);
+        }
+        waits
+    }
+
+    /// The tickets keep waiting, unless their room can never be created.
+    pub(super) fn on_seats_refused(&mut self, seating: &Seating, error: &JoinError, now: Instant) {
+        self.end(seating, now + RETRY_PAUSE);
+        match (&seating.room_id, error) {
+            (Some(_), _) => {}
+            (None, JoinError::Invalid(problem)) => {
+                for member in &seating.members {
+                    self.refuse(&member.id.player_id, Refusal::NoRoom(problem.clone()), now);
+                }
+            }
+            (None, _) => self.paused_until = now + RETRY_PAUSE,
+        }
+    }
+
+    fn enter(&mut self, ticket: PlayerTicket, gateway: &ServerId, now: Instant) {
+        let id = ticket.id.clone();
+        if let Some((seat, held)) = self.matches.held_for(&id).filter(|(_, held)| held.gateway.is_some()) {
+            // The player has not heard of its match.
+            held.gateway = Some(gateway.clone());
+            return self.sessions.order(gateway, Order::Matched(id, seat.room_id, seat.seat_id));
+        }
+        let refusal = match self.waiting.player(&id.player_id) {
+            Some(other) if ticket.is_repeated && other.id.entered_us > id.entered_us => Some(Refusal::Replaced),
+            // A gateway tells its own players.
+            Some(other) if other.gateway == *gateway => self.waiting.remove(&id.player_id, now).and(None),
+            Some(_) => {
+                self.refuse(&id.player_id, Refusal::Replaced, now);
+                None
+            }
+            None => (self.players() >= self.capacity).then_some(Refusal::Full),
+        };
+        match refusal.map_or_else(|| self.waiting.insert(Waiting::new(ticket, gateway.clone(), now), now), Err) {
+            Ok(()) => self.withdraw(self.matches.seat(&id.player_id)),
+            Err(refusal) => self.sessions.order(gateway, Order::Refused(id, refusal)),
+        }
+    }
+
+    fn leave(&mut self, id: &TicketId, gateway: &ServerId, now: Instant) {
+        if self.waiting.player(&id.player_id).is_some_and(|waiting| waiting.id == *id && waiting.gateway == *gateway) {
+            self.waiting.remove(&id.player_id, now);
+        } else if let Some((seat, held)) = self.matches.held_for(id)
+            && held.gateway.take_if(|told| told == gateway).is_some()
+        {
+            self.withdraw([seat]);
+        }
+    }
+
+    fn refuse(&mut self, player_id: &PlayerId, refusal: Refusal, now: Instant) {
+        if let Some(refused) = self.waiting.remove(player_id, now) {
+            self.sessions.order(&refused.gateway, Order::Refused(refused.id, refusal));
+        }
+    }
+
+    fn withdraw(&mut self, seats: impl IntoIterator<Item = Seat>) {
+        for Seat { server_id, room_id, seat_id } in seats {
+            self.sessions.order(&server_id, Order::Withdraw(room_id, seat_id));
+        }
+    }
+
+    fn forget_server(&mut self, server_id: &ServerId, now: Instant) {
+        self.waiting.remove_gateway(server_id, now);
+        self.matches.on_session_end(server_id, now);
+    }
+
+    fn is_free(&self, waiting: &Waiting) -> bool {
+        !self.being_seated.contains(&waiting.id.player_id) && !self.matches.is_seated(&waiting.id.player_id)
+    }
+
+    fn begin(&mut self, seating: Seating) -> Seating {
+        self.being_seated.extend(seating.members.iter().map(|member| member.id.player_id.clone()));
+        if let Some(room_id) = &seating.room_id {
+            self.matches.begin_filling(room_id);
+        }
+        seating
+    }
+
+    fn end(&mut self, seating: &Seating, open_at: Instant) {
+        for member in &seating.members {
+            self.being_seated.remove(&member.id.player_id);
+        }
+        if let Some(room_id) = &seating.room_id {
+            self.matches.end_filling(room_id, open_at);
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! The owner's decisions when servers die and messages are lost, on virtual time.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use tokio::time::Instant;
+
+use super::{matches::Seat, seating::party_key, state::State};
+use crate::{
+    matchmaking::{
+        Party, Queue,
+        resume::ResumeKey,
+        wire::{Batch, MatchLabel, MatchReport, Order, PlayerTicket, Refusal, TicketId, Update},
+    },
+    model::{Metadata, RoomRegistration, RoundTrips, SeatId},
+    room::JoinError,
+};
+
+/// An owner of a queue for two teams of one or two. New rooms are on the server `source`.
+struct Rig {
+    state: State,
+    queue: Queue,
+    now: Instant,
+    serials: BTreeMap<&'static str, u64>,
+    refuses_seats: bool,
+}
+
+impl Rig {
+    fn new(is_restored: bool) -> Self {
+        let (queue, now) = (Queue::new("arena").teams(2, 1..=2), Instant::now());
+        let state = State::new(&queue, ResumeKey::random(), is_restored, now);
+        Self { state, queue, now, serials: BTreeMap::new(), refuses_seats: false }
+    }
+
+    fn send(&mut self, server: &'static str, updates: Vec<Update>) {
+        let serial = *self.serials.entry(server).and_modify(|serial| *serial += 1).or_default();
+        self.state.on_batch(Batch { server_id: server.parse().unwrap(), session: 1, serial, updates }, self.now);
+    }
+
+    /// Lets time pass, with heartbeats of all living servers, and returns the orders.
+    fn run(&mut self, seconds: u64) -> Vec<Order> {
+        for _ in 0..seconds * 2 {
+            self.now += Duration::from_millis(500);
+            for server in self.serials.clone().into_keys() {
+                self.send(server, Vec::new());
+            }
+            self.tick();
+        }
+        self.state.take_replies().into_iter().flat_map(|(_, replies)| replies).flat_map(|reply| reply.orders).collect()
+    }
+
+    fn tick(&mut self) {
+        self.state.expire(self.now);
+        let mut seatings = self.state.reunite_parties(self.now);
+        if let Some((pool, rooms)) = self.state.pool(self.now) {
+            for found in self.queue.matcher.find_matches(&pool) {
+                seatings.push(self.state.begin_seating(&pool, &found, found.running.map(|at| rooms[at].clone())));
+            }
+        }
+        for seating in seatings {
+            if self.refuses_seats {
+                self.state.on_seats_refused(&seating, &JoinError::Unavailable("no quorum".to_owned()), self.now);
+            } else {
+                let room = RoomRegistration::sample(seating.room_id.as_ref().map_or("new", |id| id.as_str()), 1);
+                self.state.on_seats_taken(&seating, &room, self.now);
+            }
+        }
+    }
+}
+
+fn id(name: &str) -> TicketId {
+    TicketId { player_id: name.parse().unwrap(), entered_us: 5 }
+}
+
+/// A ticket that is handed in again, and has waited long enough for a small match.
+fn entered(name: &str, party: Option<&Party>) -> Update {
+    Update::Entered(Box::new(PlayerTicket {
+        id: id(name),
+        waited_ms: 6_000,
+        is_repeated: true,
+        skill: 0.0,
+        region: None,
+        round_trips: RoundTrips::default(),
+        attributes: Metadata::default(),
+        party: party.cloned(),
+    }))
+}
+
+fn running(room: &str, seats: &[(&str, SeatId)], free_seats: usize) -> Update {
+    Update::Running(Box::new(MatchReport {
+        room_id: room.parse().unwrap(),
+        server_address: String::new(),
+        label: MatchLabel { queue: "q".to_owned(), skill: 0.0, region: None, attributes: Metadata::default() },
+        seats: seats.iter().map(|(name, seat_id)| (name.parse().unwrap(), *seat_id)).collect(),
+        free_seats,
+    }))
+}
+
+/// Each matched player with its room and team.
+fn matched(orders: &[Order]) -> BTreeMap<&str, (&str, Option<usize>)> {
+    let seats = orders.iter().filter_map(|order| match order {
+        Order::Matched(id, room_id, seat_id) => Some((id.player_id.as_str(), (room_id.as_str(), seat_id.team()))),
+        _ => None,
+    });
+    seats.collect()
+}
+
+#[test]
+fn a_player_who_has_not_heard_of_its_match_gets_the_same_seat_again() {
+    let mut rig = Rig::new(false);
+    rig.send("a", vec![entered("ada", None), entered("ben", None)]);
+    let lost = rig.run(1);
+    rig.send("b", vec![entered("ada", None)]);
+    let again = rig.run(1);
+    assert!(again.len() == 1 && lost.contains(&again[0]), "{lost:?} {again:?}");
+}
+
+#[test]
+fn after_a_lost_batch_nothing_counts_until_the_server_starts_again() {
+    let mut rig = Rig::new(false);
+    rig.send("a", vec![entered("ada", None)]);
+    rig.serials.insert("a", 1);
+    rig.send("a", vec![entered("ben", None)]);
+    assert_eq!(rig.state.players(), 1);
+    assert!(rig.state.take_replies().iter().flat_map(|(_, replies)| replies).any(|reply| reply.status.is_none()));
+    rig.serials.clear();
+    rig.send("a", vec![entered("ben", None), entered("cy", None)]);
+    assert_eq!(matched(&rig.run(1)).into_keys().collect::<Vec<_>>(), ["ben", "cy"]);
+}
+
+#[test]
+fn the_tickets_of_a_silent_server_are_not_matched_and_then_vanish() {
+    let mut rig = Rig::new(false);
+    rig.send("dead", vec![entered("ghost", None)]);
+    rig.serials.clear();
+    rig.run(2);
+    rig.send("a", vec![entered("ada", None)]);
+    assert_eq!((rig.run(3), rig.state.players()), (Vec::new(), 1));
+}
+
+#[test]
+fn tickets_keep_their_waiting_time_when_seats_are_refused() {
+    let mut rig = Rig::new(false);
+    rig.refuses_seats = true;
+    rig.send("a", vec![entered("ada", None), entered("ben", None)]);
+    assert_eq!(rig.run(3), []);
+    rig.refuses_seats = false;
+    assert_eq!(matched(&rig.run(1)).len(), 2);
+    rig.send("a", Vec::new());
+    assert_eq!(rig.state.take_replies()[0].1[0].status.as_ref().unwrap().expected_ms, Some(9_500));
+}
+
+#[test]
+fn a_new_owner_does_not_match_a_player_who_is_in_a_match_of_the_old_one() {
+    let (mut rig, seat_id) = (Rig::new(true), SeatId::in_match(0, None));
+    rig.send("a", vec![entered("ada", None), entered("ben", None)]);
+    rig.tick();
+    rig.send("b", vec![running("old", &[("ada", seat_id)], 0)]);
+    let orders = rig.run(3);
+    assert!(
+        !orders.is_empty() && orders.iter().all(|order| *order == Order::Withdraw("old".parse().unwrap(), seat_id))
+    );
+    rig.send("b", vec![running("old", &[], 0)]);
+    assert_eq!(matched(&rig.run(1))["ada"].0, "new");
+}
+
+#[test]
+fn a_new_owner_does_not_match_a_player_for_whom_the_old_one_holds_a_seat() {
+    let (mut rig, room_id, seat_id) = (Rig::new(true), "old".parse().unwrap(), SeatId::in_match(0, None));
+    let seat = Seat { server_id: "a".parse().unwrap(), room_id, seat_id };
+    rig.state.inherit(vec![(id("ada").player_id, seat.clone())], rig.now);
+    rig.send("a", vec![entered("ada", None), entered("ben", None)]);
+    let orders = rig.run(3);
+    assert!(!orders.is_empty() && orders.iter().all(|order| *order == Order::Withdraw(seat.room_id.clone(), seat_id)));
+    rig.send("a", vec![Update::Freed(seat.room_id, seat_id)]);
+    assert_eq!(matched(&rig.run(1))["ada"].0, "new");
+}
+
+#[test]
+fn a_player_who_turns_up_in_a_match_of_the_old_owner_loses_its_other_seat() {
+    let mut rig = Rig::new(true);
+    rig.send("source", vec![entered("ada", None), entered("ben", None)]);
+    let seat_of_ada = rig.run(2).into_iter().find_map(|order| match order {
+        Order::Matched(ticket, room_id, seat_id) if ticket == id("ada") => Some(Order::Withdraw(room_id, seat_id)),
+        _ => None,
+    });
+    rig.send("b", vec![running("old", &[("ada", SeatId::in_match(0, None))], 0)]);
+    assert_eq!(rig.run(1), [seat_of_ada.unwrap()]);
+}
+
+#[test]
+fn a_member_who_was_left_behind_follows_its_party_before_strangers_get_its_seat() {
+    let party = Party::new("friends", 2);
+    let seats = [("ada", SeatId::in_match(1, Some(party_key(&party)))), ("cy", SeatId::in_match(0, None))];
+    let mut rig = Rig::new(true);
+    rig.send("a", vec![entered("ben", Some(&party)), entered("stranger", None), running("old", &seats, 1)]);
+    assert_eq!(rig.run(10), [], "seats that the old owner has handed out may still be held");
+    assert_eq!(matched(&rig.run(2)), [("ben", ("old", Some(1)))].into());
+
+    let mut rig = Rig::new(true);
+    rig.send("a", vec![entered("ben", Some(&party)), running("old", &seats, 0)]);
+    assert_eq!(rig.run(12), [Order::Refused(id("ben"), Refusal::PartyHasStarted)]);
+}
+
+#[test]
+fn an_incomplete_party_is_never_matched_and_is_told_so_after_two_minutes() {
+    let (mut rig, party) = (Rig::new(false), Party::new("friends", 2));
+    rig.send("a", vec![entered("ada", Some(&party)), entered("ben", Some(&party)), Update::Left(id("ben"))]);
+    rig.send("a", vec![entered("cy", None)]);
+    assert_eq!(rig.run(119), []);
+    assert_eq!(rig.run(3), [Order::Refused(id("ada"), Refusal::PartyIncomplete)]);
+}

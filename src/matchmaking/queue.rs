@@ -1,0 +1,193 @@
+//! The options of a queue, and the check of those who enter it.
+
+use std::{fmt, ops::RangeInclusive, sync::Arc, time::Duration};
+
+use futures_util::{FutureExt, future::BoxFuture};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{Matcher, SkillMatcher, Teams};
+use crate::{
+    model::{Metadata, Place, PlayerId, RoundTrips},
+    protocol::check_kept,
+};
+
+/// The most players in a match: their ids must fit into the options of its room.
+const SEATS_MAX: usize = 100;
+/// The most JSON in a ticket's attributes and round trips together.
+const TICKET_BYTES_MAX: usize = 2048;
+const PARTY_CODE_BYTES_MAX: usize = 128;
+/// Far below the numbers whose sums overflow.
+const SKILL_MAX: f64 = 1e9;
+const SEAT_HOLDS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_mins(10);
+
+type Check = Arc<dyn Fn(Entrant) -> BoxFuture<'static, Result<Entrant, String>> + Send + Sync>;
+
+/// A queue in which players wait for matches of one room type. Define it with the same options on every server.
+#[derive(Clone)]
+#[must_use = "a queue does nothing until it is given to a game or a server"]
+pub struct Queue {
+    pub(super) room_type: String,
+    pub(super) teams: Teams,
+    pub(super) matcher: Arc<dyn Matcher>,
+    pub(super) check: Option<Check>,
+    pub(super) capacity: usize,
+    pub(super) seat_hold: Duration,
+}
+
+/// A number of players, such as `4`, or a range, such as `2..=8`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TeamSize {
+    pub(super) min: usize,
+    pub(super) max: usize,
+}
+
+/// A player who wants to enter a queue. Except for its login, all of this comes from the client.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Entrant {
+    /// The id of its login, or a random one. Changing it has no effect.
+    pub player_id: PlayerId,
+    /// The profile of its login, such as the claims of a JWT; `None` without a login.
+    pub profile: Option<Value>,
+    /// Its rating, from -10⁹ to 10⁹; 0 if the client sent none.
+    pub skill: f64,
+    /// The region in which it wants to play.
+    pub region: Option<String>,
+    /// The round trips that it has measured.
+    pub round_trips: RoundTrips,
+    /// The game's attributes, such as a mode or a map.
+    pub attributes: Metadata,
+    /// Its party.
+    pub party: Option<Party>,
+}
+
+/// Players who enter a queue separately, and play in the same team.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Party {
+    /// A secret of 1 to 128 bytes that the members share.
+    pub code: String,
+    /// How many members it has. It is matched once all of them wait.
+    pub size: usize,
+}
+
+/// Why a queue cannot be defined.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("queue {name:?}: {problem}")]
+pub struct InvalidQueue {
+    pub(super) name: String,
+    pub(super) problem: String,
+}
+
+impl Queue {
+    /// A queue for matches of two players in rooms of this type.
+    pub fn new(room_type: &str) -> Self {
+        Self {
+            room_type: room_type.to_owned(),
+            teams: Teams::new(1, 2),
+            matcher: Arc::new(SkillMatcher::new()),
+            check: None,
+            capacity: 100_000,
+            seat_hold: Duration::from_secs(10),
+        }
+    }
+
+    /// Matches without teams, of `4` or `2..=8` players. All of them are in team 0.
+    pub fn players(self, size: impl Into<TeamSize>) -> Self {
+        self.teams(1, size)
+    }
+
+    /// Matches of `count` teams, each of `4` or `1..=4` players. A match has at most 100 players.
+    pub fn teams(self, count: usize, size: impl Into<TeamSize>) -> Self {
+        Self { teams: Teams::new(count, size), ..self }
+    }
+
+    /// Replaces the default [`SkillMatcher`].
+    pub fn matcher(self, matcher: impl Matcher) -> Self {
+        Self { matcher: Arc::new(matcher), ..self }
+    }
+
+    /// Lets the server set or check what a player enters with. It runs on the player's gateway, for at most 5 s. An
+    /// error refuses the player, who gets its text. Without a check, clients choose their own skill.
+    pub fn check<F>(self, check: impl Fn(Entrant) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<Entrant, String>> + Send + 'static,
+    {
+        Self { check: Some(Arc::new(move |entrant| check(entrant).boxed())), ..self }
+    }
+
+    /// How many players may wait; further ones are refused. Default 100,000.
+    pub fn capacity(self, players: usize) -> Self {
+        Self { capacity: players, ..self }
+    }
+
+    /// How long a matched player's seat is held before it goes to another one; 1 s to 10 minutes. Default 10 s.
+    pub fn seat_hold(self, hold: Duration) -> Self {
+        Self { seat_hold: hold, ..self }
+    }
+
+    /// `room_seats`: those of the room type; `None` if this server does not define it.
+    pub(super) fn validate(&self, room_seats: Option<u32>) -> Result<(), String> {
+        let (Teams { count, players_min, players_max }, seats) = (self.teams, self.teams.seats());
+        let room_type = &self.room_type;
+        let room_seats = room_seats.ok_or_else(|| format!("room type {room_type:?} is not defined on this server"))?;
+        if count == 0 || players_min == 0 || players_min > players_max {
+            Err(format!("{count} teams of {players_min} to {players_max} players make no match"))
+        } else if seats > SEATS_MAX {
+            Err(format!("a match would have {seats} players, at most {SEATS_MAX} are allowed"))
+        } else if u32::try_from(seats).is_ok_and(|seats| seats > room_seats) {
+            Err(format!("a match has up to {seats} players, but max_players of {room_type:?} is {room_seats}"))
+        } else if self.capacity < seats {
+            Err(format!("a capacity of {} is less than a match of {seats} players", self.capacity))
+        } else if !SEAT_HOLDS.contains(&self.seat_hold) {
+            Err(format!("seat_hold is {:?}, it must be 1 s to 10 minutes", self.seat_hold))
+        } else {
+            Ok(())
+        }
+    }
+}
+
+impl Entrant {
+    pub(super) fn validate(&self, teams: Teams) -> Result<(), String> {
+        if !(-SKILL_MAX..=SKILL_MAX).contains(&self.skill) {
+            return Err(format!("skill must be from -{SKILL_MAX} to {SKILL_MAX}"));
+        }
+        Place::new(self.region.clone(), None).map_err(|error| error.to_string())?;
+        check_kept("attributes with roundTrips", &(&self.attributes, &self.round_trips), TICKET_BYTES_MAX)?;
+        match &self.party {
+            Some(Party { code, .. }) if !(1..=PARTY_CODE_BYTES_MAX).contains(&code.len()) => {
+                Err(format!("a party's code has 1 to {PARTY_CODE_BYTES_MAX} bytes"))
+            }
+            Some(Party { size, .. }) if !(1..=teams.players_max).contains(size) => {
+                Err(format!("a party in this queue has 1 to {} players, not {size}", teams.players_max))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Party {
+    /// A party of `size` players who share `code`.
+    pub fn new(code: impl Into<String>, size: usize) -> Self {
+        Self { code: code.into(), size }
+    }
+}
+
+impl From<usize> for TeamSize {
+    fn from(players: usize) -> Self {
+        Self { min: players, max: players }
+    }
+}
+
+impl From<RangeInclusive<usize>> for TeamSize {
+    fn from(players: RangeInclusive<usize>) -> Self {
+        Self { min: *players.start(), max: *players.end() }
+    }
+}
+
+impl fmt::Debug for Queue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Queue").field("room_type", &self.room_type).field("teams", &self.teams).finish_non_exhaustive()
+    }
+}

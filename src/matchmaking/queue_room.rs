@@ -1,0 +1,71 @@
+//! The single room that decides which server owns a queue. It passes the servers' batches to that server's owner task.
+
+use async_trait::async_trait;
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+
+use super::{
+    resume::ResumeKey,
+    wire::{BATCH, Batch},
+};
+use crate::{
+    model::PlayerId,
+    room::{Player, RoomContext, RoomError, RoomHooks},
+};
+
+/// One run of the room on this server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Term {
+    number: u64,
+    pub(super) key: ResumeKey,
+    /// Whether the queue has had an owner before, so that tickets and matches may exist.
+    pub(super) is_restored: bool,
+}
+
+pub(super) struct QueueRoom {
+    term: Term,
+    owner: mpsc::Sender<(Term, Batch)>,
+}
+
+impl QueueRoom {
+    pub(super) fn new(owner: mpsc::Sender<(Term, Batch)>) -> Self {
+        Self { term: Term { number: rand::random(), key: ResumeKey::random(), is_restored: false }, owner }
+    }
+}
+
+#[async_trait]
+impl RoomHooks for QueueRoom {
+    async fn on_create(&mut self, ctx: &mut RoomContext, _: Value) -> Result<(), RoomError> {
+        ctx.lock();
+        ctx.save();
+        Ok(())
+    }
+
+    /// For a join that has got its seat before the lock.
+    async fn on_join(&mut self, _: &mut RoomContext, _: &Player) -> Result<(), RoomError> {
+        Err("a queue cannot be joined: use FindMatch".into())
+    }
+
+    async fn on_remote_message(
+        &mut self,
+        _: &mut RoomContext,
+        message_type: &str,
+        data: Value,
+        _: Option<&PlayerId>,
+    ) -> Result<(), RoomError> {
+        if let Some(text) = data.as_str().filter(|_| message_type == BATCH) {
+            // If the owner is too busy, the gap makes the sender start again.
+            let _ = self.owner.try_send((self.term, serde_json::from_str(text)?));
+        }
+        Ok(())
+    }
+
+    fn save(&self) -> Option<Value> {
+        Some(json!({ "key": self.term.key }))
+    }
+
+    async fn restore(&mut self, _: &mut RoomContext, mut state: Value) -> Result<(), RoomError> {
+        self.term = Term { key: serde_json::from_value(state["key"].take())?, is_restored: true, ..self.term };
+        Ok(())
+    }
+}

@@ -1,0 +1,90 @@
+//! The queues that one server defines, and their tasks.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use parking_lot::RwLock;
+use tokio::{runtime::Handle, sync::mpsc};
+use tokio_util::sync::CancellationToken;
+
+use super::{InvalidQueue, Queue, QueueClient, owner, queue_room::QueueRoom};
+use crate::{
+    model::{RoomId, RoomType},
+    room::{DistributedRoomManager, RoomConfig},
+};
+
+const NAME_BYTES_MAX: usize = 64;
+/// How many batches may wait for the owner, for example while its matcher runs.
+const BATCHES_WAITING: usize = 1024;
+
+/// A queue as one server has defined it.
+pub(super) struct DefinedQueue {
+    pub(super) name: String,
+    pub(super) options: Queue,
+    /// The queue's own single room.
+    pub(super) room_id: RoomId,
+    pub(super) match_type: RoomType,
+    pub(super) manager: DistributedRoomManager,
+}
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Queues {
+    clients: Arc<RwLock<BTreeMap<String, Arc<QueueClient>>>>,
+    runtime: Handle,
+    stopping: CancellationToken,
+}
+
+impl Queues {
+    /// Their tasks will run on the caller's runtime.
+    pub(crate) fn new() -> Self {
+        Self { clients: Arc::default(), runtime: Handle::current(), stopping: CancellationToken::new() }
+    }
+
+    pub(crate) fn define(
+        &self,
+        manager: &DistributedRoomManager,
+        name: &str,
+        queue: Queue,
+    ) -> Result<(), InvalidQueue> {
+        self.try_define(manager, name, queue).map_err(|problem| InvalidQueue { name: name.to_owned(), problem })
+    }
+
+    /// The error names the queues that there are.
+    pub(crate) fn client(&self, name: &str) -> Result<Arc<QueueClient>, String> {
+        let clients = self.clients.read();
+        clients.get(name).cloned().ok_or_else(|| {
+            let name: String = name.chars().take(NAME_BYTES_MAX).collect();
+            format!("there is no queue {name:?}; this server has {:?}", clients.keys())
+        })
+    }
+
+    pub(crate) fn stop(&self) {
+        self.stopping.cancel();
+    }
+
+    fn try_define(&self, manager: &DistributedRoomManager, name: &str, options: Queue) -> Result<(), String> {
+        let mut clients = self.clients.write();
+        if clients.contains_key(name) {
+            return Err("it is defined twice".to_owned());
+        }
+        if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
+            return Err(format!("a name has 1 to {NAME_BYTES_MAX} bytes"));
+        }
+        let room_id = RoomId::new(format!("$queue:{name}")).map_err(|error| error.to_string())?;
+        let match_type = RoomType::new(&options.room_type).map_err(|error| error.to_string())?;
+        options.validate(manager.seats_of(&match_type))?;
+
+        let (batches, inbox) = mpsc::channel(BATCHES_WAITING);
+        let room = move || QueueRoom::new(batches.clone());
+        manager
+            .define_single(room_id.as_str(), RoomConfig::new().max_players(1), room)
+            .map_err(|error| error.problem)?;
+        let queue = DefinedQueue { name: name.to_owned(), options, room_id, match_type, manager: manager.clone() };
+        let queue = Arc::new(queue);
+        let (client, link) = QueueClient::new(Arc::clone(&queue));
+        self.runtime.spawn(self.stopping.clone().run_until_cancelled_owned(link.run()));
+        self.runtime.spawn(self.stopping.clone().run_until_cancelled_owned(owner::run(queue, inbox)));
+        clients.insert(name.to_owned(), client);
+        Ok(())
+    }
+}

@@ -1,0 +1,63 @@
+//! The signed token with which a client keeps its waiting time when its gateway dies.
+
+use std::fmt;
+
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use ring::hmac;
+use serde::{Deserialize, Serialize};
+
+use super::wire::TicketId;
+
+/// How long a token is accepted. Clients get a new one every few seconds, and try to reconnect for a minute.
+const VALID_MS: u64 = 120_000;
+
+/// The only saved state of a queue. Servers get it from the owner, since they may share no other secret.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ResumeKey([u8; 32]);
+
+impl ResumeKey {
+    pub(super) fn random() -> Self {
+        Self(rand::random())
+    }
+
+    pub(super) fn sign(&self, id: &TicketId, now_ms: u64) -> String {
+        let claims = format!("{now_ms}.{}.{}", id.entered_us, id.player_id);
+        let signature = hmac::sign(&self.for_hmac(), claims.as_bytes());
+        format!("{}.{claims}", URL_SAFE_NO_PAD.encode(signature))
+    }
+
+    /// The ticket that a token names; `None` if it is forged or too old.
+    pub(super) fn verify(&self, token: &str, now_ms: u64) -> Option<TicketId> {
+        let (signature, claims) = token.split_once('.')?;
+        hmac::verify(&self.for_hmac(), claims.as_bytes(), &URL_SAFE_NO_PAD.decode(signature).ok()?).ok()?;
+        let (signed_ms, id) = claims.split_once('.')?;
+        let (entered_us, player_id) = id.split_once('.')?;
+        let id = TicketId { player_id: player_id.parse().ok()?, entered_us: entered_us.parse().ok()? };
+        (now_ms.saturating_sub(signed_ms.parse().ok()?) <= VALID_MS).then_some(id)
+    }
+
+    fn for_hmac(&self) -> hmac::Key {
+        hmac::Key::new(hmac::HMAC_SHA256, &self.0)
+    }
+}
+
+impl fmt::Debug for ResumeKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ResumeKey(..)")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_counts_only_unchanged_with_its_key_and_for_two_minutes() {
+        let (key, id) = (ResumeKey::random(), TicketId { player_id: "a.b".parse().unwrap(), entered_us: 777 });
+        let token = key.sign(&id, 1_000);
+        assert_eq!(key.verify(&token, 1_000 + VALID_MS), Some(id));
+        assert_eq!(key.verify(&token, 1_001 + VALID_MS), None);
+        assert_eq!(key.verify(&token.replace(".777.", ".7."), 1_000), None);
+        assert_eq!(ResumeKey::random().verify(&token, 1_000), None);
+    }
+}

@@ -1,0 +1,149 @@
+//! The default matcher. Pure: no clock, no randomness, no I/O.
+
+mod ladder;
+mod lineup;
+
+use std::{cmp::Reverse, time::Duration};
+
+use ladder::Ladder;
+use lineup::Lineup;
+
+use super::{
+    Match, Matcher, Pool, RunningMatch, Teams,
+    ticket::{attributes_key, key},
+};
+
+/// The default [`Matcher`]: similar skills and a nearby server at first, anybody after a long wait.
+///
+/// It fills running matches first. Then each ticket in turn, the oldest first, gathers the tickets that are nearest to
+/// it in skill. Only tickets with equal attributes meet. The teams get equal sizes and mean skills, as far as the
+/// parties allow.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct SkillMatcher {
+    skill_range: f64,
+    skill_range_per_second: f64,
+    skill_range_max: f64,
+    region_wait: Duration,
+    fill_wait: Duration,
+}
+
+impl Default for SkillMatcher {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl SkillMatcher {
+    /// The defaults, which suit Elo-like ratings.
+    pub const fn new() -> Self {
+        Self {
+            skill_range: 100.0,
+            skill_range_per_second: 25.0,
+            skill_range_max: f64::INFINITY,
+            region_wait: Duration::from_secs(10),
+            fill_wait: Duration::from_secs(5),
+        }
+    }
+
+    /// How far the skills in a match may be apart: `initial` at first, and `per_second` more for each second that its
+    /// oldest ticket has waited. Default 100 and 25.
+    #[must_use]
+    pub const fn skill_range(mut self, initial: f64, per_second: f64) -> Self {
+        (self.skill_range, self.skill_range_per_second) = (initial, per_second);
+        self
+    }
+
+    /// Where the skill range stops growing. Default: nowhere.
+    #[must_use]
+    pub const fn skill_range_max(mut self, most: f64) -> Self {
+        self.skill_range_max = most;
+        self
+    }
+
+    /// How long a ticket insists on its region, or on a server with a short round trip: at most 30 ms above its
+    /// shortest one, and 10 ms more for each second of waiting. Default 10 s.
+    #[must_use]
+    pub const fn region_wait(mut self, wait: Duration) -> Self {
+        self.region_wait = wait;
+        self
+    }
+
+    /// How long a ticket waits for a full match before it accepts a smaller one. Default 5 s.
+    #[must_use]
+    pub const fn fill_wait(mut self, wait: Duration) -> Self {
+        self.fill_wait = wait;
+        self
+    }
+
+    fn range_after(&self, waited: Duration) -> f64 {
+        (self.skill_range + self.skill_range_per_second * waited.as_secs_f64()).min(self.skill_range_max)
+    }
+
+    /// Gives the free seats of a running match to the oldest tickets that accept it, the smallest team first.
+    fn fill(&self, ladder: &mut Ladder, running: &RunningMatch, teams: Teams) -> Option<Vec<Vec<usize>>> {
+        let mut near = Vec::new();
+        ladder.nearest(attributes_key(&running.attributes), running.skill, f64::INFINITY, &mut near);
+        near.retain(|at| (ladder[*at].skill - running.skill).abs() <= self.range_after(ladder[*at].waited));
+        if near.is_empty() {
+            return None;
+        }
+        near.sort_by_key(|at| Reverse(ladder[*at].waited));
+        let names = [Some(running.server_id.as_str()), Some(&running.server_address), running.region.as_deref()];
+        let places: Vec<u64> = names.into_iter().flatten().map(address_key).collect();
+        let (mut sizes, mut free) = (running.team_sizes.clone(), running.free_seats);
+        let mut added = vec![Vec::new(); sizes.len()];
+        for at in near {
+            let (accepted, size) = (ladder.places(at), ladder[at].size);
+            let is_near = accepted.is_empty()
+                || (running.region.is_none() && !ladder[at].has_round_trips)
+                || accepted.iter().any(|place| places.contains(place));
+            let team = (0..sizes.len()).min_by_key(|team| sizes[*team])?;
+            if is_near && size <= free && sizes[team] + size <= teams.players_max {
+                sizes[team] += size;
+                free -= size;
+                added[team].push(ladder.take(at));
+            }
+        }
+        (free < running.free_seats).then_some(added)
+    }
+
+    /// Starts a match around one ticket. `near` and `lineup` are reused buffers.
+    fn start(&self, ladder: &mut Ladder, first: usize, near: &mut Vec<usize>, lineup: &mut Lineup) -> Option<Match> {
+        let waited = ladder[first].waited;
+        let range = self.range_after(waited);
+        ladder.neighbours(first, range, near);
+        lineup.gather(ladder, first, near, range);
+        if !lineup.is_full() && lineup.has_skipped_party() {
+            // A single player may have taken the seat that a party needs.
+            near.sort_by_key(|at| Reverse(ladder[*at].size));
+            lineup.gather(ladder, first, near, range);
+        }
+        if !lineup.is_full() && waited < self.fill_wait {
+            return None;
+        }
+        let teams = lineup.balanced(ladder)?;
+        Some(Match::new(teams.into_iter().map(|team| team.into_iter().map(|at| ladder.take(at)).collect()).collect()))
+    }
+}
+
+impl Matcher for SkillMatcher {
+    fn find_matches(&self, pool: &Pool) -> Vec<Match> {
+        let mut ladder = Ladder::new(pool, self.region_wait);
+        let mut matches = Vec::new();
+        for (index, running) in pool.running.iter().enumerate() {
+            matches.extend(self.fill(&mut ladder, running, pool.teams).map(|teams| Match::filling(index, teams)));
+        }
+        let (mut near, mut lineup) = (Vec::new(), Lineup::new(pool.teams));
+        for first in ladder.oldest_first() {
+            if ladder.is_free(first) {
+                matches.extend(self.start(&mut ladder, first, &mut near, &mut lineup));
+            }
+        }
+        matches
+    }
+}
+
+/// The key under which round trips name a server, with or without a scheme in its address.
+fn address_key(name: &str) -> u64 {
+    key(crate::model::bare_address(name))
+}

@@ -1,0 +1,142 @@
+//! What a server and a queue's owner send each other, as JSON text.
+//!
+//! Messages between servers may be lost. So both directions are numbered within a session, and after a gap the server
+//! starts a new session, in which it sends everything again.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Party, resume::ResumeKey};
+use crate::{
+    model::{EventKind, Metadata, PlayerId, RoomId, RoundTrips, SeatId, ServerId},
+    protocol::json_bytes,
+};
+
+/// A server that has tickets or matches sends a batch at least this often.
+pub(super) const HEARTBEAT: Duration = Duration::from_millis(500);
+/// The type of the room message that carries a [`Batch`].
+pub(super) const BATCH: &str = "$tickets";
+/// A message is full with this many bytes; an event may have 1 MiB.
+const MESSAGE_BYTES: usize = 128 * 1024;
+
+/// From a server to the owner.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Batch {
+    pub(super) server_id: ServerId,
+    pub(super) session: u64,
+    /// 0 starts the session.
+    pub(super) serial: u64,
+    pub(super) updates: Vec<Update>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) enum Update {
+    Entered(Box<PlayerTicket>),
+    Left(TicketId),
+    /// A match on this server is new or has changed.
+    Running(Box<MatchReport>),
+    /// A match no longer runs on this server.
+    Ended(RoomId),
+    /// A held seat was withdrawn.
+    Freed(RoomId, SeatId),
+}
+
+/// From the owner to a server: the response to each batch, and news in between.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Reply {
+    pub(super) session: u64,
+    pub(super) serial: u64,
+    /// `None` if the owner does not know the session, or has missed a batch.
+    pub(super) status: Option<Status>,
+    pub(super) orders: Vec<Order>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Status {
+    pub(super) key: ResumeKey,
+    pub(super) players: usize,
+    pub(super) expected_ms: Option<u64>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) enum Order {
+    Matched(TicketId, RoomId, SeatId),
+    Refused(TicketId, Refusal),
+    /// Frees a seat in one of the server's matches, whether its player has come or not.
+    Withdraw(RoomId, SeatId),
+}
+
+/// Why a ticket has left the queue without a match.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) enum Refusal {
+    Full,
+    Replaced,
+    PartyDisagrees,
+    PartyIncomplete,
+    PartyHasStarted,
+    /// The match's room cannot be created, and trying again would not help.
+    NoRoom(String),
+}
+
+/// It stays the same when the ticket is handed in again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct TicketId {
+    pub(super) player_id: PlayerId,
+    /// When the player entered, in microseconds since 1970 by its first gateway's clock.
+    pub(super) entered_us: u64,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct PlayerTicket {
+    pub(super) id: TicketId,
+    pub(super) waited_ms: u64,
+    /// Whether an owner may have had it before.
+    pub(super) is_repeated: bool,
+    pub(super) skill: f64,
+    pub(super) region: Option<String>,
+    pub(super) round_trips: RoundTrips,
+    pub(super) attributes: Metadata,
+    pub(super) party: Option<Party>,
+}
+
+/// A match as its server sees it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct MatchReport {
+    pub(super) room_id: RoomId,
+    pub(super) server_address: String,
+    pub(super) label: MatchLabel,
+    /// The players who came through the queue, including those who may still reconnect.
+    pub(super) seats: Vec<(PlayerId, SeatId)>,
+    /// Seats without a player; 0 while the room is locked. Some of them may be held.
+    pub(super) free_seats: usize,
+}
+
+/// Kept in the metadata of a match's room, so that any later owner of the queue can fill it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct MatchLabel {
+    pub(super) queue: String,
+    pub(super) skill: f64,
+    pub(super) region: Option<String>,
+    pub(super) attributes: Metadata,
+}
+
+/// The kind of the events that carry the [`Reply`]s of a queue.
+pub(super) fn reply_kind(queue: &str) -> EventKind {
+    EventKind::from_name(&format!("roomraft:queue:{queue}"))
+}
+
+/// Divides items among messages; there is at least one.
+pub(super) fn in_messages<T: Serialize>(items: Vec<T>) -> Vec<Vec<T>> {
+    let (mut messages, mut last, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for item in items {
+        if bytes >= MESSAGE_BYTES {
+            messages.push(std::mem::take(&mut last));
+            bytes = 0;
+        }
+        bytes += json_bytes(&item).unwrap_or(0);
+        last.push(item);
+    }
+    messages.push(last);
+    messages
+}

@@ -1,0 +1,11 @@
+//! Matchmaking when the queue's server is killed.
+
+use crate::support::{
+    process::Cluster,
+    queues::{EIGHT_SEATS, a_queue_outlives_its_server},
+};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiting_players_meet_after_the_queues_server_is_killed() {
+    a_queue_outlives_its_server(&mut Cluster::started(3, &EIGHT_SEATS).await).await;
+}

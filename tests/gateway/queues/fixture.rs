@@ -1,0 +1,129 @@
+//! Two servers in the regions `eu` and `us`, with an optional login and one queue.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use roomraft::{
+    adapter::{Consistency, DistributedAdapter, MemoryAdapter},
+    gateway::{AuthError, Authenticator, User},
+    matchmaking::Queue,
+    model::{RoomId, RoomRegistration},
+    room::{ManagerOptions, Player, RoomConfig, RoomContext, RoomError, RoomHandle, RoomHooks},
+    server::Server,
+};
+use serde_json::{Value, json};
+
+use crate::{
+    cluster::{address, builder},
+    support::{player::CallError, queues::Seeker, wait::until},
+};
+
+pub(super) type Adapters = [Arc<dyn DistributedAdapter>; 2];
+
+/// Rooms with eight seats.
+pub(super) const ARENA: &str = "arena";
+
+/// Tells each player what the room knows of it.
+#[derive(Default)]
+struct Arena(Value);
+
+#[async_trait]
+impl RoomHooks for Arena {
+    async fn on_create(&mut self, ctx: &mut RoomContext, options: Value) -> Result<(), RoomError> {
+        self.0 = json!({ "options": options, "map": ctx.metadata().value("map") });
+        ctx.set_metadata([("round", 1)].into_iter().collect());
+        Ok(())
+    }
+
+    async fn on_join(&mut self, _: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
+        player.send("hello", &json!({ "team": player.team(), "data": player.data(), "room": self.0 }));
+        Ok(())
+    }
+
+    fn save(&self) -> Option<Value> {
+        Some(self.0.clone())
+    }
+}
+
+/// Takes a token such as `ada:1500` for a player's id and rating.
+#[derive(Debug)]
+struct Ratings;
+
+#[async_trait]
+impl Authenticator for Ratings {
+    async fn authenticate(&self, token: &str) -> Result<User, AuthError> {
+        let (name, rating) = token.split_once(':').unwrap_or((token, "0"));
+        let profile = json!({ "rating": rating.parse::<f64>().expect("a number") });
+        Ok(User { player_id: name.parse().expect("a valid id"), profile })
+    }
+
+    fn is_required(&self) -> bool {
+        false
+    }
+}
+
+pub(super) struct Fixture {
+    pub(super) servers: [Server; 2],
+}
+
+pub(super) fn memory() -> Adapters {
+    let memory = MemoryAdapter::default();
+    [Arc::new(memory.sibling()), Arc::new(memory)]
+}
+
+impl Fixture {
+    pub(super) async fn start([first, second]: Adapters, queue: Queue) -> Self {
+        let start = async |adapter, name: &str, region: &str| {
+            let options = ManagerOptions {
+                server_id: name.parse().expect("a valid name"),
+                metadata: [("region", region)].into_iter().collect(),
+                ..ManagerOptions::default()
+            };
+            let builder = builder(MemoryAdapter::default(), name).adapter(adapter).distributed(options);
+            let server = builder.authentication(Ratings).build().await.expect("a free port");
+            server.define(ARENA, RoomConfig::new().max_players(8), Arena::default).expect("a valid type");
+            server.queue("ranked", queue.clone()).expect("a valid queue");
+            server.start().await.expect("the backend is there");
+            server
+        };
+        let servers: [Server; 2] =
+            tokio::join!(Box::pin(start(first, "a", "eu")), Box::pin(start(second, "b", "us"))).into();
+        for server in &servers {
+            // A linearizable read, after which each knows the other.
+            server.manager().servers().await.expect("the backend is there");
+        }
+        Self { servers }
+    }
+
+    pub(super) async fn try_enter(
+        &self,
+        gateway: usize,
+        login: Option<&str>,
+        mut input: Value,
+    ) -> Result<Seeker, CallError> {
+        input.as_object_mut().expect("an object").entry("queue").or_insert("ranked".into());
+        Seeker::enter(&address(&self.servers[gateway]), login, input).await
+    }
+
+    pub(super) async fn enter(&self, gateway: usize, login: &str, input: Value) -> Seeker {
+        self.try_enter(gateway, Some(login), input).await.expect("a ticket")
+    }
+
+    /// A player without a login.
+    pub(super) async fn guest(&self, gateway: usize, input: Value) -> Seeker {
+        self.try_enter(gateway, None, input).await.expect("a ticket")
+    }
+
+    pub(super) async fn record(&self, room_id: &str) -> RoomRegistration {
+        let room_id = RoomId::new(room_id).expect("a valid id");
+        let record = self.servers[0].manager().adapter().room(&room_id, Consistency::Linearizable).await;
+        record.expect("the backend is there").expect("the room exists")
+    }
+
+    /// A room, and the index of its server.
+    pub(super) async fn room(&self, room_id: &str) -> (RoomHandle, usize) {
+        let room_id = RoomId::new(room_id).expect("a valid id");
+        let running = |index: usize| Some((self.servers[index].manager().room(&room_id)?, index));
+        until("the room to run", async || running(0).or_else(|| running(1)).ok_or(&room_id)).await
+    }
+}

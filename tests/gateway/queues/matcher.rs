@@ -1,0 +1,138 @@
+//! The default matcher alone.
+
+use std::time::Duration;
+
+use proptest::{prelude::*, test_runner::RngSeed};
+use roomraft::matchmaking::{Match, Matcher, Pool, RunningMatch, SkillMatcher, Teams, Ticket};
+use serde_json::json;
+
+fn ticket(size: usize, skill: f64, waited_seconds: u64) -> Ticket {
+    Ticket::new(vec!["anybody".parse().expect("a valid id"); size], skill)
+        .with_waited(Duration::from_secs(waited_seconds))
+}
+
+fn running(team_sizes: Vec<usize>, free_seats: usize, skill: f64) -> RunningMatch {
+    RunningMatch::new("s1".parse().expect("a valid id"), team_sizes, free_seats, skill)
+}
+
+/// The teams of each match, sorted.
+fn found(teams: Teams, tickets: Vec<Ticket>) -> Vec<Vec<Vec<usize>>> {
+    let sorted = |Match { mut teams, .. }| {
+        for team in &mut teams {
+            team.sort_unstable();
+        }
+        teams.sort();
+        teams
+    };
+    SkillMatcher::new().find_matches(&Pool::new(teams, tickets)).into_iter().map(sorted).collect()
+}
+
+fn meet(one: Ticket, other: Ticket) -> bool {
+    !found(Teams::new(1, 2), vec![one, other]).is_empty()
+}
+
+#[test]
+fn ranges_widen_with_the_waiting_time() {
+    assert!(meet(ticket(1, 1000.0, 0), ticket(1, 1100.0, 0)));
+    assert!(!meet(ticket(1, 1000.0, 7), ticket(1, 1300.0, 0)));
+    assert!(meet(ticket(1, 1000.0, 8), ticket(1, 1300.0, 0)));
+
+    let from = |region: &str, waited| ticket(1, 0.0, waited).with_region(Some(region.to_owned()));
+    assert!(meet(from("eu", 0), from("eu", 0)) && meet(from("eu", 0), ticket(1, 0.0, 0)));
+    assert!(!meet(from("eu", 9), from("us", 9)) && meet(from("eu", 10), from("us", 0)));
+
+    let trips = |a: u32, b: u32, waited| {
+        ticket(1, 0.0, waited).with_round_trips(serde_json::from_value(json!({ "a": a, "b": b })).unwrap())
+    };
+    assert!(!meet(trips(10, 90, 4), trips(90, 10, 0)) && meet(trips(10, 90, 5), trips(90, 10, 0)));
+}
+
+#[test]
+fn attributes_must_be_equal_however_their_numbers_are_written() {
+    let with = |attributes| ticket(1, 0.0, 600).with_attributes(serde_json::from_value(attributes).unwrap());
+    assert!(meet(with(json!({ "level": [3] })), with(json!({ "level": [3.0] }))));
+    assert!(!meet(with(json!({ "level": 3 })), with(json!({ "level": "3" }))));
+    assert!(!meet(with(json!({ "level": 3 })), with(json!({}))));
+}
+
+#[test]
+fn equal_players_are_served_in_order_and_a_small_match_waits() {
+    let waits = |seconds: &[u64]| seconds.iter().map(|waited| ticket(1, 0.0, *waited)).collect();
+    assert_eq!(found(Teams::new(1, 2), waits(&[1, 3, 0, 4, 2])), [[[1, 3]], [[0, 4]]]);
+    assert!(found(Teams::new(1, 2..=8), waits(&[4, 0, 0])).is_empty());
+    assert_eq!(found(Teams::new(1, 2..=8), waits(&[5, 0, 0])), [[[0, 1, 2]]]);
+    assert_eq!(found(Teams::new(1, 2..=8), waits(&[0; 8])).len(), 1);
+}
+
+#[test]
+fn teams_are_balanced_and_parties_are_packed() {
+    let singles = [0.0, 10.0, 20.0, 30.0, 40.0, 100.0].map(|skill| ticket(1, skill, 0));
+    assert_eq!(found(Teams::new(2, 3), singles.to_vec()), [[[0, 1, 5], [2, 3, 4]]]);
+    let single_between_pairs = vec![ticket(2, 0.0, 0), ticket(1, 1.0, 0), ticket(2, 5.0, 0)];
+    assert_eq!(found(Teams::new(2, 2), single_between_pairs), [[[0], [2]]]);
+    let uneven = [3, 3, 2, 2, 2].map(|size| ticket(size, 0.0, 0));
+    assert_eq!(found(Teams::new(2, 6), uneven.to_vec()), [[vec![0, 1], vec![2, 3, 4]]]);
+}
+
+#[test]
+fn running_matches_are_filled_first_in_their_smallest_team() {
+    let mut pool = Pool::new(Teams::new(2, 1..=2), vec![ticket(1, 0.0, 6), ticket(1, 10.0, 9), ticket(1, 900.0, 20)]);
+    pool.running = vec![running(vec![2, 1], 1, 0.0)];
+    assert_eq!(SkillMatcher::new().find_matches(&pool), [Match::filling(0, vec![vec![], vec![1]])]);
+}
+
+fn any_pool() -> impl Strategy<Value = Pool> {
+    (1..4_usize, 1..4_usize, 0..3_usize).prop_flat_map(|(count, min, more)| {
+        let teams = Teams::new(count, min..=min + more);
+        let region = prop::option::of(prop::sample::select(vec!["eu".to_owned(), "us".to_owned()]));
+        let one =
+            (1..=min + more, 0.0..600.0, 0..15_u64, region, 0..2_u8).prop_map(|(size, skill, waited, region, map)| {
+                ticket(size, skill, waited).with_region(region).with_attributes([("map", map)].into_iter().collect())
+            });
+        let open =
+            (prop::collection::vec(0..=min + more, count), 1..6_usize, 0.0..600.0).prop_map(|(sizes, free, skill)| {
+                let mut open = running(sizes, free, skill);
+                open.attributes = [("map", 0)].into_iter().collect();
+                open
+            });
+        (prop::collection::vec(one, 0..80), prop::collection::vec(open, 0..4)).prop_map(move |(tickets, running)| {
+            let mut pool = Pool::new(teams, tickets);
+            pool.running = running;
+            pool
+        })
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(32), failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn every_match_is_valid_and_within_its_ranges(pool in any_pool()) {
+        let matches = SkillMatcher::new().find_matches(&pool);
+        prop_assert_eq!(&matches, &SkillMatcher::new().find_matches(&pool));
+        prop_assert!(pool.check(&matches).iter().all(Result::is_ok), "{:?}", pool.check(&matches));
+        for found in &matches {
+            let tickets: Vec<&Ticket> = found.teams.iter().flatten().map(|index| &pool.tickets[*index]).collect();
+            let attributes = found.running.map_or(tickets[0].attributes(), |index| &pool.running[index].attributes);
+            prop_assert!(tickets.iter().all(|ticket| ticket.attributes() == attributes));
+            if found.running.is_some() {
+                continue;
+            }
+            let waited = tickets.iter().map(|ticket| ticket.waited().as_secs_f64()).fold(0.0, f64::max);
+            let range = 100.0 + 25.0 * waited;
+            prop_assert!(tickets.iter().all(|a| tickets.iter().all(|b| a.skill() - b.skill() <= range)));
+            let regions: Vec<_> = tickets.iter().filter(|it| it.waited().as_secs() < 10).filter_map(|it| it.region()).collect();
+            prop_assert!(regions.windows(2).all(|pair| pair[0] == pair[1]));
+            let players: usize = tickets.iter().map(|ticket| ticket.players().len()).sum();
+            prop_assert!(players == pool.teams.seats() || waited >= 5.0);
+        }
+    }
+
+    #[test]
+    fn after_a_long_wait_too_few_single_players_are_left_for_a_match(pool in any_pool()) {
+        let patient = |old: &Ticket| ticket(1, old.skill(), 60).with_region(old.region().map(str::to_owned));
+        let pool = Pool::new(pool.teams, pool.tickets.iter().map(patient).collect());
+        let matched: usize = SkillMatcher::new().find_matches(&pool).iter().flat_map(|it| &it.teams).map(Vec::len).sum();
+        prop_assert!(pool.tickets.len() - matched < pool.teams.count * pool.teams.players_min);
+    }
+}

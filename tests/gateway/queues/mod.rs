@@ -1,0 +1,7 @@
+//! Matchmaking. The servers have no relay, so a player whose match is elsewhere is redirected.
+
+mod fixture;
+mod groups;
+mod matcher;
+mod matches;
+mod tickets;

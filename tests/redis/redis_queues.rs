@@ -1,0 +1,17 @@
+//! Matchmaking when the queue's server is killed.
+
+use crate::{
+    nodes::started,
+    support::{
+        queues::{EIGHT_SEATS, a_queue_outlives_its_server},
+        redis::RedisServer,
+    },
+};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn waiting_players_meet_after_the_queues_server_is_killed() {
+    let redis = RedisServer::start(&[]);
+    let arguments = [&EIGHT_SEATS[..], &["--server-ttl-ms", "2000"]].concat();
+    a_queue_outlives_its_server(&mut started(3, &[redis.url()], &arguments).await).await;
+}

@@ -1,0 +1,110 @@
+//! Players who wait in a queue, and what must hold when the queue's server is killed.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+
+use super::{
+    player::{CallError, Place, Player},
+    process::Cluster,
+    wait::until,
+};
+
+/// The arguments of the nodes for [`a_queue_outlives_its_server`].
+pub const EIGHT_SEATS: [&str; 2] = ["--room", "relay=relay,max_players=8"];
+
+/// One connection that has asked for a match.
+pub struct Seeker {
+    pub player: Player,
+    input: Value,
+}
+
+impl Seeker {
+    pub async fn enter(gateway: &str, login: Option<&str>, input: Value) -> Result<Self, CallError> {
+        let mut player = Player::connect(gateway).await?;
+        if let Some(token) = login {
+            player.call("Authenticate", json!({ "token": token })).await?;
+        }
+        player.call("FindMatch", input.clone()).await?;
+        Ok(Self { player, input })
+    }
+
+    /// The next `$waiting` that is as wanted.
+    pub async fn news(&mut self, is_wanted: impl Fn(&Value) -> bool) -> Value {
+        let news = until("the wanted $waiting", async || match self.player.next_message().await.expect("connected") {
+            (name, news) if name == "$waiting" && is_wanted(&news) => Ok(news),
+            (name, other) if name == "$waiting" => Err(other),
+            other => panic!("the player no longer waits: {other:?}"),
+        });
+        let news = news.await;
+        self.input["resume"] = news["resume"].clone();
+        news
+    }
+
+    /// Returns once the queue's owner counts this many players.
+    pub async fn among(&mut self, players: usize) -> Value {
+        self.news(|news| news["players"] == players).await
+    }
+
+    /// The same ticket, through another gateway.
+    pub async fn resume(&self, gateway: &str) -> Self {
+        until("a gateway that takes the ticket", async || Self::enter(gateway, None, self.input.clone()).await).await
+    }
+
+    pub async fn matched(&mut self) -> Value {
+        self.outcome("$match").await
+    }
+
+    pub async fn unmatched(&mut self) -> Value {
+        self.outcome("$unmatched").await
+    }
+
+    /// Waits for its match and takes its seat, following a redirect.
+    pub async fn play(mut self) -> (Player, Place) {
+        let seat = self.matched().await;
+        Box::pin(self.player.join_with(join_input(&seat))).await.expect("its seat")
+    }
+
+    async fn outcome(&mut self, expected: &str) -> Value {
+        let (name, data) = until(expected, async || match self.player.next_message().await.expect("connected") {
+            (name, news) if name == "$waiting" => Err(news),
+            outcome => Ok(outcome),
+        })
+        .await;
+        assert_eq!(name, expected, "{data}");
+        data
+    }
+}
+
+pub fn join_input(seat: &Value) -> Value {
+    json!({ "roomId": seat["roomId"], "reservation": seat["reservation"], "reservations": true })
+}
+
+/// Seven of a party of eight wait on three servers when the queue's server is killed. The last one enters afterwards.
+pub async fn a_queue_outlives_its_server(cluster: &mut Cluster) {
+    let ticket = json!({ "queue": "relay", "party": { "code": "eight friends", "size": 8 } });
+    let mut seekers = Vec::new();
+    for gateway in cluster.gateways().iter().cycle().take(7) {
+        seekers.push(Seeker::enter(gateway, None, ticket.clone()).await.expect("a ticket"));
+    }
+    let waits = join_all(seekers.iter_mut().map(|seeker| seeker.among(7))).await;
+    let rooms = cluster.any().rooms().await.expect("a list");
+    let [queue] = &rooms[..] else { panic!("tickets make no rooms: {rooms:?}") };
+    assert_eq!((&queue["roomId"], &queue["seatCount"]), (&json!("$queue:relay"), &json!(0)));
+    let owner = cluster.nodes.iter_mut().find(|node| queue["serverId"] == node.server_id).expect("its server");
+    let dead = owner.gateway.clone();
+    owner.kill();
+
+    let survivor = cluster.any().gateway.clone();
+    for (seeker, before) in seekers.iter_mut().zip(waits).filter(|(seeker, _)| seeker.player.gateway == dead) {
+        *seeker = seeker.resume(&survivor).await;
+        let after = seeker.news(|_| true).await;
+        assert!(after["waitedMs"].as_u64() >= before["waitedMs"].as_u64(), "{before} {after}");
+    }
+    seekers.push(Seeker::enter(&survivor, None, ticket).await.expect("a ticket"));
+    let seated = join_all(seekers.into_iter().map(Seeker::play)).await;
+    let rooms: BTreeSet<_> = seated.iter().map(|(_, place)| &place.room_id).collect();
+    let players: BTreeSet<_> = seated.iter().map(|(_, place)| &place.player_id).collect();
+    assert_eq!((rooms.len(), players.len()), (1, 8));
+}
