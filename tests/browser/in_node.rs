@@ -58,6 +58,18 @@ fn a_request_is_repeated_until_it_has_one_outcome() {
     run(&["client/requests.mjs"]);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs node"]
+async fn players_meet_through_a_queue() {
+    run_with_server("matchmaking.mjs").await;
+}
+
+#[test]
+#[ignore = "needs node"]
+fn a_ticket_is_handed_in_again_and_can_be_cancelled() {
+    run(&["client/tickets.mjs"]);
+}
+
 async fn run_with_server(script: &'static str) {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut server = Node::new(folder.path(), "s1").with(&["--adapter", "memory"]);

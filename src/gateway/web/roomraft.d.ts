@@ -24,6 +24,13 @@ export class Client {
   /** Joins as a spectator, who takes no seat and receives the state and broadcasts. */
   watch(roomId: string): Promise<Room>
 
+  /**
+   * Waits in a queue, without a time limit, and joins the match that it finds. The player keeps its waiting time when a
+   * server fails. Rejects with `NOT_FOUND` if there is no such queue or it is full, and with `INVALID_REQUEST` if the game
+   * refuses the player or the same login enters the queue again.
+   */
+  findMatch(queue: string, options?: MatchOptions): Promise<Room & { readonly team: number }>
+
   /** Resumes a session with its {@link Room.token}, for example after a page reload. */
   reconnect(token: string): Promise<Room>
 
@@ -67,6 +74,34 @@ export interface JoinOptions {
   metadata?: Record<string, unknown>
   /** Creates an unlisted room. Others {@link Client.join} it by its id, which ends in a code of eight letters and digits. */
   private?: boolean
+}
+
+export interface MatchOptions {
+  /** The player's rating. The server may replace this, and the next three. Default: 0. */
+  skill?: number
+  /** Where the player wants to play, as in the servers' `--region`. */
+  region?: string
+  /** Measured round trips in milliseconds, by server id or address. */
+  roundTrips?: Record<string, number>
+  /** Only players with equal attributes meet; their room gets them as its metadata. */
+  attributes?: Record<string, unknown>
+  /** Players who pass the same secret `code` and `size` play in one team. They are matched once all of them wait. */
+  party?: { code: string; size: number }
+  /** The player's data in the room. */
+  playerData?: unknown
+  /** Called at once, and then about every 3 s. */
+  onWait?: (status: QueueStatus) => void
+  /** Leaves the queue; `findMatch` then rejects with the signal's reason. */
+  signal?: AbortSignal
+}
+
+export interface QueueStatus {
+  /** How long this player has waited, in milliseconds. */
+  waitedMs: number
+  /** How long recently matched players have waited in all. Missing before the queue's first match. */
+  expectedMs?: number
+  /** How many players wait. Missing until the queue's server has answered. */
+  players?: number
 }
 
 /** A seat in a room. It reconnects automatically when the connection is lost. */
@@ -210,6 +245,9 @@ export class RoomraftError extends Error {
    * - `INTERNAL_ERROR`: a bug in the server or the room.
    */
   readonly code: string
-  /** Why a join was refused with `NOT_FOUND`: `full`, `locked` or `unknown`. Older servers give none. */
+  /**
+   * Why a join was refused with `NOT_FOUND`: `full`, `locked` or `unknown`. Older servers give none. For
+   * {@link Client.findMatch}: `full`, `unknown`, `replaced`, `party` or `room`.
+   */
   readonly reason: string | undefined
 }

@@ -1271,6 +1271,77 @@ class RoomList {
   }
 }
 
+// src/ticket.js
+const REQUEUE_TIMEOUT_MS = 60_000
+const SEAT_LOST_OUTAGE_MS = 4_000
+
+class Ticket {
+  #config
+  #input
+  #playerData
+  #onWait
+  #signal
+  #resume
+  #search
+
+  constructor(config, queue, { playerData, onWait, signal, ...input }) {
+    this.#config = config
+    this.#input = { queue, ...input, addresses: true, reasons: true }
+    this.#playerData = playerData
+    this.#onWait = onWait
+    this.#signal = signal
+  }
+
+  async findMatch() {
+    const stop = () => this.#search?.stop()
+    this.#signal?.addEventListener("abort", stop)
+    try {
+      for (let timeoutMs = this.#config.timeoutMs; ; timeoutMs = REQUEUE_TIMEOUT_MS) {
+        this.#signal?.throwIfAborted()
+        const search = (this.#search = new Search(this.#config))
+        const seat = await this.#wait(search, timeoutMs)
+        const room = seat && (await this.#join(seat))
+        if (room) return room
+        this.#signal?.throwIfAborted()
+        await search.backOff(seat ? SEAT_LOST_OUTAGE_MS : 0)
+      }
+    } catch (error) {
+      throw this.#signal?.aborted ? this.#signal.reason : error
+    } finally {
+      this.#signal?.removeEventListener("abort", stop)
+    }
+  }
+
+  async #wait(search, timeoutMs) {
+    const { addresses } = this.#config
+    const call = { name: "FindMatch", input: { ...this.#input, resume: this.#resume } }
+    const { link } = await search.run(call, addresses.ordered(), timeoutMs)
+    const outcome = new Promise((resolve, reject) => {
+      const onMessage = (/** @type {string | symbol} */ name, /** @type {any} */ data) => {
+        if (name === "$match") resolve(data)
+        if (name === "$unmatched") reject(new RoomraftError(data.code, data.message, data.reason))
+        if (name !== "$waiting") return
+        const { resume = this.#resume, ...status } = data
+        this.#resume = resume
+        if (this.#onWait) notify([this.#onWait], status)
+      }
+      link.listen(onMessage, () => resolve(undefined))
+    })
+    const seat = await outcome.finally(() => link.close())
+    if (!seat && !this.#signal?.aborted) addresses.onFailed(link.url)
+    return seat
+  }
+
+  async #join({ roomId, reservation, team }) {
+    const input = { roomId, reservation, playerData: this.#playerData, ...CAPABILITIES }
+    const room = await Room.enter(this.#config, { name: "JoinRoom", input }).catch((error) => {
+      if (error.code !== "NOT_FOUND" && !isTemporary(error)) throw error
+    })
+    if (room && !this.#signal?.aborted) return Object.assign(room, { team })
+    await room?.leave()
+  }
+}
+
 // src/client.js
 const DEFAULT_TIMEOUT_MS = 10_000
 
@@ -1303,6 +1374,10 @@ export class Client {
 
   watch(roomId) {
     return this.#join({ roomId, watch: true })
+  }
+
+  findMatch(queue, options = {}) {
+    return new Ticket(this.#config, queue, options).findMatch()
   }
 
   reconnect(token) {

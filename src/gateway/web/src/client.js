@@ -13,6 +13,7 @@ import { Probe } from "./probe.js"
 import { CAPABILITIES, Room } from "./room.js"
 import { RoomList } from "./room_list.js"
 import { Search } from "./search.js"
+import { Ticket } from "./ticket.js"
 
 /** @typedef {import("../roomraft.js").Client} PublicClient */
 /** @typedef {import("../roomraft.js").ClientOptions} ClientOptions */
@@ -68,6 +69,11 @@ export class Client {
   /** @type {PublicClient["watch"]} */
   watch(roomId) {
     return this.#join({ roomId, watch: true })
+  }
+
+  /** @type {PublicClient["findMatch"]} */
+  findMatch(queue, options = {}) {
+    return new Ticket(this.#config, queue, options).findMatch()
   }
 
   /** @type {PublicClient["reconnect"]} */
