@@ -234,7 +234,7 @@ mod tests {
             panic!("no error")
         };
         assert!(message.ends_with("unknown fields: roomtype"), "{message}");
-        let id = |unknown_fields| CallId { id: json!(1), unknown_fields };
+        let id = |unknown_fields| CallId { id: json!(1), unknown_fields, wants_reason: false };
         let answer = id(vec!["colour".to_owned()]).response(json!({ "success": true }));
         assert_eq!(answer.encode(), r#"[1,1,{"success":true,"unknownFields":["colour"]}]"#);
         assert_eq!(id(Vec::new()).response(json!({})).encode(), "[1,1,{}]");
