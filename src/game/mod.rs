@@ -56,6 +56,7 @@ mod test_game;
 mod test_player;
 mod test_requests;
 mod test_room;
+mod test_saved;
 mod warnings;
 
 pub use exact::Exact;

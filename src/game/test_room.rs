@@ -15,12 +15,15 @@ use serde_json::Value;
 use super::{Room, hosted::Hosted, saved, seen::Seen, test_requests::TestRequests, warnings::Warnings};
 use crate::{
     clock::Clock,
-    model::{Metadata, PlayerId},
+    model::{Metadata, PlayerId, PlayerSnapshot},
     room::{
         Effect, HookWork, Player, Problem, RoomContext, RoomError, RoomHooks, SharedValues, Stage, connect,
         left_message,
     },
 };
+
+/// The time at which a test begins.
+pub(super) const START_MS: u64 = 1_000_000;
 
 /// A room and its players without a server, whose time passes only in [`advance`](Self::advance).
 ///
@@ -93,13 +96,13 @@ impl<R: Room> TestRoom<R> {
     /// # Panics
     /// As [`new`](Self::new).
     pub fn create(options: Value) -> Self {
-        let mut room = Self::bare(Arc::default(), Clock::manual(1_000_000));
+        let mut room = Self::bare(Arc::default(), Clock::manual(START_MS));
         let created = room.call(|hosted, ctx| now(hosted.on_create(ctx, options)));
         assert!(created.is_ok(), "on_create refused: {created:?}");
         room
     }
 
-    fn bare(shared: Arc<SharedValues>, clock: Clock) -> Self {
+    pub(super) fn bare(shared: Arc<SharedValues>, clock: Clock) -> Self {
         let problem = R::CONFIG.problem();
         assert_eq!(problem, None, "the room's CONFIG is not valid");
         let Ok(stage) = Stage::new(R::CONFIG, clock.clone(), Arc::clone(&shared)) else {
@@ -220,8 +223,7 @@ impl<R: Room> TestRoom<R> {
     /// # Panics
     /// If the state cannot be saved or restored.
     pub fn restart(&mut self) {
-        let saved = self.context().with_saved_requests(|requests| saved::with_requests(&self.hosted.room, requests));
-        let saved = saved.unwrap_or_else(|error| panic!("the state cannot be saved: {error}"));
+        let saved = self.saved();
         let mut next = Self::bare(Arc::clone(&self.shared), self.clock.clone());
         self.warnings.check_saving(&self.hosted.room);
         next.warnings = std::mem::take(&mut self.warnings);
@@ -231,19 +233,24 @@ impl<R: Room> TestRoom<R> {
         if self.stage.context.is_locked() {
             next.stage.context.lock();
         }
-        let players = self.stage.context.players();
-        for player in &players {
-            let (player, queue) = next.stage.enter(player.id().clone(), player.data());
-            next.players.insert(player.id().clone(), Seen::new(queue));
+        next.restore(saved, self.stage.context.players().iter().map(Player::snapshot).collect());
+        *self = next;
+    }
+
+    /// Restores a saved state, and brings its players back.
+    pub(super) fn restore(&mut self, saved: Value, players: Vec<PlayerSnapshot>) {
+        for PlayerSnapshot { id, data, .. } in players {
+            let (player, queue) = self.stage.enter(id.clone(), data);
+            self.players.insert(id, Seen::new(queue));
             player.disconnect();
             player.await_return();
         }
-        let restored = next.call(|hosted, ctx| now(hosted.restore(ctx, saved.value)));
-        assert!(restored.is_ok(), "the saved state cannot be restored: {restored:?}");
+        let players = self.stage.context.players();
+        let restored = self.call(|hosted, ctx| now(hosted.restore(ctx, saved)));
+        restored.unwrap_or_else(|error| panic!("the saved state cannot be restored: {error}"));
         for player in &players {
-            next.reconnect(player.id());
+            self.reconnect(player.id());
         }
-        *self = next;
     }
 
     /// The messages that a player got since the last call, by type and content, without the room's state.

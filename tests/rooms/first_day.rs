@@ -84,3 +84,22 @@ async fn a_test_cluster_has_several_types_and_players_with_data() {
     cluster.join_type("late", "stadium", Value::Null).await.sees(|stadium| stadium["motto"] == "faster").await;
     fan.sees(|stadium| stadium["motto"] == "faster").await;
 }
+
+#[test]
+fn a_test_room_starts_from_a_saved_state_in_each_of_its_forms() {
+    let fields = json!({ "runners": [{ "name": "Ada", "x": 1.25 }] });
+    let saved = TestRoom::<Race>::from_saved(&fields).saved();
+    assert_eq!(saved["state"], fields);
+    let file = format!("\u{feff}{saved:#}\r\n");
+    assert_eq!(TestRoom::<Race>::from_saved(file).runners[0].name, "Ada");
+
+    let players = [json!({ "id": "ada", "seatId": roomraft::model::SeatId(1), "data": null })];
+    let snapshot = json!({ "roomId": "race-1", "roomType": "race", "state": saved, "players": players, "version": 1, "timestamp": 0 });
+    assert_eq!(TestRoom::<Race>::from_saved(snapshot).sees(&"ada".parse().unwrap())["runners"][0]["name"], "Ada");
+}
+
+#[test]
+#[should_panic(expected = "runners[0]: missing field `x`")]
+fn a_saved_state_that_lacks_a_field_fails_the_test() {
+    TestRoom::<Race>::from_saved(json!({ "runners": [{ "name": "Ada" }] }));
+}
