@@ -27,7 +27,7 @@ pub(super) async fn room_info(manager: &DistributedRoomManager, room_id: &RoomId
     // The record may be older than the list.
     let player_count = u32::try_from(players.len()).unwrap_or(u32::MAX);
     let players = Some(players.into_iter().map(|id| PlayerInfo { id }).collect());
-    Ok(Some(RoomInfo { players, player_count, ..RoomInfo::from(record) }))
+    Ok(Some(RoomInfo { player_count, players, ..RoomInfo::from(record) }))
 }
 
 /// Why a player did not get into a room. The error itself does not say: it may come from a server of an older release.
