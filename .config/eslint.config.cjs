@@ -1,4 +1,4 @@
-// Lints the browser client and its tests. Run from the repository's root; see .github/CONTRIBUTING.md.
+// Lints the browser client, its tests and the example `tag`. Run from the repository's root; see .github/CONTRIBUTING.md.
 
 // Both come with ESLint 9, which is installed outside the source tree.
 const requireFromEslint = require("node:module").createRequire(require.main.filename)
@@ -21,5 +21,6 @@ module.exports = [
     },
   },
   { files: ["src/gateway/web/src/*.js"], languageOptions: { globals: globals["shared-node-browser"] } },
+  { files: ["examples/tag/*.js"], languageOptions: { globals: globals.browser } },
   { files: ["**/*.mjs"], languageOptions: { globals: globals.nodeBuiltin } },
 ]

@@ -15,3 +15,4 @@ mod requests;
 mod states;
 #[path = "../support/mod.rs"]
 mod support;
+mod tag;

@@ -113,7 +113,7 @@ async fn the_samples_of_the_guide_compile_and_the_first_one_plays(runtime: Runti
 }
 
 /// Servers that run the game of an ignored test.
-async fn game(count: usize, test: &'static str, arguments: &[&str]) -> Cluster {
+pub(crate) async fn game(count: usize, test: &'static str, arguments: &[&str]) -> Cluster {
     let mut cluster = Cluster::new(count, arguments);
     for node in &mut cluster.nodes {
         node.serve_by(test);

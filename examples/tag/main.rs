@@ -1,0 +1,278 @@
+//! A game of tag for two to eight: rounds, a queue, private rooms by link, chat, and a lobby with a leaderboard.
+//!
+//! ```text
+//! $ cargo run --example tag
+//! ready server=… gateway=127.0.0.1:3000 ops=127.0.0.1:9400
+//! ```
+//! Open <http://127.0.0.1:3000/> in two windows. As a cluster (see `examples/README.md`), it keeps the leaderboard when all
+//! servers stop. `cargo run --example tag -- --help` lists its flags and commands.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use rand::random_range;
+use roomraft::{
+    axum::{Router, response::Html, routing::get},
+    prelude::*,
+};
+
+const SIDE: f32 = 1000.0;
+const SPEED: f32 = 300.0;
+const REACH: f32 = 42.0;
+const ROUND_SECONDS: f32 = 45.0;
+const BREAK_SECONDS: f32 = 5.0;
+/// A player who was just tagged stands still for so long, or it would tag back at once.
+const FROZEN_SECONDS: f32 = 1.0;
+/// A snapshot has a size limit, so the leaderboard has one too.
+const LEADERBOARD_MAX: usize = 1000;
+
+/// The `playerData` of a join. Anybody can take any name here: a real game has a login, and uses the player's id.
+#[derive(Deserialize)]
+struct Profile {
+    name: String,
+}
+
+fn name_of(player: &Player) -> Result<String, RoomError> {
+    checked(&player.data_as::<Profile>()?.name, "a name", 20)
+}
+
+fn checked(text: &str, what: &str, chars_max: usize) -> Result<String, RoomError> {
+    let text = text.trim();
+    let fits = (1..=chars_max).contains(&text.chars().count());
+    fits.then(|| text.to_owned()).ok_or_else(|| format!("{what} has 1 to {chars_max} characters").into())
+}
+
+/// The last lines of a chat. They are state, so a player who joins or reconnects sees them too.
+#[derive(Default, Serialize, Deserialize)]
+struct Chat(VecDeque<(String, String)>);
+
+impl Chat {
+    fn add(&mut self, player: &Player, text: &str) -> Result<(), RoomError> {
+        self.0.push_back((name_of(player)?, checked(text, "a message", 200)?));
+        self.0.drain(..self.0.len().saturating_sub(20));
+        Ok(())
+    }
+}
+
+/// The lobby and the leaderboard: one room for the whole cluster.
+#[derive(Default, Serialize, Deserialize)]
+struct Hall {
+    /// Names and wins, the best first.
+    wins: Vec<(String, u32)>,
+    chat: Chat,
+}
+
+#[derive(Deserialize)]
+enum HallInput {
+    Chat(String),
+}
+
+/// What matches tell the hall. Players cannot send this.
+#[derive(Deserialize)]
+enum Report {
+    Won(String),
+}
+
+impl Room for Hall {
+    type Input = HallInput;
+    const CONFIG: RoomConfig = RoomConfig::new().max_players(1000);
+
+    fn check_join(&self, _: &RoomContext, player: &Player) -> Result<(), RoomError> {
+        name_of(player).map(drop)
+    }
+
+    fn on_input(&mut self, _: &mut RoomContext, player: &Player, input: HallInput) -> Result<(), RoomError> {
+        let HallInput::Chat(text) = input;
+        self.chat.add(player, &text)
+    }
+
+    fn on_remote_request(&mut self, ctx: &mut RoomContext, request: RoomRequest) -> Result<Value, RoomError> {
+        let Report::Won(name) = request.read()?;
+        let before = self.wins.iter().position(|(known, _)| *known == name).map(|place| self.wins.remove(place));
+        let wins = before.map_or(1, |(_, wins)| wins + 1);
+        self.wins.truncate(LEADERBOARD_MAX - 1);
+        let place = self.wins.partition_point(|(_, other)| *other >= wins);
+        self.wins.insert(place, (name, wins));
+        ctx.save();
+        Ok(json!(place + 1))
+    }
+
+    fn view(&self) -> impl Serialize {
+        json!({ "best": self.wins.iter().take(10).collect::<Vec<_>>(), "chat": self.chat })
+    }
+}
+
+/// A match. Whoever has been "it" for the shortest time wins the round.
+#[derive(Default, Serialize, Deserialize)]
+struct Tag {
+    runners: BTreeMap<PlayerId, Runner>,
+    /// `None` between rounds.
+    it: Option<PlayerId>,
+    round: u32,
+    /// Of the round, or of the break.
+    #[serde(serialize_with = "tenths")]
+    seconds_left: f32,
+    chat: Chat,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Runner {
+    name: String,
+    #[serde(serialize_with = "tenths")]
+    x: f32,
+    #[serde(serialize_with = "tenths")]
+    y: f32,
+    direction: (f32, f32),
+    #[serde(serialize_with = "tenths")]
+    frozen: f32,
+    #[serde(serialize_with = "tenths")]
+    seconds_it: f32,
+}
+
+#[derive(Deserialize)]
+enum Input {
+    Steer { dx: f32, dy: f32 },
+    Chat(String),
+}
+
+impl Room for Tag {
+    type Input = Input;
+    const CONFIG: RoomConfig = RoomConfig::new().max_players(8).tick_rate(20);
+
+    fn on_join(&mut self, _: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
+        // Joining late must not be a way to win.
+        let seconds_it = self.runners.values().map(|runner| runner.seconds_it).fold(0.0, f32::max);
+        let (name, x, y) = (name_of(player)?, random_range(0.0..SIDE), random_range(0.0..SIDE));
+        self.runners.insert(player.id().clone(), Runner { name, x, y, seconds_it, ..Runner::default() });
+        Ok(())
+    }
+
+    fn on_leave(&mut self, _: &mut RoomContext, player: &Player, _: &str) {
+        self.runners.remove(player.id());
+        if self.it.as_ref() == Some(player.id()) {
+            self.choose_it();
+        }
+    }
+
+    fn on_input(&mut self, _: &mut RoomContext, player: &Player, input: Input) -> Result<(), RoomError> {
+        match input {
+            Input::Steer { dx, dy } => {
+                let (dx, dy) = (dx.clamp(-1.0, 1.0), dy.clamp(-1.0, 1.0));
+                let length = dx.hypot(dy).max(1.0);
+                self.runners.get_mut(player.id()).ok_or("you do not play")?.direction = (dx / length, dy / length);
+                Ok(())
+            }
+            Input::Chat(text) => self.chat.add(player, &text),
+        }
+    }
+
+    fn on_tick(&mut self, ctx: &mut RoomContext, dt: f32) {
+        self.runners.values_mut().for_each(|runner| runner.advance(dt));
+        if self.runners.len() < 2 {
+            (self.it, self.seconds_left) = (None, BREAK_SECONDS);
+            return;
+        }
+        self.seconds_left -= dt;
+        match (self.it.clone(), self.seconds_left > 0.0) {
+            (Some(it), true) => self.chase(&it, dt),
+            (Some(_), false) => self.end_round(ctx),
+            (None, true) => {}
+            (None, false) => self.begin_round(),
+        }
+    }
+}
+
+impl Tag {
+    fn begin_round(&mut self) {
+        self.runners.values_mut().for_each(|runner| runner.seconds_it = 0.0);
+        (self.round, self.seconds_left) = (self.round + 1, ROUND_SECONDS);
+        self.choose_it();
+    }
+
+    fn choose_it(&mut self) {
+        let chosen = self.runners.keys().nth(random_range(0..self.runners.len().max(1)));
+        self.make_it(chosen.cloned());
+    }
+
+    fn make_it(&mut self, id: Option<PlayerId>) {
+        if let Some(runner) = id.as_ref().and_then(|id| self.runners.get_mut(id)) {
+            runner.frozen = FROZEN_SECONDS;
+        }
+        self.it = id;
+    }
+
+    fn chase(&mut self, it: &PlayerId, dt: f32) {
+        let Some(chaser) = self.runners.get_mut(it) else { return };
+        chaser.seconds_it += dt;
+        let (x, y, can_tag) = (chaser.x, chaser.y, chaser.frozen <= 0.0);
+        let near = self.runners.iter().find(|(id, runner)| *id != it && (runner.x - x).hypot(runner.y - y) < REACH);
+        if let Some((id, _)) = near.filter(|_| can_tag) {
+            self.make_it(Some(id.clone()));
+        }
+    }
+
+    fn end_round(&mut self, ctx: &mut RoomContext) {
+        (self.it, self.seconds_left) = (None, BREAK_SECONDS);
+        let winner = self.runners.values().min_by(|one, other| one.seconds_it.total_cmp(&other.seconds_it));
+        let Some(name) = winner.map(|winner| winner.name.clone()) else { return };
+        // With `save` here and in the hall, the win counts exactly once, whichever server dies.
+        ctx.request("hall", "won", &name.clone(), move |_: &mut Self, ctx, place: Result<u32, RequestError>| {
+            ctx.broadcast("won", &json!({ "name": name, "place": place.ok() }), None);
+        });
+        ctx.save();
+    }
+}
+
+impl Runner {
+    fn advance(&mut self, dt: f32) {
+        self.frozen = (self.frozen - dt).max(0.0);
+        let step = if self.frozen > 0.0 { 0.0 } else { SPEED * dt };
+        self.x = (self.x + self.direction.0 * step).clamp(0.0, SIDE);
+        self.y = (self.y + self.direction.1 * step).clamp(0.0, SIDE);
+    }
+}
+
+pub(crate) fn with_rooms_and_page(game: Game) -> Game {
+    let script = ([("content-type", "text/javascript; charset=utf-8")], include_str!("page.js"));
+    let page = Router::new().route("/", get(Html(include_str!("page.html")))).route("/page.js", get(script));
+    game.room::<Tag>("tag").single::<Hall>("hall").routes(|_| page)
+}
+
+fn main() -> Result<(), GameError> {
+    with_rooms_and_page(Game::from_args()).queue("tag", Queue::new("tag").players(2..=8)).run()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use roomraft::game::{TestGame, TestRoom};
+
+    use super::*;
+
+    #[test]
+    fn a_tagged_player_is_it_and_cannot_tag_back_at_once() {
+        let mut room = TestRoom::<Tag>::from_saved(json!({ "runners": {}, "round": 1, "seconds_left": 9, "chat": [] }));
+        let [ada, ben] = ["ada", "ben"].map(|name| room.try_join(name, json!({ "name": name })).unwrap());
+        room.runners.values_mut().for_each(|runner| (runner.x, runner.y) = (500.0, 500.0));
+        room.it = Some(ada.clone());
+        room.advance(Duration::from_millis(900));
+        assert_eq!(room.it, Some(ben));
+        room.advance(Duration::from_millis(300));
+        assert_eq!(room.it, Some(ada));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn each_round_counts_once_although_the_hall_loses_its_server() {
+        let mut cluster = TestGame::new().room::<Tag>("tag").single::<Hall>("hall").start(3).await;
+        let mut ada = cluster.join_type("ada", "tag", json!({ "name": "Ada" })).await;
+        let _ben = cluster.join_room("ben", ada.room_id(), json!({ "name": "Ben" })).await;
+        ada.hears("won").await;
+        let hall_server = cluster.join_type("guest", "hall", json!({ "name": "Guest" })).await.server();
+        cluster.kill(hall_server).await;
+        ada.hears("won").await;
+        let mut fan = cluster.join_type("fan", "hall", json!({ "name": "Fan" })).await;
+        let total =
+            |hall: &Value| hall["best"].as_array().into_iter().flatten().filter_map(|row| row[1].as_u64()).sum();
+        fan.sees(|hall| matches!(total(hall), 2_u64)).await;
+    }
+}

@@ -1,0 +1,180 @@
+// The lobby, the queue and the chat, and a match on a canvas.
+import { Client, RoomraftError } from "/roomraft.js"
+
+/** @typedef {import("/roomraft.js").Room} Room */
+/** @typedef {{ name: string, x: number, y: number, seconds_it: number }} Runner */
+
+/** @type {Record<string, [number, number]>} */
+const KEYS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] }
+/** @type {Record<string, string>} */
+const REFUSALS = { full: "That room is full.", locked: "That room is locked.", unknown: "That room does not exist any more." }
+
+const client = new Client(location.host)
+const canvas = /** @type {HTMLCanvasElement} */ (document.querySelector("canvas"))
+const pen = /** @type {CanvasRenderingContext2D} */ (canvas.getContext("2d"))
+/** @type {Set<string>} */
+const held = new Set()
+/** @type {Map<string, { x: number, y: number }>} Where runners are drawn: they glide between two states. */
+const drawn = new Map()
+const playerData = { name: "" }
+/** @type {Room | undefined} */
+let hall
+/** @type {Room | undefined} */
+let match
+
+/** @param {string} id */
+function element(id) {
+  return /** @type {HTMLInputElement} */ (document.getElementById(id))
+}
+
+/** @param {string} screen @param {string} status */
+function show(screen, status = "") {
+  for (const id of ["enter", "lobby", "queue", "match"]) element(id).hidden = id !== screen
+  element("side").hidden = screen === "enter"
+  element("status").textContent = status
+}
+
+/** @param {string} id @param {(string | Node)[]} items */
+function fill(id, items) {
+  const rows = items.map((item) => {
+    const row = document.createElement("li")
+    row.append(item)
+    return row
+  })
+  element(id).replaceChildren(...rows)
+}
+
+/** @param {unknown} error */
+function describe(error) {
+  return error instanceof RoomraftError ? (REFUSALS[error.reason ?? ""] ?? error.message) : ""
+}
+
+function showChat() {
+  /** @type {[string, string][]} */
+  const lines = (match ?? hall)?.state.chat ?? []
+  fill("chat", lines.map(([name, text]) => `${name}: ${text}`))
+}
+
+async function enterHall() {
+  hall = await client.join("hall", { playerData })
+  hall.onState((/** @type {{ best: [string, number][] }} */ { best }) => {
+    fill("best", best.map(([name, wins]) => `${name}: ${wins}`))
+    showChat()
+  })
+  hall.onStatus((status) => status === "left" && location.reload())
+  await client.watchRooms({ type: "tag", hasSpace: true }, (rooms) => fill("rooms", rooms.map(joinButton)))
+  show("lobby")
+  if (location.hash) play(client.join(decodeURIComponent(location.hash.slice(1)), { playerData }))
+}
+
+/** @param {import("/roomraft.js").RoomInfo} room */
+function joinButton({ roomId, playerCount, maxPlayers }) {
+  const onclick = () => play(client.join(roomId, { playerData }))
+  return Object.assign(document.createElement("button"), { textContent: `Join: ${playerCount} of ${maxPlayers}`, onclick })
+}
+
+function findMatch() {
+  const [code, leaving] = [element("party").value.trim(), new AbortController()]
+  element("cancel").onclick = () => leaving.abort()
+  const onWait = (/** @type {{ expectedMs?: number }} */ { expectedMs }) => {
+    show("queue", `Looking for players${expectedMs ? `, usually for ${Math.ceil(expectedMs / 1000)} s` : ""} …`)
+  }
+  play(client.findMatch("tag", { party: code ? { code, size: 2 } : undefined, playerData, onWait, signal: leaving.signal }))
+}
+
+/** @param {Promise<Room>} joining */
+async function play(joining) {
+  show("", "Joining …")
+  try {
+    match = await joining
+  } catch (error) {
+    return backToLobby(error)
+  }
+  history.replaceState(null, "", `#${match.id}`)
+  show("match", "Run with the arrow keys or the pointer. To invite a friend, send this page's address.")
+  match.onState((_, changes) => "chat" in changes && showChat())
+  match.onRollback(steerByKeys)
+  match.onMessage("won", ({ name, place }) => show("match", `${name} wins${place ? `, and is number ${place}` : ""}.`))
+  match.onStatus((status, { error }) => status === "left" && backToLobby(error))
+}
+
+/** @param {unknown} error */
+function backToLobby(error) {
+  match = undefined
+  drawn.clear()
+  history.replaceState(null, "", location.pathname)
+  show("lobby", describe(error))
+  showChat()
+}
+
+function steerByKeys() {
+  const [dx, dy] = [0, 1].map((axis) => [...held].reduce((sum, key) => sum + KEYS[key][axis], 0))
+  match?.send("steer", { dx, dy })
+}
+
+/** @param {KeyboardEvent} event */
+function onKey(event) {
+  if (!match || !(event.key in KEYS) || (event.type === "keydown" && event.target instanceof HTMLInputElement)) return
+  event.preventDefault()
+  if (event.type === "keydown") held.add(event.key)
+  else held.delete(event.key)
+  if (!event.repeat) steerByKeys()
+}
+
+/** @param {PointerEvent} event */
+function steerByPointer({ offsetX, offsetY, buttons }) {
+  const own = drawn.get(match?.playerId ?? "")
+  if (!own || !buttons) return
+  const scale = canvas.width / canvas.clientWidth
+  const angle = Math.atan2(offsetY * scale - own.y, offsetX * scale - own.x)
+  match?.send("steer", { dx: Math.cos(angle), dy: Math.sin(angle) })
+}
+
+function draw() {
+  requestAnimationFrame(draw)
+  if (!match) return
+  const { it, round } = match.state
+  /** @type {[string, Runner][]} */
+  const runners = Object.entries(match.state.runners)
+  const seconds = Math.ceil(match.state.seconds_left)
+  const phase = it ? `Round ${round}: ${seconds} s` : `Next round in ${seconds} s`
+  element("round").textContent = runners.length < 2 ? "Waiting for a second player" : phase
+  pen.clearRect(0, 0, canvas.width, canvas.height)
+  for (const [id, { name, x, y, seconds_it }] of runners) {
+    const before = drawn.get(id) ?? { x, y }
+    const at = { x: before.x + (x - before.x) * 0.3, y: before.y + (y - before.y) * 0.3 }
+    drawn.set(id, at)
+    const ownColor = id === match.playerId ? "#5bc0eb" : "#c8d0e0"
+    pen.fillStyle = id === it ? "#ef5350" : ownColor
+    pen.beginPath()
+    pen.arc(at.x, at.y, 21, 0, 2 * Math.PI)
+    pen.fill()
+    pen.fillStyle = ownColor
+    pen.textAlign = at.x < canvas.width / 2 ? "left" : "right"
+    pen.fillText(`${name}, ${Math.round(seconds_it)} s`, at.x, at.y + (at.y < 70 ? 50 : -30))
+  }
+}
+
+element("enter").onsubmit = (event) => {
+  event.preventDefault()
+  playerData.name = element("name").value
+  show("", "Joining …")
+  enterHall().catch((error) => show("enter", describe(error)))
+}
+element("say").onsubmit = (event) => {
+  event.preventDefault()
+  const [room, input] = [match ?? hall, element("message")]
+  room?.request("chat", input.value).catch((error) => (element("status").textContent = describe(error)))
+  input.value = ""
+}
+element("find").onclick = findMatch
+element("private").onclick = () => play(client.joinOrCreate("tag", { private: true, playerData }))
+element("open").onclick = () => play(client.joinOrCreate("tag", { playerData }))
+element("leave").onclick = () => match?.leave()
+addEventListener("keydown", onKey)
+addEventListener("keyup", onKey)
+addEventListener("blur", () => (held.clear(), steerByKeys()))
+canvas.onpointerdown = canvas.onpointermove = steerByPointer
+canvas.onpointerup = steerByKeys
+pen.font = "24px system-ui"
+draw()
