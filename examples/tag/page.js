@@ -55,16 +55,21 @@ function showChat() {
   fill("chat", lines.map(([name, text]) => `${name}: ${text}`))
 }
 
-async function enterHall() {
+async function joinHall() {
   hall = await client.join("hall", { playerData })
   hall.onState((/** @type {{ best: [string, number][] }} */ { best }) => {
     fill("best", best.map(([name, wins]) => `${name}: ${wins}`))
     showChat()
   })
-  hall.onStatus((status) => status === "left" && location.reload())
+  // A login has one seat at a time, so it loses this one when it joins a match.
+  hall.onStatus((status) => status === "left" && (hall = undefined))
+}
+
+async function enterLobby() {
+  await joinHall()
   await client.watchRooms({ type: "tag", hasSpace: true }, (rooms) => fill("rooms", rooms.map(joinButton)))
   show("lobby")
-  if (location.hash) play(client.join(decodeURIComponent(location.hash.slice(1)), { playerData }))
+  if (location.hash) play(client.join(location.hash.slice(1), { playerData }))
 }
 
 /** @param {import("/roomraft.js").RoomInfo} room */
@@ -105,6 +110,7 @@ function backToLobby(error) {
   history.replaceState(null, "", location.pathname)
   show("lobby", describe(error))
   showChat()
+  if (!hall) joinHall().catch((failure) => show("lobby", describe(failure)))
 }
 
 function steerByKeys() {
@@ -159,7 +165,7 @@ element("enter").onsubmit = (event) => {
   event.preventDefault()
   playerData.name = element("name").value
   show("", "Joining …")
-  enterHall().catch((error) => show("enter", describe(error)))
+  enterLobby().catch((error) => show("enter", describe(error)))
 }
 element("say").onsubmit = (event) => {
   event.preventDefault()

@@ -30,7 +30,7 @@ fn serve() {
 async fn enter(browser: &Browser, url: &str, name: &str) -> Page {
     let mut page = browser.open(url).await;
     submit(&mut page, "#name", name).await;
-    page.until("!side.hidden", TEXT).await;
+    page.until("!lobby.hidden || !match.hidden", TEXT).await;
     page
 }
 
