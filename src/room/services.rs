@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{
-    lease_deadline::LeaseDeadline, releases::Releases, requests::Courier, restarts::Restarts, sessions::Sessions,
+    lease_deadline::LeaseDeadline, releases::Releases, requests::Dispatcher, restarts::Restarts, sessions::Sessions,
     shared_values::SharedValues, standby::Standby, tally::RoomTally, turns::Turns,
 };
 use crate::{adapter::DistributedAdapter, clock::Clock};
@@ -19,7 +19,7 @@ pub(crate) struct Services {
     pub(crate) lease: Arc<LeaseDeadline>,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) releases: Releases,
-    pub(crate) courier: Courier,
+    pub(crate) dispatcher: Dispatcher,
     pub(crate) turns: Turns,
     pub(crate) restarts: Restarts,
     pub(crate) tally: RoomTally,

@@ -15,7 +15,7 @@ use crate::{
 impl RoomActor {
     pub(super) fn send_requests_and_answers(&self, requests: Vec<OpenRequest>, answers: Vec<RemoteAnswer>) {
         for answer in answers {
-            self.services.courier.send_answer(answer);
+            self.services.dispatcher.send_answer(answer);
         }
         for open in requests {
             self.send_request(open);
@@ -36,7 +36,7 @@ impl RoomActor {
         let (request, timeout, was_sent) = (open.request.clone(), open.timeout, open.is_restored());
         let task = tokio::spawn(async move {
             let outcome = tokio::select! {
-                outcome = services.courier.ask(request, Some(core.room_id.clone()), timeout, was_sent) => outcome,
+                outcome = services.dispatcher.ask(request, Some(core.room_id.clone()), timeout, was_sent) => outcome,
                 () = has_left(&core) => return None,
             };
             if let (Err(error), Some(_)) = (&outcome, core.ended.get()) {

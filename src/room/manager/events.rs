@@ -101,7 +101,7 @@ impl Inner {
             // A remote registry asks only as many servers as it needs.
             (EventKind::ServerOffline, _) if self.adapter.remote_registry().is_none() => self.wake.notify_one(),
             (EventKind::Custom(kind), _) if kind == CLAIM_REQUEST => self.claim_now.notify_one(),
-            (EventKind::Custom(kind), _) if kind == ANSWER => self.services.courier.receive_answer(&event.payload),
+            (EventKind::Custom(kind), _) if kind == ANSWER => self.services.dispatcher.receive_answer(&event.payload),
             (EventKind::Custom(kind), _) if kind == CLAIMED => self.handovers.send_replace(()),
             (EventKind::Custom(kind), _) if kind == HEARTBEAT_REQUEST => self.heartbeat_now.notify_one(),
             #[cfg(feature = "gateway")]

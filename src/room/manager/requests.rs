@@ -28,6 +28,6 @@ impl DistributedRoomManager {
             return Err(RequestError::NotHandled("this server is not running: call `start` first".to_owned()));
         }
         let request = Request::new(target.as_ref(), request_type, data)?;
-        read_outcome(self.inner.services.courier.ask_for_program(request, timeout).await)
+        read_outcome(self.inner.services.dispatcher.ask_for_program(request, timeout).await)
     }
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{
     Outcome, RemoteAnswer, RemoteRequest, ReturnAddress, RoomRequest,
-    ledger::{Admission, Arrival, REMOTE_SENDERS_MAX, RequestKey, Sender},
+    handled::{Admission, Arrival, REMOTE_SENDERS_MAX, RequestKey, Sender},
     outgoing::TIMEOUT_MAX,
 };
 use crate::{

@@ -6,24 +6,24 @@
 //!
 //! | to understand | read |
 //! |---|---|
-//! | which requests a room has handled | `ledger` |
+//! | which requests a room has handled | `handled` |
 //! | from a request to its answer | `incoming` |
 //! | a room's own requests | `outgoing`, `actor::requests` |
-//! | the way between servers, and repetition | `courier` |
+//! | the way between servers, and repetition | `dispatcher` |
 
-mod courier;
+mod dispatcher;
+mod handled;
 mod incoming;
-mod ledger;
 mod outgoing;
 mod room_request;
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-pub(super) use courier::{ANSWER, Courier, check_message_type};
-pub(crate) use courier::{REMOTE_REQUEST, RemoteAnswer, RemoteRequest, ReturnAddress};
+pub(super) use dispatcher::{ANSWER, Dispatcher, check_message_type};
+pub(crate) use dispatcher::{REMOTE_REQUEST, RemoteAnswer, RemoteRequest, ReturnAddress};
+use handled::HandledRequests;
 pub use incoming::Reply;
-use ledger::Ledger;
 pub(crate) use outgoing::{OpenRequest, Request, RestoredAnswer};
 pub use room_request::RoomRequest;
 
@@ -38,7 +38,7 @@ pub(crate) type Outcome = Result<String, RequestError>;
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Requests {
     #[serde(default)]
-    handled: Ledger,
+    handled: HandledRequests,
     #[serde(default)]
     sent: outgoing::Sent,
     #[serde(skip)]

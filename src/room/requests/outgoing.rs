@@ -5,7 +5,7 @@ use std::{any::Any, fmt, future::ready, time::Duration};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use super::{Outcome, RoomRequest, courier::new_client, read_outcome};
+use super::{Outcome, RoomRequest, dispatcher::new_client, read_outcome};
 use crate::{
     clock::millis,
     model::RoomId,

@@ -66,7 +66,7 @@ pub(crate) struct RemoteAnswer {
 }
 
 #[derive(Debug)]
-pub(crate) struct Courier {
+pub(crate) struct Dispatcher {
     adapter: Arc<dyn DistributedAdapter>,
     server_id: ServerId,
     clock: Clock,
@@ -86,7 +86,7 @@ struct Progress {
     last_error: Option<AdapterError>,
 }
 
-impl Courier {
+impl Dispatcher {
     pub(in crate::room) fn new(adapter: Arc<dyn DistributedAdapter>, server_id: ServerId, clock: Clock) -> Self {
         let program_requests = Semaphore::new(PROGRAM_REQUESTS_MAX);
         Self { adapter, server_id, clock, waiting: Mutex::default(), idle_clients: Mutex::default(), program_requests }

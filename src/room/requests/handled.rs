@@ -1,6 +1,6 @@
 //! Which requests a room has handled, and their answers. Pure: time is passed in.
 //!
-//! Each sender numbers its requests. The ledger may drop an answer, but not the fact that its id was used: either the id
+//! Each sender numbers its requests. An answer may be dropped, but not the fact that its id was used: either the id
 //! stays, or the sender's floor is raised above it. So a limit can cost an answer, but never causes a second handling.
 
 use std::{collections::BTreeMap, time::Duration};
@@ -60,7 +60,7 @@ pub(super) enum Admission {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Ledger {
+pub(super) struct HandledRequests {
     senders: BTreeMap<Sender, History>,
     remote_senders: usize,
     bytes: usize,
@@ -87,7 +87,7 @@ enum Entry {
     Forgotten,
 }
 
-impl Ledger {
+impl HandledRequests {
     pub(super) fn is_empty(&self) -> bool {
         self.senders.is_empty()
     }
@@ -261,13 +261,13 @@ impl History {
 }
 
 /// A list of pairs: JSON has only texts as keys.
-impl Serialize for Ledger {
+impl Serialize for HandledRequests {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(&self.senders)
     }
 }
 
-impl<'de> Deserialize<'de> for Ledger {
+impl<'de> Deserialize<'de> for HandledRequests {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let senders = Vec::<(Sender, History)>::deserialize(deserializer)?.into_iter().collect();
         Ok(Self { senders, ..Self::default() })
@@ -275,5 +275,5 @@ impl<'de> Deserialize<'de> for Ledger {
 }
 
 #[cfg(test)]
-#[path = "ledger_tests.rs"]
+#[path = "handled_tests.rs"]
 mod tests;
