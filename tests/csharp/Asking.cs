@@ -105,7 +105,7 @@ static class Asking
         {
             network["a"] = new Server();
             network.Advance(3000);
-            Equal(Json("{'queue': 'tag', 'addresses': true, 'resume': 'signed'}"), network.Last.Sent[0][3]);
+            Equal(Json("{'queue': 'tag', 'addresses': true, 'reasons': true, 'resume': 'signed'}"), network.Last.Sent[0][3]);
             network["a"] = seatServer;
             network.Last.Receive("[3, '$match', {'roomId': 'room', 'reservation': 'seat', 'team': 1}]");
             network.Advance(0);

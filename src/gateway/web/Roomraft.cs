@@ -262,10 +262,10 @@ namespace Roomraft
         /// <summary>The player's rating.</summary>
         public double? Skill { get; set; }
 
-        /// <summary>The region in which the player is.</summary>
+        /// <summary>Where the player wants to play, as in the servers' <c>--region</c>.</summary>
         public string Region { get; set; }
 
-        /// <summary>Measured round trips in milliseconds, by server id or region.</summary>
+        /// <summary>Measured round trips in milliseconds, by server id or address.</summary>
         public IDictionary<string, int> RoundTrips { get; set; }
 
         /// <summary>Only players with the same attributes meet: an object or a dictionary.</summary>
@@ -311,7 +311,7 @@ namespace Roomraft
         /// <summary>How long the player has waited.</summary>
         public TimeSpan Waited { get; }
 
-        /// <summary>The typical whole wait of late; null if it is unknown.</summary>
+        /// <summary>How long recently matched players have waited in all; null before the first match.</summary>
         public TimeSpan? Expected { get; }
 
         /// <summary>How many players are waiting; null if it is unknown.</summary>
@@ -810,12 +810,14 @@ namespace Roomraft
         public const string Full = "full";
         /// <summary>The room is locked.</summary>
         public const string Locked = "locked";
-        /// <summary>There is no such room, room type or session.</summary>
+        /// <summary>There is no such room, room type, session or queue.</summary>
         public const string Unknown = "unknown";
         /// <summary>The same login has entered the queue again.</summary>
         public const string Replaced = "replaced";
         /// <summary>The members of a party disagree, or some did not come.</summary>
         public const string Party = "party";
+        /// <summary>The room of a match cannot be created.</summary>
+        public const string Room = "room";
     }
 }
 
@@ -4229,7 +4231,8 @@ namespace Roomraft.Internal
                 .With("roundTrips", options.RoundTrips)
                 .With("attributes", context.Optional(options.Attributes))
                 .With("party", party == null ? null : JsonValue.EmptyObject.With("code", party.Code).With("size", party.Size))
-                .With("addresses", true);
+                .With("addresses", true)
+                .With("reasons", true);
         }
 
         public async Task<Room> FindMatch()

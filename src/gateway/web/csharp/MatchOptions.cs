@@ -9,10 +9,10 @@ namespace Roomraft
         /// <summary>The player's rating.</summary>
         public double? Skill { get; set; }
 
-        /// <summary>The region in which the player is.</summary>
+        /// <summary>Where the player wants to play, as in the servers' <c>--region</c>.</summary>
         public string Region { get; set; }
 
-        /// <summary>Measured round trips in milliseconds, by server id or region.</summary>
+        /// <summary>Measured round trips in milliseconds, by server id or address.</summary>
         public IDictionary<string, int> RoundTrips { get; set; }
 
         /// <summary>Only players with the same attributes meet: an object or a dictionary.</summary>
@@ -58,7 +58,7 @@ namespace Roomraft
         /// <summary>How long the player has waited.</summary>
         public TimeSpan Waited { get; }
 
-        /// <summary>The typical whole wait of late; null if it is unknown.</summary>
+        /// <summary>How long recently matched players have waited in all; null before the first match.</summary>
         public TimeSpan? Expected { get; }
 
         /// <summary>How many players are waiting; null if it is unknown.</summary>

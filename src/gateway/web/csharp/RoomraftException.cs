@@ -64,12 +64,14 @@ namespace Roomraft
         public const string Full = "full";
         /// <summary>The room is locked.</summary>
         public const string Locked = "locked";
-        /// <summary>There is no such room, room type or session.</summary>
+        /// <summary>There is no such room, room type, session or queue.</summary>
         public const string Unknown = "unknown";
         /// <summary>The same login has entered the queue again.</summary>
         public const string Replaced = "replaced";
         /// <summary>The members of a party disagree, or some did not come.</summary>
         public const string Party = "party";
+        /// <summary>The room of a match cannot be created.</summary>
+        public const string Room = "room";
     }
 }
 

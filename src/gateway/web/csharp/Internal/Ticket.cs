@@ -35,7 +35,8 @@ namespace Roomraft.Internal
                 .With("roundTrips", options.RoundTrips)
                 .With("attributes", context.Optional(options.Attributes))
                 .With("party", party == null ? null : JsonValue.EmptyObject.With("code", party.Code).With("size", party.Size))
-                .With("addresses", true);
+                .With("addresses", true)
+                .With("reasons", true);
         }
 
         public async Task<Room> FindMatch()
