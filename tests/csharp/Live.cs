@@ -1,4 +1,5 @@
 using System;
+using System.Collections.Concurrent;
 using System.Collections.Generic;
 using System.Diagnostics;
 using System.Linq;
@@ -91,6 +92,7 @@ public static class Live
         string playerId = room.PlayerId, victim = room.Address;
         var told = Record(room);
         Plays(room, 1);
+        Order("await-snapshot", room.Address);
         Order("kill", victim);
         Until(() => { }, () => room.Status == RoomStatus.Playing && room.Address != victim);
         Equal(0, told.Count);
@@ -103,6 +105,7 @@ public static class Live
         var room = await new Client(Harness.Arguments, Patient).JoinOrCreateAsync("arena");
         var told = Record(room);
         Plays(room, 1);
+        Order("await-snapshot", room.Address);
         Order("pause", room.Address);
         room.Send("buy", new { Id = 7 });
         Until(room.Update, () => told.LastOrDefault()?.Status == RoomStatus.Playing);
@@ -138,10 +141,82 @@ public static class Live
         spectator.RolledBack += () => rolledBack.Add(spectator);
         room.Send("steer", new { Dx = -0.5f, Dy = 0 });
         Until(client.Update, () => watched?.Fighters[room.PlayerId].Dx == -0.5f);
+        Order("await-snapshot", room.Address);
         Order("kill", room.Address);
         Until(client.Update, () => rolledBack.Count == 2);
         room.Send("steer", new { Dx = 1, Dy = 0 });
         Until(client.Update, () => watched.Fighters[room.PlayerId].Dx == 1);
+    }
+
+    /// <summary>The servers run the shop of `tests/support/shop.rs`.</summary>
+    public static async Task EachRequestIsHandledOnceWhileTheServerIsKilled()
+    {
+        var room = await new Client(Harness.Arguments[0], Patient).JoinOrCreateAsync("shop");
+        var told = Record(room);
+        Equal("not for sale", Fails("REFUSED", () => Wait(room.RequestAsync("refuse"))).Message);
+        Fails("TIMEOUT", () => Wait(room.RequestAsync("never", timeout: TimeSpan.FromMilliseconds(50))));
+        var receipts = new ConcurrentDictionary<int, string>();
+        var done = new CancellationTokenSource();
+        var buyers = Enumerable.Range(0, 3).Select(async buyer =>
+        {
+            for (var count = 0; !done.IsCancellationRequested; count++)
+            {
+                var id = $"{buyer}-{count}";
+                That(receipts.TryAdd(await room.RequestAsync<int>("buy", new { id }), id), "each receipt is new");
+            }
+        }).ToArray();
+        Until(room.Update, () => receipts.Count > 10);
+        Order("kill", room.Address);
+        Until(room.Update, () => told.LastOrDefault()?.Status == RoomStatus.Playing);
+        done.Cancel();
+        await Task.WhenAll(buyers);
+        room.Update();
+        Items(string.Join(" | ", room.State["bought"].As<string[]>()),
+            receipts.OrderBy(pair => pair.Key).Select(pair => pair.Value));
+        Items("", told.SelectMany(change => change.Uncertain));
+    }
+
+    /// <summary>Rooms of the type `duel` have two seats.</summary>
+    public static async Task AListStaysCurrentWhenItsServerIsKilledAndRefusalsHaveReasons()
+    {
+        var lobby = new Client(Harness.Arguments[0], Patient);
+        var watcher = await lobby.WatchRoomsAsync(new RoomQuery { RoomType = "duel", Metadata = new { Map = "ice" } });
+        Equal(0, watcher.Rooms.Count);
+        var players = new Client(Harness.Arguments.Skip(1), Patient);
+        var room = await players.JoinOrCreateAsync("duel", new JoinOptions { Metadata = new { Map = "ice" } });
+        Until(lobby.Update, () => watcher.Rooms.SingleOrDefault()?.RoomId == room.Id);
+        Order("await-snapshot", room.Address);
+        Order("kill", $"ws://{Harness.Arguments[0]}");
+        await players.JoinAsync(room.Id);
+        Until(lobby.Update, () => watcher.Rooms.SingleOrDefault()?.PlayerCount == 2);
+        Equal(RefusalReasons.Full, Fails("NOT_FOUND", () => Wait(players.JoinAsync(room.Id))).Reason);
+        Equal(RefusalReasons.Unknown, Fails("NOT_FOUND", () => Wait(players.GetRoomInfoAsync("gone"))).Reason);
+        players.Dispose();
+        Until(lobby.Update, () => watcher.Rooms.All(listed => listed.PlayerCount == 0));
+    }
+
+    public static async Task APartyMeetsThroughAQueueWhileAGatewayIsKilled()
+    {
+        var clients = Harness.Arguments.Select(address => new Client(address, Patient)).ToList();
+        Equal(RefusalReasons.Unknown, Fails("NOT_FOUND", () => Wait(clients[0].FindMatchAsync("unheard-of"))).Reason);
+        var waits = new List<WaitInfo>();
+        var options = new MatchOptions { Skill = 1500.5, Attributes = new { Map = "ice" }, OnWait = waits.Add };
+
+        var cancellation = new CancellationTokenSource();
+        var impatient = clients[1].FindMatchAsync("relay", options, cancellation.Token);
+        Until(clients[1].Update, () => waits.Count > 0);
+        cancellation.Cancel();
+        Throws<OperationCanceledException>(() => Wait(impatient));
+
+        waits.Clear();
+        options.Party = new Party("friends", 2);
+        var first = clients[0].FindMatchAsync("relay", options);
+        Until(clients[0].Update, () => waits.Count > 0);
+        Order("kill", $"ws://{Harness.Arguments[0]}");
+        var rooms = await Task.WhenAll(first, clients[2].FindMatchAsync("relay", options));
+        That(rooms[0].Id == rooms[1].Id && rooms[0].Team != null && rooms[0].Team == rooms[1].Team, "they are in one team");
+        Plays(rooms[0], 1);
+        Plays(rooms[1], 2);
     }
 
     /// <summary>Has the Rust test do something to the server at this URL.</summary>

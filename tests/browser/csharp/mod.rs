@@ -8,7 +8,7 @@ use jsonwebtoken::{EncodingKey, Header, encode, get_current_timestamp};
 use nix::sys::signal::Signal;
 use serde_json::json;
 
-use self::program::{Program, Runtime};
+use self::program::{Program, Runtime, entries};
 use crate::{
     in_chromium::{ARENA, saved},
     support::process::{Cluster, Node},
@@ -45,7 +45,19 @@ on_both_runtimes! {
     what_a_silent_server_was_sent_is_uncertain
     a_player_follows_its_room_from_a_server_that_stops
     a_player_and_a_spectator_see_a_typed_state_and_its_rollback
+    each_request_is_handled_once_while_the_server_is_killed
+    a_list_stays_current_and_refusals_have_reasons
+    a_party_meets_through_a_queue_while_a_gateway_is_killed
     the_samples_of_the_guide_compile_and_the_first_one_plays
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs dotnet"]
+async fn a_new_project_in_dotnet_gets_no_warnings() {
+    let program =
+        r#"System.Console.WriteLine(Roomraft.JsonValue.Parse("{\"by_id\": 3}").As<Hit>()); record Hit(int ById);"#;
+    let mut running = Program::compile(Runtime::NewestDotnet, &[program], &[]).await.start(&[]);
+    assert_eq!(running.line().await.as_deref(), Some("Hit { ById = 3 }"));
 }
 
 async fn json_maps_to_types(runtime: Runtime) {
@@ -97,6 +109,19 @@ async fn a_player_and_a_spectator_see_a_typed_state_and_its_rollback(runtime: Ru
     play(runtime, "APlayerAndASpectatorSeeATypedStateAndItsRollback", cluster).await;
 }
 
+async fn each_request_is_handled_once_while_the_server_is_killed(runtime: Runtime) {
+    play(runtime, "EachRequestIsHandledOnceWhileTheServerIsKilled", game(3, "requests::serve", &[]).await).await;
+}
+
+async fn a_list_stays_current_and_refusals_have_reasons(runtime: Runtime) {
+    let cluster = Cluster::started(3, &["--room", "duel=relay,max_players=2,snapshot_interval_ms=100"]).await;
+    play(runtime, "AListStaysCurrentWhenItsServerIsKilledAndRefusalsHaveReasons", cluster).await;
+}
+
+async fn a_party_meets_through_a_queue_while_a_gateway_is_killed(runtime: Runtime) {
+    play(runtime, "APartyMeetsThroughAQueueWhileAGatewayIsKilled", Cluster::started(3, &[]).await).await;
+}
+
 async fn the_samples_of_the_guide_compile_and_the_first_one_plays(runtime: Runtime) {
     let page = read("src/guide/csharp.md");
     let samples: Vec<_> = page.split("```csharp\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
@@ -129,12 +154,13 @@ async fn play(runtime: Runtime, scenario: &str, mut cluster: Cluster) {
     let mut program = scenarios(runtime).await.start(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
     while let Some(order) = program.line().await {
         let (action, gateway) = order.split_once(' ').expect("an action and a gateway");
-        saved(&cluster).await;
-        let node = cluster.nodes.iter_mut().find(|node| node.gateway == gateway).expect("one of the nodes");
+        let place = cluster.nodes.iter().position(|node| node.gateway == gateway).expect("one of the nodes");
         match action {
-            "pause" => node.signal(Signal::SIGSTOP),
-            "stop" => node.signal(Signal::SIGTERM),
-            _ => node.kill(),
+            "await-snapshot" => saved(&cluster).await,
+            "pause" => cluster.nodes[place].signal(Signal::SIGSTOP),
+            "stop" => cluster.nodes[place].signal(Signal::SIGTERM),
+            "kill" => cluster.nodes[place].kill(),
+            unknown => panic!("unknown order {unknown}"),
         }
         program.tell("done").await;
     }
@@ -145,8 +171,7 @@ async fn run(runtime: Runtime, arguments: &[&str]) {
 }
 
 async fn scenarios(runtime: Runtime) -> Program {
-    let entries = fs::read_dir(Path::new(ROOT).join("tests/csharp")).expect("a folder");
-    let files = entries.map(|entry| entry.expect("an entry").path()).filter(|path| path.is_file());
+    let files = entries(&Path::new(ROOT).join("tests/csharp")).into_iter().filter(|path| path.is_file());
     // With this directive, errors name the real file.
     let sources: Vec<_> = files.map(|path| format!("#line 1 \"{}\"\n{}", path.display(), read(&path))).collect();
     Program::compile(runtime, &sources.iter().map(String::as_str).collect::<Vec<_>>(), &[]).await

@@ -26,6 +26,8 @@ pub(crate) enum Runtime {
     Mono,
     /// Compiles as C# 8 against .NET Standard 2.0, a subset of 2.1: the SDK has no reference assembly for that.
     Dotnet,
+    /// Compiles with the SDK's newest language and libraries, as a new project does.
+    NewestDotnet,
 }
 
 /// A compiled program.
@@ -64,7 +66,7 @@ impl Program {
     pub(crate) fn start(&self, arguments: &[&str]) -> Running {
         let mut command = match self.runtime {
             Runtime::Mono => Command::new("mono"),
-            Runtime::Dotnet => dotnet(),
+            Runtime::Dotnet | Runtime::NewestDotnet => dotnet(),
         };
         command.arg(&self.path).args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn().expect("the runtime starts");
@@ -106,14 +108,25 @@ async fn compiler(runtime: Runtime) -> Command {
     let (version, folder) = sdks.lines().last().and_then(|line| line.split_once(" [")).expect("a .NET SDK");
     let sdk = Path::new(folder.trim_end_matches(']')).join(version);
     let mut command = dotnet();
-    command.arg(sdk.join("Roslyn/bincore/csc.dll")).args([
-        "-nologo",
-        "-langversion:8",
-        "-warn:9999",
-        "-debug:portable",
-    ]);
-    command.arg(format!("-reference:{}", sdk.join("ref/netstandard.dll").display()));
+    command.arg(sdk.join("Roslyn/bincore/csc.dll")).args(["-nologo", "-warn:9999", "-debug:portable"]);
+    let (language, references) = if matches!(runtime, Runtime::Dotnet) {
+        ("-langversion:8", vec![sdk.join("ref/netstandard.dll")])
+    } else {
+        let last = |folder: PathBuf| entries(&folder).pop().expect("a reference pack");
+        let pack = last(last(sdk.join("../../packs/Microsoft.NETCore.App.Ref")).join("ref"));
+        ("-nullable:enable", entries(&pack))
+    };
+    let libraries = references.iter().filter(|path| path.extension().is_some_and(|extension| extension == "dll"));
+    command.arg(language).args(libraries.map(|path| format!("-reference:{}", path.display())));
     command
+}
+
+/// What a folder holds, sorted.
+pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
+    let mut paths: Vec<_> =
+        fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path()).collect();
+    paths.sort();
+    paths
 }
 
 fn dotnet() -> Command {
