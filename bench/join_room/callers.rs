@@ -1,6 +1,7 @@
 //! Players that join, leave, and join again, with nothing but a WebSocket library.
 
 use std::{
+    cell::Cell,
     collections::BTreeMap,
     time::{Duration, Instant},
 };
@@ -19,13 +20,15 @@ use super::{
         figures::{count, percentile},
     },
     fleet::Fleet,
-    server::ROOM_TYPE,
+    server::{ROOM_TYPE, SEATS},
 };
 
 /// So many redirects may follow one another.
 const HOPS_MAX: usize = 5;
 /// How long a refused call waits before it is sent again.
 const REFUSED_PAUSE: Duration = Duration::from_millis(20);
+/// How often a waiting player checks, after the end of a run, whether others are left.
+const DWINDLING_CHECK: Duration = Duration::from_millis(100);
 /// So many players of one caller sit in rooms at a time.
 const STAYING: usize = 4;
 
@@ -49,7 +52,8 @@ pub struct Slice {
 /// Callers with open connections, all on one thread.
 pub struct Callers {
     runtime: Runtime,
-    callers: Vec<Caller>,
+    all: Vec<Caller>,
+    uses_queue: bool,
 }
 
 impl Callers {
@@ -59,14 +63,29 @@ impl Callers {
         let gateways = fleet.gateways();
         let connecting = (0..count).map(|number| Caller::connect(&gateways[number % gateways.len()]));
         let callers = runtime.block_on(join_all(connecting));
-        Self { runtime, callers }
+        Self { runtime, all: callers, uses_queue: false }
+    }
+
+    /// Has them find their rooms through the queue. They are too many to connect to all servers in a warm-up.
+    #[allow(dead_code, reason = "for the benchmark matchmaking")]
+    pub fn through_queue(mut self, fleet: &Fleet) -> Self {
+        let connect = async |caller: &mut Caller| {
+            for player in &mut caller.players {
+                for gateway in fleet.gateways() {
+                    player.socket(gateway).await;
+                }
+            }
+        };
+        self.runtime.block_on(join_all(self.all.iter_mut().map(connect)));
+        Self { uses_queue: true, ..self }
     }
 
     /// Has them join for so long.
     pub fn run(&mut self, fleet: &mut Fleet, seconds: Duration) -> Slice {
         let commands = fleet.commands();
         let (servers, own, began) = (fleet.processor_time(), processor_time("self"), Instant::now());
-        let running = self.callers.iter_mut().map(|caller| caller.run(began + seconds));
+        let run = Run { until: began + seconds, uses_queue: self.uses_queue, callers_left: Cell::new(self.all.len()) };
+        let running = self.all.iter_mut().map(|caller| caller.run(&run));
         let tallies = self.runtime.block_on(join_all(running));
         let took = began.elapsed().as_secs_f64();
         let mut times: Vec<Duration> = tallies.iter().flat_map(|tally| tally.times.iter().copied()).collect();
@@ -82,6 +101,23 @@ impl Callers {
             commands: (fleet.commands() - commands) / count(times.len().max(1)),
             servers_cores: (fleet.processor_time() - servers) / took,
             callers_cores: (processor_time("self") - own) / took,
+        }
+    }
+}
+
+/// What the callers of one run share.
+struct Run {
+    until: Instant,
+    uses_queue: bool,
+    callers_left: Cell<usize>,
+}
+
+impl Run {
+    /// Returns once too few callers are left for a match.
+    async fn dwindled(&self) {
+        tokio::time::sleep_until(self.until.into()).await;
+        while self.callers_left.get() >= SEATS {
+            tokio::time::sleep(DWINDLING_CHECK).await;
         }
     }
 }
@@ -106,19 +142,26 @@ impl Caller {
         Self { players: players.try_into().ok().expect("as many as were asked for") }
     }
 
-    async fn run(&mut self, until: Instant) -> Tally {
+    async fn run(&mut self, run: &Run) -> Tally {
         let mut tally = Tally::default();
         for turn in (0..STAYING).cycle() {
-            if Instant::now() >= until {
+            if Instant::now() >= run.until {
                 break;
             }
             let player = &mut self.players[turn];
             player.leave().await;
             let began = Instant::now();
-            tally.redirected += usize::from(player.join().await > 0);
+            let input = if run.uses_queue {
+                let Some(seat) = player.find_match(run).await else { break };
+                json!({ "roomId": seat["roomId"], "reservation": seat["reservation"], "reservations": true })
+            } else {
+                json!({ "roomType": ROOM_TYPE, "reservations": true })
+            };
+            tally.redirected += usize::from(player.join(input).await > 0);
             tally.times.push(began.elapsed());
             tally.refused += std::mem::take(&mut player.refused);
         }
+        run.callers_left.set(run.callers_left.get() - 1);
         tally
     }
 }
@@ -146,9 +189,35 @@ impl Player {
         }
     }
 
-    /// Joins any room; says after how many redirects.
-    async fn join(&mut self) -> usize {
-        let (mut address, mut input) = (self.home.clone(), json!({ "roomType": ROOM_TYPE, "reservations": true }));
+    /// Its seat in a match; `None` if nobody else comes any more.
+    async fn find_match(&mut self, run: &Run) -> Option<Value> {
+        let home = self.home.clone();
+        self.call(&home, "FindMatch", &json!({ "queue": ROOM_TYPE })).await;
+        let socket = self.socket(&home).await;
+        let matched = async {
+            loop {
+                let message = socket.next().await.expect("an open connection").expect("a message");
+                let Message::Text(text) = message else { continue };
+                let mut packet: Value = serde_json::from_str(&text).expect("a packet");
+                assert_ne!(packet[1], "$unmatched", "{packet}");
+                if packet[1] == "$match" {
+                    return packet[2].take();
+                }
+            }
+        };
+        let seat = tokio::select! {
+            seat = matched => Some(seat),
+            () = run.dwindled() => None,
+        };
+        if seat.is_none() {
+            self.call(&home, "LeaveQueue", &json!({})).await;
+        }
+        seat
+    }
+
+    /// Joins a room; says after how many redirects.
+    async fn join(&mut self, mut input: Value) -> usize {
+        let mut address = self.home.clone();
         for hops in 0..HOPS_MAX {
             let answer = self.call(&address, "JoinRoom", &input).await;
             let Some(redirect) = answer["redirect"].as_str() else {

@@ -1,11 +1,12 @@
 //! A child: one game server, and the full rooms that it registers beside its own.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use roomraft::{
     adapter::{DistributedAdapter, MemoryAdapter},
     gateway::GatewayConfig,
+    matchmaking::Queue,
     model::RoomType,
     raft::RaftAdapter,
     redis::{RedisAdapter, RedisOptions},
@@ -20,8 +21,10 @@ use super::bench::{
     raft_node::{self, name},
 };
 
-/// The type of all rooms.
+/// The type of all rooms, and the name of their queue.
 pub const ROOM_TYPE: &str = "arena";
+/// The players of a room.
+pub const SEATS: usize = 4;
 
 /// A match that does nothing: the joins are what is measured.
 #[derive(Default)]
@@ -60,7 +63,13 @@ async fn start(role: &Value, adapter: Arc<dyn DistributedAdapter>) -> Server {
         capacity: 1_000_000,
         ..ManagerOptions::default()
     };
-    let gateway = GatewayConfig { packets_per_second: 1_000_000, packets_burst: 1_000_000, ..GatewayConfig::default() };
+    let gateway = GatewayConfig {
+        packets_per_second: 1_000_000,
+        packets_burst: 1_000_000,
+        // Callers read nothing while others have their turn.
+        ping_interval: Duration::from_hours(1),
+        ..GatewayConfig::default()
+    };
     let built = Server::builder()
         .gateway(gateway)
         .bind_address([127, 0, 0, 1].into())
@@ -68,8 +77,9 @@ async fn start(role: &Value, adapter: Arc<dyn DistributedAdapter>) -> Server {
         .adapter(adapter)
         .distributed(distributed);
     let server = built.build().await.expect("a server");
-    let config = RoomConfig { max_players: 4, ..RoomConfig::default() };
+    let config = RoomConfig { max_players: SEATS.try_into().expect("a few"), ..RoomConfig::default() };
     server.define(ROOM_TYPE, config, Arena::default).expect("a room type");
+    server.queue(ROOM_TYPE, Queue::new(ROOM_TYPE).players(SEATS)).expect("a queue");
     server.start().await.expect("the server joins its cluster");
     server
 }

@@ -1,0 +1,25 @@
+//! The same random players in every run.
+
+use rand::{Rng, SeedableRng, rngs::StdRng};
+
+pub struct Chance(StdRng);
+
+impl Chance {
+    pub fn new() -> Self {
+        Self(StdRng::seed_from_u64(1))
+    }
+
+    pub fn below(&mut self, end: usize) -> usize {
+        self.0.random_range(0..end)
+    }
+
+    /// Close to a normal distribution with a mean of 1,500 and a standard deviation of 300.
+    pub fn skill(&mut self) -> f64 {
+        1500.0 + 300.0 * ((0..12).map(|_| self.0.random::<f64>()).sum::<f64>() - 6.0)
+    }
+
+    /// The seconds until the next of independent arrivals.
+    pub fn gap(&mut self, per_second: f64) -> f64 {
+        -(1.0 - self.0.random::<f64>()).ln() / per_second
+    }
+}
