@@ -146,6 +146,15 @@ impl<R: Room> TestRoom<R> {
     /// # Panics
     /// If the name is no valid player id, or that player is in the room already.
     pub fn try_join(&mut self, name: &str, data: Value) -> Result<PlayerId, RoomError> {
+        self.enter(name, data, None)
+    }
+
+    /// The same for a player to whom a [queue](crate::guide::matchmaking) has given this team.
+    pub fn try_join_team(&mut self, name: &str, data: Value, team: usize) -> Result<PlayerId, RoomError> {
+        self.enter(name, data, Some(team))
+    }
+
+    fn enter(&mut self, name: &str, data: Value, team: Option<usize>) -> Result<PlayerId, RoomError> {
         let Ok(id) = PlayerId::new(name) else { panic!("{name:?} is no valid player id") };
         assert!(self.stage.context.player(&id).is_none(), "{name} is in the room already");
         if self.stage.context.is_full() {
@@ -154,7 +163,7 @@ impl<R: Room> TestRoom<R> {
         if self.stage.context.is_locked() {
             return Err("the room is locked".into());
         }
-        let (player, queue) = self.stage.enter(id.clone(), data);
+        let (player, queue) = self.stage.enter(id.clone(), data, team);
         self.players.insert(id.clone(), Seen::new(queue));
         assert_eq!(self.ended, None, "the room has ended");
         let before = self.fingerprint();
@@ -239,8 +248,8 @@ impl<R: Room> TestRoom<R> {
 
     /// Restores a saved state, and brings its players back.
     pub(super) fn restore(&mut self, saved: Value, players: Vec<PlayerSnapshot>) {
-        for PlayerSnapshot { id, data, .. } in players {
-            let (player, queue) = self.stage.enter(id.clone(), data);
+        for PlayerSnapshot { id, seat_id, data } in players {
+            let (player, queue) = self.stage.enter(id.clone(), data, seat_id.team());
             self.players.insert(id, Seen::new(queue));
             player.disconnect();
             player.await_return();

@@ -80,3 +80,12 @@ fn a_room_that_starts_again_stays_closed_and_keeps_its_time() {
     assert!(club.context().is_locked());
     assert_eq!(club.context().clock().wall_ms(), before);
 }
+
+#[test]
+fn a_player_keeps_its_team_when_the_room_starts_again() {
+    let mut club = TestRoom::<Club>::new();
+    club.try_join_team("ada", Value::Null, 3).unwrap();
+    club.join("bob");
+    club.restart();
+    assert_eq!(club.context().players().iter().map(Player::team).collect::<Vec<_>>(), [Some(3), None]);
+}

@@ -15,8 +15,12 @@ impl SeatId {
     /// A new seat in a match. `team` is below 256, `party` is not 0.
     #[cfg(feature = "gateway")]
     pub(crate) fn in_match(team: usize, party: Option<u32>) -> Self {
-        let (team, party) = (team as u128 & 0xff, u128::from(party.unwrap_or(0)));
-        Self(MARK << 96 | team << 88 | party << 56 | rand::random::<u128>() >> 72)
+        Self(u128::from(party.unwrap_or(0)) << 56 | rand::random::<u128>() >> 72).with_team(team)
+    }
+
+    /// Makes a number below 2⁸⁸ a seat in a match.
+    pub(crate) fn with_team(self, team: usize) -> Self {
+        Self(MARK << 96 | (team as u128 & 0xff) << 88 | self.0)
     }
 
     /// `None` unless it is a seat in a match.

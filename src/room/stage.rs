@@ -41,9 +41,10 @@ impl Stage {
     }
 
     /// Puts a player into the room. The queue has what it is sent.
-    pub(crate) fn enter(&mut self, id: PlayerId, data: Value) -> (Player, SendQueue) {
+    pub(crate) fn enter(&mut self, id: PlayerId, data: Value, team: Option<usize>) -> (Player, SendQueue) {
         self.seats += 1;
-        let identity = Identity { id, room_id: self.core.room_id.clone(), seat_id: SeatId(self.seats), data };
+        let seat_id = team.map_or(SeatId(self.seats), |team| SeatId(self.seats).with_team(team));
+        let identity = Identity { id, room_id: self.core.room_id.clone(), seat_id, data };
         let player = Player::new(identity, Arc::clone(&self.core.outbox), self.core.effects.clone());
         self.core.insert(player.clone());
         let queue = connect(&player);

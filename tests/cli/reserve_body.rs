@@ -19,6 +19,16 @@ async fn the_body_is_read_like_a_players_request() {
     for (content_type, body, expected) in [
         ("application/json; charset=utf-8", format!("\u{feff}{loose}\0").as_str(), "200 OK"),
         ("application/json", r#"{"roomType":"arena","players":[1]}"#, "players[0]"),
+        (
+            "application/json",
+            r#"{"roomType":"arena","players":["b"],"preferences":[{"roundTrips":{"s1":9}}]}"#,
+            "200 OK",
+        ),
+        (
+            "application/json",
+            r#"{"roomType":"arena","players":["c"],"preferences":[{"place":7}]}"#,
+            "preferences[0].place",
+        ),
         ("text/plain", loose, "needs `Content-Type"),
     ] {
         let request = format!(

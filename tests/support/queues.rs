@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{
     player::{CallError, Place, Player},
-    process::Cluster,
+    process::{Cluster, Node},
     wait::until,
 };
 
@@ -107,4 +107,15 @@ pub async fn a_queue_outlives_its_server(cluster: &mut Cluster) {
     let rooms: BTreeSet<_> = seated.iter().map(|(_, place)| &place.room_id).collect();
     let players: BTreeSet<_> = seated.iter().map(|(_, place)| &place.player_id).collect();
     assert_eq!((rooms.len(), players.len()), (1, 8));
+
+    let read = |node: &Node| ureq::get(format!("http://{}/metrics", node.ops)).call()?.body_mut().read_to_string();
+    let survivors = cluster.nodes.iter().filter(|node| node.is_running());
+    let metrics: String = survivors.map(|node| read(node).expect("its metrics")).collect();
+    for line in [
+        r#"roomraft_queue_matches_total{queue="relay",kind="new"} 1"#,
+        r#"roomraft_queue_wait_seconds_bucket{queue="relay",le="300"} 8"#,
+        r#"roomraft_queue_players{queue="relay"}"#,
+    ] {
+        assert!(metrics.contains(line), "{line}\n{metrics}");
+    }
 }

@@ -95,7 +95,10 @@ impl Tickets {
     /// Notes a reply of the owner. After the first one of a session, all tickets are handed in.
     pub(super) fn on_status(&mut self, status: Status, now: Instant) {
         if self.unsent.is_none() {
-            self.unsent = Some(self.waiting.values_mut().map(|waiting| waiting.hand_in(now)).collect());
+            // Of two tickets that conflict, the owner keeps the first.
+            let mut oldest_first: Vec<_> = self.waiting.values_mut().collect();
+            oldest_first.sort_unstable_by_key(|waiting| waiting.ticket.id.entered_us);
+            self.unsent = Some(oldest_first.into_iter().map(|waiting| waiting.hand_in(now)).collect());
         }
         let has_new_key = self.status.as_ref().is_none_or(|old| old.key != status.key);
         self.status = Some(status);
