@@ -15,7 +15,7 @@ use crate::{
 
 /// One run of the room on this server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Term {
+pub(super) struct OwnerRun {
     number: u64,
     pub(super) key: ResumeKey,
     /// Whether the queue has had an owner before, so that tickets and matches may exist.
@@ -23,13 +23,13 @@ pub(super) struct Term {
 }
 
 pub(super) struct QueueRoom {
-    term: Term,
-    owner: mpsc::Sender<(Term, Batch)>,
+    run: OwnerRun,
+    owner: mpsc::Sender<(OwnerRun, Batch)>,
 }
 
 impl QueueRoom {
-    pub(super) fn new(owner: mpsc::Sender<(Term, Batch)>) -> Self {
-        Self { term: Term { number: rand::random(), key: ResumeKey::random(), is_restored: false }, owner }
+    pub(super) fn new(owner: mpsc::Sender<(OwnerRun, Batch)>) -> Self {
+        Self { run: OwnerRun { number: rand::random(), key: ResumeKey::random(), is_restored: false }, owner }
     }
 }
 
@@ -55,17 +55,17 @@ impl RoomHooks for QueueRoom {
     ) -> Result<(), RoomError> {
         if let Some(text) = data.as_str().filter(|_| message_type == BATCH) {
             // If the owner is too busy, the gap makes the sender start again.
-            let _ = self.owner.try_send((self.term, serde_json::from_str(text)?));
+            let _ = self.owner.try_send((self.run, serde_json::from_str(text)?));
         }
         Ok(())
     }
 
     fn save(&self) -> Option<Value> {
-        Some(json!({ "key": self.term.key }))
+        Some(json!({ "key": self.run.key }))
     }
 
     async fn restore(&mut self, _: &mut RoomContext, mut state: Value) -> Result<(), RoomError> {
-        self.term = Term { key: serde_json::from_value(state["key"].take())?, is_restored: true, ..self.term };
+        self.run = OwnerRun { key: serde_json::from_value(state["key"].take())?, is_restored: true, ..self.run };
         Ok(())
     }
 }

@@ -42,7 +42,7 @@ pub(super) enum Update {
     Freed(RoomId, SeatId),
 }
 
-/// From the owner to a server: the response to each batch, and news in between.
+/// From the owner to a server: the response to each batch, and orders in between.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Reply {
     pub(super) session: u64,

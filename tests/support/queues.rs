@@ -31,20 +31,21 @@ impl Seeker {
     }
 
     /// The next `$waiting` that is as wanted.
-    pub async fn news(&mut self, is_wanted: impl Fn(&Value) -> bool) -> Value {
-        let news = until("the wanted $waiting", async || match self.player.next_message().await.expect("connected") {
-            (name, news) if name == "$waiting" && is_wanted(&news) => Ok(news),
-            (name, other) if name == "$waiting" => Err(other),
-            other => panic!("the player no longer waits: {other:?}"),
-        });
-        let news = news.await;
-        self.input["resume"] = news["resume"].clone();
-        news
+    pub async fn progress(&mut self, is_wanted: impl Fn(&Value) -> bool) -> Value {
+        let progress =
+            until("the wanted $waiting", async || match self.player.next_message().await.expect("connected") {
+                (name, progress) if name == "$waiting" && is_wanted(&progress) => Ok(progress),
+                (name, other) if name == "$waiting" => Err(other),
+                other => panic!("the player no longer waits: {other:?}"),
+            });
+        let progress = progress.await;
+        self.input["resume"] = progress["resume"].clone();
+        progress
     }
 
     /// Returns once the queue's owner counts this many players.
     pub async fn among(&mut self, players: usize) -> Value {
-        self.news(|news| news["players"] == players).await
+        self.progress(|progress| progress["players"] == players).await
     }
 
     /// The same ticket, through another gateway.
@@ -68,7 +69,7 @@ impl Seeker {
 
     async fn outcome(&mut self, expected: &str) -> Value {
         let (name, data) = until(expected, async || match self.player.next_message().await.expect("connected") {
-            (name, news) if name == "$waiting" => Err(news),
+            (name, progress) if name == "$waiting" => Err(progress),
             outcome => Ok(outcome),
         })
         .await;
@@ -99,7 +100,7 @@ pub async fn a_queue_outlives_its_server(cluster: &mut Cluster) {
     let survivor = cluster.any().gateway.clone();
     for (seeker, before) in seekers.iter_mut().zip(waits).filter(|(seeker, _)| seeker.player.gateway == dead) {
         *seeker = seeker.resume(&survivor).await;
-        let after = seeker.news(|_| true).await;
+        let after = seeker.progress(|_| true).await;
         assert!(after["waitedMs"].as_u64() >= before["waitedMs"].as_u64(), "{before} {after}");
     }
     seekers.push(Seeker::enter(&survivor, None, ticket).await.expect("a ticket"));

@@ -43,7 +43,7 @@ struct Session {
 enum End {
     Idle,
     /// A message was lost, or the queue has a new owner.
-    OutOfStep,
+    OutOfSequence,
 }
 
 impl Link {
@@ -71,11 +71,11 @@ impl Link {
             self.reports.end_session();
             match end {
                 Ok(End::Idle) => return,
-                Ok(End::OutOfStep) => sleep(BATCH_DELAY).await,
+                Ok(End::OutOfSequence) => sleep(BATCH_DELAY).await,
                 Err(error) => {
                     log_limited!(warn, queue = self.client.queue.name, %error, "a queue's server cannot be reached");
                     sleep(RETRY_PAUSE).await;
-                    self.client.tickets.lock().send_news(Instant::now());
+                    self.client.tickets.lock().send_progress(Instant::now());
                     while let Ok(room) = self.new_matches.try_recv() {
                         self.reports.watch(room);
                     }
@@ -104,7 +104,7 @@ impl Link {
                             return Ok(end);
                         }
                     }
-                    None => return Ok(End::OutOfStep),
+                    None => return Ok(End::OutOfSequence),
                 },
                 Some(room) = self.new_matches.recv() => self.reports.watch(room),
                 Some(update) = self.withdrawals.next() => {
@@ -122,7 +122,7 @@ impl Link {
                     }
                     if is_heartbeat {
                         heartbeat_at = now + HEARTBEAT;
-                        client.tickets.lock().send_news(now);
+                        client.tickets.lock().send_progress(now);
                         session.unsent.extend(self.reports.changes());
                     }
                     self.send(&mut session, is_heartbeat).await?;
@@ -158,7 +158,7 @@ impl Link {
         let EventPayload::Json(text) = payload else { return None };
         let reply = serde_json::from_str::<Reply>(text.as_str()?).ok().filter(|reply| reply.session == session.id)?;
         let Some(status) = reply.status.filter(|_| reply.serial == session.replies) else {
-            return Some(End::OutOfStep);
+            return Some(End::OutOfSequence);
         };
         session.replies += 1;
         self.client.key.send_replace(Some(status.key));

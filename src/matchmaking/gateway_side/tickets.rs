@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Time between two `$waiting` for a player.
-const NEWS_INTERVAL: Duration = Duration::from_secs(3);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(super) struct Tickets {
     waiting: HashMap<PlayerId, Waiting>,
@@ -34,7 +34,7 @@ struct Waiting {
     connection: Connection,
     /// The ticket's `waited_ms` counts up to this time.
     entered: Instant,
-    news_due: Instant,
+    progress_due: Instant,
 }
 
 impl Tickets {
@@ -53,7 +53,7 @@ impl Tickets {
     }
 
     pub(super) fn enter(&mut self, ticket: PlayerTicket, connection: Connection, now: Instant) {
-        let mut new = Waiting { ticket, connection, entered: now, news_due: now };
+        let mut new = Waiting { ticket, connection, entered: now, progress_due: now };
         match self.waiting.get(&new.ticket.id.player_id) {
             Some(other) if new.ticket.is_repeated && other.ticket.id.entered_us > new.ticket.id.entered_us => {
                 return new.refuse(&Refusal::Replaced);
@@ -62,7 +62,7 @@ impl Tickets {
             None if self.waiting.len() >= self.capacity => return new.refuse(&Refusal::Full),
             None => {}
         }
-        new.send_news(self.status.as_ref(), &self.clock, now);
+        new.send_progress(self.status.as_ref(), &self.clock, now);
         if let Some(unsent) = &mut self.unsent {
             unsent.push(new.hand_in(now));
         }
@@ -104,8 +104,8 @@ impl Tickets {
         self.status = Some(status);
         if has_new_key {
             // Nobody has a valid resume token.
-            self.waiting.values_mut().for_each(|waiting| waiting.news_due = now);
-            self.send_news(now);
+            self.waiting.values_mut().for_each(|waiting| waiting.progress_due = now);
+            self.send_progress(now);
         }
     }
 
@@ -118,9 +118,9 @@ impl Tickets {
     }
 
     /// Sends `$waiting` to those for whom it is due.
-    pub(super) fn send_news(&mut self, now: Instant) {
-        for waiting in self.waiting.values_mut().filter(|waiting| waiting.news_due <= now) {
-            waiting.send_news(self.status.as_ref(), &self.clock, now);
+    pub(super) fn send_progress(&mut self, now: Instant) {
+        for waiting in self.waiting.values_mut().filter(|waiting| waiting.progress_due <= now) {
+            waiting.send_progress(self.status.as_ref(), &self.clock, now);
         }
     }
 
@@ -143,18 +143,18 @@ impl Waiting {
         Update::Entered(Box::new(ticket))
     }
 
-    fn send_news(&mut self, status: Option<&Status>, clock: &Clock, now: Instant) {
-        self.news_due = now + NEWS_INTERVAL;
-        let mut news = json!({ "waitedMs": self.waited_ms(now) });
+    fn send_progress(&mut self, status: Option<&Status>, clock: &Clock, now: Instant) {
+        self.progress_due = now + PROGRESS_INTERVAL;
+        let mut progress = json!({ "waitedMs": self.waited_ms(now) });
         if let Some(status) = status {
             // The owner may not have counted this player yet.
-            news["players"] = status.players.max(1).into();
-            news["resume"] = status.key.sign(&self.ticket.id, clock.wall_ms()).into();
+            progress["players"] = status.players.max(1).into();
+            progress["resume"] = status.key.sign(&self.ticket.id, clock.wall_ms()).into();
             if let Some(expected_ms) = status.expected_ms {
-                news["expectedMs"] = expected_ms.into();
+                progress["expectedMs"] = expected_ms.into();
             }
         }
-        self.send(message::WAITING, news);
+        self.send(message::WAITING, progress);
     }
 
     fn refuse(&self, refusal: &Refusal) {

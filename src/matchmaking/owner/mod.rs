@@ -24,7 +24,7 @@ use state::State;
 
 use super::{
     Pool,
-    queue_room::Term,
+    queue_room::OwnerRun,
     queues::DefinedQueue,
     wire::{Batch, Reply, reply_kind},
 };
@@ -39,11 +39,11 @@ const TICK: Duration = Duration::from_millis(100);
 /// How many players get their seats at the same time. Further matches are found again in the next tick.
 const SEATING_MAX: usize = 4096;
 
-type Inbox = mpsc::Receiver<(Term, Batch)>;
+type Inbox = mpsc::Receiver<(OwnerRun, Batch)>;
 
 struct Owner {
     queue: Arc<DefinedQueue>,
-    term: Term,
+    run: OwnerRun,
     room: RoomHandle,
     state: State,
     seatings: JoinSet<(Seating, Result<RoomRegistration, JoinError>)>,
@@ -51,18 +51,18 @@ struct Owner {
 
 /// Owns the queue whenever its room runs here and gets batches.
 pub(super) async fn run(queue: Arc<DefinedQueue>, mut inbox: Inbox) {
-    while let Some((term, batch)) = inbox.recv().await {
+    while let Some((run, batch)) = inbox.recv().await {
         let Some(room) = queue.manager.room(&queue.room_id) else { continue };
-        let held = if term.is_restored { inherited::held_seats(&queue).await } else { Ok(Vec::new()) };
+        let held = if run.is_restored { inherited::held_seats(&queue).await } else { Ok(Vec::new()) };
         let Ok(held) = held.inspect_err(|error| log_limited!(warn, queue = queue.name, %error, "a queue cannot start"))
         else {
             // The next batch makes it try again.
             continue;
         };
-        let mut state = State::new(&queue.options, term.key, term.is_restored, Instant::now());
+        let mut state = State::new(&queue.options, run.key, run.is_restored, Instant::now());
         state.inherit(held, Instant::now());
         state.on_batch(batch, Instant::now());
-        let mut owner = Owner { queue: Arc::clone(&queue), term, room, state, seatings: JoinSet::new() };
+        let mut owner = Owner { queue: Arc::clone(&queue), run, room, state, seatings: JoinSet::new() };
         owner.serve(&mut inbox).await;
         // Their players are not told, and their seats expire. Stopped halfway, they could leave a room without seats.
         owner.seatings.detach_all();
@@ -71,7 +71,7 @@ pub(super) async fn run(queue: Arc<DefinedQueue>, mut inbox: Inbox) {
 }
 
 impl Owner {
-    /// Returns when the term is over.
+    /// Returns when this run of the room has ended.
     async fn serve(&mut self, inbox: &mut Inbox) {
         let mut tick_at = Instant::now() + TICK;
         while self.room.core().ended.get().is_none() && !self.room.has_ended() {
@@ -84,8 +84,8 @@ impl Owner {
             }
             // Everything that has arrived counts before a tick, or a slow matcher would make all servers look silent.
             received.extend(std::iter::from_fn(|| inbox.try_recv().ok()));
-            for (term, batch) in received {
-                if term != self.term {
+            for (run, batch) in received {
+                if run != self.run {
                     return;
                 }
                 self.state.on_batch(batch, Instant::now());

@@ -35,7 +35,7 @@ pub(super) enum Arrival {
     First,
     Next,
     /// It must be ignored.
-    OutOfStep,
+    OutOfSequence,
 }
 
 impl Sessions {
@@ -58,7 +58,7 @@ impl Sessions {
             }
             _ => {
                 self.rejected.insert(batch.server_id.clone(), batch.session);
-                Arrival::OutOfStep
+                Arrival::OutOfSequence
             }
         }
     }

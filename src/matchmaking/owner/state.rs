@@ -91,7 +91,7 @@ impl State {
         match self.sessions.on_batch(&batch, now) {
             Arrival::First => self.forget_server(&batch.server_id, now),
             Arrival::Next => {}
-            Arrival::OutOfStep => return,
+            Arrival::OutOfSequence => return,
         }
         let server_id = &batch.server_id;
         for update in batch.updates {

@@ -18,7 +18,7 @@ const INCOMPLETE_MAX: Duration = Duration::from_mins(2);
 #[derive(Default)]
 pub(super) struct WaitingList {
     players: HashMap<PlayerId, Waiting>,
-    parties: HashMap<String, Gathering>,
+    parties: HashMap<String, WaitingParty>,
 }
 
 pub(super) struct Waiting {
@@ -32,7 +32,7 @@ pub(super) struct Waiting {
 }
 
 /// The members of a party who wait.
-struct Gathering {
+struct WaitingParty {
     members: Vec<PlayerId>,
     /// `None` while members are missing.
     ticket: Option<Ticket>,
@@ -70,21 +70,21 @@ impl WaitingList {
     /// Adds a player who is not in the list.
     pub(super) fn insert(&mut self, new: Waiting, now: Instant) -> Result<(), Refusal> {
         let (player_id, party) = (new.id.player_id.clone(), new.party.clone());
-        if let Some(gathering) = party.as_ref().and_then(|party| self.parties.get(&party.code)) {
+        if let Some(group) = party.as_ref().and_then(|party| self.parties.get(&party.code)) {
             let agrees = |member: &Waiting| {
                 member.party == new.party && member.ticket.attributes_key() == new.ticket.attributes_key()
             };
-            if gathering.ticket.is_some() || !self.members(gathering).all(agrees) {
+            if group.ticket.is_some() || !self.members(group).all(agrees) {
                 return Err(Refusal::PartyDisagrees);
             }
         }
         self.players.insert(player_id.clone(), new);
         if let Some(Party { code, size }) = party {
-            let mut members = self.parties.remove(&code).map(|gathering| gathering.members).unwrap_or_default();
+            let mut members = self.parties.remove(&code).map(|group| group.members).unwrap_or_default();
             members.push(player_id);
             let tickets: Vec<_> = members.iter().filter_map(|member| Some(&self.players.get(member)?.ticket)).collect();
             let ticket = (members.len() == size).then(|| Ticket::merged(&tickets));
-            self.parties.insert(code, Gathering { members, ticket, changed: now });
+            self.parties.insert(code, WaitingParty { members, ticket, changed: now });
         }
         Ok(())
     }
@@ -92,11 +92,11 @@ impl WaitingList {
     pub(super) fn remove(&mut self, player_id: &PlayerId, now: Instant) -> Option<Waiting> {
         let removed = self.players.remove(player_id)?;
         if let Some(Party { code, .. }) = &removed.party
-            && let Some(gathering) = self.parties.get_mut(code)
+            && let Some(group) = self.parties.get_mut(code)
         {
-            gathering.members.retain(|member| member != player_id);
-            (gathering.ticket, gathering.changed) = (None, now);
-            if gathering.members.is_empty() {
+            group.members.retain(|member| member != player_id);
+            (group.ticket, group.changed) = (None, now);
+            if group.members.is_empty() {
                 self.parties.remove(code);
             }
         }
@@ -114,26 +114,26 @@ impl WaitingList {
     pub(super) fn tickets(&self, now: Instant, is_available: impl Fn(&Waiting) -> bool) -> Vec<Ticket> {
         let singles = self.players().filter(|waiting| waiting.party.is_none() && is_available(waiting));
         let singles = singles.map(|waiting| waiting.ticket.clone().with_waited(waiting.waited(now)));
-        let parties = self.parties.values().filter_map(|gathering| {
-            let ticket = gathering.ticket.as_ref().filter(|_| self.members(gathering).all(&is_available))?;
-            Some(ticket.clone().with_waited(self.members(gathering).map(|member| member.waited(now)).min()?))
+        let parties = self.parties.values().filter_map(|group| {
+            let ticket = group.ticket.as_ref().filter(|_| self.members(group).all(&is_available))?;
+            Some(ticket.clone().with_waited(self.members(group).map(|member| member.waited(now)).min()?))
         });
         singles.chain(parties).collect()
     }
 
     /// The waiting members of each party that lacks some.
     pub(super) fn incomplete_parties(&self) -> impl Iterator<Item = Vec<&Waiting>> {
-        let incomplete = self.parties.values().filter(|gathering| gathering.ticket.is_none());
-        incomplete.map(|gathering| self.members(gathering).collect())
+        let incomplete = self.parties.values().filter(|group| group.ticket.is_none());
+        incomplete.map(|group| self.members(group).collect())
     }
 
     /// The players who have waited too long for the rest of their party.
     pub(super) fn abandoned(&self, now: Instant) -> Vec<PlayerId> {
-        let is_abandoned = |party: &&Gathering| party.ticket.is_none() && now - party.changed > INCOMPLETE_MAX;
+        let is_abandoned = |party: &&WaitingParty| party.ticket.is_none() && now - party.changed > INCOMPLETE_MAX;
         self.parties.values().filter(is_abandoned).flat_map(|party| party.members.iter().cloned()).collect()
     }
 
-    fn members(&self, gathering: &Gathering) -> impl Iterator<Item = &Waiting> {
-        gathering.members.iter().filter_map(|member| self.players.get(member))
+    fn members(&self, group: &WaitingParty) -> impl Iterator<Item = &Waiting> {
+        group.members.iter().filter_map(|member| self.players.get(member))
     }
 }

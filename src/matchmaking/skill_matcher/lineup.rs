@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use super::ladder::Ladder;
+use super::sorted_tickets::SortedTickets;
 use crate::matchmaking::{Teams, ticket::count};
 
 /// How often two tickets are swapped at most to balance a match.
@@ -11,7 +11,7 @@ const SWAPS_MAX: usize = 8;
 /// The tickets that are chosen so far.
 pub(super) struct Lineup {
     teams: Teams,
-    /// Each position in the ladder, with a team in which it fits.
+    /// Each position in the sorted tickets, with a team in which it fits.
     members: Vec<(usize, usize)>,
     team_sizes: Vec<usize>,
     players: usize,
@@ -43,23 +43,23 @@ impl Lineup {
     }
 
     /// Starts again with `first`, and adds those of `others` that keep the skills within `range` and share a place.
-    pub(super) fn gather(&mut self, ladder: &Ladder, first: usize, others: &[usize], range: f64) {
+    pub(super) fn gather(&mut self, sorted: &SortedTickets, first: usize, others: &[usize], range: f64) {
         self.members.clear();
         self.team_sizes.fill(0);
         self.places.clear();
         (self.players, self.has_skipped_party) = (0, false);
-        if !self.add(ladder, first) {
+        if !self.add(sorted, first) {
             return;
         }
-        let (mut lowest, mut highest) = (ladder[first].skill, ladder[first].skill);
+        let (mut lowest, mut highest) = (sorted[first].skill, sorted[first].skill);
         for &at in others {
             if self.is_full() {
                 break;
             }
-            let skill = ladder[at].skill;
-            if self.shares_place(ladder.places(at))
+            let skill = sorted[at].skill;
+            if self.shares_place(sorted.places(at))
                 && highest.max(skill) - lowest.min(skill) <= range
-                && self.add(ladder, at)
+                && self.add(sorted, at)
             {
                 (lowest, highest) = (lowest.min(skill), highest.max(skill));
             }
@@ -67,16 +67,16 @@ impl Lineup {
     }
 
     /// The members in teams of similar size and skill; `None` if a team would be too small.
-    pub(super) fn balanced(&self, ladder: &Ladder) -> Option<Vec<Vec<usize>>> {
+    pub(super) fn balanced(&self, sorted: &SortedTickets) -> Option<Vec<Vec<usize>>> {
         if self.players < self.teams.count * self.teams.players_min {
             return None;
         }
         let sizes = self.teams.players_min..=self.teams.players_max;
         let is_valid = |teams: &Vec<Team>| teams.iter().all(|team| sizes.contains(&team.players));
         let mut teams =
-            Some(self.dealt(ladder)).filter(is_valid).or_else(|| Some(self.packed(ladder)).filter(is_valid))?;
+            Some(self.dealt(sorted)).filter(is_valid).or_else(|| Some(self.packed(sorted)).filter(is_valid))?;
         for _ in 0..SWAPS_MAX {
-            if swap_to_balance(ladder, &mut teams).is_none() {
+            if swap_to_balance(sorted, &mut teams).is_none() {
                 break;
             }
         }
@@ -88,8 +88,8 @@ impl Lineup {
     }
 
     /// Puts a ticket into the fullest team that can take it, which leaves the most room for parties.
-    fn add(&mut self, ladder: &Ladder, at: usize) -> bool {
-        let size = ladder[at].size;
+    fn add(&mut self, sorted: &SortedTickets, at: usize) -> bool {
+        let size = sorted[at].size;
         let fitting = (0..self.teams.count).filter(|team| self.team_sizes[*team] + size <= self.teams.players_max);
         let Some(team) = fitting.max_by_key(|team| self.team_sizes[*team]) else {
             self.has_skipped_party = true;
@@ -98,7 +98,7 @@ impl Lineup {
         self.team_sizes[team] += size;
         self.players += size;
         self.members.push((at, team));
-        match ladder.places(at) {
+        match sorted.places(at) {
             places if self.places.is_empty() => self.places.extend_from_slice(places),
             [] => {}
             places => self.places.retain(|place| places.contains(place)),
@@ -107,36 +107,36 @@ impl Lineup {
     }
 
     /// Each ticket goes to the smallest and weakest team, the large and strong ones first. A team may overflow.
-    fn dealt(&self, ladder: &Ladder) -> Vec<Team> {
+    fn dealt(&self, sorted: &SortedTickets) -> Vec<Team> {
         let mut members: Vec<usize> = self.members.iter().map(|(at, _)| *at).collect();
         // Among equal attributes, a higher position has a higher skill.
-        members.sort_unstable_by_key(|at| Reverse((ladder[*at].size, *at)));
+        members.sort_unstable_by_key(|at| Reverse((sorted[*at].size, *at)));
         let mut teams = vec![Team::default(); self.teams.count];
         for at in members {
             let order =
                 |a: &&mut Team, b: &&mut Team| a.players.cmp(&b.players).then(a.skill_sum.total_cmp(&b.skill_sum));
             if let Some(team) = teams.iter_mut().min_by(order) {
-                team.add(ladder, at);
+                team.add(sorted, at);
             }
         }
         teams
     }
 
     /// The teams as they were gathered.
-    fn packed(&self, ladder: &Ladder) -> Vec<Team> {
+    fn packed(&self, sorted: &SortedTickets) -> Vec<Team> {
         let mut teams = vec![Team::default(); self.teams.count];
         for (at, team) in &self.members {
-            teams[*team].add(ladder, *at);
+            teams[*team].add(sorted, *at);
         }
         teams
     }
 }
 
 impl Team {
-    fn add(&mut self, ladder: &Ladder, at: usize) {
+    fn add(&mut self, sorted: &SortedTickets, at: usize) {
         self.members.push(at);
-        self.players += ladder[at].size;
-        self.skill_sum += weight(ladder, at);
+        self.players += sorted[at].size;
+        self.skill_sum += weight(sorted, at);
     }
 
     fn mean(&self) -> f64 {
@@ -145,7 +145,7 @@ impl Team {
 }
 
 /// Swaps the two tickets of equal size that bring the strongest and the weakest team closest; `None` if none help.
-fn swap_to_balance(ladder: &Ladder, teams: &mut [Team]) -> Option<()> {
+fn swap_to_balance(sorted: &SortedTickets, teams: &mut [Team]) -> Option<()> {
     let by_mean = |a: &usize, b: &usize| teams[*a].mean().total_cmp(&teams[*b].mean());
     let (strongest, weakest) = ((0..teams.len()).max_by(by_mean)?, (0..teams.len()).min_by(by_mean)?);
     let [strong, weak] = teams.get_disjoint_mut([strongest, weakest]).ok()?;
@@ -153,9 +153,9 @@ fn swap_to_balance(ladder: &Ladder, teams: &mut [Team]) -> Option<()> {
     let (mut smallest_gap, mut best) = (gap, None);
     for (from_strong, &a) in strong.members.iter().enumerate() {
         for (from_weak, &b) in weak.members.iter().enumerate() {
-            let moved = weight(ladder, a) - weight(ladder, b);
+            let moved = weight(sorted, a) - weight(sorted, b);
             let new_gap = (gap - moved * leverage).abs();
-            if ladder[a].size == ladder[b].size && new_gap < smallest_gap {
+            if sorted[a].size == sorted[b].size && new_gap < smallest_gap {
                 (smallest_gap, best) = (new_gap, Some((from_strong, from_weak, moved)));
             }
         }
@@ -167,6 +167,6 @@ fn swap_to_balance(ladder: &Ladder, teams: &mut [Team]) -> Option<()> {
     Some(())
 }
 
-fn weight(ladder: &Ladder, at: usize) -> f64 {
-    ladder[at].skill * count(ladder[at].size)
+fn weight(sorted: &SortedTickets, at: usize) -> f64 {
+    sorted[at].skill * count(sorted[at].size)
 }

@@ -1,12 +1,12 @@
 //! The default matcher. Pure: no clock, no randomness, no I/O.
 
-mod ladder;
 mod lineup;
+mod sorted_tickets;
 
 use std::{cmp::Reverse, time::Duration};
 
-use ladder::Ladder;
 use lineup::Lineup;
+use sorted_tickets::SortedTickets;
 
 use super::{
     Match, Matcher, Pool, RunningMatch, Teams,
@@ -80,63 +80,69 @@ impl SkillMatcher {
     }
 
     /// Gives the free seats of a running match to the oldest tickets that accept it, the smallest team first.
-    fn fill(&self, ladder: &mut Ladder, running: &RunningMatch, teams: Teams) -> Option<Vec<Vec<usize>>> {
+    fn fill(&self, sorted: &mut SortedTickets, running: &RunningMatch, teams: Teams) -> Option<Vec<Vec<usize>>> {
         let mut near = Vec::new();
-        ladder.nearest(attributes_key(&running.attributes), running.skill, f64::INFINITY, &mut near);
-        near.retain(|at| (ladder[*at].skill - running.skill).abs() <= self.range_after(ladder[*at].waited));
+        sorted.nearest(attributes_key(&running.attributes), running.skill, f64::INFINITY, &mut near);
+        near.retain(|at| (sorted[*at].skill - running.skill).abs() <= self.range_after(sorted[*at].waited));
         if near.is_empty() {
             return None;
         }
-        near.sort_by_key(|at| Reverse(ladder[*at].waited));
+        near.sort_by_key(|at| Reverse(sorted[*at].waited));
         let names = [Some(running.server_id.as_str()), Some(&running.server_address), running.region.as_deref()];
         let places: Vec<u64> = names.into_iter().flatten().map(address_key).collect();
         let (mut sizes, mut free) = (running.team_sizes.clone(), running.free_seats);
         let mut added = vec![Vec::new(); sizes.len()];
         for at in near {
-            let (accepted, size) = (ladder.places(at), ladder[at].size);
+            let (accepted, size) = (sorted.places(at), sorted[at].size);
             let is_near = accepted.is_empty()
-                || (running.region.is_none() && !ladder[at].has_round_trips)
+                || (running.region.is_none() && !sorted[at].has_round_trips)
                 || accepted.iter().any(|place| places.contains(place));
             let team = (0..sizes.len()).min_by_key(|team| sizes[*team])?;
             if is_near && size <= free && sizes[team] + size <= teams.players_max {
                 sizes[team] += size;
                 free -= size;
-                added[team].push(ladder.take(at));
+                added[team].push(sorted.take(at));
             }
         }
         (free < running.free_seats).then_some(added)
     }
 
     /// Starts a match around one ticket. `near` and `lineup` are reused buffers.
-    fn start(&self, ladder: &mut Ladder, first: usize, near: &mut Vec<usize>, lineup: &mut Lineup) -> Option<Match> {
-        let waited = ladder[first].waited;
+    fn start(
+        &self,
+        sorted: &mut SortedTickets,
+        first: usize,
+        near: &mut Vec<usize>,
+        lineup: &mut Lineup,
+    ) -> Option<Match> {
+        let waited = sorted[first].waited;
         let range = self.range_after(waited);
-        ladder.neighbours(first, range, near);
-        lineup.gather(ladder, first, near, range);
+        sorted.neighbours(first, range, near);
+        lineup.gather(sorted, first, near, range);
         if !lineup.is_full() && lineup.has_skipped_party() {
             // A single player may have taken the seat that a party needs.
-            near.sort_by_key(|at| Reverse(ladder[*at].size));
-            lineup.gather(ladder, first, near, range);
+            near.sort_by_key(|at| Reverse(sorted[*at].size));
+            lineup.gather(sorted, first, near, range);
         }
         if !lineup.is_full() && waited < self.fill_wait {
             return None;
         }
-        let teams = lineup.balanced(ladder)?;
-        Some(Match::new(teams.into_iter().map(|team| team.into_iter().map(|at| ladder.take(at)).collect()).collect()))
+        let teams = lineup.balanced(sorted)?;
+        Some(Match::new(teams.into_iter().map(|team| team.into_iter().map(|at| sorted.take(at)).collect()).collect()))
     }
 }
 
 impl Matcher for SkillMatcher {
     fn find_matches(&self, pool: &Pool) -> Vec<Match> {
-        let mut ladder = Ladder::new(pool, self.region_wait);
+        let mut sorted = SortedTickets::new(pool, self.region_wait);
         let mut matches = Vec::new();
         for (index, running) in pool.running.iter().enumerate() {
-            matches.extend(self.fill(&mut ladder, running, pool.teams).map(|teams| Match::filling(index, teams)));
+            matches.extend(self.fill(&mut sorted, running, pool.teams).map(|teams| Match::filling(index, teams)));
         }
         let (mut near, mut lineup) = (Vec::new(), Lineup::new(pool.teams));
-        for first in ladder.oldest_first() {
-            if ladder.is_free(first) {
-                matches.extend(self.start(&mut ladder, first, &mut near, &mut lineup));
+        for first in sorted.oldest_first() {
+            if sorted.is_free(first) {
+                matches.extend(self.start(&mut sorted, first, &mut near, &mut lineup));
             }
         }
         matches

@@ -164,7 +164,7 @@ async fn a_games_matcher_decides_and_its_mistakes_harm_nobody() {
     };
     let fixture = Fixture::start(memory(), Queue::new(ARENA).matcher(opposites)).await;
     let mut unlucky = fixture.guest(0, json!({ "skill": 13 })).await;
-    unlucky.news(|news| news["waitedMs"].as_u64() > Some(1000)).await;
+    unlucky.progress(|progress| progress["waitedMs"].as_u64() > Some(1000)).await;
     drop(unlucky);
     let (mut weak, mut strong) = (fixture.guest(0, json!({})).await, fixture.guest(1, json!({ "skill": 9000 })).await);
     assert_eq!(weak.matched().await["roomId"], strong.matched().await["roomId"]);

@@ -40,8 +40,8 @@ async fn players_who_leave_are_not_matched(adapters: Adapters) {
     for other in &mut others {
         assert_eq!(other.matched().await["roomId"], room_id);
     }
-    let news = fixture.guest(0, json!({})).await.news(|_| true).await;
-    assert!(news["expectedMs"].is_u64(), "{news}");
+    let progress = fixture.guest(0, json!({})).await.progress(|_| true).await;
+    assert!(progress["expectedMs"].is_u64(), "{progress}");
 }
 
 #[tokio::test]
@@ -62,7 +62,7 @@ async fn the_newest_tab_of_a_login_has_the_ticket() {
     let mut first = fixture.enter(0, "ada", json!({})).await;
     let mut second = fixture.enter(0, "ada", json!({})).await;
     assert_eq!(first.unmatched().await["reason"], "replaced");
-    second.news(|news| news["waitedMs"].as_u64() > Some(1000)).await;
+    second.progress(|progress| progress["waitedMs"].as_u64() > Some(1000)).await;
     let mut third = fixture.enter(1, "ada", json!({})).await;
     assert_eq!(second.unmatched().await["reason"], "replaced");
     drop((first, second));
@@ -74,18 +74,18 @@ async fn the_newest_tab_of_a_login_has_the_ticket() {
 async fn only_a_players_own_unchanged_token_keeps_its_waiting_time() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA).players(8)).await;
     let mut ada = fixture.enter(0, "ada", json!({})).await;
-    let news = ada.news(|news| news["waitedMs"].as_u64() > Some(2000)).await;
-    let token = news["resume"].as_str().expect("a token");
+    let progress = ada.progress(|progress| progress["waitedMs"].as_u64() > Some(2000)).await;
+    let token = progress["resume"].as_str().expect("a token");
     let mut parts: Vec<&str> = token.split('.').collect();
     parts[2] = "1";
     for (login, resume, is_kept) in [("ben", token, false), ("ada", &parts.join("."), false), ("ada", "", false)] {
-        let news = fixture.enter(1, login, json!({ "resume": resume })).await.news(|_| true).await;
-        assert_eq!(news["waitedMs"].as_u64() > Some(2000), is_kept, "{login} {resume}");
+        let progress = fixture.enter(1, login, json!({ "resume": resume })).await.progress(|_| true).await;
+        assert_eq!(progress["waitedMs"].as_u64() > Some(2000), is_kept, "{login} {resume}");
     }
     let mut guest = fixture.guest(0, json!({})).await;
-    guest.news(|news| news["waitedMs"].as_u64() > Some(2000)).await;
+    guest.progress(|progress| progress["waitedMs"].as_u64() > Some(2000)).await;
     let mut resumed = guest.resume(&address(&fixture.servers[1])).await;
-    assert!(resumed.news(|_| true).await["waitedMs"].as_u64() > Some(2000));
+    assert!(resumed.progress(|_| true).await["waitedMs"].as_u64() > Some(2000));
     assert_eq!(guest.unmatched().await["reason"], "replaced");
 }
 

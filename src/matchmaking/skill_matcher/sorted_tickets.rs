@@ -28,7 +28,7 @@ pub(super) struct Entry {
 }
 
 /// Indexed by position. Positions start at 1, so that both ends have a sentinel.
-pub(super) struct Ladder {
+pub(super) struct SortedTickets {
     entries: Vec<Entry>,
     places: Vec<u64>,
     /// A free position points to itself, a taken one towards the next free one below.
@@ -37,7 +37,7 @@ pub(super) struct Ladder {
     search_max: usize,
 }
 
-impl Ladder {
+impl SortedTickets {
     pub(super) fn new(pool: &Pool, region_wait: Duration) -> Self {
         let mut places = Vec::new();
         let entry = |(index, ticket): (usize, &Ticket)| {
@@ -128,7 +128,7 @@ impl Ladder {
     }
 }
 
-impl Index<usize> for Ladder {
+impl Index<usize> for SortedTickets {
     type Output = Entry;
 
     fn index(&self, at: usize) -> &Entry {
