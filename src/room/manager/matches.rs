@@ -75,9 +75,9 @@ impl DistributedRoomManager {
             (None, Some(last)) if grants.iter().all(|grant| grant.seat.state == SeatState::Held) => {
                 return Ok(last.room.clone());
             }
-            (None, _) => {
-                JoinError::Unavailable("the backend cannot hold seats for matches: update all nodes".to_owned())
-            }
+            (None, _) => JoinError::Unavailable(
+                "matches need data format 6: update all nodes, and remove ROOMRAFT_FORMAT_MAX".to_owned(),
+            ),
         };
         self.inner.free_unused_seats(&grants).await;
         Err(error)
