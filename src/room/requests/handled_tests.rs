@@ -93,7 +93,7 @@ proptest! {
     fn no_request_is_handled_twice_or_gets_another_answer(
         steps in prop::collection::vec((0..3_u8, 0..600_u64, 0..400_u64, 0..40_000_usize, 0..100_u8), 0..800)
     ) {
-        let (mut handled, mut handled) = (HandledRequests::default(), BTreeSet::new());
+        let (mut handled, mut names) = (HandledRequests::default(), BTreeSet::new());
         for (sender, id, oldest, bytes, chance) in steps {
             let oldest = if chance < 2 { oldest } else { 0 };
             let arrival = match sender {
@@ -103,7 +103,7 @@ proptest! {
             let name = format!("{sender}:{id}:");
             match handled.admit(&arrival, START) {
                 Admission::Handle => {
-                    prop_assert!(handled.insert(name.clone()));
+                    prop_assert!(names.insert(name.clone()));
                     handled.answer(&arrival.key, &Ok(name + &"x".repeat(if chance < 20 { bytes } else { 0 })));
                 }
                 Admission::Repeat(answer) => prop_assert!(answer.unwrap().starts_with(&name)),
