@@ -47,6 +47,7 @@ use crate::{
     model::ServerId,
     ops::{OpsListener, OpsState, OpsToken, install_metrics},
     platform::process::raise_open_files_limit,
+    registry::limits::ROOM_TYPES_MAX,
     room::{InvalidRoomType, RelayRoom, RoomConfig},
     server::{Server, ServerBuilder, ServerError},
     util::crash_point,
@@ -260,7 +261,9 @@ async fn server(config: &NodeConfig, setup: Setup, adapter: Arc<dyn DistributedA
 /// Defines the game's queues. Without any, the built-in room type `relay` gets one of the same name.
 fn define_queues(server: &Server, mut queues: Vec<(String, Queue)>, config: &NodeConfig) -> Result<(), NodeFault> {
     let relay = config.rooms.iter().find(|(room_type, spec)| room_type.as_str() == "relay" && spec.max_players > 1);
-    if let Some((_, spec)) = relay.filter(|_| queues.is_empty()) {
+    // Each type is registered twice, and a queue once: the most types that a node may have leave no entry for it.
+    let has_room_for_queue = 2 * config.rooms.len() < ROOM_TYPES_MAX;
+    if let Some((_, spec)) = relay.filter(|_| queues.is_empty() && has_room_for_queue) {
         let matcher = SkillMatcher::new().fill_wait(Duration::from_secs(1));
         let queue = Queue::new("relay").players(2..=spec.max_players.min(100) as usize).matcher(matcher);
         queues.push(("relay".to_owned(), queue));

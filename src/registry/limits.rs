@@ -24,7 +24,7 @@ pub const CLAIMED_ROOMS_MAX: usize = 256;
 pub const SNAPSHOT_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Each type that a game defines counts twice, since its private rooms have one of their own.
-const ROOM_TYPES_MAX: usize = 256;
+pub(crate) const ROOM_TYPES_MAX: usize = 256;
 const ADDRESS_BYTES_MAX: usize = 512;
 const REASON_BYTES_MAX: usize = 1024;
 const HOLD_MS_MAX: u64 = 10 * 60 * 1000;
