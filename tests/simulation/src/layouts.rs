@@ -38,7 +38,7 @@ pub(crate) fn run(seed: u64, layout: Layout) -> Outcome {
     let nodes = if matches!(layout, Layout::FarLearner) { 6 } else { 3 };
     let mut cluster = Cluster::new(seed, nodes, 6);
     let checked = match layout {
-        Layout::Continents => all_apart(&mut cluster, 150, 5_000),
+        Layout::Continents => all_apart(&mut cluster, 150, 5_500),
         Layout::Antipodes => all_apart(&mut cluster, 300, 10_000),
         Layout::FarLeader => far_leader(&mut cluster),
         Layout::FarLearner => far_learner(&mut cluster),

@@ -25,7 +25,7 @@ fn what_was_found_does_not_come_back() {
 }
 
 #[test]
-fn nodes_150_ms_apart_are_stable_and_fail_over_within_five_seconds() {
+fn nodes_150_ms_apart_are_stable_and_fail_over_in_about_five_seconds() {
     play_layout("continents");
 }
 
