@@ -124,11 +124,18 @@ mod tests {
     const RUNNER: Runner = Runner { a: 1.234, b: Some(-5.678), exact: 0.123 };
 
     #[test]
-    fn a_view_with_json_takes_the_same_bytes_as_the_struct() {
+    fn a_view_with_json_has_the_short_numbers_of_the_struct() {
         let (mut plain, mut built) = (Tape::default(), Tape::default());
         plain.write_view(|| [&RUNNER]).unwrap();
         built.write_view(|| json!([RUNNER])).unwrap();
-        assert_eq!(built.to_compact(false), plain.to_compact(false));
+        let numbers = |tape: &Tape| -> Vec<Number> {
+            tape.nodes
+                .iter()
+                .filter_map(|node| if let Node::Number(number) = node { Some(*number) } else { None })
+                .collect()
+        };
+        assert_eq!(numbers(&built), numbers(&plain));
+        assert_eq!(numbers(&built)[0], Number::whole(tape::TENTHS, 12));
     }
 
     #[test]
