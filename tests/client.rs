@@ -8,7 +8,7 @@ use futures_util::{SinkExt, StreamExt};
 use roomraft::{
     client::{Client, ClientConfig, ClientError, Event, Events, JoinOptions},
     model::{RoomId, RoomType},
-    protocol::{ErrorCode, ListRoomsInput},
+    protocol::{ErrorCode, ListRoomsInput, RefusalReason},
 };
 use serde_json::{Value, json};
 use tokio::{
@@ -142,7 +142,7 @@ async fn a_join_follows_a_redirect_with_its_reservation_and_player_data() {
         let mut connection = second.accept().await;
         let input = connection.seat("JoinRoom").await;
         let kept = json!({ "roomType": "arena", "roomId": "arena-1", "reservation": reservation, "reservations": true,
-            "addresses": true, "playerData": { "hat": 3 } });
+            "addresses": true, "reasons": true, "playerData": { "hat": 3 } });
         assert_eq!(input, kept);
         connection.say(json!([3, "RoomMessage", { "type": "hello", "data": 5 }])).await;
         connection.0.send(Message::binary(vec![1, 2])).await.expect("sent");
@@ -200,6 +200,26 @@ async fn a_join_goes_elsewhere_while_a_server_is_unavailable_or_drops_the_connec
 }
 
 #[tokio::test]
+async fn a_refusal_has_its_reason_unless_the_server_is_older() {
+    let server = Scripted::start().await;
+    let play = async {
+        let mut connection = server.accept().await;
+        let (id, _) = connection.called("JoinRoom").await;
+        connection.say(json!([2, id, "NOT_FOUND", "closed", { "reason": "locked" }])).await;
+        let (id, _) = connection.called("JoinRoom").await;
+        connection.say(json!([2, id, "NOT_FOUND", "closed; unknown fields: addresses, reasons"])).await;
+        connection
+    };
+    let game = async {
+        let (client, _events) = client(&[&server]).await;
+        assert_eq!(client.join(arena()).await.unwrap_err().reason(), Some(RefusalReason::Locked));
+        let older = ClientError::Refused { code: ErrorCode::NotFound, message: "closed".to_owned() };
+        assert_eq!(client.join(arena()).await, Err(older));
+    };
+    tokio::join!(play, game);
+}
+
+#[tokio::test]
 async fn a_refusal_for_good_comes_back_at_once_and_leaves_the_client_usable() {
     let server = Scripted::start().await;
     let play = async {
@@ -234,7 +254,7 @@ async fn a_lost_seat_is_taken_again_by_token_at_another_server() {
     let mut connection = third.accept().await;
     assert_eq!(
         connection.seat("ReconnectRoom").await,
-        json!({ "sessionToken": "token", "reservations": true, "addresses": true })
+        json!({ "sessionToken": "token", "reservations": true, "addresses": true, "reasons": true })
     );
     assert_eq!(event(&mut events).await, Event::Redirected { address: third_address });
     assert_eq!(event(&mut events).await, Event::Reconnected);
