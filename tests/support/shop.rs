@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use roomraft::prelude::*;
+use roomraft::{prelude::*, room::Reply};
 
 #[derive(Deserialize)]
 pub enum Order {
