@@ -27,11 +27,12 @@ impl Hall {
     }
 
     /// The server on which it runs and the epoch of its ownership; the room is acting now.
-    fn act(&self, context: &RoomContext) -> Option<(Arc<Server>, u64)> {
+    fn act(&self, context: &RoomContext, hook: &str) -> Option<(Arc<Server>, u64)> {
         let server = self.server.upgrade()?;
         let epoch = server.manager.room(context.id())?.epoch().0;
         server.world.check(|rules, now_ms| {
             let acts = rules.rooms.acts(context.id().as_str(), epoch, server.node);
+            let acts = acts.map_err(|problem| format!("in {hook}: {problem}"));
             if rules.witnesses.may_overlap(server.node, now_ms) { Ok(()) } else { acts }
         });
         Some((server, epoch))
@@ -41,12 +42,12 @@ impl Hall {
 #[async_trait]
 impl RoomHooks for Hall {
     async fn on_create(&mut self, context: &mut RoomContext, _: Value) -> Result<(), RoomError> {
-        self.act(context);
+        self.act(context, "on_create");
         Ok(())
     }
 
     async fn on_join(&mut self, context: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
-        if let Some((server, _)) = self.act(context) {
+        if let Some((server, _)) = self.act(context, "on_join") {
             server.world.check(|rules, _| rules.rooms.seated(player.seat_id().0, player.id().as_str()));
         }
         Ok(())
@@ -59,7 +60,7 @@ impl RoomHooks for Hall {
         message_type: &str,
         _: Value,
     ) -> Result<(), RoomError> {
-        let Some((server, epoch)) = self.act(context) else { return Ok(()) };
+        let Some((server, epoch)) = self.act(context, "on_message") else { return Ok(()) };
         self.count += 1;
         self.moment = server.world.rules(|rules| rules.timelines.step(context.id().as_str(), epoch, self.moment));
         if message_type == "panic" {
@@ -81,12 +82,12 @@ impl RoomHooks for Hall {
     }
 
     async fn on_tick(&mut self, context: &mut RoomContext, _: f32) -> Result<(), RoomError> {
-        self.act(context);
+        self.act(context, "on_tick");
         Ok(())
     }
 
     async fn on_dispose(&mut self, context: &mut RoomContext) -> Result<(), RoomError> {
-        if let Some((server, _)) = self.act(context) {
+        if let Some((server, _)) = self.act(context, "on_dispose") {
             server.world.check(|rules, _| {
                 rules.rooms.disposed(context.id().as_str());
                 Ok(())
@@ -103,7 +104,7 @@ impl RoomHooks for Hall {
 
     async fn restore(&mut self, context: &mut RoomContext, state: Value) -> Result<(), RoomError> {
         [self.count, self.moment] = ["count", "moment"].map(|field| state[field].as_u64().unwrap_or_default());
-        if let Some((server, epoch)) = self.act(context) {
+        if let Some((server, epoch)) = self.act(context, "restore") {
             server.world.check(|rules, _| rules.rooms.restored(context.id().as_str(), epoch, self.count));
             let stored = server.adapter.load_snapshot(context.id()).await.ok().flatten();
             // While it was read, the room may have got another owner, who has saved.
