@@ -49,6 +49,10 @@ pub(crate) struct Flaky {
     pub(crate) save_gate: OnceLock<Semaphore>,
     /// How many snapshots were to be saved.
     pub(crate) saving: AtomicUsize,
+    /// Snapshots that were read are returned only with a permit of this, where it is set.
+    pub(crate) load_gate: OnceLock<Semaphore>,
+    /// How many snapshots were read.
+    pub(crate) loaded: AtomicUsize,
     /// Seats are released only with a permit of this, where it is set.
     pub(crate) release_gate: OnceLock<Semaphore>,
     /// How many writes of releases there were.
@@ -64,6 +68,8 @@ impl Flaky {
             refused: AtomicUsize::new(0),
             save_gate: OnceLock::new(),
             saving: AtomicUsize::new(0),
+            load_gate: OnceLock::new(),
+            loaded: AtomicUsize::new(0),
             release_gate: OnceLock::new(),
             releasing: AtomicUsize::new(0),
             silent: AtomicBool::new(false),
@@ -203,7 +209,12 @@ impl DistributedAdapter for Flaky {
         self.up()?.save_snapshot(epoch, snapshot).await
     }
     async fn load_snapshot(&self, room_id: &RoomId) -> AdapterResult<Option<RoomSnapshot>> {
-        self.up()?.load_snapshot(room_id).await
+        let answer = self.up()?.load_snapshot(room_id).await;
+        self.loaded.fetch_add(1, Ordering::SeqCst);
+        if let Some(gate) = self.load_gate.get() {
+            drop(gate.acquire().await.expect("never closed"));
+        }
+        answer
     }
     async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()> {
         self.up()?.delete_snapshot(room).await

@@ -16,6 +16,7 @@ mod flaky;
 mod heartbeats;
 mod joining;
 mod lab;
+mod lost_leases;
 mod manager;
 mod migration;
 mod outages;

@@ -152,6 +152,12 @@ impl RoomHooks for Probe {
                     gate.acquire().await.map_err(|error| error.to_string())?.forget();
                 }
             }
+            "wait, then" => {
+                self.script.note("waiting");
+                self.on_message(ctx, player, "wait", Value::Null).await?;
+                self.on_message(ctx, player, data.as_str().unwrap_or_default(), Value::Null).await?;
+                player.send("done", &data);
+            }
             "compute" => std::thread::sleep(Duration::from_millis(data.as_u64().unwrap_or_default())),
             "panic" => panic!("as told"),
             "fail" => return Err("failed as told".into()),

@@ -108,6 +108,7 @@ impl RoomActor {
                 if is_first_attempt && self.transfer.former_owner.is_none() {
                     self.take_copy(&mut snapshot).await;
                 }
+                self.wait_for_lease().await?;
                 let was_joined = snapshot.was_joined || !snapshot.players.is_empty();
                 if was_joined {
                     self.core().set_joined();

@@ -26,18 +26,17 @@ impl RoomActor {
     /// Ends the room. When this returns, its record is removed from the registry or given up, unless
     /// this server no longer owns the room.
     pub(super) async fn end(mut self, ended: Ended) {
-        if !self.services.lease.may_act() {
-            // Without a lease the messages of the last hook must not be sent.
-            self.core().outbox.clear();
-        }
         if matches!(ended, Ended::Disposed(_)) {
             self.finish_saving().await;
+        } else if !self.services.lease.may_act() {
+            // Without a lease the messages of the last hook must not be sent.
+            self.core().outbox.clear();
         }
         if matches!(ended, Ended::Panicked(_)) && !self.transfer.is_restoring {
             let answers = self.context.fail_requests_after_panic();
             self.send_requests_and_answers(Vec::new(), answers);
         }
-        let ended = match ended {
+        let mut ended = match ended {
             Ended::Parked => self.park().await,
             // The copy is used up, so the next start is from the snapshot.
             Ended::Failed(reason) | Ended::Panicked(reason) if self.transfer.is_restoring && self.is_from_copy() => {
@@ -51,6 +50,12 @@ impl RoomActor {
             Ended::Panicked(reason) => self.after_panic(reason).await,
             other => other,
         };
+        // A room that goes on elsewhere gets its last hooks there.
+        if matches!(ended, Ended::Disposed(_))
+            && let Err(lost) = self.wait_for_lease().await
+        {
+            ended = lost;
+        }
         self.end_copying(&ended);
         // What is not saved by now never happened, for whoever has the room next.
         self.core().outbox.drop_unsaved();
@@ -179,6 +184,9 @@ impl RoomActor {
     async fn call_last_hooks(&mut self, reason: &str, can_reconnect: bool) {
         self.tell_players(reason, can_reconnect);
         for player in self.core().players() {
+            if !self.is_still_owner().await {
+                return;
+            }
             self.core().remove(player.id());
             self.services.sessions.remove(player.id(), self.core());
             let hook = self.room.on_leave(&mut self.context, &player, reason);
@@ -187,6 +195,9 @@ impl RoomActor {
                 break;
             }
             self.check(outcome).await;
+        }
+        if !self.is_still_owner().await {
+            return;
         }
         let hook = self.room.on_dispose(&mut self.context);
         let outcome = guard_for(HookOf(self.handle.room_type(), "on_dispose"), HOOK_LIMIT, hook).await;

@@ -23,6 +23,9 @@ impl RoomActor {
         let PlayerJoin { player_id, data, entry } = join;
         // If the player still has an older seat here, it left without notice and has joined again.
         self.leave(&player_id, Leaver::Newcomer(entry.connection.id()), "joined again").await;
+        if !self.is_still_owner().await {
+            return;
+        }
         let player = self.add_player(player_id, entry.seat_id, data, &entry);
         self.core().outbox.begin_join();
         let outcome =
@@ -149,9 +152,8 @@ impl RoomActor {
     async fn send_response(&mut self, player: &Player, entry: SeatEntry) {
         self.core().set_joined();
         self.keep_empty = KeepEmpty::default();
-        if let Err(ended) = self.wait_for_lease().await {
+        if !self.is_still_owner().await {
             // No answer is given: the caller then looks up where the room is now.
-            self.ending = Some(ended);
             return;
         }
         let joined = JoinedRoom {

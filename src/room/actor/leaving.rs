@@ -84,6 +84,9 @@ impl RoomActor {
 
     /// Removes a player for good. While the room runs, only this calls `on_leave`, so each player gets it once.
     pub(super) async fn remove(&mut self, player_id: &PlayerId, reason: &str) {
+        if !self.is_still_owner().await {
+            return;
+        }
         let Some(player) = self.core().remove(player_id) else { return };
         self.services.sessions.remove(player_id, self.core());
         self.absent.away.remove(&player.seat_id());

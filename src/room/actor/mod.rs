@@ -9,7 +9,7 @@
 //!
 //! Hooks run one at a time; while one runs, the room does nothing else. Most calls to the registry
 //! do not block the loop: they run as *work*, and their answers come back as items of the same loop.
-//! The lease is checked before each item, and again before messages are sent to players.
+//! The lease is checked before each item, before each hook that follows a wait, and before messages are sent to players.
 
 mod after_panic;
 mod begin;
@@ -286,6 +286,13 @@ impl RoomActor {
                 stop = wait_for_abandon(&mut self.receivers.stop) => return Err(stop.into()),
             }
         }
+    }
+
+    /// The same within an item. `false` if the room is abandoned: it ends after the item.
+    async fn is_still_owner(&mut self) -> bool {
+        let Err(ended) = self.wait_for_lease().await else { return true };
+        self.ending = Some(ended);
+        false
     }
 
     async fn next(&mut self, stopped: Pin<&mut impl Future<Output = Stop>>) -> Item {

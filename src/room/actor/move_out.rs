@@ -134,8 +134,10 @@ impl RoomActor {
             }
             match timeout_at(if is_idle { answers_deadline } else { deadline }, self.work.next()).await {
                 Ok(Some(done)) => {
-                    self.core().outbox.cork();
-                    self.handle_done(done).await;
+                    if self.is_still_owner().await {
+                        self.core().outbox.cork();
+                        self.handle_done(done).await;
+                    }
                 }
                 Ok(None) => tokio::task::yield_now().await,
                 Err(_) if is_idle => break,

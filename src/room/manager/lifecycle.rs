@@ -57,7 +57,7 @@ impl DistributedRoomManager {
     /// Stops and unregisters this server; the backend stays connected.
     ///
     /// If `graceful`, it [drains](Self::drain) first. Otherwise every room is disposed of, together
-    /// with its snapshot. Safe to call if the manager is stopped or has not started.
+    /// with its snapshot, provided that this server's lease runs. Safe to call if the manager is stopped or has not started.
     ///
     /// # Errors
     /// The backend's error if the server could not be unregistered; its lease then ends by itself.
@@ -223,7 +223,11 @@ impl Inner {
                 room.stop(if is_kept { Stop::Park } else { Stop::Dispose("the server is stopping".to_owned()) });
             }
             for room in &rooms {
-                if tokio::time::timeout_at(deadline, room.wait_until_ended()).await.is_err() {
+                let has_ended = tokio::select! {
+                    ended = tokio::time::timeout_at(deadline, room.wait_until_ended()) => ended.is_ok(),
+                    () = self.lease_lost() => false,
+                };
+                if !has_ended {
                     log_limited!(error, room = %room.id(), "a room did not end in time");
                     self.table.abort_all();
                     return;
