@@ -75,8 +75,10 @@ async fn accept(
             Err(error) if is_abandoned(&error) => return Ok(None),
             connected => connected.map_err(|error| QuicError::malformed(&error))?,
         };
-        let hello = exchange_hellos(&connection, identity).await?;
-        Ok::<_, QuicError>(Some((connection, hello)))
+        match exchange_hellos(&connection, identity).await {
+            Err(_) if connection.close_reason().as_ref().is_some_and(is_abandoned) => Ok(None),
+            exchanged => exchanged.map(|hello| Some((connection, hello))),
+        }
     });
     match accepted.await {
         Ok(Ok(None)) => debug!(%from, "the other side abandoned a handshake"),
@@ -109,7 +111,12 @@ async fn accept(
 
 /// A node that dials drops its other attempts once one has succeeded.
 fn is_abandoned(error: &ConnectionError) -> bool {
-    matches!(error, ConnectionError::ConnectionClosed(close) if close.error_code == TransportErrorCode::APPLICATION_ERROR)
+    match error {
+        // Before the handshake is confirmed, QUIC sends an application's close as a transport error.
+        ConnectionError::ConnectionClosed(close) => close.error_code == TransportErrorCode::APPLICATION_ERROR,
+        ConnectionError::ApplicationClosed(_) => true,
+        _ => false,
+    }
 }
 
 async fn serve(

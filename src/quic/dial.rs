@@ -4,7 +4,7 @@ use std::{net::SocketAddr, time::Duration};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use quinn::Connection;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::{
     Endpoint, Hello, QuicError, Refusal,
@@ -16,7 +16,8 @@ use super::{
 use crate::codec;
 
 /// How long an attempt to connect runs before another to the same address is started beside it. QUIC retransmits less
-/// and less often, so a single attempt would be slow to reach a node that has just restarted.
+/// and less often, so a single attempt would be slow to reach a node that has just restarted, or a distant one after a
+/// lost packet.
 const NEXT_ATTEMPT_AFTER: Duration = Duration::from_millis(400);
 
 impl Endpoint {
@@ -27,8 +28,7 @@ impl Endpoint {
     pub(super) async fn dial(&self, address: &str, name: &Name) -> Result<(Connection, Hello), QuicError> {
         let local = self.local_addr().map_err(|error| unreachable(address, &error))?;
         let mut dial = Dial { endpoint: self, address, name, local, tried: Vec::new(), failed: Vec::new() };
-        let dialled = timeout(HANDSHAKE_MAX, dial.run()).await;
-        dialled.unwrap_or_else(|_| Err(dial.error()))
+        dial.run().await
     }
 
     async fn handshake(&self, address: &str, target: SocketAddr) -> Result<Connection, QuicError> {
@@ -59,7 +59,7 @@ impl Endpoint {
     }
 }
 
-/// Tries the addresses of a name in turn, with overlapping handshakes (as in RFC 8305).
+/// Tries the addresses of a name in turn, with overlapping attempts (as in RFC 8305). The first that gets a hello wins.
 struct Dial<'a> {
     endpoint: &'a Endpoint,
     address: &'a str,
@@ -74,21 +74,39 @@ struct Dial<'a> {
 impl Dial<'_> {
     async fn run(&mut self) -> Result<(Connection, Hello), QuicError> {
         let (endpoint, address) = (self.endpoint, self.address);
-        let mut attempts = FuturesUnordered::new();
+        let (mut handshakes, mut greetings) = (FuturesUnordered::new(), FuturesUnordered::new());
+        let (began, mut first_handshake) = (Instant::now(), None);
+        let mut next_attempt = began;
         loop {
-            let (target, pause) = self.next_target().await?;
-            self.tried.push(target);
-            attempts.push(async move { (target, endpoint.handshake(address, target).await) });
-            let Ok(Some((target, connected))) = timeout(pause, attempts.next()).await else { continue };
-            let greeted = async {
-                let connection = connected?;
-                // The peer would count a finished handshake without a hello as a refused connection.
-                attempts.clear();
-                endpoint.greet(address, connection).await
+            // After an outage, a handshake often ends just before the deadline.
+            let deadline = first_handshake.unwrap_or(began) + HANDSHAKE_MAX;
+            let (target, error) = tokio::select! {
+                biased;
+                Some((target, greeted)) = greetings.next() => match greeted {
+                    Ok(link) => return Ok(link),
+                    Err(error) => (target, error),
+                },
+                Some((target, connected)) = handshakes.next() => match connected {
+                    Ok(connection) => {
+                        first_handshake.get_or_insert_with(Instant::now);
+                        greetings.push(async move { (target, endpoint.greet(address, connection).await) });
+                        continue;
+                    }
+                    Err(error) => (target, error),
+                },
+                () = sleep_until(deadline) => return Err(self.error()),
+                () = sleep_until(next_attempt) => {
+                    let (target, pause) = timeout_at(deadline, self.next_target()).await.map_err(|_| self.error())??;
+                    self.tried.push(target);
+                    handshakes.push(async move { (target, endpoint.handshake(address, target).await) });
+                    next_attempt = Instant::now() + pause;
+                    continue;
+                }
             };
-            match greeted.await {
-                Ok(link) => return Ok(link),
-                Err(error) => self.failed.push((target, error)),
+            // A timeout says nothing about later attempts at that address.
+            if !matches!(error, QuicError::Deadline { .. }) {
+                self.failed.push((target, error));
+                next_attempt = Instant::now();
             }
         }
     }
@@ -104,7 +122,7 @@ impl Dial<'_> {
     }
 
     fn error(&self) -> QuicError {
-        match self.failed.iter().find(|(_, error)| !matches!(error, QuicError::Deadline { .. })) {
+        match self.failed.first() {
             Some((_, error)) => error.clone(),
             None => unreachable(self.address, &explain_timeout(self.local, &self.tried)),
         }

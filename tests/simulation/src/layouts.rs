@@ -91,12 +91,16 @@ fn slow_route(cluster: &mut Cluster) -> Checked {
 
 /// Sets the round trip between each of these nodes and all others. Jitter adds up to a tenth.
 pub(crate) fn set_distance(cluster: &Cluster, nodes: &[usize], round_trip_ms: u64) {
-    let far = Link { latency_us: round_trip_ms * 500, delay_us: round_trip_ms * 50, lost: 0.01, ..GOOD };
-    let wanted = if round_trip_ms == 0 { GOOD } else { far };
+    let wanted = link_with(round_trip_ms);
     for (node, other) in nodes.iter().flat_map(|node| (0..cluster.nodes.len()).map(|other| (*node, other))) {
         cluster.network.change(node, other, |link| *link = wanted);
         cluster.network.change(other, node, |link| *link = wanted);
     }
+}
+
+pub(crate) fn link_with(round_trip_ms: u64) -> Link {
+    let far = Link { latency_us: round_trip_ms * 500, delay_us: round_trip_ms * 50, lost: 0.01, ..GOOD };
+    if round_trip_ms == 0 { GOOD } else { far }
 }
 
 pub(crate) fn settle(cluster: &mut Cluster) -> Checked {

@@ -10,6 +10,7 @@
 //! |---|---|
 //! | which faults there are, and how they are drawn | `plan` |
 //! | scripted runs on wide-area networks | `layouts` |
+//! | how soon one connection is back after a cut | `redials` |
 //! | standbys: their faults, and nodes without them | `copies` |
 //! | fast failover: its faults, scripted runs and TCP | `witnesses`, `deaths`, `tcp` |
 //! | what must always hold | `rules` |
@@ -36,13 +37,14 @@ mod network;
 mod node;
 mod plan;
 mod player;
+mod redials;
 mod rules;
 mod server;
 mod tcp;
 mod witnesses;
 mod world;
 
-use std::{process::ExitCode, sync::Arc};
+use std::{num::NonZeroUsize, process::ExitCode, sync::Arc};
 
 use clap::{Parser, Subcommand};
 use parking_lot::Mutex;
@@ -83,7 +85,10 @@ struct Run {
     /// Plays so many seconds of cut, slow and lossy links with fast failover instead.
     #[arg(long, value_name = "SECONDS", conflicts_with_all = ["only", "layout", "round_trip_ms", "death"])]
     bad_links: Option<u64>,
-    /// Plays the random faults with this steady round trip between all nodes.
+    /// Cuts one link so many times instead, and measures how soon its two ends are connected again.
+    #[arg(long, value_name = "CUTS", conflicts_with_all = ["only", "layout", "death", "bad_links"])]
+    redials: Option<NonZeroUsize>,
+    /// Plays the random faults or the cuts with this steady round trip between all nodes.
     #[arg(long, default_value_t = 0, conflicts_with = "layout")]
     round_trip_ms: u64,
     /// Shows what the nodes log, from this level on: error, warn, info, debug or trace.
@@ -102,7 +107,7 @@ fn main() -> ExitCode {
 
 /// Plays one seed on a new thread, which has taken no randomness yet.
 fn run(options: Run) -> bool {
-    let Run { seed, only, layout, death, bad_links, round_trip_ms, log } = options;
+    let Run { seed, only, layout, death, bad_links, redials, round_trip_ms, log } = options;
     if let Some(level) = log {
         log::show(level);
     }
@@ -115,10 +120,11 @@ fn run(options: Run) -> bool {
     }));
     let played = std::thread::spawn(move || {
         roomraft::raft::internals::do_everything_here();
-        match (layout, death, bad_links) {
+        match (layout, death, bad_links, redials) {
             (Some(layout), ..) => layouts::run(seed, layout),
-            (_, Some(scenario), _) => deaths::run(seed, scenario),
-            (.., Some(seconds)) => deaths::run_bad_links(seed, seconds),
+            (_, Some(scenario), ..) => deaths::run(seed, scenario),
+            (.., Some(seconds), _) => deaths::run_bad_links(seed, seconds),
+            (.., Some(cuts)) => redials::run(seed, round_trip_ms, cuts),
             _ => cluster::run(seed, round_trip_ms, |number| only.as_ref().is_none_or(|only| only.contains(&number))),
         }
     });

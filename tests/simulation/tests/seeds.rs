@@ -49,6 +49,13 @@ fn timeouts_follow_a_route_that_becomes_slow_and_fast_again() {
     play_layout("slow-route");
 }
 
+#[test]
+fn a_distant_node_is_connected_again_well_within_its_lease_although_packets_are_lost() {
+    let arguments = ["run", "1", "--redials", "200", "--round-trip-ms", "300"];
+    let played = Command::new(env!("CARGO_BIN_EXE_simulation")).args(arguments).status();
+    assert!(played.is_ok_and(|status| status.success()), "a rule was broken: see above");
+}
+
 fn play_layout(layout: &str) {
     let played = Command::new(env!("CARGO_BIN_EXE_simulation")).args(["run", "1", "--layout", layout]).status();
     assert!(played.is_ok_and(|status| status.success()), "a rule was broken: see above");
