@@ -30,9 +30,8 @@ const LOOK_EVERY_MS: u64 = 250;
 /// A link that loses or delays more is no good link.
 const GOOD_LOST: f64 = 0.05;
 const GOOD_DELAY_US: u64 = 20_000;
-/// Nor is a distant one for this long after its latency has risen, or after a cut. The nodes need time to measure it, and
-/// each handshake that loses a packet there takes 2 s.
-const SETTLE_MS: u64 = 5_000;
+/// Nor is one whose latency has just risen: the lease is too short for it until the nodes have measured it.
+const MEASURE_MS: u64 = 5_000;
 
 /// What became of a run.
 #[derive(Debug)]
@@ -166,9 +165,8 @@ impl Cluster {
         };
         let is_good = |from, to| {
             let link = self.network.link(from, to);
-            let is_settled =
-                link.disturbed_ms.is_none_or(|disturbed_ms| self.world.now_ms() >= disturbed_ms + SETTLE_MS);
-            link.cuts == 0 && link.lost <= GOOD_LOST && link.delay_us <= GOOD_DELAY_US && is_settled
+            let is_measured = link.slowed_ms.is_none_or(|slowed_ms| self.world.now_ms() >= slowed_ms + MEASURE_MS);
+            link.cuts == 0 && link.lost <= GOOD_LOST && link.delay_us <= GOOD_DELAY_US && is_measured
         };
         Situation {
             serves: self.nodes.iter().map(|node| node.server().is_some_and(|server| server.is_registered())).collect(),

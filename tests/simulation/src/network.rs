@@ -37,15 +37,14 @@ pub(crate) struct Link {
     pub(crate) delay_us: u64,
     /// A steady delay in microseconds, which is added to that.
     pub(crate) latency_us: u64,
-    /// When that last rose, or the link came back from a cut with such a delay.
-    pub(crate) disturbed_ms: Option<u64>,
+    /// When that last rose.
+    pub(crate) slowed_ms: Option<u64>,
 }
 
 /// The shortest delay in microseconds.
 const DELAY_MIN_US: u64 = 100;
 /// A local network.
-pub(crate) const GOOD: Link =
-    Link { cuts: 0, lost: 0.0, doubled: 0.0, delay_us: 900, latency_us: 0, disturbed_ms: None };
+pub(crate) const GOOD: Link = Link { cuts: 0, lost: 0.0, doubled: 0.0, delay_us: 900, latency_us: 0, slowed_ms: None };
 
 #[derive(Debug)]
 struct Datagram {
@@ -122,12 +121,7 @@ impl Network {
         let link = state.links.entry((from, to)).or_insert(GOOD);
         let before = *link;
         change(link);
-        let is_back_and_distant = before.cuts > 0 && link.cuts == 0 && link.latency_us > 0;
-        link.disturbed_ms = if link.latency_us > before.latency_us || is_back_and_distant {
-            Some(self.world.now_ms())
-        } else {
-            before.disturbed_ms
-        };
+        link.slowed_ms = if link.latency_us > before.latency_us { Some(self.world.now_ms()) } else { before.slowed_ms };
     }
 
     pub(crate) fn change_partner_cuts(&self, node: usize, change: impl FnOnce(&mut u32)) {
