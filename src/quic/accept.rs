@@ -70,7 +70,10 @@ async fn accept(
 ) -> Option<(Connection, Hello)> {
     let from = incoming.remote_address();
     let accepted = timeout(HANDSHAKE_MAX, async {
-        let connecting = incoming.accept_with(config).map_err(|error| QuicError::malformed(&error))?;
+        let connecting = match incoming.accept_with(config) {
+            Err(error) if is_stale_packet(&error) => return Ok(None),
+            accepted => accepted.map_err(|error| QuicError::malformed(&error))?,
+        };
         let connection = match connecting.await {
             Err(error) if is_abandoned(&error) => return Ok(None),
             connected => connected.map_err(|error| QuicError::malformed(&error))?,
@@ -107,6 +110,11 @@ async fn accept(
         }
     }
     None
+}
+
+/// A late packet of a handshake that has ended looks like the first of a new one, but cannot be decrypted.
+fn is_stale_packet(error: &ConnectionError) -> bool {
+    matches!(error, ConnectionError::TransportError(error) if error.code == TransportErrorCode::PROTOCOL_VIOLATION)
 }
 
 /// A node that dials drops its other attempts once one has succeeded.
