@@ -24,6 +24,8 @@ mod wire;
 
 pub(crate) use gateway_side::{QueueClient, TicketGuard};
 pub use matcher::{Match, Matcher, Pool, RunningMatch, Teams};
+#[cfg(feature = "cli")]
+pub(crate) use queue::SEATS_MAX;
 pub use queue::{Entrant, InvalidQueue, Party, Queue, TeamSize};
 pub(crate) use queues::Queues;
 pub use skill_matcher::SkillMatcher;

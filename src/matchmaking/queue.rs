@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The most players in a match: their ids must fit into the options of its room.
-const SEATS_MAX: usize = 100;
+pub(crate) const SEATS_MAX: usize = 100;
 /// The most JSON in a ticket's attributes and round trips together.
 const TICKET_BYTES_MAX: usize = 2048;
 const PARTY_CODE_BYTES_MAX: usize = 128;

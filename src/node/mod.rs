@@ -43,7 +43,7 @@ use crate::{
     adapter::DistributedAdapter,
     certificate::ExpiryMonitor,
     config::{ConfigError, NodeConfig},
-    matchmaking::{Queue, SkillMatcher},
+    matchmaking::{Queue, SEATS_MAX, SkillMatcher},
     model::ServerId,
     ops::{OpsListener, OpsState, OpsToken, install_metrics},
     platform::process::raise_open_files_limit,
@@ -265,7 +265,7 @@ fn define_queues(server: &Server, mut queues: Vec<(String, Queue)>, config: &Nod
     let has_room_for_queue = 2 * config.rooms.len() < ROOM_TYPES_MAX;
     if let Some((_, spec)) = relay.filter(|_| queues.is_empty() && has_room_for_queue) {
         let matcher = SkillMatcher::new().fill_wait(Duration::from_secs(1));
-        let queue = Queue::new("relay").players(2..=spec.max_players.min(100) as usize).matcher(matcher);
+        let queue = Queue::new("relay").players(2..=SEATS_MAX.min(spec.max_players as usize)).matcher(matcher);
         queues.push(("relay".to_owned(), queue));
     }
     let define = |(name, queue): (String, Queue)| server.queue(&name, queue);
