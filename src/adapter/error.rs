@@ -51,6 +51,15 @@ impl AdapterError {
     pub(crate) fn is_temporary(&self) -> bool {
         matches!(self, Self::Unavailable(_) | Self::Timeout(_))
     }
+
+    /// Whether a room could not be registered because its server has changed since the list of servers was read.
+    pub(crate) fn is_server_unfit(&self) -> bool {
+        matches!(
+            self,
+            Self::Fenced { .. }
+                | Self::Rejected(Rejection::ServerFull(_) | Rejection::ServerDraining(_) | Rejection::ServerUnknown(_))
+        )
+    }
 }
 
 impl From<InvalidId> for AdapterError {

@@ -52,7 +52,8 @@ pub use memory::{MemoryAdapter, MemoryOptions};
 #[cfg(feature = "gateway")]
 pub(crate) use remote::server_record;
 pub(crate) use remote::{
-    CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, RemoteRegistry, ServerList, own_events, server_list,
+    CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, RemoteRegistry, ServerList, is_served, own_events,
+    server_list,
 };
 
 use crate::model::{

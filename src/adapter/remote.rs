@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 
 use super::{AdapterResult, Consistency, DistributedAdapter, EventFilter, EventStream};
-use crate::model::{ServerId, ServerRegistration};
+use crate::model::{RoomType, ServerId, ServerRegistration};
 
 /// The kind of the event by which a remote registry asks a server to claim rooms that have no owner.
 pub(crate) const CLAIM_REQUEST: &str = "roomraft:claim";
@@ -60,6 +60,15 @@ pub(crate) async fn server_list(adapter: &dyn DistributedAdapter, freshness: Fre
         Some(remote) => remote.routing_list(freshness).await,
         None => adapter.servers(Consistency::Local).await.map(Arc::new),
     }
+}
+
+/// Whether any server that is online runs rooms of this type.
+pub(crate) async fn is_served(
+    adapter: &dyn DistributedAdapter,
+    room_type: &RoomType,
+    freshness: Freshness,
+) -> AdapterResult<bool> {
+    Ok(server_list(adapter, freshness).await?.iter().any(|server| server.room_types.contains_key(room_type)))
 }
 
 /// One server's addresses and attributes.

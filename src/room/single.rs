@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness, server_list},
+    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness, is_served, server_list},
     model::{NewRoom, PlayerId, RoomId, RoomRegistration, RoomType, ServerRegistration, ServerStatus},
     registry::Rejection,
 };
@@ -45,14 +45,6 @@ pub(super) async fn send_to_room(
     }
 }
 
-pub(super) async fn is_served(
-    adapter: &dyn DistributedAdapter,
-    room_type: &RoomType,
-    freshness: Freshness,
-) -> AdapterResult<bool> {
-    Ok(server_list(adapter, freshness).await?.iter().any(|server| server.room_types.contains_key(room_type)))
-}
-
 /// Registers the room on the server with the fewest rooms, unless another caller is faster.
 async fn register(
     adapter: &dyn DistributedAdapter,
@@ -71,20 +63,9 @@ async fn register(
                 let ended = || AdapterError::Unavailable(format!("room {name} has just ended"));
                 return adapter.room(name, Consistency::Linearizable).await?.ok_or_else(ended);
             }
-            Err(error) if is_server_unfit(&error) => {}
+            Err(error) if error.is_server_unfit() => {}
             outcome => return outcome,
         }
     }
     Err(Rejection::NoCapacity(room_type.defined()).into())
-}
-
-/// Whether a room could not be registered because its server has changed since the list was read.
-pub(super) fn is_server_unfit(error: &AdapterError) -> bool {
-    matches!(
-        error,
-        AdapterError::Fenced { .. }
-            | AdapterError::Rejected(
-                Rejection::ServerFull(_) | Rejection::ServerDraining(_) | Rejection::ServerUnknown(_)
-            )
-    )
 }

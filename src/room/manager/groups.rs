@@ -265,13 +265,7 @@ impl Inner {
             let room_id = room.room_type.is_private().then(|| private_id(&room.room_type)).transpose()?;
             match self.adapter.register_room(&server.server_epoch(), NewRoom { room_id, spec, ..room.clone() }).await {
                 Ok(record) => return Ok(Some(record)),
-                // That server has changed meanwhile: the next one.
-                Err(
-                    AdapterError::Fenced { .. }
-                    | AdapterError::Rejected(
-                        Rejection::ServerFull(_) | Rejection::ServerDraining(_) | Rejection::ServerUnknown(_),
-                    ),
-                ) => {}
+                Err(error) if error.is_server_unfit() => {}
                 Err(error) => return Err(error),
             }
         }

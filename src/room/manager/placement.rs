@@ -18,7 +18,7 @@ use crate::{
 impl super::DistributedRoomManager {
     /// Whether any server runs rooms of this type.
     pub(crate) async fn is_served(&self, room_type: &RoomType) -> AdapterResult<bool> {
-        let is_listed = crate::room::single::is_served(self.adapter().as_ref(), room_type, Freshness::Cached);
+        let is_listed = crate::adapter::is_served(self.adapter().as_ref(), room_type, Freshness::Cached);
         Ok(self.inner.definition(room_type).is_some() || is_listed.await?)
     }
 }

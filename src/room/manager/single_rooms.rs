@@ -2,7 +2,7 @@
 
 use super::{DistributedRoomManager, Inner, refusal::refusal};
 use crate::{
-    adapter::Freshness,
+    adapter::{Freshness, is_served},
     model::{RoomId, RoomRegistration, RoomType},
     room::{InvalidRoomType, JoinError, JoinTarget, RoomConfig, RoomHooks, single},
 };
@@ -48,8 +48,8 @@ impl Inner {
         }
         let name = room_type.as_room_id();
         let Some(registered) = RoomType::of_single(&name) else { return Ok(()) };
-        let is_served = single::is_served(self.adapter.as_ref(), &registered, Freshness::Cached);
-        if self.defines_single(&name) || is_served.await.map_err(|error| refusal(&error))? {
+        let is_listed = is_served(self.adapter.as_ref(), &registered, Freshness::Cached);
+        if self.defines_single(&name) || is_listed.await.map_err(|error| refusal(&error))? {
             *target = JoinTarget::Room(name);
         }
         Ok(())
