@@ -53,6 +53,21 @@ impl RoomHooks for Hall {
         Ok(())
     }
 
+    async fn on_leave(&mut self, context: &mut RoomContext, _: &Player, _: &str) -> Result<(), RoomError> {
+        self.act(context, "on_leave");
+        Ok(())
+    }
+
+    async fn on_player_disconnected(&mut self, context: &mut RoomContext, _: &Player) -> Result<(), RoomError> {
+        self.act(context, "on_player_disconnected");
+        Ok(())
+    }
+
+    async fn on_player_reconnected(&mut self, context: &mut RoomContext, _: &Player) -> Result<(), RoomError> {
+        self.act(context, "on_player_reconnected");
+        Ok(())
+    }
+
     async fn on_message(
         &mut self,
         context: &mut RoomContext,
