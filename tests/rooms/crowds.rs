@@ -128,7 +128,11 @@ async fn a_hook_that_takes_long_is_named_in_the_log() {
     let ann = Guest::new("ann");
     ann.enter(&manager).await;
     say(&manager, &ann, "compute", json!(1)).await;
-    say(&manager, &ann, "compute", json!(120)).await;
-    eventually("a line", async || log.lines("a hook took long") > 0).await;
+    // A process writes one such line a second, and another test may have caused it.
+    let is_logged = async || {
+        say(&manager, &ann, "compute", json!(120)).await;
+        log.lines("a hook took long") > 0
+    };
+    eventually("a line", is_logged).await;
     assert_eq!(log.lines("room_type=probe hook=\"on_message\""), 1, "{}", String::from_utf8_lossy(&log.0.lock()));
 }
