@@ -15,6 +15,7 @@ mod limits;
 mod named_limits;
 mod other_servers;
 mod parting;
+mod private_rooms;
 mod proxies;
 mod queues;
 mod raw;

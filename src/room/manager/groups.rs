@@ -146,7 +146,7 @@ impl Inner {
         }
     }
 
-    /// An open room with enough free seats: one of this server, or else the oldest.
+    /// An open public room with enough free seats: one of this server, or else the oldest.
     pub(super) async fn room_for(
         &self,
         request: &GroupRequest,
@@ -156,6 +156,7 @@ impl Inner {
             room_type: Some(request.room_type.clone()),
             has_space: Some(true),
             not_locked: Some(true),
+            is_private: Some(false),
             metadata: request.metadata.clone(),
             limit: Some(ROOMS_MAX),
             ..RoomQuery::default()

@@ -20,6 +20,7 @@ impl DistributedRoomManager {
             room_type: room_type.clone(),
             has_space: Some(true),
             not_locked: Some(true),
+            is_private: Some(false),
             ..request.query.clone().unwrap_or_default()
         };
         let rooms = inner.adapter.rooms(&query, Consistency::Local).await?;
