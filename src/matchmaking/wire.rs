@@ -1,16 +1,19 @@
 //! What a server and a queue's owner send each other, as JSON text.
 //!
 //! Messages between servers may be lost. So both directions are numbered within a session, and after a gap the server
-//! starts a new session, in which it sends everything again.
+//! starts a new session, in which it sends everything again. So a message that cannot be read would be sent for ever: its
+//! items are read one by one, and an unreadable one fails alone.
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
+use serde_json::value::RawValue;
 
 use super::{Party, resume::ResumeKey};
 use crate::{
     model::{EventKind, Metadata, PlayerId, RoomId, RoundTrips, SeatId, ServerId},
     protocol::json_bytes,
+    util::log_limit::log_limited,
 };
 
 /// A server that has tickets or matches sends a batch at least this often.
@@ -27,6 +30,7 @@ pub(super) struct Batch {
     pub(super) session: u64,
     /// 0 starts the session.
     pub(super) serial: u64,
+    #[serde(deserialize_with = "readable_updates")]
     pub(super) updates: Vec<Update>,
 }
 
@@ -40,6 +44,9 @@ pub(super) enum Update {
     Ended(RoomId),
     /// A held seat was withdrawn.
     Freed(RoomId, SeatId),
+    /// What is left of an `Entered` that the owner cannot read.
+    #[serde(skip)]
+    Unreadable(TicketId),
 }
 
 /// From the owner to a server: the response to each batch, and orders in between.
@@ -49,6 +56,7 @@ pub(super) struct Reply {
     pub(super) serial: u64,
     /// `None` if the owner does not know the session, or has missed a batch.
     pub(super) status: Option<Status>,
+    #[serde(deserialize_with = "readable_orders")]
     pub(super) orders: Vec<Order>,
 }
 
@@ -75,7 +83,7 @@ pub(super) enum Refusal {
     PartyDisagrees,
     PartyIncomplete,
     PartyHasStarted,
-    /// The match's room cannot be created, and trying again would not help.
+    /// The ticket can get no room, and trying again would not help.
     NoRoom(String),
 }
 
@@ -139,4 +147,49 @@ pub(super) fn in_messages<T: Serialize>(items: Vec<T>) -> Vec<Vec<T>> {
     }
     messages.push(last);
     messages
+}
+
+fn readable_updates<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Update>, D::Error> {
+    #[derive(Deserialize)]
+    enum Partial {
+        Entered { id: TicketId },
+    }
+
+    let unreadable = |item| serde_json::from_str(item).ok().map(|Partial::Entered { id }| Update::Unreadable(id));
+    let items = Vec::<&RawValue>::deserialize(deserializer)?;
+    Ok(items.into_iter().filter_map(|item| read_item(item).or_else(|| unreadable(item.get()))).collect())
+}
+
+fn readable_orders<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Order>, D::Error> {
+    Ok(Vec::<&RawValue>::deserialize(deserializer)?.into_iter().filter_map(read_item).collect())
+}
+
+fn read_item<T: DeserializeOwned>(item: &RawValue) -> Option<T> {
+    let read = serde_json::from_str(item.get());
+    read.inspect_err(|error| log_limited!(warn, %error, "an item of a queue's message is left out")).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_unreadable_item_takes_no_other_with_it() {
+        let id = |name: &str| json!({ "player_id": name, "entered_us": 5 });
+        // As a gateway of an earlier release passes it on.
+        let odd = json!({
+            "id": id("eve"), "waited_ms": 0, "is_repeated": false, "skill": 0, "round_trips": { "/": 1 }, "attributes": {}
+        });
+        let updates = json!([{ "Entered": odd }, { "OfALaterRelease": 1 }, { "Left": id("ada") }]);
+        let batch = json!({ "server_id": "a", "session": 1, "serial": 0, "updates": updates }).to_string();
+        let updates = serde_json::from_str::<Batch>(&batch).unwrap().updates;
+        assert!(matches!(updates[..], [Update::Unreadable(_), Update::Left(_)]), "{updates:?}");
+
+        let orders = json!([{ "Refused": [id("eve"), "OfALaterRelease"] }, { "Refused": [id("ada"), "Full"] }]);
+        let reply = json!({ "session": 1, "serial": 0, "orders": orders }).to_string();
+        let orders = serde_json::from_str::<Reply>(&reply).unwrap().orders;
+        assert!(matches!(orders[..], [Order::Refused(_, Refusal::Full)]), "{orders:?}");
+    }
 }

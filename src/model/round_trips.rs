@@ -101,10 +101,13 @@ fn is_name(name: &str) -> bool {
     (1..=NAME_BYTES_MAX).contains(&name.len())
 }
 
-/// An address without its scheme and its trailing slash, so that each server has only one name.
-pub(crate) fn bare(address: &str) -> &str {
-    let address = address.strip_prefix("ws://").or_else(|| address.strip_prefix("wss://")).unwrap_or(address);
-    address.strip_suffix('/').unwrap_or(address)
+/// An address without its scheme and its trailing slash, so that each server has only one name. Every server that reads
+/// round trips applies this again, so a second call must change nothing.
+pub(crate) fn bare(mut address: &str) -> &str {
+    while let Some(rest) = address.strip_prefix("ws://").or_else(|| address.strip_prefix("wss://")) {
+        address = rest;
+    }
+    address.trim_end_matches('/')
 }
 
 #[cfg(test)]
@@ -136,6 +139,15 @@ mod tests {
         let trips: RoundTrips = measured.collect();
         assert_eq!(trips.entries().len(), ROUND_TRIPS_MAX);
         assert_eq!((trips.entries().get("s99:1"), trips.entries().get("s0:1")), (Some(&1.0), None));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn what_was_accepted_is_read_again_unchanged(name in "(wss?://|/|a){0,5}") {
+            if let Ok(trips) = serde_json::from_value::<RoundTrips>(json!({ name: 1 })) {
+                assert_eq!(serde_json::from_value(json!(trips)).ok(), Some(trips));
+            }
+        }
     }
 
     #[test]

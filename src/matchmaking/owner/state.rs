@@ -104,6 +104,10 @@ impl State {
                 }
                 Update::Ended(room_id) => self.matches.on_ended(server_id, &room_id),
                 Update::Freed(room_id, seat_id) => self.matches.on_freed(&room_id, seat_id),
+                Update::Unreadable(id) => {
+                    let refusal = Refusal::NoRoom("the queue's server cannot read this ticket".to_owned());
+                    self.sessions.order(server_id, Order::Refused(id, refusal));
+                }
             }
         }
     }

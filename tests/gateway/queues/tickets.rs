@@ -108,6 +108,7 @@ async fn a_wrong_ticket_is_refused_with_the_cause() {
         (json!({ "skill": "high" }), "INVALID_REQUEST", "skill"),
         (json!({ "skill": 1e300 }), "INVALID_REQUEST", "skill must be from"),
         (json!({ "region": "x".repeat(65) }), "INVALID_REQUEST", "64 bytes"),
+        (json!({ "roundTrips": { "//": 1 } }), "INVALID_REQUEST", "no valid name"),
         (json!({ "attributes": { "map": "x".repeat(3000) } }), "INVALID_REQUEST", "at most 2048"),
         (json!({ "party": { "code": "x", "size": 3 } }), "INVALID_REQUEST", "1 to 2 players"),
         (json!({ "party": { "code": "", "size": 2 } }), "INVALID_REQUEST", "code"),
@@ -118,6 +119,22 @@ async fn a_wrong_ticket_is_refused_with_the_cause() {
         };
         assert!(code == expected && message.contains(cause), "{input}: {code} {message}");
     }
+}
+
+#[tokio::test]
+async fn a_ticket_that_the_queues_server_cannot_read_fails_alone() {
+    let check = |mut entrant: Entrant| async move {
+        if entrant.player_id.as_str() == "eve" {
+            let too_deep = (0..200).fold(json!(1), |inner, _| json!([inner]));
+            entrant.attributes = [("history", too_deep)].into_iter().collect();
+        }
+        Ok(entrant)
+    };
+    let fixture = Fixture::start(memory(), Queue::new(ARENA).check(check)).await;
+    let mut eve = fixture.enter(0, "eve", json!({})).await;
+    let (mut ada, mut ben) = (fixture.guest(0, json!({})).await, fixture.guest(0, json!({})).await);
+    assert_eq!(ada.matched().await["roomId"], ben.matched().await["roomId"]);
+    assert_eq!(eve.unmatched().await["code"], "INTERNAL_ERROR");
 }
 
 #[tokio::test]
