@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::{
     chromium::{Browser, Page},
-    support::{process::Cluster, wait::until},
+    support::{process::Cluster, snapshots::until_saved, wait::until},
 };
 
 pub(crate) const ARENA: &[&str] = &["--room", "arena=relay,reconnect_grace_ms=60000", "--snapshot-interval-ms", "100"];
@@ -54,13 +54,10 @@ pub(crate) async fn server_of(page: &mut Page, cluster: &Cluster) -> usize {
     cluster.nodes.iter().position(|node| is_its(&node.gateway)).expect("one of the nodes")
 }
 
-/// Waits until the only room can outlive its server.
+/// Waits until the only player's seat can outlive its server.
 pub(crate) async fn saved(cluster: &Cluster) {
-    until("a snapshot", async || {
-        let rooms = cluster.any().rooms().await?;
-        if rooms.iter().any(|room| room["snapshotVersion"].is_u64()) { Ok(()) } else { Err(json!(rooms).to_string()) }
-    })
-    .await;
+    let room = until("the room", async || cluster.any().rooms().await?.pop().ok_or("none".to_owned())).await;
+    until_saved(cluster, room["roomId"].as_str().expect("an id"), 1, |_| true).await;
 }
 
 /// The room takes what the page says, and the page hears of it.

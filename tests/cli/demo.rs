@@ -2,24 +2,38 @@
 
 use std::{
     io::{BufRead, BufReader},
+    os::unix::process::CommandExt,
     path::Path,
-    process::{ChildStdout, Command, Stdio},
+    process::{Child, ChildStdout, Command, Stdio},
 };
 
 use nix::{
     errno::Errno,
-    sys::signal::{Signal, kill},
+    sys::signal::{Signal, kill, killpg},
     unistd::Pid,
 };
 
 use crate::{
-    support::command::{ended, roomraft},
+    support::command::{ended, roomraft_through},
     support::{signals::send, wait::until},
 };
 
+/// A running demo. If a test fails, it ends the demo together with its nodes.
+struct Demo(Child);
+
+impl Drop for Demo {
+    fn drop(&mut self) {
+        if let Ok(None) = self.0.try_wait() {
+            let _ = killpg(Pid::from_raw(self.0.id().cast_signed()), Signal::SIGKILL);
+            let _ = self.0.wait();
+        }
+    }
+}
+
 /// The demo with its throwaway folder where the test can look.
 fn demo(folder: &Path, arguments: &[&str]) -> Command {
-    let mut command = roomraft();
+    // Under `nohup` the tests ignore SIGHUP, and the demo would inherit that.
+    let mut command = roomraft_through(&["env", "--default-signal=HUP"]);
     command.arg("demo").args(arguments).env("TMPDIR", folder).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
@@ -45,12 +59,14 @@ fn it_shows_a_leaders_death_keeps_every_promise_and_leaves_nothing_behind() {
 #[tokio::test]
 async fn the_kept_cluster_ends_with_its_terminal() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
-    let mut child = demo(folder.path(), &["--players", "4", "--seconds", "3", "--keep"]).spawn().expect("it starts");
+    let mut command = demo(folder.path(), &["--players", "4", "--seconds", "3", "--keep"]);
+    let mut demo = Demo(command.process_group(0).spawn().expect("it starts"));
+    let child = &mut demo.0;
     let lines = BufReader::new(child.stdout.take().expect("its output")).lines();
     let (told, rest) = read_until(lines, "operators http://").await;
     let nodes = processes_in(folder.path());
     assert!(nodes.len() >= 2, "the survivors still run: {nodes:?}\n{told}");
-    send(&child, Signal::SIGHUP);
+    send(child, Signal::SIGHUP);
     let status = until("the end of the demo", || {
         let ended = child.try_wait().expect("a process of ours");
         async move { ended.ok_or("it still runs") }

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use crate::support::{
     player::{Place, Player},
     process::Cluster,
+    snapshots::until_saved,
     wait::until,
 };
 
@@ -49,8 +50,6 @@ impl Scene {
         // The leader has a room already, so the other follower is the one that gets the next.
         Player::join(&cluster.nodes[leader].gateway, "arena").await.expect("a room on the leader");
         let (mut player, place) = Player::join(&cluster.nodes[source].gateway, "arena").await.expect("a seat");
-        let mut scene = Self { cluster, leader, source, target, place };
-        scene.saved(1).await;
         player.say("$set", json!({ "key": "score", "value": 41 })).await.expect("it is connected");
         until("the write to be acknowledged", async || {
             let state = player.heard("$state").await.map_err(|error| format!("{error:?}"))?;
@@ -58,17 +57,8 @@ impl Scene {
         })
         .await;
         // Whoever dies before the migration has saved anything leaves what was saved before.
-        scene.saved(2).await;
-        scene
-    }
-
-    /// Waits until the room has a snapshot of this version.
-    async fn saved(&mut self, version: u64) {
-        until("a snapshot", async || {
-            let found = self.cluster.any().snapshot_version(&self.place.room_id).await?;
-            if found >= version { Ok(()) } else { Err(format!("version {found}")) }
-        })
-        .await;
+        until_saved(&cluster, &place.room_id, 1, |state| state["score"] == 41).await;
+        Self { cluster, leader, source, target, place }
     }
 
     /// Drains the source, and ends the victim once the step is reached.

@@ -11,6 +11,7 @@ use crate::{
         player::Player,
         process::{Cluster, Node},
         redis::RedisServer,
+        snapshots::until_saved,
         wait::until,
     },
 };
@@ -77,11 +78,7 @@ async fn redis_is_killed(redis: &mut RedisServer, keeps: bool) {
     let cluster = started(3, &[redis.url()], &TIMES).await;
     let (mut player, place) = Player::join(&cluster.nodes[0].gateway, "arena").await.expect("a seat");
     write(&mut player, "before", &json!(1)).await.expect("an acknowledged write");
-    until("a snapshot of it", || async {
-        let found = redis.cli(&["--scan", "--pattern", "*snap:*"]);
-        if found.contains(&place.room_id) { Ok(()) } else { Err(found) }
-    })
-    .await;
+    until_saved(&cluster, &place.room_id, 1, |state| state["before"] == 1).await;
     redis.kill();
     for node in &cluster.nodes {
         not_ready(node).await;
@@ -111,7 +108,7 @@ async fn redis_is_killed(redis: &mut RedisServer, keeps: bool) {
             back.heard("$state").await.map_err(|error| format!("{error:?}"))
         })
         .await;
-        assert!(found.is_object(), "{found}");
+        assert_eq!(found["before"], 1);
     }
 }
 

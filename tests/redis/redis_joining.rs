@@ -13,6 +13,7 @@ use crate::{
         crowd::{crowd, rooms_of},
         player::{Place, Player},
         redis::{RedisCluster, RedisServer},
+        snapshots::until_saved,
         wait::until,
     },
 };
@@ -74,19 +75,16 @@ async fn rooms_of_a_killed_server_live_on_with_their_last_snapshots() {
     let mut cluster = started(3, &[redis.url()], &[&ARENA[..], &times].concat()).await;
     let mut players = Vec::new();
     for number in 0..8 {
-        // Rooms of one seat less than four fill up one after the other: each player here gets a type's oldest room.
+        // The rooms fill up one after the other.
         let (mut player, place) = Player::join(&cluster.nodes[0].gateway, "arena").await.expect("a seat");
         write(&mut player, "number", &json!(number)).await.expect("an acknowledged write");
         players.push((player, place));
     }
     let rooms: BTreeSet<String> = players.iter().map(|(_, place)| place.room_id.clone()).collect();
-    until("snapshots of what was written last", || async {
-        let saved = redis.cli(&["--scan", "--pattern", "*snap*"]);
-        if saved.lines().count() >= rooms.len() { Ok(()) } else { Err(saved) }
-    })
-    .await;
-    // One more interval than the snapshots need, counted by a room that goes on: its own next snapshot.
-    write(&mut players[0].0, "last", &json!(true)).await.expect("an acknowledged write");
+    for room in &rooms {
+        let last = players.iter().rposition(|(_, place)| place.room_id == *room).expect("its last player");
+        until_saved(&cluster, room, SEATS, |state| state["number"] == last).await;
+    }
     cluster.nodes[0].kill();
     let dead = cluster.nodes[0].server_id.clone();
     until("every room on a server that lives", || async {
@@ -109,7 +107,8 @@ async fn rooms_of_a_killed_server_live_on_with_their_last_snapshots() {
         })
         .await;
         let state = back.heard("$state").await.expect("the state");
-        assert!(state["number"].is_number(), "what the snapshot had is there: {state}");
+        let last = players.iter().rposition(|(_, other)| other.room_id == place.room_id);
+        assert_eq!(state["number"], json!(last), "what the snapshot had is there");
     }
     cluster.start().await;
     servers(&cluster.nodes[0], 3).await;

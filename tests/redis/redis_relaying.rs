@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use crate::{
     nodes::{started, write},
-    support::{player::Player, redis::RedisServer, wait::until},
+    support::{player::Player, redis::RedisServer, snapshots::until_saved, wait::until},
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -29,8 +29,8 @@ async fn plain_players_are_relayed_to_their_room_and_outlive_its_server() {
     ann.say("hi", json!(1)).await.expect("connected");
     assert_eq!(cleo.heard("hi").await.expect("a message")["data"], 1);
 
+    until_saved(&cluster, room_id, 3, |state| state["score"] == 7).await;
     // The first node has the room: its first player came there.
-    until("a snapshot", || cluster.nodes[0].snapshot_version(room_id)).await;
     cluster.nodes[0].kill();
     until("a word from one survivor to the other", async || {
         bob.say("still", json!("here")).await.map_err(|error| format!("{error:?}"))?;

@@ -115,8 +115,8 @@ async fn a_player_that_was_sent_to_a_dead_server_in_vain_gets_its_seat_when_the_
     let ann = Guest::new("ann");
     let session = ann.enter(&dying).await;
     say(&dying, &ann, "save", Value::Null).await;
-    eventually("a snapshot", async || {
-        dying.adapter().load_snapshot(&session.room_id).await.is_ok_and(|it| it.is_some())
+    eventually("a snapshot with the player", async || {
+        matches!(dying.adapter().load_snapshot(&session.room_id).await, Ok(Some(saved)) if saved.players.len() == 1)
     })
     .await;
     dying.adapter().disconnect().await.expect("memory");

@@ -4,7 +4,14 @@ use std::process::{Command, Output, Stdio};
 
 /// The built binary, with an environment that says nothing of roomraft.
 pub fn roomraft() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_roomraft"));
+    roomraft_through(&[])
+}
+
+/// The same, started by another program such as `env`.
+pub fn roomraft_through(wrapper: &[&str]) -> Command {
+    let words = [wrapper, &[env!("CARGO_BIN_EXE_roomraft")]].concat();
+    let mut command = Command::new(words[0]);
+    command.args(&words[1..]);
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ROOMRAFT_")) {
         command.env_remove(name);
     }

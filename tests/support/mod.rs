@@ -22,6 +22,7 @@ pub mod queues;
 pub mod redis;
 pub mod shop;
 pub mod signals;
+pub mod snapshots;
 pub mod standby;
 pub mod wait;
 pub mod witnesses;

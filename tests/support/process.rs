@@ -80,6 +80,11 @@ impl Node {
         self.variables.push((name.to_owned(), value.to_owned()));
     }
 
+    /// The value that it is given for a variable.
+    pub fn variable(&self, name: &str) -> Option<&str> {
+        self.variables.iter().rfind(|(given, _)| given == name).map(|(_, value)| value.as_str())
+    }
+
     /// Lets its process open fewer files.
     pub fn with_open_files(mut self, count: u32) -> Self {
         self.open_files = Some(count);

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::{
     player::Player,
     process::{Cluster, Node},
+    snapshots::until_saved,
     wait::until,
 };
 
@@ -16,12 +17,8 @@ const LAST_MOVE_BYTES: usize = 20_000;
 /// Plays in a room on one node through the gateway of another, and kills the first once a standby has the last move.
 pub async fn a_kill_loses_no_copied_move(cluster: &mut Cluster, owner: usize, gateway: usize) {
     let (mut player, room_id) = Box::pin(seated(cluster, owner, gateway)).await;
-    // The snapshot after a join is over then, and the next one is up to 30 s away.
-    set(&mut player, "move", &json!(0)).await;
-    until("a snapshot with the player", async || {
-        cluster.nodes[owner].snapshot_version(&room_id).await?.checked_sub(2).ok_or("only the first".to_owned())
-    })
-    .await;
+    // The snapshot after the joins is over then, and the next one is up to 30 s away.
+    until_saved(cluster, &room_id, 2, |_| true).await;
     for number in 1..=20 {
         set(&mut player, "move", &json!(number)).await;
     }
