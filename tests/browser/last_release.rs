@@ -1,4 +1,4 @@
-//! Clients and servers of this release and the last one work together. `tests/last_release` builds the old binary.
+//! Clients and servers of this release and the last two work together.
 
 use std::path::PathBuf;
 
@@ -7,23 +7,34 @@ use serde_json::json;
 use crate::{
     chromium::Browser,
     in_chromium::{ARENA, join, page_with_client, plays, saved, server_of},
-    support::process::{Cluster, Node},
+    support::{
+        process::{Cluster, Node},
+        releases::Release,
+    },
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium and the program of the last release"]
 async fn the_old_client_plays_on_new_servers_in_chromium() {
-    Box::pin(play_through_a_kill(Some(last_release()), None)).await;
+    Box::pin(play_through_a_kill(Some(Release::Last.program()), None)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium and the program of the last release"]
 async fn the_new_client_plays_on_old_servers_in_chromium() {
-    Box::pin(play_through_a_kill(None, Some(last_release()))).await;
+    Box::pin(play_through_a_kill(None, Some(Release::Last.program()))).await;
 }
 
-fn last_release() -> PathBuf {
-    std::env::var_os("ROOMRAFT_LAST_RELEASE").expect("ROOMRAFT_LAST_RELEASE=$(tests/last_release)").into()
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium and the program of the release before the last"]
+async fn an_even_older_client_plays_on_new_servers_in_chromium() {
+    Box::pin(play_through_a_kill(Some(Release::BeforeLast.program()), None)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium and the program of the release before the last"]
+async fn the_new_client_plays_on_even_older_servers_in_chromium() {
+    Box::pin(play_through_a_kill(None, Some(Release::BeforeLast.program()))).await;
 }
 
 /// One binary serves `/roomraft.js`, the other runs the cluster. `None` is the current one.

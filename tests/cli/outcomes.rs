@@ -13,6 +13,7 @@ use crate::support::{
     command::{Ended, ended, roomraft},
     player::Player,
     process::Node,
+    releases::Release,
 };
 
 const TOKEN: &str = "a token of these tests alone";
@@ -80,8 +81,17 @@ async fn an_audit_line_has_the_whole_order_and_its_result() {
 #[tokio::test]
 #[ignore = "needs the last release"]
 async fn commands_work_on_a_node_of_the_last_release() {
-    let program = std::env::var_os("ROOMRAFT_LAST_RELEASE").expect("the path of the last release");
-    let (_folder, node) = started(Some(program.into())).await;
+    commands_work_on(Release::Last).await;
+}
+
+#[tokio::test]
+#[ignore = "needs the release before the last"]
+async fn commands_work_on_a_node_from_before_the_last_release() {
+    commands_work_on(Release::BeforeLast).await;
+}
+
+async fn commands_work_on(release: Release) {
+    let (_folder, node) = started(Some(release.program())).await;
     let (_player, place) = Player::join(&node.gateway, "relay").await.expect("a seat");
     assert_says(&node, &["status", "--check"], "s1");
     assert_says(&node, &["kick", &place.player_id, "--ban", "1"], &place.room_id);

@@ -13,6 +13,7 @@ use crate::support::{
     player::Player,
     ports::free_address,
     process::{Cluster, Node},
+    releases::Release,
     wait::until,
     witnesses::{ARGUMENTS, kill_and_play_on, metric, record, until_metric, until_watched},
 };
@@ -105,16 +106,30 @@ async fn a_node_whose_tcp_port_is_taken_says_so_and_serves_players() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the last release's binary: ROOMRAFT_LAST_RELEASE=$(tests/last_release)"]
-async fn fast_failover_works_beside_a_voter_of_the_last_release() {
-    let last = std::env::var_os("ROOMRAFT_LAST_RELEASE").expect("ROOMRAFT_LAST_RELEASE=$(tests/last_release)");
+#[ignore = "needs the program of the last release"]
+async fn fast_failover_works_among_witnesses_of_the_last_release() {
+    // First the victim is new, then one of its witnesses.
+    for older in [[1, 2], [0, 1]] {
+        let mut cluster = Cluster::new(3, &ARGUMENTS);
+        for place in older {
+            cluster.nodes[place].program = Some(Release::Last.program());
+        }
+        cluster.start().await;
+        kill_and_play_on(&mut cluster, 0).await;
+    }
+}
+
+/// That release has no fast failover.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the program of the release before the last"]
+async fn fast_failover_works_beside_a_voter_from_before_the_last_release() {
     let mut cluster = Cluster::new(3, &ARGUMENTS[..8]);
     let mut older = cluster.another("older");
-    older.program = Some(last.into());
+    older.program = Some(Release::BeforeLast.program());
     cluster.nodes.push(cluster.another("s4"));
     for node in &mut cluster.nodes {
         node.set_variable("ROOMRAFT_FAST_FAILOVER", "true");
-        node.set_variable("ROOMRAFT_FORMAT_MAX", "5");
+        node.set_variable("ROOMRAFT_FORMAT_MAX", Release::BeforeLast.format());
     }
     cluster.start().await;
     cluster.nodes.push(older);

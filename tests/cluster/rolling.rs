@@ -1,6 +1,6 @@
 //! Every node is stopped in order and started again while players play, also to update it.
 
-use std::{path::PathBuf, time::Duration};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use nix::sys::signal::Signal;
@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::support::{
     process::{Cluster, Node},
+    releases::Release,
     wait::{DEADLINE, until},
 };
 
@@ -102,34 +103,48 @@ async fn room_ids(cluster: &Cluster) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_restart_loses_no_room_no_player_and_no_acknowledged_write() {
-    restarted(Release::Current, &[Release::Current]).await;
+    restarted(Version::Current, &[Version::Current]).await;
 }
 
-/// The program is in `ROOMRAFT_LAST_RELEASE`; `tests/last_release` builds it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
 async fn an_update_from_the_last_release_a_rollback_and_a_second_update_lose_nothing() {
-    restarted(Release::Last, &[Release::CurrentInFormatFive, Release::Last, Release::Current]).await;
+    updated_twice(Release::Last).await;
 }
 
-#[derive(Clone, Copy, PartialEq)]
-enum Release {
-    Last,
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the program of the release before the last"]
+async fn an_update_from_before_the_last_release_a_rollback_and_a_second_update_lose_nothing() {
+    updated_twice(Release::BeforeLast).await;
+}
+
+async fn updated_twice(release: Release) {
+    let old = Version::Old(release);
+    restarted(old, &[Version::CurrentInFormatOf(release), old, Version::Current]).await;
+}
+
+#[derive(Clone, Copy)]
+enum Version {
+    Old(Release),
+    CurrentInFormatOf(Release),
     Current,
-    CurrentInFormatFive,
 }
 
-impl Release {
+impl Version {
     fn install(self, node: &mut Node) {
-        let last = || std::env::var_os("ROOMRAFT_LAST_RELEASE").expect("ROOMRAFT_LAST_RELEASE=$(tests/last_release)");
-        node.program = (self == Self::Last).then(|| PathBuf::from(last()));
-        let format = if self == Self::Current { Format::NEWEST } else { Format::Fifth };
-        node.set_variable("ROOMRAFT_FORMAT_MAX", &format.number().to_string());
+        let newest = Format::NEWEST.number().to_string();
+        let (program, format) = match self {
+            Self::Old(release) => (Some(release.program()), release.format()),
+            Self::CurrentInFormatOf(release) => (None, release.format()),
+            Self::Current => (None, newest.as_str()),
+        };
+        node.program = program;
+        node.set_variable("ROOMRAFT_FORMAT_MAX", format);
     }
 }
 
-/// A hundred play on nodes of the release `first`. In each round, the nodes are restarted one by one with that release.
-async fn restarted(first: Release, rounds: &[Release]) {
+/// A hundred play on nodes of the version `first`. In each round, the nodes are restarted one by one with that version.
+async fn restarted(first: Version, rounds: &[Version]) {
     let arena = format!("arena=relay,max_players={SEATS},reconnect_grace_ms=60000");
     // Every server stops in order. A busy machine must not end the lease of another one.
     let mut cluster = Cluster::new(3, &["--lease-ms", "60000", "--room", &arena]);
@@ -148,11 +163,11 @@ async fn restarted(first: Release, rounds: &[Release]) {
     let before = room_ids(&cluster).await;
     let players: Vec<_> = players.into_iter().map(|player| tokio::spawn(player.play(enough.clone()))).collect();
 
-    for release in rounds {
+    for version in rounds {
         for place in 0..cluster.nodes.len() {
             cluster.nodes[place].signal(Signal::SIGTERM);
             assert!(cluster.nodes[place].exit().await.success());
-            release.install(&mut cluster.nodes[place]);
+            version.install(&mut cluster.nodes[place]);
             cluster.start().await;
         }
     }

@@ -2,6 +2,7 @@
 
 use crate::support::{
     process::Cluster,
+    releases::Release,
     standby::{ARENA, a_kill_loses_no_copied_move, a_kill_spares_a_new_room},
 };
 
@@ -21,12 +22,24 @@ async fn a_room_outlives_its_server_from_its_first_moment() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
-async fn copies_work_beside_a_node_of_the_last_release() {
-    let last = std::env::var_os("ROOMRAFT_LAST_RELEASE").expect("ROOMRAFT_LAST_RELEASE=$(tests/last_release)");
+async fn copies_go_to_and_come_from_nodes_of_the_last_release() {
+    for older in [&[1, 2][..], &[0]] {
+        let mut cluster = Cluster::new(3, &ARENA);
+        for place in older {
+            cluster.nodes[*place].program = Some(Release::Last.program());
+        }
+        cluster.start().await;
+        a_kill_loses_no_copied_move(&mut cluster, 0, 2).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the program of the release before the last"]
+async fn copies_work_beside_a_node_from_before_the_last_release() {
     let mut cluster = Cluster::new(3, &ARENA);
     // It relays the player, and takes no room over: it would know nothing of the copy.
     let mut older = cluster.nodes.remove(2).with(&["--enable-failover", "false"]);
-    older.program = Some(last.into());
+    older.program = Some(Release::BeforeLast.program());
     cluster.nodes.push(older);
     cluster.start().await;
     a_kill_loses_no_copied_move(&mut cluster, 0, 2).await;

@@ -20,6 +20,7 @@ pub mod process;
 pub mod queues;
 #[cfg(feature = "redis")]
 pub mod redis;
+pub mod releases;
 pub mod shop;
 pub mod signals;
 pub mod snapshots;

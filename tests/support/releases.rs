@@ -1,0 +1,27 @@
+//! The releases that today's code stays compatible with. `tests/last_release` builds their programs.
+
+use std::path::PathBuf;
+
+#[derive(Debug, Clone, Copy)]
+pub enum Release {
+    Last,
+    BeforeLast,
+}
+
+impl Release {
+    pub fn program(self) -> PathBuf {
+        let (variable, command) = match self {
+            Self::Last => ("ROOMRAFT_LAST_RELEASE", "tests/last_release"),
+            Self::BeforeLast => ("RELEASE_BEFORE_LAST", "tests/last_release before"),
+        };
+        std::env::var_os(variable).unwrap_or_else(|| panic!("set {variable}=$({command})")).into()
+    }
+
+    /// The newest data format that it reads, for `ROOMRAFT_FORMAT_MAX`.
+    pub fn format(self) -> &'static str {
+        match self {
+            Self::Last => "6",
+            Self::BeforeLast => "5",
+        }
+    }
+}
