@@ -372,3 +372,31 @@ async fn a_leave_above_the_rate_limit_is_repeated() {
     });
     assert_eq!(left, Ok(()));
 }
+
+#[tokio::test]
+async fn a_state_comes_with_the_own_state_of_its_moment() {
+    let server = Scripted::start().await;
+    let ((client, mut events), mut connection) = connect(&[&server]).await;
+    let (joined, _) = tokio::join!(client.join(arena()), connection.seat("JoinRoom"));
+    joined.expect("a seat");
+    let both = || json!([3, "$both", {}]);
+    let show = |name, tick, flag: &str| json!([3, "RoomMessage", { "type": name, "data": tick, flag: true }]);
+    let packets = [
+        [both(), show("$state", 1, "whole"), show("$own", 1, "whole")],
+        [both(), show("$state", 2, "patch"), show("$own", 2, "patch")],
+        // Older servers announce nothing.
+        [show("$state", 3, "patch"), show("$own", 3, "patch"), both()],
+        // The room's server is lost between the two.
+        [show("$state", 9, "patch"), json!([3, "$restored", { "epoch": 2 }]), show("$state", 4, "whole")],
+    ];
+    for packet in packets.into_iter().flatten() {
+        connection.say(packet).await;
+    }
+    let mut seen = Vec::new();
+    while seen.len() < 7 {
+        if let Event::Message { message_type, data } = event(&mut events).await {
+            seen.push(format!("{message_type} {data}/{}", events.own()));
+        }
+    }
+    assert_eq!(seen, ["$state 1/1", "$own 1/1", "$state 2/2", "$own 2/2", "$state 3/2", "$own 3/3", "$state 4/null"]);
+}

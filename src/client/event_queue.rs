@@ -2,24 +2,34 @@
 
 use std::collections::VecDeque;
 
+use serde_json::Value;
 use tokio::sync::mpsc;
 
-use super::Event;
+use super::{Event, event::Queued};
 
 /// The sender of [`super::Events`]. A push never blocks; [`is_clear`](Self::is_clear) says if the reader keeps up.
 #[derive(Debug)]
 pub(crate) struct EventQueue {
-    sender: mpsc::Sender<Event>,
-    pending: VecDeque<Event>,
+    sender: mpsc::Sender<Queued>,
+    pending: VecDeque<Queued>,
 }
 
 impl EventQueue {
-    pub(crate) const fn new(sender: mpsc::Sender<Event>) -> Self {
+    pub(crate) const fn new(sender: mpsc::Sender<Queued>) -> Self {
         Self { sender, pending: VecDeque::new() }
     }
 
     /// Adds an event; it is dropped if the reader is gone.
     pub(crate) fn push(&mut self, event: Event) {
+        self.add(Queued { event, own: None });
+    }
+
+    /// The same for a state, with the player's own state of that moment.
+    pub(crate) fn push_state(&mut self, event: Event, own: Value) {
+        self.add(Queued { event, own: Some(own) });
+    }
+
+    fn add(&mut self, event: Queued) {
         if self.is_clear() {
             if let Err(mpsc::error::TrySendError::Full(event)) = self.sender.try_send(event) {
                 self.pending.push_back(event);

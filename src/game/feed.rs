@@ -1,16 +1,21 @@
 //! Who is shown what of a room's state.
 //!
 //! A player on a new connection gets the whole state, and from then on what all others get: the changes. So whoever comes
-//! makes nobody else's messages larger.
+//! makes nobody else's messages larger. If a player gets both the shared state and its own, `$both` announces that, and its
+//! client applies them together.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use serde_json::json;
 
 use super::Room;
 use crate::{
     model::SeatId,
-    protocol::message::{OWN, STATE},
+    protocol::{
+        Packet,
+        message::{BOTH, OWN, STATE},
+    },
     room::{
         Connection, ConnectionId, Outgoing, Player, RoomContext, RoomError, StateCheck, patch_message, state_message,
     },
@@ -46,6 +51,8 @@ struct Viewer {
     own: Shown,
 }
 
+type OwnMessage = (Connection, Outgoing);
+
 impl Feed {
     /// Shows everybody what is new to them. `anew`: everything.
     pub(super) fn show<R: Room>(&mut self, room: &R, ctx: &RoomContext, anew: bool) -> Result<(), RoomError> {
@@ -76,9 +83,15 @@ impl Feed {
                 }),
             );
         }
-        let mut outcome = Ok(());
+        let (mut outcome, mut own_messages) = (Ok(()), BTreeMap::new());
+        for player in &players {
+            match self.take_own(room, ctx, player) {
+                Ok(own) => own_messages.extend(own.map(|own| (own.0.id(), own))),
+                Err(error) => outcome = outcome.and(Err(error)),
+            }
+        }
         for (connections, form) in known.groups(false).into_iter().chain(new.groups(true)) {
-            if let Err(error) = self.shared.send(ctx, &connections, form, STATE) {
+            if let Err(error) = self.send_shared(ctx, &connections, form, &own_messages) {
                 // They get the whole state once it fits.
                 for connection in &connections {
                     self.viewers.remove(&connection.id());
@@ -86,8 +99,8 @@ impl Feed {
                 outcome = Err(error);
             }
         }
-        for player in &players {
-            outcome = outcome.and(self.show_own(room, ctx, player));
+        for (connection, message) in own_messages.into_values() {
+            outcome = outcome.and(self.send_own(ctx, connection, &message));
         }
         outcome
     }
@@ -112,15 +125,42 @@ impl Feed {
         check
     }
 
-    fn show_own<R: Room>(&mut self, room: &R, ctx: &RoomContext, player: &Player) -> Result<(), RoomError> {
-        let Some(connection) = player.connection() else { return Ok(()) };
-        let Some(Viewer { own, reads_compact, .. }) = self.viewers.get_mut(&connection.id()) else { return Ok(()) };
+    /// The message with what is new to this player alone.
+    fn take_own<R: Room>(
+        &mut self,
+        room: &R,
+        ctx: &RoomContext,
+        player: &Player,
+    ) -> Result<Option<OwnMessage>, RoomError> {
+        let Some(connection) = player.connection() else { return Ok(None) };
+        let Some(Viewer { own, reads_compact, .. }) = self.viewers.get_mut(&connection.id()) else { return Ok(None) };
         let was_nothing = own.last.is_null();
         own.take(|| room.view_for(player.id()), ctx, "`view_for`")?;
         let form = Form { compact: *reads_compact, whole: was_nothing && !own.last.is_null() };
-        let sent = own.send(ctx, &[connection], form, OWN);
+        Ok(own.message(form, OWN).map(|message| (connection, message)))
+    }
+
+    fn send_shared(
+        &self,
+        ctx: &RoomContext,
+        to: &[Connection],
+        form: Form,
+        own_messages: &BTreeMap<ConnectionId, OwnMessage>,
+    ) -> Result<(), RoomError> {
+        let Some(message) = to.first().and_then(|_| self.shared.message(form, STATE)) else { return Ok(()) };
+        let get_both: Vec<_> =
+            to.iter().filter(|connection| own_messages.contains_key(&connection.id())).cloned().collect();
+        if !get_both.is_empty() {
+            let both = Packet::Message { name: BOTH.to_owned(), data: json!({}) };
+            ctx.send_state(&get_both, &Outgoing::Text(both.encode().into()))?;
+        }
+        ctx.send_state(to, &message)
+    }
+
+    fn send_own(&mut self, ctx: &RoomContext, to: Connection, message: &Outgoing) -> Result<(), RoomError> {
+        let Some(Viewer { own, .. }) = self.viewers.get_mut(&to.id()) else { return Ok(()) };
         // The next patch starts from what the player has.
-        sent.inspect_err(|_| std::mem::swap(&mut own.last, &mut own.before))
+        ctx.send_state(&[to], message).inspect_err(|_| std::mem::swap(&mut own.last, &mut own.before))
     }
 }
 
@@ -148,20 +188,18 @@ impl Shown {
         self.before.write_view(view).is_err() || !self.before.is_same(&self.last)
     }
 
-    /// Sends the whole value, or what has changed.
-    fn send(&self, ctx: &RoomContext, to: &[Connection], form: Form, message_type: &str) -> Result<(), RoomError> {
+    /// The whole value, or what has changed; `None` if nothing has.
+    fn message(&self, form: Form, message_type: &str) -> Option<Outgoing> {
         let Self { last, before } = self;
         let own = message_type == OWN;
-        let message = match (form.compact, form.whole) {
-            _ if to.is_empty() => None,
+        match (form.compact, form.whole) {
             (true, true) => Some(Outgoing::Binary(last.to_compact(own).into())),
             (true, false) => last.compact_changes(before, own).map(|changes| Outgoing::Binary(changes.into())),
             (false, true) => Some(state_message(message_type, &last.json(NullFields::Keep))),
             (false, false) => {
                 last.json_patch(before, NullFields::Keep).map(|patch| patch_message(message_type, &patch))
             }
-        };
-        message.map_or(Ok(()), |message| ctx.send_state(to, &message))
+        }
     }
 }
 

@@ -3,7 +3,10 @@
 use serde_json::Value;
 
 use crate::{
-    protocol::{Packet, ShownState, StateUpdate, message::REDIRECT},
+    protocol::{
+        Packet, ShownState, StateUpdate, Taken,
+        message::{BOTH, REDIRECT},
+    },
     room::{LEFT_MESSAGE, Outgoing, SendQueue},
 };
 
@@ -43,13 +46,17 @@ impl Seen {
             Outgoing::Text(text) => text,
         };
         let Ok(Packet::Message { name, data: mut packet }) = Packet::decode(text.as_bytes()) else { return };
+        self.shown.observe(&name);
+        if name == BOTH {
+            return;
+        }
         let (message_type, data) = (packet["type"].as_str().unwrap_or_default().to_owned(), packet["data"].take());
         let is_left = message_type == LEFT_MESSAGE && data["canReconnect"] == true;
         if name == REDIRECT || is_left {
             self.has_moved = true;
             return;
         }
-        if let Some(data) = self.shown.take_in(&message_type, data, StateUpdate::of(&packet)) {
+        if let Taken::Other(data) = self.shown.take_in(&message_type, data, StateUpdate::of(&packet)) {
             self.heard.push((message_type, data));
         }
     }

@@ -48,7 +48,7 @@ pub use reason::RefusalReason;
 pub(crate) use reason::WANTS_REASONS;
 pub use request::RequestError;
 pub(crate) use request::{RequestMessage, read_answer, read_response};
-pub(crate) use shown_state::{ShownState, StateUpdate};
+pub(crate) use shown_state::{ShownState, StateUpdate, Taken};
 
 /// The largest message in bytes, either way, unless configured otherwise.
 pub const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
@@ -96,6 +96,8 @@ pub mod message {
     pub const STATE: &str = "$state";
     /// The same for what only this player sees.
     pub const OWN: &str = "$own";
+    /// Announces that the next `$state` is followed by the `$own` of the same moment.
+    pub(crate) const BOTH: &str = "$both";
     /// Type of the room message to a player that was removed from its room without having asked for it:
     /// `{roomId, reason, canReconnect}`.
     pub const LEFT: &str = "$left";

@@ -3,15 +3,27 @@
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::message::{OWN, STATE};
+use super::message::{BOTH, OWN, RESTORED, STATE};
 
 /// What a room has shown to one player.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct ShownState {
     /// What all see.
     pub(crate) state: Value,
     /// What only this player sees.
     pub(crate) own: Value,
+    is_pair_announced: bool,
+    /// What all see, while the player's own state of the same moment is on its way.
+    held: Option<(Value, StateUpdate)>,
+}
+
+/// What has become of a room's message.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Taken {
+    /// The types of the state messages that were applied just now.
+    Applied(Vec<&'static str>),
+    /// It is not about the state; this is its data.
+    Other(Value),
 }
 
 /// How a state message changes the state.
@@ -41,13 +53,37 @@ impl StateUpdate {
 }
 
 impl ShownState {
-    /// Applies a state message. Returns the data of any other message.
-    pub(crate) fn take_in(&mut self, message_type: &str, data: Value, update: StateUpdate) -> Option<Value> {
-        let shown = match message_type {
-            STATE => &mut self.state,
-            OWN => &mut self.own,
-            _ => return Some(data),
+    /// Takes note of a message of the server itself.
+    pub(crate) fn observe(&mut self, name: &str) {
+        match name {
+            BOTH => self.is_pair_announced = true,
+            // The rest of a pair will not come. A whole state follows instead.
+            RESTORED => (self.is_pair_announced, self.held) = (false, None),
+            _ => {}
+        }
+    }
+
+    /// Takes a room's message. The two states of one moment are applied together.
+    pub(crate) fn take_in(&mut self, message_type: &str, data: Value, update: StateUpdate) -> Taken {
+        let Some(message_type) = [STATE, OWN].into_iter().find(|known| *known == message_type) else {
+            return Taken::Other(data);
         };
+        let mut applied = Vec::new();
+        if let Some((data, update)) = self.held.take() {
+            self.apply(STATE, data, update);
+            applied.push(STATE);
+        }
+        if std::mem::take(&mut self.is_pair_announced) && message_type == STATE {
+            self.held = Some((data, update));
+        } else {
+            self.apply(message_type, data, update);
+            applied.push(message_type);
+        }
+        Taken::Applied(applied)
+    }
+
+    fn apply(&mut self, message_type: &str, data: Value, update: StateUpdate) {
+        let shown = if message_type == OWN { &mut self.own } else { &mut self.state };
         match update {
             StateUpdate::Fields => merge(shown, data, false),
             StateUpdate::Patch { nulls } => {
@@ -64,7 +100,6 @@ impl ShownState {
                 }
             }
         }
-        None
     }
 
     /// The whole of what a message of this type was about.
@@ -108,14 +143,14 @@ mod tests {
     #[test]
     fn changes_are_merged_and_a_whole_state_replaces_all() {
         let mut shown = ShownState::default();
-        assert_eq!(shown.take_in("hello", json!(1), StateUpdate::Fields), Some(json!(1)));
+        assert_eq!(shown.take_in("hello", json!(1), StateUpdate::Fields), Taken::Other(json!(1)));
         for (message_type, data, is_whole) in [
             ("$state", json!({ "a": { "x": 1, "y": 2 }, "b": 3 }), true),
             ("$own", json!({ "hand": [7] }), true),
             ("$state", json!({ "a": { "x": null }, "c": 4 }), false),
         ] {
             let update = StateUpdate::of(&json!({ "whole": is_whole, "patch": !is_whole }));
-            assert_eq!(shown.take_in(message_type, data, update), None);
+            assert_eq!(shown.take_in(message_type, data, update), Taken::Applied(vec![message_type]));
         }
         assert_eq!(shown.state, json!({ "a": { "y": 2 }, "b": 3, "c": 4 }));
         assert_eq!(shown.own, json!({ "hand": [7] }));

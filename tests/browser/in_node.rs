@@ -58,6 +58,12 @@ fn a_request_is_repeated_until_it_has_one_outcome() {
     run(&["client/requests.mjs"]);
 }
 
+#[test]
+#[ignore = "needs node"]
+fn both_states_of_one_moment_are_applied_together() {
+    run(&["client/moments.mjs"]);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs node"]
 async fn players_meet_through_a_queue() {

@@ -71,6 +71,49 @@ static class States
         Items("1,2 | 2 | gone", hands);
     }
 
+    public static void BothStatesOfOneMomentAreAppliedTogether()
+    {
+        var network = new Network();
+        var room = network.Join();
+        var seen = new List<string>();
+        room.OnState<int>(state => seen.Add($"{state}/{room.Own}"));
+        room.OnOwn<int>(own => seen.Add($"{room.State}/{own}"));
+        Action<int, bool> show = (tick, updates) =>
+        {
+            network.Last.Receive("[3, '$both', {}]");
+            network.Last.ShowState($"{tick}");
+            if (updates) room.Update();
+            network.Last.FromRoom("$own", $"{tick}", ", 'whole': true");
+        };
+        show(1, true);
+        show(2, true);
+        room.Update();
+        Items("1/1 | 1/1 | 2/2 | 2/2", seen);
+        // Versions that wait too long for Update are skipped in pairs.
+        for (var tick = 3; tick <= 100; tick++) show(tick, false);
+        room.Update();
+        That(seen.Last() == "100/100" && seen.All(pair => pair.Split('/').Distinct().Count() == 1), "all are of one moment");
+    }
+
+    public static void HalfAMomentIsNeverShownAndHoldsNothingUp()
+    {
+        var network = new Network();
+        var room = network.Join();
+        var seen = new List<int>();
+        room.OnState<int>(seen.Add);
+        network.Last.Receive("[3, '$both', {}]");
+        network.Last.ShowState("9");
+        network.Last.Receive("[3, '$both', {}]");
+        network.Last.Receive("[3, '$restored', {'epoch': 2}]");
+        network.Last.ShowState("1");
+        network.Last.Receive("[3, '$both', {}]");
+        network.Last.Break();
+        network.Until(() => network.Told.Contains("Playing"));
+        network.Last.ShowState("2");
+        room.Update();
+        Items("1 | 2", seen);
+    }
+
     public static void AJoinFailsIfThePlayerIsRemovedBeforeTheFirstStateOrNoneComes()
     {
         var network = new Network { ["a"] = Server.Answering("{'roomId': 'room', 'state': true}") };

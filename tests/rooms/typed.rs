@@ -125,6 +125,28 @@ async fn players_see_the_whole_state_and_then_what_changes() {
 }
 
 #[tokio::test]
+async fn both_states_are_announced_to_exactly_those_who_get_both() {
+    let manager = serving(&backend(), "s1").await;
+    let (mut ann, mut ben) = (Guest::new("ann"), Guest::new("ben"));
+    let next = async |guest: &mut Guest, count| {
+        let mut names = Vec::new();
+        for _ in 0..count {
+            let packet = guest.next().await;
+            names.push(packet[2]["type"].as_str().or(packet[1].as_str()).unwrap_or_default().to_owned());
+        }
+        names
+    };
+    for guest in [&mut ann, &mut ben] {
+        guest.enter(&manager).await;
+        assert_eq!(next(guest, 4).await[1..], ["$both", "$state", "$own"], "after the response");
+    }
+    say(&manager, &ann, "buy", json!("sword")).await;
+    assert_eq!(next(&mut ann, 4).await, ["$both", "$state", "$own", "bought"]);
+    say(&manager, &ann, "wave", Value::Null).await;
+    assert_eq!(next(&mut ben, 3).await, ["$state", "$state", "wave"]);
+}
+
+#[tokio::test]
 async fn nothing_leaves_a_room_before_that_is_saved_which_it_vouches_for() {
     let flaky = Arc::new(Flaky::new(backend()));
     let gate = flaky.save_gate.get_or_init(|| Semaphore::new(0));

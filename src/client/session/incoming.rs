@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::Session;
 use crate::{
     client::{ClientError, Event, exceeded::Exceeded, socket::Incoming},
-    protocol::{Packet, RedirectMessage, RoomMessage, StateUpdate, message},
+    protocol::{Packet, RedirectMessage, RoomMessage, StateUpdate, Taken, message},
 };
 
 /// After this many connections in a row have ended at once on an oversize message, the room's state is too large.
@@ -46,9 +46,7 @@ impl Session {
                         // Word of a room that the player has left meanwhile says nothing about the present one.
                         let is_out = message_type == message::LEFT && data["roomId"] == self.room_id.as_str();
                         let goes_on = is_out.then(|| data["canReconnect"] == true);
-                        let data = self.shown.take_in(&message_type, data, update);
-                        let data = data.unwrap_or_else(|| self.shown.whole(&message_type).clone());
-                        self.events.push(Event::Message { message_type, data });
+                        self.take_message(message_type, data, update);
                         match goes_on {
                             // The seat waits for the player, here or elsewhere.
                             Some(true) if self.seat_token.is_some() => self.disconnect("the room has stopped here"),
@@ -68,8 +66,22 @@ impl Session {
         None
     }
 
+    fn take_message(&mut self, message_type: String, data: Value, update: StateUpdate) {
+        match self.shown.take_in(&message_type, data, update) {
+            Taken::Other(data) => self.events.push(Event::Message { message_type, data }),
+            Taken::Applied(types) => {
+                for message_type in types {
+                    let data = self.shown.whole(message_type).clone();
+                    let event = Event::Message { message_type: message_type.to_owned(), data };
+                    self.events.push_state(event, self.shown.own.clone());
+                }
+            }
+        }
+    }
+
     /// Handles what the server itself tells the client.
     fn take_notice(&mut self, name: &str, data: &Value) {
+        self.shown.observe(name);
         match name {
             message::LIMITS => {
                 let announced = data["messageBytes"].as_u64().and_then(|bytes| usize::try_from(bytes).ok());

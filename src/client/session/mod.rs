@@ -19,6 +19,7 @@ use super::{
     address_book::AddressBook,
     connect_timeout::ConnectTimeout,
     error::bad_answer,
+    event::Queued,
     event_queue::EventQueue,
     exceeded::Exceeded,
     journey::{Ask, Journey, Limits, Step},
@@ -90,7 +91,7 @@ impl Session {
         addresses: impl IntoIterator<Item = String>,
         config: Arc<ClientConfig>,
         requests: mpsc::Receiver<Request>,
-        events: mpsc::Sender<Event>,
+        events: mpsc::Sender<Queued>,
     ) -> Result<Self, ClientError> {
         Ok(Self {
             connect_timeout: ConnectTimeout::default(),

@@ -437,7 +437,7 @@ namespace Roomraft
         public JsonValue State => _seat.State.Shared.Value ?? JsonValue.Null;
 
         /// <summary>
-        /// The state that only this player sees, as of the last <see cref="Update"/>. JSON null if there is none.
+        /// The state that only this player sees, of the same moment as <see cref="State"/>. JSON null if there is none.
         /// </summary>
         public JsonValue Own => _seat.State.Own.Value ?? JsonValue.Null;
 
@@ -722,7 +722,7 @@ namespace Roomraft
                 _published.Publish(_rooms);
                 return;
             }
-            _published.Initialize(_rooms);
+            _published.Set(_rooms);
             _firstList.Resolve(this);
         }
 
@@ -2105,6 +2105,9 @@ namespace Roomraft.Internal
             public bool IsVersions;
             public long Bytes;
             public int DroppedCount;
+
+            /// <summary>At most 32 versions wait for Update. Beyond that, the oldest are skipped.</summary>
+            public static Lane OfVersions() => new Lane { CountMax = 32, IsVersions = true };
         }
     }
 }
@@ -2591,11 +2594,8 @@ namespace Roomraft.Internal
     /// <summary>A value that changes only during Update. A new handler gets the current value in the next one.</summary>
     sealed class Latest<T> where T : class
     {
-        /// <summary>Versions that wait for Update. Beyond this, the oldest are skipped.</summary>
-        const int WaitingMax = 32;
-
         readonly Backlog _backlog;
-        readonly Backlog.Lane _lane = new Backlog.Lane { CountMax = WaitingMax, IsVersions = true };
+        readonly Backlog.Lane _lane = Backlog.Lane.OfVersions();
         readonly Handlers<Reader> _readers = new Handlers<Reader>();
         readonly Action<Reader> _notify;
         volatile T _value;
@@ -2604,19 +2604,22 @@ namespace Roomraft.Internal
         {
             _backlog = backlog;
             _notify = Notify;
-            backlog.Delivering += () => _readers.ForEach(_notify);
+            backlog.Delivering += Notify;
         }
 
         /// <summary>Null before the first version.</summary>
         public T Value => _value;
 
-        /// <summary>Sets the value of an object that the game does not have yet.</summary>
-        public void Initialize(T value) => _value = value;
+        /// <summary>Sets the value during Update, or before the game has the object.</summary>
+        public void Set(T value) => _value = value;
+
+        /// <summary>Calls the handlers that have not got the value yet. Only during Update.</summary>
+        public void Notify() => _readers.ForEach(_notify);
 
         public void Publish(T value) => _backlog.Add(_lane, () =>
         {
-            _value = value;
-            _readers.ForEach(_notify);
+            Set(value);
+            Notify();
         });
 
         /// <summary>The handler gets the value, and the one that it got before or null.</summary>
@@ -3709,7 +3712,10 @@ namespace Roomraft.Internal
 // csharp/Internal/RoomState.cs
 namespace Roomraft.Internal
 {
-    /// <summary>Applies state messages as they arrive, and publishes each version for the game's next Update.</summary>
+    /// <summary>
+    /// Applies state messages as they arrive, and publishes each version for the game's next Update. The shared state and the
+    /// player's own state of one moment are one version.
+    /// </summary>
     sealed class RoomState
     {
         const double OwnWaitMs = 1000;
@@ -3717,24 +3723,36 @@ namespace Roomraft.Internal
         public readonly Latest<JsonValue> Shared;
         public readonly Latest<JsonValue> Own;
         readonly Loop _loop;
+        readonly Backlog _backlog;
+        readonly Backlog.Lane _versions = Backlog.Lane.OfVersions();
         JsonValue _shared;
         JsonValue _own;
+        /// <summary>What the game is shown of <see cref="_own"/>: after a whole state, the last one for a moment.</summary>
+        JsonValue _shownOwn;
+        /// <summary>Whether the next shared state is followed by the player's own.</summary>
+        bool _isPairAnnounced;
 
         public RoomState(Loop loop, Backlog backlog)
         {
             _loop = loop;
+            _backlog = backlog;
             Shared = new Latest<JsonValue>(backlog);
             Own = new Latest<JsonValue>(backlog);
         }
 
-        public bool HasArrived => _shared != null;
+        /// <summary>Whether a first version is complete.</summary>
+        public bool HasArrived { get; private set; }
 
         /// <summary>Whether the game has the room, so that its values may change only during Update.</summary>
         public bool IsHandedOut { get; set; }
 
+        /// <summary>The rest of a pair will not come. A whole state follows instead.</summary>
+        public void ForgetPair() => _isPairAnnounced = false;
+
         /// <summary>Returns false for a message that is not about the state.</summary>
         public bool Apply(Incoming message)
         {
+            if (message.Name == "$both") return _isPairAnnounced = true;
             var bytes = message.Bytes;
             var type = message.Name == "RoomMessage" ? message.Data["type"].StringOrNull : null;
             var isCompact = bytes != null && CompactReader.IsState(bytes);
@@ -3742,23 +3760,44 @@ namespace Roomraft.Internal
             var isOwn = isCompact ? CompactReader.IsOwn(bytes) : type == "$own";
             var previous = (isOwn ? _own : _shared) ?? JsonValue.Null;
             var next = isCompact ? CompactReader.Read(bytes, previous) : Patches.Apply(previous, message.Data);
-            if (isOwn) Own.Publish(_own = next);
+            if (isOwn) _shownOwn = _own = next;
             else SetShared(next, isCompact ? CompactReader.IsWhole(bytes) : message.Data["whole"].IsTrue);
+            if (isOwn || !_isPairAnnounced) Publish();
+            ForgetPair();
             return true;
         }
 
         void SetShared(JsonValue next, bool isWhole)
         {
-            if (!HasArrived && !IsHandedOut) Shared.Initialize(next);
-            else Shared.Publish(next);
             _shared = next;
             if (!isWhole || _own == null) return;
             _own = null;
             // The server sends it again right after the state, unless it is gone.
             _loop.After(OwnWaitMs, () =>
             {
-                if (_own == null) Own.Publish(JsonValue.Null);
+                if (_own != null) return;
+                _shownOwn = JsonValue.Null;
+                Publish();
             });
+        }
+
+        void Publish()
+        {
+            JsonValue shared = _shared, own = _shownOwn;
+            if (!HasArrived && !IsHandedOut) Set(shared, own);
+            else _backlog.Add(_versions, () =>
+            {
+                Set(shared, own);
+                Shared.Notify();
+                Own.Notify();
+            });
+            HasArrived = shared != null;
+        }
+
+        void Set(JsonValue shared, JsonValue own)
+        {
+            Shared.Set(shared);
+            Own.Set(own);
         }
     }
 }
@@ -4096,6 +4135,7 @@ namespace Roomraft.Internal
             Id = response["roomId"].StringOrNull ?? "";
             PlayerId = response["playerId"].StringOrNull ?? "";
             Token = response["sessionToken"].StringOrNull ?? "";
+            State.ForgetPair();
             _outbox.Flush(Link);
             Requests.SendAll();
             SetStatus(RoomStatus.Playing, null);
@@ -4113,7 +4153,11 @@ namespace Roomraft.Internal
             }
             else if (message.Bytes != null) Inbox.Receive(message.Bytes, message.Size);
             else if (message.Name == "RoomMessage") ReceiveFromRoom(new Message(data), message.Size);
-            else if (message.Name == "$restored") Requests.SendAll();
+            else if (message.Name == "$restored")
+            {
+                State.ForgetPair();
+                Requests.SendAll();
+            }
             else if (message.Name == "$uncertain") ReportUncertain(data["messages"]);
             else if (message.Name == "$redirect")
             {

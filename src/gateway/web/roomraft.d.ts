@@ -152,7 +152,7 @@ export interface Room {
   readonly state: any
   /**
    * The state that only this player sees, such as a hand of cards. `onMessage("$own", …)` receives each new value, or
-   * `undefined` if it is gone after a reconnect.
+   * `undefined` if it is gone after a reconnect. It changes together with the {@link state} of the same moment.
    */
   readonly own: any
 

@@ -449,6 +449,31 @@ function openSocket(Socket, url) {
   }
 }
 
+// src/moments.js
+class Moments {
+  #isPairAnnounced = false
+  #held
+
+  observe(name) {
+    if (name === "$both") this.#isPairAnnounced = true
+    if (name === "$restored") this.reset()
+  }
+
+  reset() {
+    this.#isPairAnnounced = false
+    this.#held = undefined
+  }
+
+  receive(isOwn, update) {
+    const updates = this.#held ? [this.#held] : []
+    const waits = this.#isPairAnnounced && !isOwn
+    this.reset()
+    if (waits) this.#held = update
+    else updates.push(update)
+    for (const tell of updates.map((apply) => apply())) tell()
+  }
+}
+
 // src/outbox.js
 const REQUEST = "$request"
 const QUEUED_MAX = 200
@@ -991,6 +1016,7 @@ class Room {
   #leaving
   #inbox = new Inbox()
   #rollbacks = new Rollbacks()
+  #moments = new Moments()
   #outbox = new Outbox((message) => this.#inbox.reportLimit(message))
   #requests = new Requests(() => this.#link)
   #statusHandlers = new Set()
@@ -1082,6 +1108,7 @@ class Room {
 
   #receive(name, data) {
     this.#rollbacks.observe(name, data)
+    this.#moments.observe(name)
     if (name === BINARY) {
       this.#receiveBinary(data)
     } else if (name === "RoomMessage") {
@@ -1101,16 +1128,18 @@ class Room {
   #receiveBinary(buffer) {
     const reader = new Reader(buffer, this.#config.immutableState)
     if (!reader.isState) return this.#inbox.deliver(BINARY, buffer)
-    if (reader.isOwn) return this.#setOwn(reader.read(this.own).value)
-    const { value, changes } = reader.read(this.state)
-    this.#setState(value, changes, value === changes)
+    this.#moments.receive(reader.isOwn, () => {
+      if (reader.isOwn) return this.#setOwn(reader.read(this.own).value)
+      const { value, changes } = reader.read(this.state)
+      return this.#setState(value, changes, value === changes)
+    })
   }
 
   #receiveMessage(message) {
-    const { type, data, whole } = message
+    const { type, data } = message
     if (type === "$response") return this.#requests.receive(data)
-    if (type === "$own") return this.#setOwn(updated(this.own, message))
-    if (type === "$state") this.#setState(updated(this.state, message), data, whole)
+    if (type === "$own") return this.#moments.receive(true, () => this.#setOwn(updated(this.own, message)))
+    if (type === "$state") return this.#moments.receive(false, () => this.#setJsonState(message))
     this.#inbox.deliver(type, data)
     if (type !== "$left") return
     const removed = new RoomraftError("REMOVED", data.reason)
@@ -1118,19 +1147,27 @@ class Room {
     else this.#finish(removed)
   }
 
+  #setJsonState(message) {
+    const tell = this.#setState(updated(this.state, message), message.data, message.whole)
+    return () => {
+      tell()
+      this.#inbox.deliver("$state", message.data)
+    }
+  }
+
   #setState(state, changes, isWhole) {
     this.state = state
     if (isWhole && this.own !== undefined) {
       this.own = undefined
-      setTimeout(() => this.own === undefined && this.#setOwn(undefined), OWN_STATE_WAIT_MS)
+      setTimeout(() => this.own === undefined && this.#inbox.deliver("$own", undefined), OWN_STATE_WAIT_MS)
     }
     this.#settleFirstState()
-    notify(this.#stateHandlers, state, changes)
+    return () => notify(this.#stateHandlers, state, changes)
   }
 
   #setOwn(value) {
     this.own = value
-    this.#inbox.deliver("$own", value)
+    return () => this.#inbox.deliver("$own", value)
   }
 
   async #takeSeat(search, call, urls, timeoutMs) {
@@ -1194,6 +1231,7 @@ class Room {
   #disconnect() {
     const link = this.#link
     this.#link = undefined
+    this.#moments.reset()
     link?.close()
     return link?.unconfirmed ?? []
   }

@@ -115,7 +115,7 @@ namespace Roomraft
         public JsonValue State => _seat.State.Shared.Value ?? JsonValue.Null;
 
         /// <summary>
-        /// The state that only this player sees, as of the last <see cref="Update"/>. JSON null if there is none.
+        /// The state that only this player sees, of the same moment as <see cref="State"/>. JSON null if there is none.
         /// </summary>
         public JsonValue Own => _seat.State.Own.Value ?? JsonValue.Null;
 

@@ -104,7 +104,7 @@ namespace Roomraft
                 _published.Publish(_rooms);
                 return;
             }
-            _published.Initialize(_rooms);
+            _published.Set(_rooms);
             _firstList.Resolve(this);
         }
 

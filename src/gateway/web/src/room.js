@@ -4,6 +4,7 @@ import { RoomraftError } from "./error.js"
 import { notify, subscribe } from "./handlers.js"
 import { Inbox } from "./inbox.js"
 import { BINARY } from "./link.js"
+import { Moments } from "./moments.js"
 import { Outbox, toMessages, withoutRequests } from "./outbox.js"
 import { Requests } from "./requests.js"
 import { Rollbacks } from "./rollbacks.js"
@@ -51,6 +52,7 @@ export class Room {
   #leaving
   #inbox = new Inbox()
   #rollbacks = new Rollbacks()
+  #moments = new Moments()
   #outbox = new Outbox((message) => this.#inbox.reportLimit(message))
   #requests = new Requests(() => this.#link)
   /** @type {Set<(status: Status, detail: StatusDetail) => void>} */
@@ -158,6 +160,7 @@ export class Room {
   /** @param {string | symbol} name @param {any} data */
   #receive(name, data) {
     this.#rollbacks.observe(name, data)
+    this.#moments.observe(name)
     if (name === BINARY) {
       this.#receiveBinary(data)
     } else if (name === "RoomMessage") {
@@ -178,17 +181,19 @@ export class Room {
   #receiveBinary(buffer) {
     const reader = new Reader(buffer, this.#config.immutableState)
     if (!reader.isState) return this.#inbox.deliver(BINARY, buffer)
-    if (reader.isOwn) return this.#setOwn(reader.read(this.own).value)
-    const { value, changes } = reader.read(this.state)
-    this.#setState(value, changes, value === changes)
+    this.#moments.receive(reader.isOwn, () => {
+      if (reader.isOwn) return this.#setOwn(reader.read(this.own).value)
+      const { value, changes } = reader.read(this.state)
+      return this.#setState(value, changes, value === changes)
+    })
   }
 
   /** @param {{ type: string, data: any, whole: boolean }} message */
   #receiveMessage(message) {
-    const { type, data, whole } = message
+    const { type, data } = message
     if (type === "$response") return this.#requests.receive(data)
-    if (type === "$own") return this.#setOwn(updated(this.own, message))
-    if (type === "$state") this.#setState(updated(this.state, message), data, whole)
+    if (type === "$own") return this.#moments.receive(true, () => this.#setOwn(updated(this.own, message)))
+    if (type === "$state") return this.#moments.receive(false, () => this.#setJsonState(message))
     this.#inbox.deliver(type, data)
     if (type !== "$left") return
     const removed = new RoomraftError("REMOVED", data.reason)
@@ -196,22 +201,37 @@ export class Room {
     else this.#finish(removed)
   }
 
-  /** @param {any} state @param {any} changes @param {boolean} isWhole */
+  /** @param {{ data: any, whole: boolean }} message */
+  #setJsonState(message) {
+    const tell = this.#setState(updated(this.state, message), message.data, message.whole)
+    return () => {
+      tell()
+      this.#inbox.deliver("$state", message.data)
+    }
+  }
+
+  /**
+   * Returns a function that tells the page.
+   * @param {any} state @param {any} changes @param {boolean} isWhole
+   */
   #setState(state, changes, isWhole) {
     this.state = state
     if (isWhole && this.own !== undefined) {
       this.own = undefined
       // The server sends it again right after the state, unless it is gone.
-      setTimeout(() => this.own === undefined && this.#setOwn(undefined), OWN_STATE_WAIT_MS)
+      setTimeout(() => this.own === undefined && this.#inbox.deliver("$own", undefined), OWN_STATE_WAIT_MS)
     }
     this.#settleFirstState()
-    notify(this.#stateHandlers, state, changes)
+    return () => notify(this.#stateHandlers, state, changes)
   }
 
-  /** @param {any} value */
+  /**
+   * Returns a function that tells the page.
+   * @param {any} value
+   */
   #setOwn(value) {
     this.own = value
-    this.#inbox.deliver("$own", value)
+    return () => this.#inbox.deliver("$own", value)
   }
 
   /** @param {Search} search @param {Call} call @param {string[]} urls @param {number} timeoutMs */
@@ -284,6 +304,7 @@ export class Room {
   #disconnect() {
     const link = this.#link
     this.#link = undefined
+    this.#moments.reset()
     link?.close()
     return link?.unconfirmed ?? []
   }

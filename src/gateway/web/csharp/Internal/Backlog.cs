@@ -133,6 +133,9 @@ namespace Roomraft.Internal
             public bool IsVersions;
             public long Bytes;
             public int DroppedCount;
+
+            /// <summary>At most 32 versions wait for Update. Beyond that, the oldest are skipped.</summary>
+            public static Lane OfVersions() => new Lane { CountMax = 32, IsVersions = true };
         }
     }
 }

@@ -48,11 +48,8 @@ namespace Roomraft.Internal
     /// <summary>A value that changes only during Update. A new handler gets the current value in the next one.</summary>
     sealed class Latest<T> where T : class
     {
-        /// <summary>Versions that wait for Update. Beyond this, the oldest are skipped.</summary>
-        const int WaitingMax = 32;
-
         readonly Backlog _backlog;
-        readonly Backlog.Lane _lane = new Backlog.Lane { CountMax = WaitingMax, IsVersions = true };
+        readonly Backlog.Lane _lane = Backlog.Lane.OfVersions();
         readonly Handlers<Reader> _readers = new Handlers<Reader>();
         readonly Action<Reader> _notify;
         volatile T _value;
@@ -61,19 +58,22 @@ namespace Roomraft.Internal
         {
             _backlog = backlog;
             _notify = Notify;
-            backlog.Delivering += () => _readers.ForEach(_notify);
+            backlog.Delivering += Notify;
         }
 
         /// <summary>Null before the first version.</summary>
         public T Value => _value;
 
-        /// <summary>Sets the value of an object that the game does not have yet.</summary>
-        public void Initialize(T value) => _value = value;
+        /// <summary>Sets the value during Update, or before the game has the object.</summary>
+        public void Set(T value) => _value = value;
+
+        /// <summary>Calls the handlers that have not got the value yet. Only during Update.</summary>
+        public void Notify() => _readers.ForEach(_notify);
 
         public void Publish(T value) => _backlog.Add(_lane, () =>
         {
-            _value = value;
-            _readers.ForEach(_notify);
+            Set(value);
+            Notify();
         });
 
         /// <summary>The handler gets the value, and the one that it got before or null.</summary>

@@ -105,6 +105,7 @@ namespace Roomraft.Internal
             Id = response["roomId"].StringOrNull ?? "";
             PlayerId = response["playerId"].StringOrNull ?? "";
             Token = response["sessionToken"].StringOrNull ?? "";
+            State.ForgetPair();
             _outbox.Flush(Link);
             Requests.SendAll();
             SetStatus(RoomStatus.Playing, null);
@@ -122,7 +123,11 @@ namespace Roomraft.Internal
             }
             else if (message.Bytes != null) Inbox.Receive(message.Bytes, message.Size);
             else if (message.Name == "RoomMessage") ReceiveFromRoom(new Message(data), message.Size);
-            else if (message.Name == "$restored") Requests.SendAll();
+            else if (message.Name == "$restored")
+            {
+                State.ForgetPair();
+                Requests.SendAll();
+            }
             else if (message.Name == "$uncertain") ReportUncertain(data["messages"]);
             else if (message.Name == "$redirect")
             {
