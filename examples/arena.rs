@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn a_coin_scores() {
-        let mut room = TestRoom::<Arena>::new();
+        let mut room = TestRoom::<Arena>::new().strict();
         let ada = room.join("ada");
         room.fighters.entry(ada.clone()).or_default().at = Place { x: 100.0, y: 500.0 };
         room.coins = vec![Place { x: 250.0, y: 500.0 }];

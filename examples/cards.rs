@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn the_highest_card_takes_the_trick_and_nobody_sees_the_others() {
-        let mut room = TestRoom::<Cards>::new();
+        let mut room = TestRoom::<Cards>::new().strict();
         let (ada, ben) = (room.join("ada"), room.join("ben"));
         room.hands = BTreeMap::from([(ada.clone(), vec![3, 5]), (ben.clone(), vec![4, 6])]);
         room.say(&ada, Input::Play(5));

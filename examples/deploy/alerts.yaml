@@ -45,6 +45,12 @@ groups:
         annotations:
           summary: "{{ $value }} rooms could not be restored; their last state is kept"
           action: "roomraft rooms has the reason. After a bad release: take it back, then roomraft retry --all"
+      - alert: RoomraftUnsavableState
+        expr: increase(roomraft_unsavable_states_total[10m]) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: a room's state cannot be saved, so a crash or a move loses its progress"
+          action: "The log names the room and the field or limit. Repair the game's state, or raise --room-snapshot-bytes-max"
       - alert: RoomraftRoomPanics
         expr: increase(roomraft_room_panics_total[10m]) > 0
         labels: { severity: ticket }

@@ -251,7 +251,8 @@ mod tests {
 
     #[test]
     fn a_tagged_player_is_it_and_cannot_tag_back_at_once() {
-        let mut room = TestRoom::<Tag>::from_saved(json!({ "runners": {}, "round": 1, "seconds_left": 9, "chat": [] }));
+        let saved = json!({ "runners": {}, "round": 1, "seconds_left": 9, "chat": [] });
+        let mut room = TestRoom::<Tag>::from_saved(saved).strict();
         let [ada, ben] = ["ada", "ben"].map(|name| room.try_join(name, json!({ "name": name })).unwrap());
         room.runners.values_mut().for_each(|runner| (runner.x, runner.y) = (500.0, 500.0));
         room.it = Some(ada.clone());

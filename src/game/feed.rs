@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::json;
 
-use super::Room;
+use super::{Room, saved};
 use crate::{
     model::SeatId,
     protocol::{
@@ -173,9 +173,9 @@ impl Viewer {
 }
 
 impl Shown {
-    fn take<V: Serialize>(&mut self, view: impl FnOnce() -> V, ctx: &RoomContext, name: &str) -> Result<(), RoomError> {
+    fn take<V: Serialize>(&mut self, view: impl Fn() -> V, ctx: &RoomContext, name: &str) -> Result<(), RoomError> {
         // What cannot be written is not shown: the players still have the last one.
-        self.before.write_view(view).map_err(|error| RoomError::Game(error.to_string()))?;
+        self.before.write_view(&view).map_err(|error| RoomError::Game(saved::with_field(&view(), &error)))?;
         std::mem::swap(&mut self.last, &mut self.before);
         if self.last.has_unsafe_integer() {
             ctx.effects()

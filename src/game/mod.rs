@@ -26,7 +26,7 @@
 //! }
 //!
 //! # use roomraft::game::TestRoom;
-//! let mut room = TestRoom::<Counter>::new();
+//! let mut room = TestRoom::<Counter>::new().strict();
 //! let ada = room.join("ada");
 //! room.say(&ada, Input::Add(2));
 //! assert_eq!(room.count, 2);

@@ -1,5 +1,7 @@
 //! A room's saved state, with the versions that say who can read it.
 
+use std::fmt::Display;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -89,9 +91,15 @@ fn describe(non_finite: &[(String, f64)], consequence: &str) -> Option<String> {
 }
 
 fn unwritable(room: &impl Serialize, error: &serde_json::Error) -> RoomError {
-    let located = serde_path_to_error::serialize(room, serde_json::value::Serializer).err();
-    let cause = located.map_or_else(|| error.to_string(), |located| located.to_string());
-    invalid(format!("the state cannot be written as JSON ({cause:?})"))
+    invalid(format!("the state cannot be written as JSON ({:?})", with_field(room, error)))
+}
+
+/// Why a value cannot be written as JSON, with the path of the field in front.
+pub(super) fn with_field(value: &impl Serialize, error: &impl Display) -> String {
+    match serde_path_to_error::serialize(value, serde_json::value::Serializer) {
+        Err(located) if located.path().iter().next().is_some() => format!("{}: {error}", located.path()),
+        _ => error.to_string(),
+    }
 }
 
 fn invalid(problem: String) -> RoomError {

@@ -55,7 +55,7 @@ pub(super) const START_MS: u64 = 1_000_000;
 ///     }
 /// }
 ///
-/// let mut room = TestRoom::<Countdown>::new();
+/// let mut room = TestRoom::<Countdown>::new().strict();
 /// let ada = room.join("ada");
 /// room.advance(Duration::from_secs(9));
 /// assert!(room.left < 1.1 && room.ended().is_none());
@@ -120,6 +120,16 @@ impl<R: Room> TestRoom<R> {
             ended: None,
             warnings: Warnings::default(),
         }
+    }
+
+    /// Lets each [warning](Self::warnings) fail the test, such as that of a state which a server could not save.
+    ///
+    /// # Panics
+    /// If there is one already.
+    #[must_use]
+    pub fn strict(mut self) -> Self {
+        self.warnings.make_strict();
+        self
     }
 
     /// Gives the room a value, as [`share`](crate::room::DistributedRoomManager::share) does.
@@ -288,7 +298,8 @@ impl<R: Room> TestRoom<R> {
     }
 
     /// What would go wrong on a server or in a browser: a refused join that changed the state, an integer that JavaScript
-    /// rounds, a NaN, a state that cannot be saved, an exceeded limit. Each is also printed to standard error.
+    /// rounds, a NaN, a state that cannot be saved, an exceeded limit. Each is also printed to standard error, and fails
+    /// a [`strict`](Self::strict) test.
     pub fn warnings(&self) -> &[String] {
         &self.warnings.texts
     }

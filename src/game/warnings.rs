@@ -11,10 +11,18 @@ use crate::{adapter::SnapshotTerms, protocol::check_readable, room::Problem};
 pub(super) struct Warnings {
     pub(super) texts: Vec<String>,
     problems: BTreeSet<Problem>,
+    is_strict: bool,
 }
 
 impl Warnings {
+    /// From now on a warning fails the test, and so do those that there are.
+    pub(super) fn make_strict(&mut self) {
+        assert!(self.texts.is_empty(), "a strict TestRoom has warnings: {}", self.texts.join("; "));
+        self.is_strict = true;
+    }
+
     pub(super) fn add(&mut self, text: String) {
+        assert!(!self.is_strict, "a strict TestRoom has a warning: {text}");
         if !self.texts.contains(&text) {
             // The test harness hides `eprintln!` in tests that pass.
             let _ = writeln!(std::io::stderr(), "warning: TestRoom: {text}");

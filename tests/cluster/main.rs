@@ -32,3 +32,4 @@ mod rotation;
 mod sessions;
 mod slow_disk;
 mod standby;
+mod unsavable;

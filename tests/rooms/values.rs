@@ -94,6 +94,39 @@ fn a_field_that_cannot_be_saved_is_named_without_a_save() {
 }
 
 #[test]
+#[should_panic(expected = "cells: key must be a string")]
+fn a_strict_test_fails_at_a_state_that_cannot_be_saved_also_after_a_restart() {
+    let mut room = TestRoom::<World>::new().strict();
+    room.restart();
+    room.cells.insert((1, 1), 1);
+    room.advance(Duration::ZERO);
+}
+
+#[test]
+#[should_panic(expected = "/target")]
+fn a_strict_test_fails_at_earlier_warnings_too() {
+    let mut room = TestRoom::<World>::new();
+    room.target = Some(f32::INFINITY);
+    room.advance(Duration::ZERO);
+    let _ = room.strict();
+}
+
+#[test]
+#[should_panic(expected = "floors[0]: ")]
+fn a_field_that_cannot_be_shown_is_named() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Maze {
+        floors: Vec<BTreeMap<(u8, u8), u8>>,
+    }
+    impl Room for Maze {
+        type Input = ();
+    }
+    let mut room = TestRoom::<Maze>::new();
+    room.floors.push([((1, 1), 1)].into());
+    room.join("ann");
+}
+
+#[test]
 fn integers_that_browsers_round_get_one_warning() {
     let safe = (1_i64 << 53) - 1;
     for (step, location) in [(Put as fn(_) -> _, "/value/1"), (Broadcast, r#"message "event""#)] {

@@ -1,6 +1,6 @@
 //! Tells a room's author of errors, by `on_error` or in the log.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, fmt::Display};
 
 use futures_util::FutureExt;
 use parking_lot::Mutex;
@@ -11,7 +11,10 @@ use super::{
 };
 use crate::{
     model::RoomType,
-    room::{Problem, RoomError, core::Ended},
+    room::{
+        Problem, RoomError,
+        core::{Ended, RoomCore},
+    },
     util::log_limit::log_limited,
 };
 
@@ -58,4 +61,11 @@ impl RoomActor {
             tracing::warn!(%room_type, "{warning}");
         }
     }
+}
+
+/// Tells operators of a snapshot that has failed because of its content, so that trying again does not help.
+pub(super) fn report_unsavable(core: &RoomCore, error: &impl Display) {
+    let (room, room_type) = (&core.room_id, &core.saved_type);
+    log_limited!(error, %room, %room_type, %error, "a room's state cannot be saved: a crash or a move loses its progress");
+    metrics::counter!("roomraft_unsavable_states_total").increment(1);
 }

@@ -14,6 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{
     Done, RoomActor,
+    errors::report_unsavable,
     guard::{HookOf, guard_call},
     is_loss,
     record::{in_own_task, merged},
@@ -21,8 +22,9 @@ use super::{
     wait_for_abandon,
 };
 use crate::{
-    adapter::{AdapterResult, Consistency, DistributedAdapter},
+    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter},
     model::{RoomSnapshot, RoomUpdate},
+    registry::Rejection,
     room::{
         Player, RoomContext, RoomError,
         core::{Ended, RoomCore},
@@ -97,6 +99,7 @@ impl RoomActor {
     /// The room's present state, as its `save` gives it.
     fn state(&self) -> Result<Option<Value>, RoomError> {
         guard_call(HookOf(self.handle.room_type(), "save"), || self.room.try_save(&self.context))?
+            .inspect_err(|error| report_unsavable(self.core(), error))
     }
 
     fn write_in_background(&self, reason: Reason, unsaved: Box<Unsaved>) {
@@ -266,5 +269,8 @@ async fn write(adapter: &dyn DistributedAdapter, core: &RoomCore, snapshot: &Roo
     let began = Instant::now();
     let saved = adapter.save_snapshot(core.epoch(), snapshot).await;
     metrics::histogram!("roomraft_room_save_seconds").record(began.elapsed());
+    if let Err(error @ (AdapterError::TooLarge { .. } | AdapterError::Rejected(Rejection::Invalid(_)))) = &saved {
+        report_unsavable(core, error);
+    }
     saved.inspect(|()| core.set_saved(snapshot.version))
 }
