@@ -5,7 +5,7 @@
 //! |---|---|
 //! | what a room is made of | `hooks`, `context`, `player`, `handlers`; what most games write instead: [`game`](crate::game) |
 //! | the task of one room | `actor` |
-//! | when a room is saved, and what waits for it | `saves`, `actor::saving`, `outbox` |
+//! | when a room is saved, and what waits for it | `saves`, `actor::saving`, `actor::gate`, `outbox` |
 //! | joins, redirects, restarts | `entry_request`, `manager` |
 //! | a player's time in a room, and what is sent again after a move | `session`, `player_message` |
 //! | messages that are answered | `requests` |

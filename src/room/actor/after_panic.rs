@@ -28,7 +28,7 @@ impl RoomActor {
             return Ended::Failed(reason);
         }
         // What the failed hook has sent is rolled back with the state.
-        self.core().outbox.drop_held();
+        self.gate.drop_last_hook();
         self.withdraw_copy();
         self.finish_writing().await;
         self.core().lock(self.record.is_locked);

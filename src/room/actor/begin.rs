@@ -5,11 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::{
-    FormerOwner, RoomActor,
-    guard::{HookOf, guard_for},
-    is_loss, wait_for_stop,
-};
+use super::{FormerOwner, Hook, RoomActor, hook::BEGIN_LIMIT, is_loss, wait_for_stop};
 use crate::{
     adapter::AdapterResult,
     model::{RoomSnapshot, RoomState, RoomUpdate},
@@ -18,8 +14,6 @@ use crate::{
     util::crash_point::crash_point,
 };
 
-/// Time limit of `on_create`, of `restore`, and of a call to the registry with its retries.
-const BEGIN_LIMIT: Duration = Duration::from_secs(30);
 /// How long to wait before a call to the registry is repeated.
 const RETRY: Duration = Duration::from_millis(250);
 
@@ -51,7 +45,7 @@ impl RoomActor {
     /// Creates or restores the room, then marks it as live in the registry.
     pub(super) async fn begin(&mut self, start: Start) -> Result<(), Ended> {
         self.wait_for_lease().await?;
-        self.core().outbox.cork();
+        self.gate.close();
         let mut stop = self.receivers.stop.clone();
         let made = tokio::select! {
             made = self.create_or_restore(start) => made,
@@ -61,9 +55,11 @@ impl RoomActor {
         made?;
         self.apply_effects().await?;
         // Requests leave once the room is live, and wait for a save that this hook has asked for.
-        let requests = std::mem::take(&mut self.output.last_hook.requests);
+        let requests = self.gate.take_requests();
         self.queue_output();
-        self.output.last_hook.requests = requests;
+        for open in requests {
+            self.gate.add(crate::room::Effect::Request(Box::new(open)));
+        }
         let mut update = std::mem::take(&mut self.record.update);
         update.state = Some(RoomState::Live);
         if self.transfer.former_owner.is_some() {
@@ -84,9 +80,7 @@ impl RoomActor {
         match start {
             Start::Create { options, keeps_empty } => {
                 self.keep_while_empty(keeps_empty);
-                let hook = self.room.on_create(&mut self.context, options);
-                let outcome = guard_for(HookOf(self.handle.room_type(), "on_create"), BEGIN_LIMIT, hook).await;
-                self.check_started(outcome).await
+                self.run_first_hook(Hook::Create(options)).await
             }
             Start::Restore { snapshot, former_owner, has_failed, is_first_attempt, keeps_empty } => {
                 (self.transfer.former_owner, self.transfer.is_restoring) = (former_owner, true);
@@ -119,10 +113,15 @@ impl RoomActor {
                 if self.transfer.former_owner.is_none() {
                     self.note_rollback();
                 }
-                let hook = self.room.restore(&mut self.context, snapshot.state);
-                let outcome = guard_for(HookOf(self.handle.room_type(), "restore"), BEGIN_LIMIT, hook).await;
-                self.check_started(outcome).await
+                self.run_first_hook(Hook::Restore(snapshot.state)).await
             }
+        }
+    }
+
+    async fn run_first_hook(&mut self, hook: Hook<'_>) -> Result<(), Ended> {
+        match self.run_hook(hook).await {
+            Some(outcome) => self.check_started(outcome).await,
+            None => self.ending.take().map_or(Ok(()), Err),
         }
     }
 

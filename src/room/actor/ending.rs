@@ -4,12 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{
-    RoomActor, RoomCommand,
-    guard::{HookOf, guard_for},
-    is_loss, leave_to_others,
-    saving::{Batch, LAST_MAX},
-};
+use super::{Hook, RoomActor, RoomCommand, is_loss, leave_to_others, saving::LAST_MAX};
 use crate::{
     adapter::AdapterError,
     model::{RoomState, RoomUpdate},
@@ -17,8 +12,6 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// How long a hook may take while the room ends.
-const HOOK_LIMIT: Duration = Duration::from_secs(5);
 /// How long to wait before a call to the registry is repeated.
 const RETRY: Duration = Duration::from_millis(500);
 
@@ -30,7 +23,7 @@ impl RoomActor {
             self.finish_saving().await;
         } else if !self.services.lease.may_act() {
             // Without a lease the messages of the last hook must not be sent.
-            self.core().outbox.clear();
+            self.gate.drop_messages();
         }
         if matches!(ended, Ended::Panicked(_)) && !self.transfer.is_restoring {
             let answers = self.context.fail_requests_after_panic();
@@ -58,7 +51,7 @@ impl RoomActor {
         }
         self.end_copying(&ended);
         // What is not saved by now never happened, for whoever has the room next.
-        self.core().outbox.drop_unsaved();
+        self.gate.drop_held();
         if !matches!(ended, Ended::Disposed(_)) {
             // No further patch comes.
             self.release_events();
@@ -70,7 +63,7 @@ impl RoomActor {
         match &ended {
             Ended::Disposed(reason) => {
                 self.show_last_state().await;
-                self.call_last_hooks(reason, false).await;
+                self.call_last_hooks(reason).await;
                 self.send_last_room_messages();
                 self.unregister(reason).await;
             }
@@ -84,7 +77,7 @@ impl RoomActor {
             Ended::Parked => self.tell_players("the room waits for another server", true),
             Ended::Lost(reason) => {
                 // The messages of the last hook did not come from the room's owner.
-                self.core().outbox.clear();
+                self.gate.drop_messages();
                 self.notify_players_of_loss(reason);
             }
         }
@@ -104,22 +97,16 @@ impl RoomActor {
 
     /// Sends what the room's last hooks had to say to other rooms. Nothing else that they have asked for matters any more.
     fn send_last_room_messages(&mut self) {
-        let Batch { room_messages: mut messages, mut requests, mut answers, .. } =
-            std::mem::take(&mut self.output.last_hook);
         while let Ok(effect) = self.receivers.effects.try_recv() {
             match effect {
-                Effect::SendToRoom(message) => messages.push(message),
-                Effect::Request(open) => requests.push(*open),
-                Effect::Answer(answer) => answers.push(answer),
                 Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
                 Effect::Report(_, error) => {
                     log_limited!(warn, room = %self.core().room_id, %error, "a room's last hooks failed");
                 }
-                _ => {}
+                other => self.gate.add(other),
             }
         }
-        self.output.room_messages.send(messages, &self.handle.core().effects);
-        self.send_requests_and_answers(requests, answers);
+        self.queue_output();
     }
 
     /// Gives the messages that the room has not come to back to those who can send them elsewhere.
@@ -181,31 +168,23 @@ impl RoomActor {
     }
 
     /// Calls the last hooks. After an `on_leave` that hangs or panics, the other players get none.
-    async fn call_last_hooks(&mut self, reason: &str, can_reconnect: bool) {
-        self.tell_players(reason, can_reconnect);
+    async fn call_last_hooks(&mut self, reason: &str) {
+        self.tell_players(reason, false);
         for player in self.core().players() {
-            if !self.is_still_owner().await {
-                return;
-            }
             self.core().remove(player.id());
             self.services.sessions.remove(player.id(), self.core());
-            let hook = self.room.on_leave(&mut self.context, &player, reason);
-            let outcome = guard_for(HookOf(self.handle.room_type(), "on_leave"), HOOK_LIMIT, hook).await;
-            if outcome.as_ref().is_err_and(RoomError::is_fatal) {
-                break;
+            match self.run_hook(Hook::Leave(&player, reason)).await {
+                None => return,
+                Some(Err(error)) if error.is_fatal() => break,
+                Some(outcome) => self.check(outcome).await,
             }
-            self.check(outcome).await;
         }
-        if !self.is_still_owner().await {
-            return;
-        }
-        let hook = self.room.on_dispose(&mut self.context);
-        let outcome = guard_for(HookOf(self.handle.room_type(), "on_dispose"), HOOK_LIMIT, hook).await;
+        let Some(outcome) = self.run_hook(Hook::Dispose).await else { return };
         if let Err(error) = outcome {
             // The room ends in any case.
-            let _ = self.call_on_error(&error).await;
+            self.run_hook(Hook::Error(&error)).await;
         }
-        self.core().outbox.uncork();
+        self.gate.open();
     }
 
     fn tell_players(&self, reason: &str, can_reconnect: bool) {
@@ -215,7 +194,7 @@ impl RoomActor {
         for player in players {
             player.send_outgoing(&told);
         }
-        self.core().outbox.uncork();
+        self.gate.open();
     }
 
     fn forget_players(&self) {

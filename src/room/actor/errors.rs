@@ -2,13 +2,9 @@
 
 use std::{collections::BTreeSet, fmt::Display};
 
-use futures_util::FutureExt;
 use parking_lot::Mutex;
 
-use super::{
-    RoomActor,
-    guard::{HookOf, guard},
-};
+use super::{Hook, RoomActor};
 use crate::{
     model::RoomType,
     room::{
@@ -25,7 +21,7 @@ impl RoomActor {
         if error.is_fatal() {
             self.context.saves.end();
         }
-        let handled = self.call_on_error(&error).await;
+        let handled = self.run_hook(Hook::Error(&error)).await.unwrap_or(Ok(()));
         let fatal = [Some(&error), handled.as_ref().err()].into_iter().flatten().find(|error| error.is_fatal());
         if let Some(fatal) = fatal {
             let (room, room_type) = (&self.core().room_id, self.handle.room_type());
@@ -37,11 +33,6 @@ impl RoomActor {
                 self.ending = Some(Ended::Panicked(fatal.to_string()));
             }
         }
-    }
-
-    pub(super) async fn call_on_error(&mut self, error: &RoomError) -> Result<(), RoomError> {
-        let hook = async { self.room.on_error(&mut self.context, error).await };
-        guard(HookOf(self.handle.room_type(), "on_error"), Box::pin(hook.map(Ok))).await
     }
 
     /// Like [`check`](Self::check), for a step that the room repeats by itself: after an error, the next is reported only after a success.

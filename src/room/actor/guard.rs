@@ -20,20 +20,9 @@ use crate::{
 /// thread of this server is missing to all other rooms.
 const SLOW: Duration = Duration::from_millis(100);
 
-/// How long a hook may take: until it returns, nobody can join, leave or end its room.
-const HOOK_MAX: Duration = Duration::from_mins(1);
-
 /// A hook of a room type, for reports.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct HookOf<'a>(pub(super) &'a RoomType, pub(super) &'static str);
-
-/// Awaits a hook for at most [`HOOK_MAX`]; a panic becomes [`RoomError::Panicked`].
-pub(super) async fn guard<T>(
-    name: HookOf<'_>,
-    hook: Pin<Box<dyn Future<Output = Result<T, RoomError>> + Send + '_>>,
-) -> Result<T, RoomError> {
-    guard_for(name, HOOK_MAX, hook).await
-}
 
 async fn measure<T>(
     name: HookOf<'_>,
@@ -50,8 +39,8 @@ async fn measure<T>(
     outcome.await.unwrap_or_else(|panic| Err(panicked(&*panic)))
 }
 
-/// Awaits a hook for at most `limit`.
-pub(super) async fn guard_for<T>(
+/// Awaits a hook for at most `limit`; a panic becomes [`RoomError::Panicked`].
+pub(super) async fn guard<T>(
     name: HookOf<'_>,
     limit: Duration,
     hook: Pin<Box<dyn Future<Output = Result<T, RoomError>> + Send + '_>>,

@@ -3,9 +3,8 @@
 use serde_json::Value;
 
 use super::{
-    KeepEmpty, Leaver, PlayerJoin, RoomActor, SeatEntry,
+    Hook, KeepEmpty, Leaver, PlayerJoin, RoomActor, SeatEntry,
     command::{Done, Returned},
-    guard::{HookOf, guard},
 };
 use crate::{
     adapter::AdapterError,
@@ -28,8 +27,7 @@ impl RoomActor {
         }
         let player = self.add_player(player_id, entry.seat_id, data, &entry);
         self.core().outbox.begin_join();
-        let outcome =
-            guard(HookOf(self.handle.room_type(), "on_join"), self.room.on_join(&mut self.context, &player)).await;
+        let Some(outcome) = self.run_hook(Hook::Join(&player)).await else { return };
         self.core().outbox.end_join(outcome.is_ok());
         match outcome {
             Ok(()) => {
@@ -109,8 +107,7 @@ impl RoomActor {
             player.unseat(&older);
         }
         self.services.sessions.enter_room(player.id(), self.handle.clone());
-        let hook = self.room.on_player_reconnected(&mut self.context, &player);
-        let outcome = guard(HookOf(self.handle.room_type(), "on_player_reconnected"), hook).await;
+        let Some(outcome) = self.run_hook(Hook::Reconnected(&player)).await else { return };
         if is_new {
             self.watch_connection(&player, entry.connection.clone());
         }

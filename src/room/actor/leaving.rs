@@ -2,10 +2,7 @@
 
 use tokio::time::Instant;
 
-use super::{
-    Leaver, RoomActor,
-    guard::{HookOf, guard},
-};
+use super::{Hook, Leaver, RoomActor};
 use crate::{
     clock::millis,
     model::{PlayerId, SeatId, SeatRelease},
@@ -24,9 +21,7 @@ impl RoomActor {
         }
         self.absent.away.insert(player.seat_id(), Instant::now() + grace);
         self.keep_seat_of_away(player.seat_id());
-        let hook = self.room.on_player_disconnected(&mut self.context, &player);
-        let outcome = guard(HookOf(self.handle.room_type(), "on_player_disconnected"), hook).await;
-        self.check(outcome).await;
+        self.call_hook(Hook::Disconnected(&player)).await;
     }
 
     /// Tells the registry to keep the seat of a player that is away; not while the player is reconnecting.
@@ -91,10 +86,7 @@ impl RoomActor {
         self.services.sessions.remove(player_id, self.core());
         self.absent.away.remove(&player.seat_id());
         self.free(player.seat_id());
-        let outcome =
-            guard(HookOf(self.handle.room_type(), "on_leave"), self.room.on_leave(&mut self.context, &player, reason))
-                .await;
-        self.check(outcome).await;
+        self.call_hook(Hook::Leave(&player, reason)).await;
     }
 
     /// Frees a seat; if it was the last one, the room may end.

@@ -1,7 +1,7 @@
 //! The task that runs one room.
 //!
 //! ```text
-//!  mailbox ─┐                       ┌─ hook (corked) ─ effects ─ lease? ─ flush to players
+//!  mailbox ─┐                       ┌─ hook ─ effects ─ lease? ─ gate ─ players, rooms, work
 //!  ticks ───┼─ next item ─ lease? ──┤
 //!  timers ──┤                       └─ ending? ─ leave/dispose or park ─ registry ─ gone
 //!  registry answers ─┘
@@ -9,7 +9,7 @@
 //!
 //! Hooks run one at a time; while one runs, the room does nothing else. Most calls to the registry
 //! do not block the loop: they run as *work*, and their answers come back as items of the same loop.
-//! The lease is checked before each item, before each hook that follows a wait, and before messages are sent to players.
+//! The lease is checked before each item, before each hook (`hook`), and before output leaves (`gate`).
 
 mod after_panic;
 mod begin;
@@ -17,14 +17,14 @@ mod command;
 mod copying;
 mod ending;
 mod errors;
-mod event_order;
+mod gate;
 mod guard;
+mod hook;
 mod joining;
 mod leaving;
 mod lost_room;
 mod move_in;
 mod move_out;
-mod patches;
 mod record;
 mod requests;
 mod rollback;
@@ -50,12 +50,12 @@ pub(crate) use begin::Start;
 use command::Done;
 pub(crate) use command::{Leaver, PlayerJoin, RoomCommand, SeatEntry, Stop};
 use copying::Copying;
-use guard::{HookOf, guard, guard_call};
+use gate::Gate;
+use guard::{HookOf, guard_call};
+use hook::Hook;
 pub(crate) use move_in::{FormerOwner, leave_to_others};
 pub(crate) use move_out::MoveOrder;
-use patches::Patches;
 use record::Record;
-use saving::Output;
 use timers::{Timer, Timers};
 
 use super::{
@@ -90,8 +90,7 @@ pub(crate) struct RoomActor {
     services: Arc<Services>,
     receivers: RoomReceivers,
     timers: Timers,
-    patches: Patches,
-    output: Output,
+    gate: Gate,
     record: Record,
     absent: AbsentPlayers,
     keep_empty: KeepEmpty,
@@ -159,14 +158,10 @@ impl RoomActor {
         let core = handle.core();
         // It is the game's code, which may panic.
         let saving = guard_call(HookOf(handle.room_type(), "saving"), || room.saving()).unwrap_or_default();
-        if room.shows_state() {
-            core.outbox.set_awaiting_state(false);
-        }
         Self {
             timers: Timers::new(core.config.tick_rate, saving.snapshot_interval.unwrap_or(services.snapshot_interval)),
             copying: Copying::new(&services, handle.core_arc(), saving),
-            patches: Patches::new(room.shows_state(), &core.config),
-            output: Output::default(),
+            gate: Gate::new(core, room.shows_state()),
             record: Record { is_locked: core.is_locked(), ..Record::default() },
             absent: AbsentPlayers::default(),
             keep_empty: KeepEmpty::default(),
@@ -210,7 +205,7 @@ impl RoomActor {
                 return Box::pin(self.finish(stop)).await;
             }
             self.wait_for_lease().await?;
-            self.core().outbox.cork();
+            self.gate.close();
             self.handle_item(item).await;
         }
     }
@@ -222,7 +217,7 @@ impl RoomActor {
             self.receivers.mailbox.close();
             while let Some(command) = self.receivers.mailbox.recv().await {
                 self.wait_for_lease().await?;
-                self.core().outbox.cork();
+                self.gate.close();
                 self.handle_command(command).await;
                 self.finish_hook().await?;
             }
@@ -234,36 +229,16 @@ impl RoomActor {
         Ok(stop)
     }
 
-    /// Carries out the effects of the last hook, then sends its messages, unless they must wait for a save.
+    /// Carries out the effects of the last hook, and lets its output out.
     async fn finish_hook(&mut self) -> Result<(), Ended> {
         if let Some(panicked) = self.ending.take_if(|ended| matches!(ended, Ended::Panicked(_))) {
             return Err(panicked);
         }
         self.apply_effects().await?;
-        let steps = self.context.saves.hook_returned(Instant::now);
-        self.perform(steps).await;
-        self.show_state().await;
+        self.pass_gate().await;
         self.ending.take().map_or(Ok(()), Err)?;
-        self.send_messages();
-        self.queue_output();
         self.push_update();
         Ok(())
-    }
-
-    /// Sends the messages of the last hook, or leaves them for others to go with them.
-    fn send_messages(&mut self) {
-        let (outbox, interval) = (&self.handle.core().outbox, self.handle.core().config.flush_interval);
-        if interval.is_zero() {
-            return outbox.uncork();
-        }
-        let now = Instant::now();
-        let due = *self.timers.flush.get_or_insert(now + interval);
-        if due <= now {
-            outbox.uncork();
-        } else if outbox.uncork_later() {
-            return;
-        }
-        self.timers.flush = None;
     }
 
     /// Waits until the server's lease runs; the room does nothing before that. An error if it is abandoned.
@@ -300,7 +275,7 @@ impl RoomActor {
             self.timers.vacancy = None;
         }
         self.timers.grace = self.absent.deadlines().map(|(_, due)| due).min();
-        let may_go_on = !self.context.saves.must_pause(Instant::now, || self.core().outbox.unsaved_bytes());
+        let may_go_on = !self.context.saves.must_pause(Instant::now, || self.gate.held_bytes());
         let RoomReceivers { mailbox, effects, stop: _ } = &mut self.receivers;
         let item = tokio::select! {
             biased;
@@ -335,10 +310,8 @@ impl RoomActor {
             Item::Done(done) => Box::pin(self.handle_done(done)).await,
             Item::Timer(Timer::Tick) => {
                 let dt = self.timers.since_last_tick();
-                let outcome =
-                    guard(HookOf(self.handle.room_type(), "on_tick"), self.room.on_tick(&mut self.context, dt)).await;
-                self.patches.schedule.ticked();
-                self.check(outcome).await;
+                self.gate.ticked();
+                self.call_hook(Hook::Tick(dt)).await;
             }
             Item::Timer(Timer::Snapshot) => {
                 self.context.expire_requests();
@@ -369,7 +342,7 @@ impl RoomActor {
             Done::Closed { .. } => {}
             Done::Vacant(answer) => self.vacant(&answer),
             Done::Worked(outcome) => {
-                self.output.running_work -= 1;
+                self.gate.running_work -= 1;
                 self.work_done(outcome).await;
             }
             Done::Answered(open, outcome) => self.work_done(Ok(self.context.close_request(*open, outcome))).await,
@@ -377,10 +350,10 @@ impl RoomActor {
     }
 
     async fn work_done(&mut self, outcome: Result<Box<dyn Any + Send>, RoomError>) {
-        let (room, context) = (&mut self.room, &mut self.context);
-        let name = HookOf(self.handle.room_type(), "on_work_done");
-        let done = outcome.and_then(|outcome| guard_call(name, || room.on_work_done(context, outcome))?);
-        self.check(done).await;
+        match outcome {
+            Ok(outcome) => self.call_hook(Hook::WorkDone(outcome)).await,
+            Err(error) => self.check(Err(error)).await,
+        }
     }
 
     async fn handle_command(&mut self, command: RoomCommand) {
@@ -410,11 +383,9 @@ impl RoomActor {
                 self.context.reject_remote_request(data);
             }
             RoomCommand::Remote { message_type, data, player_id } => {
-                let hook = self.room.on_remote_message(&mut self.context, &message_type, data, player_id.as_ref());
-                let outcome = guard(HookOf(self.handle.room_type(), "on_remote_message"), hook).await;
-                self.check(outcome).await;
+                self.call_hook(Hook::RemoteMessage(&message_type, data, player_id.as_ref())).await;
             }
-            RoomCommand::Settle { done } => self.settle(done),
+            RoomCommand::Settle { done } => self.gate.settle(done),
             RoomCommand::Save { reply } => _ = reply.send(self.save_now().await),
             // In a box, as in `run`.
             RoomCommand::MoveOut(order) => Box::pin(self.move_out(*order)).await,
@@ -426,9 +397,7 @@ impl RoomActor {
         if message_type == REQUEST && !self.room.takes_requests() {
             return RoomContext::reject_request(&player, &data);
         }
-        let hook = self.room.on_message(&mut self.context, &player, message_type, data);
-        let outcome = guard(HookOf(self.handle.room_type(), "on_message"), hook).await;
-        self.check(outcome).await;
+        self.call_hook(Hook::Message(&player, message_type, data)).await;
     }
 
     /// Applies all effects of the last hook. Afterwards the room has not ended, and the lease runs.
@@ -448,18 +417,11 @@ impl RoomActor {
             }
             Effect::Lost { reason } => self.ending = Some(Ended::Lost(reason)),
             Effect::Dispose { reason } => self.ending = Some(Ended::Disposed(reason)),
-            Effect::Update(update) => {
-                let older = std::mem::take(&mut self.output.last_hook.update);
-                self.output.last_hook.update = record::merged(older, update);
-            }
             Effect::Save => self.context.saves.request(),
-            Effect::Work(work) => self.output.last_hook.work.push(work),
-            Effect::SendToRoom(message) => self.output.last_hook.room_messages.push(message),
-            Effect::Request(open) => self.output.last_hook.requests.push(*open),
-            Effect::Answer(answer) => self.output.last_hook.answers.push(answer),
             Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
             Effect::Report(_, error) => self.check(Err(error)).await,
             Effect::SaveAgain => self.save_again().await,
+            output => self.gate.add(output),
         }
     }
 

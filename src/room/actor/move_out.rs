@@ -65,7 +65,7 @@ impl RoomActor {
     }
 
     fn is_idle(&self) -> bool {
-        !self.record.is_busy && !self.context.saves.is_writing() && self.output.running_work == 0
+        !self.record.is_busy && !self.context.saves.is_writing() && self.gate.running_work == 0
     }
 
     /// Moves the room; returns when it is decided where the room continues, or that it moves later.
@@ -79,7 +79,7 @@ impl RoomActor {
             return;
         }
         let saves = &self.context.saves;
-        if order.forced_at.is_none() && saves.is_writing() && !saves.is_holding() && self.output.running_work == 0 {
+        if order.forced_at.is_none() && saves.is_writing() && !saves.is_holding() && self.gate.running_work == 0 {
             // A periodic save may be waiting for its turn: the room plays on until that is done.
             order.forced_at = Some(frozen + (order.deadline - frozen) / 2);
             self.transfer.postponed = Some(order);
@@ -135,7 +135,7 @@ impl RoomActor {
             match timeout_at(if is_idle { answers_deadline } else { deadline }, self.work.next()).await {
                 Ok(Some(done)) => {
                     if self.is_still_owner().await {
-                        self.core().outbox.cork();
+                        self.gate.close();
                         self.handle_done(done).await;
                     }
                 }
@@ -144,7 +144,7 @@ impl RoomActor {
                 Err(_) => return Err(MigrationError::TimedOut(self.core().room_id.clone())),
             }
         }
-        self.core().outbox.uncork();
+        self.gate.open();
         // Only the room's owner can release seats, and this server will soon not be the owner.
         self.services.releases.flush().await;
         Ok(())
@@ -288,7 +288,7 @@ impl RoomActor {
                 player.send_outgoing(&redirect_message(owner, token));
             }
         }
-        self.core().outbox.uncork();
+        self.gate.open();
     }
 
     async fn forward(&mut self, command: RoomCommand) {

@@ -1,35 +1,27 @@
-//! Performs what [`Saves`](crate::room::saves::Saves) decides: takes and writes snapshots, holds output back and lets it out.
-//!
-//! Messages to players wait in the outbox; the rest of the hooks' output waits here, in the same batches.
+//! Performs what [`Saves`](crate::room::saves::Saves) decides: takes and writes snapshots, and tells the gate.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use futures_util::StreamExt;
 use serde_json::Value;
-use tokio::{
-    sync::oneshot,
-    time::{Instant, timeout_at},
-};
-use tokio_util::task::AbortOnDropHandle;
+use tokio::time::{Instant, timeout_at};
 
 use super::{
     Done, RoomActor,
     errors::report_unsavable,
     guard::{HookOf, guard_call},
     is_loss,
-    record::{in_own_task, merged},
-    room_messages::RoomMessages,
+    record::in_own_task,
     wait_for_abandon,
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter},
-    model::{RoomSnapshot, RoomUpdate},
+    model::RoomSnapshot,
     registry::Rejection,
     room::{
         Player, RoomContext, RoomError,
         core::{Ended, RoomCore},
-        effect::{Effect, HookWork, MessageToRoom, Problem},
-        requests::{OpenRequest, RemoteAnswer},
+        effect::{Effect, Problem},
         saves::{Awaited, Reason, Step, Unsaved},
     },
     util::log_limit::log_limited,
@@ -39,27 +31,6 @@ use crate::{
 const RETRY: Duration = Duration::from_millis(100);
 /// How long a room that ends waits for its last save.
 pub(super) const LAST_MAX: Duration = Duration::from_secs(5);
-
-/// What hooks let out, except messages to players.
-#[derive(Debug, Default)]
-pub(super) struct Output {
-    pub(super) last_hook: Batch,
-    held: VecDeque<Batch>,
-    pub(super) room_messages: RoomMessages,
-    /// How much work of hooks is running.
-    pub(super) running_work: usize,
-}
-
-#[derive(Debug, Default)]
-pub(super) struct Batch {
-    pub(super) work: Vec<HookWork>,
-    pub(super) room_messages: Vec<MessageToRoom>,
-    pub(super) requests: Vec<OpenRequest>,
-    pub(super) answers: Vec<RemoteAnswer>,
-    pub(super) update: RoomUpdate,
-    /// Told when the batch's messages are out.
-    settled: Vec<oneshot::Sender<()>>,
-}
 
 impl RoomActor {
     pub(super) async fn perform(&mut self, steps: Vec<Step>) {
@@ -76,16 +47,12 @@ impl RoomActor {
                     steps.extend(next);
                 }
                 Step::Write(reason, unsaved) => self.write_in_background(reason, unsaved),
-                Step::Hold => {
-                    self.core().outbox.wait_for_save();
-                    self.output.held.push_back(Batch::default());
+                Step::Hold => self.gate.hold(),
+                Step::Release => self.release_batch(),
+                Step::Discard { error, with_last_hook } => {
+                    self.discard_batches(with_last_hook);
+                    self.check(Err(error)).await;
                 }
-                Step::Release => {
-                    self.core().outbox.saved();
-                    let batch = self.output.held.pop_front().unwrap_or_default();
-                    self.let_out(batch);
-                }
-                Step::Discard { error, with_last_hook } => self.discard(error, with_last_hook).await,
                 Step::Postpone => self.timers.save_soon(),
                 Step::Report(outcome) => self.check_once(Problem::Snapshot, outcome).await,
                 Step::Warn(error) => {
@@ -164,61 +131,6 @@ impl RoomActor {
                 return Some(self.context.saves.written(reason, answer));
             }
         }
-    }
-
-    /// Lets the last hook's output out, or adds it to the last batch.
-    pub(super) fn queue_output(&mut self) {
-        self.context.saves.output_queued();
-        self.context.answers_queued();
-        let newer = std::mem::take(&mut self.output.last_hook);
-        let Some(last) = self.output.held.back_mut() else { return self.let_out(newer) };
-        last.work.extend(newer.work);
-        last.room_messages.extend(newer.room_messages);
-        last.requests.extend(newer.requests);
-        last.answers.extend(newer.answers);
-        last.update = merged(std::mem::take(&mut last.update), newer.update);
-    }
-
-    /// Tells somebody when all messages that were sent by now are out.
-    pub(super) fn settle(&mut self, done: oneshot::Sender<()>) {
-        if let Some(last) = self.output.held.back_mut() {
-            return last.settled.push(done);
-        }
-        self.core().outbox.uncork();
-        // The caller may have stopped waiting.
-        let _ = done.send(());
-    }
-
-    fn let_out(&mut self, batch: Batch) {
-        for done in batch.settled {
-            let _ = done.send(());
-        }
-        self.record.change(batch.update);
-        self.output.room_messages.send(batch.room_messages, &self.handle.core().effects);
-        self.send_requests_and_answers(batch.requests, batch.answers);
-        for work in batch.work {
-            self.output.running_work += 1;
-            // It ends together with the room.
-            let task = AbortOnDropHandle::new(tokio::spawn(work.0));
-            let panicked = |error| RoomError::Panicked(format!("in work of a hook: {error}"));
-            self.work.push(Box::pin(async move { Done::Worked(task.await.map_err(panicked)) }));
-        }
-    }
-
-    async fn discard(&mut self, error: RoomError, with_last_hook: bool) {
-        if with_last_hook {
-            self.queue_output();
-        }
-        self.core().outbox.drop_unsaved();
-        self.core().players().iter().for_each(Player::forget_waiting);
-        self.context.forget_answers();
-        for Batch { update, settled, requests, .. } in std::mem::take(&mut self.output.held) {
-            self.drop_requests(requests);
-            // The room goes on as it is now, and its record with it.
-            self.let_out(Batch { update, settled, ..Batch::default() });
-        }
-        self.patches.needs_full_state = true;
-        self.check(Err(error)).await;
     }
 }
 

@@ -1,0 +1,233 @@
+//! The gate through which all output of hooks leaves the room.
+//!
+//! ```text
+//!                  ┌─ messages to players ─► behind their patch (`state`) ─┐
+//! hook ─► lease? ──┤                                                       ├─► save asked for? held until stored ─► out
+//!                  └─ work, requests, answers, messages to rooms, record ──┘
+//! ```
+//!
+//! [`Saves`](crate::room::saves::Saves) decides which batch waits for which save. Messages to players wait in the outbox,
+//! since players can also be written to from outside a hook; the rest waits here, in the same batches.
+
+mod event_order;
+mod patch_schedule;
+mod state;
+
+use std::{collections::VecDeque, sync::Arc};
+
+use tokio::{sync::oneshot, time::Instant};
+use tokio_util::task::AbortOnDropHandle;
+
+use event_order::EventOrder;
+use patch_schedule::PatchSchedule;
+
+use super::{Done, RoomActor, record::merged, room_messages::RoomMessages};
+use crate::{
+    model::RoomUpdate,
+    room::{
+        Player, RoomError,
+        core::RoomCore,
+        effect::{Effect, HookWork, MessageToRoom},
+        outbox::Outbox,
+        requests::{OpenRequest, RemoteAnswer},
+    },
+};
+
+#[derive(Debug)]
+pub(super) struct Gate {
+    outbox: Arc<Outbox>,
+    last_hook: Batch,
+    /// What waits for saves, oldest first.
+    held: VecDeque<Batch>,
+    schedule: PatchSchedule,
+    event_order: EventOrder,
+    /// Whether players may have missed changes of the state that they were to be shown.
+    needs_full_state: bool,
+    room_messages: RoomMessages,
+    /// How much work of hooks is running.
+    pub(super) running_work: usize,
+}
+
+/// What hooks let out, except messages to players.
+#[derive(Debug, Default)]
+struct Batch {
+    work: Vec<HookWork>,
+    room_messages: Vec<MessageToRoom>,
+    requests: Vec<OpenRequest>,
+    answers: Vec<RemoteAnswer>,
+    update: RoomUpdate,
+    /// Told when the batch's messages are out.
+    settled: Vec<oneshot::Sender<()>>,
+}
+
+impl Gate {
+    pub(super) fn new(core: &RoomCore, shows_state: bool) -> Self {
+        if shows_state {
+            core.outbox.set_awaiting_state(false);
+        }
+        Self {
+            outbox: Arc::clone(&core.outbox),
+            last_hook: Batch::default(),
+            held: VecDeque::new(),
+            schedule: PatchSchedule::new(shows_state, &core.config),
+            event_order: EventOrder::default(),
+            needs_full_state: false,
+            room_messages: RoomMessages::default(),
+            running_work: 0,
+        }
+    }
+
+    /// Messages to players wait from now on.
+    pub(super) fn close(&self) {
+        self.outbox.cork();
+    }
+
+    /// Sends the messages to players that wait for neither a patch nor a save. The caller has just checked the lease.
+    pub(super) fn open(&self) {
+        self.outbox.uncork();
+    }
+
+    /// Adds an effect to the last hook's output. Those that are no output are ignored.
+    pub(super) fn add(&mut self, effect: Effect) {
+        let batch = &mut self.last_hook;
+        match effect {
+            Effect::Update(update) => batch.update = merged(std::mem::take(&mut batch.update), update),
+            Effect::Work(work) => batch.work.push(work),
+            Effect::SendToRoom(message) => batch.room_messages.push(message),
+            Effect::Request(open) => batch.requests.push(*open),
+            Effect::Answer(answer) => batch.answers.push(answer),
+            _ => {}
+        }
+    }
+
+    pub(super) fn ticked(&mut self) {
+        self.schedule.ticked();
+    }
+
+    /// The last hook's output, and all after it, waits for one more save.
+    pub(super) fn hold(&mut self) {
+        self.outbox.wait_for_save();
+        self.held.push_back(Batch::default());
+    }
+
+    /// The size of the messages that wait for a save.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.outbox.unsaved_bytes()
+    }
+
+    /// Tells somebody when all messages that were sent by now are out.
+    pub(super) fn settle(&mut self, done: oneshot::Sender<()>) {
+        if let Some(last) = self.held.back_mut() {
+            return last.settled.push(done);
+        }
+        self.open();
+        // The caller may have stopped waiting.
+        let _ = done.send(());
+    }
+
+    /// Drops the messages of the hook that has just panicked.
+    pub(super) fn drop_last_hook(&mut self) {
+        self.outbox.drop_held();
+    }
+
+    /// Drops what waits for a save.
+    pub(super) fn drop_held(&mut self) {
+        self.outbox.drop_unsaved();
+        self.held.clear();
+    }
+
+    /// Drops all messages to players.
+    pub(super) fn drop_messages(&self) {
+        self.outbox.clear();
+    }
+
+    /// Takes the last hook's requests out of its output.
+    pub(super) fn take_requests(&mut self) -> Vec<OpenRequest> {
+        std::mem::take(&mut self.last_hook.requests)
+    }
+}
+
+impl RoomActor {
+    /// Takes the last hook's output through the gate. Its effects are applied, and the lease runs.
+    pub(super) async fn pass_gate(&mut self) {
+        let steps = self.context.saves.hook_returned(Instant::now);
+        self.perform(steps).await;
+        self.show_state().await;
+        if self.ending.is_none() {
+            self.send_messages();
+            self.queue_output();
+        }
+    }
+
+    /// Sends the messages of the last hook, or leaves them for others to go with them.
+    fn send_messages(&mut self) {
+        let interval = self.core().config.flush_interval;
+        if interval.is_zero() {
+            return self.gate.open();
+        }
+        let now = Instant::now();
+        let due = *self.timers.flush.get_or_insert(now + interval);
+        if due <= now {
+            self.gate.open();
+        } else if self.gate.outbox.uncork_later() {
+            return;
+        }
+        self.timers.flush = None;
+    }
+
+    /// Lets the last hook's other output out, or adds it to the last batch.
+    pub(super) fn queue_output(&mut self) {
+        self.context.saves.output_queued();
+        self.context.answers_queued();
+        let newer = std::mem::take(&mut self.gate.last_hook);
+        let Some(last) = self.gate.held.back_mut() else { return self.let_out(newer) };
+        last.work.extend(newer.work);
+        last.room_messages.extend(newer.room_messages);
+        last.requests.extend(newer.requests);
+        last.answers.extend(newer.answers);
+        last.update = merged(std::mem::take(&mut last.update), newer.update);
+    }
+
+    /// Lets the oldest batch out: its save is stored.
+    pub(super) fn release_batch(&mut self) {
+        self.gate.outbox.saved();
+        let batch = self.gate.held.pop_front().unwrap_or_default();
+        self.let_out(batch);
+    }
+
+    /// Drops all batches, since their save has failed. The room goes on.
+    pub(super) fn discard_batches(&mut self, with_last_hook: bool) {
+        if with_last_hook {
+            self.queue_output();
+        }
+        self.gate.outbox.drop_unsaved();
+        self.core().players().iter().for_each(Player::forget_waiting);
+        self.context.forget_answers();
+        for Batch { update, settled, requests, .. } in std::mem::take(&mut self.gate.held) {
+            self.drop_requests(requests);
+            // The room goes on as it is now, and its record with it.
+            self.let_out(Batch { update, settled, ..Batch::default() });
+        }
+        self.gate.needs_full_state = true;
+    }
+
+    fn let_out(&mut self, batch: Batch) {
+        for done in batch.settled {
+            let _ = done.send(());
+        }
+        self.record.change(batch.update);
+        self.gate.room_messages.send(batch.room_messages, &self.handle.core().effects);
+        self.send_requests_and_answers(batch.requests, batch.answers);
+        // Work ends together with the room.
+        if self.core().ended.get().is_none() {
+            batch.work.into_iter().for_each(|work| self.start_work(work));
+        }
+    }
+
+    fn start_work(&mut self, work: HookWork) {
+        self.gate.running_work += 1;
+        let task = AbortOnDropHandle::new(tokio::spawn(work.0));
+        let panicked = |error| RoomError::Panicked(format!("in work of a hook: {error}"));
+        self.work.push(Box::pin(async move { Done::Worked(task.await.map_err(panicked)) }));
+    }
+}

@@ -1,0 +1,85 @@
+//! Decides when the next patch is due. Pure: time is passed in.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::room::RoomConfig;
+
+/// When the state is shown next.
+#[derive(Debug)]
+pub(super) enum PatchSchedule {
+    /// The room shows none.
+    Never,
+    /// After every so many ticks, since that is when things move.
+    AfterTicks { every: u32, passed: u32 },
+    /// After a change, but not before this time.
+    From { every: Duration, next: Instant },
+}
+
+impl PatchSchedule {
+    pub(super) fn new(shows_state: bool, config: &RoomConfig) -> Self {
+        let rate = config.patch_rate.max(1);
+        if !shows_state {
+            Self::Never
+        } else if config.tick_rate >= rate {
+            Self::AfterTicks { every: config.tick_rate.div_ceil(rate), passed: 0 }
+        } else {
+            Self::From { every: Duration::from_secs(1) / rate, next: Instant::now() }
+        }
+    }
+
+    pub(super) fn ticked(&mut self) {
+        if let Self::AfterTicks { passed, .. } = self {
+            *passed += 1;
+        }
+    }
+
+    /// Whether it is time; if it will be at a certain time, that is put into `timer`.
+    pub(super) fn is_due(&mut self, now: Instant, timer: &mut Option<Instant>) -> bool {
+        match self {
+            Self::Never => false,
+            Self::AfterTicks { every, passed } => {
+                let is_due = passed >= every;
+                if is_due {
+                    *passed = 0;
+                }
+                is_due
+            }
+            Self::From { every, next } => {
+                let is_due = *next <= now;
+                *timer = (!is_due).then_some(*next);
+                if is_due {
+                    *next = now + *every;
+                }
+                is_due
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_room_with_ticks_shows_its_state_after_them_and_any_other_at_its_rate() {
+        let now = Instant::now();
+        let mut timer = None;
+        let mut ticking = PatchSchedule::new(true, &RoomConfig::new().tick_rate(50));
+        let shown = (0..9).filter(|_| {
+            ticking.ticked();
+            ticking.is_due(now, &mut timer)
+        });
+        assert_eq!((shown.count(), timer), (3, None), "each third tick: 17 times a second, not more than 20");
+
+        let mut calm = PatchSchedule::new(true, &RoomConfig::new());
+        let later = Instant::now();
+        assert!(calm.is_due(later, &mut timer), "at once after a quiet time");
+        assert!(!calm.is_due(later, &mut timer));
+        let next = timer.expect("it will be shown");
+        assert_eq!(next - later, Duration::from_millis(50));
+        assert!(calm.is_due(next, &mut timer) && timer.is_none());
+        assert!(!PatchSchedule::new(false, &RoomConfig::new()).is_due(later, &mut timer));
+    }
+}

@@ -1,0 +1,101 @@
+//! Shows players what has changed in their room's state, ahead of the messages of the hooks that have changed it.
+
+use tokio::time::Instant;
+
+use super::{PatchSchedule, event_order::Step};
+use crate::room::{
+    Problem,
+    actor::{
+        RoomActor,
+        guard::{HookOf, guard_call},
+    },
+};
+
+impl RoomActor {
+    /// Shows players what the last hooks have changed, if it is time. The messages are held back like those of a hook.
+    pub(super) async fn show_state(&mut self) {
+        if matches!(self.gate.schedule, PatchSchedule::Never) {
+            return;
+        }
+        self.timers.patch = None;
+        if self.context.saves.is_holding() && !self.context.saves.is_fresh() {
+            // The answer of the save leads here again.
+            return self.gate.outbox.set_awaiting_state(true);
+        }
+        let now = Instant::now();
+        if self.gate.schedule.is_due(now, &mut self.timers.patch) {
+            self.show_now().await;
+        } else if !self.gate.outbox.has_events() {
+            self.release_events();
+        } else if self.is_urgent() {
+            self.show_now().await;
+        } else {
+            self.order_events(now).await;
+        }
+    }
+
+    /// Whether the events cannot wait for the next patch: they belong to a save, the room is leaving, or there are too many.
+    fn is_urgent(&self) -> bool {
+        self.context.saves.is_fresh()
+            || self.gate.needs_full_state
+            || self.core().is_moving()
+            || self.receivers.mailbox.is_closed()
+            || self.gate.outbox.is_full()
+    }
+
+    /// Releases the events if the players have the current state, and otherwise has them wait.
+    async fn order_events(&mut self, now: Instant) {
+        loop {
+            match self.gate.event_order.next_step(now) {
+                Step::Show => return self.show_now().await,
+                Step::WaitUntil(time) => {
+                    self.timers.patch = Some(self.timers.patch.map_or(time, |patch| patch.min(time)));
+                    return self.gate.outbox.set_awaiting_state(true);
+                }
+                Step::Compare => {}
+            }
+            let check =
+                match guard_call(HookOf(self.handle.room_type(), "view"), || self.room.check_state(&self.context)) {
+                    Ok(check) => check,
+                    Err(panic) => return self.check(Err(panic)).await,
+                };
+            self.gate.event_order.compared(now, &check, now.elapsed());
+            if !check.has_changed {
+                return if check.has_new_viewers { self.show_now().await } else { self.release_events() };
+            }
+        }
+    }
+
+    /// Sends the events that wait for a patch now, behind that patch.
+    pub(in crate::room::actor) async fn flush_events(&mut self) {
+        if self.room.shows_state() && self.gate.outbox.has_events() {
+            self.show_now().await;
+            if self.ending.is_none() && self.services.lease.may_act() {
+                self.gate.open();
+                self.gate.close();
+            }
+        }
+    }
+
+    pub(in crate::room::actor) fn release_events(&mut self) {
+        self.gate.event_order.released();
+        self.gate.outbox.set_awaiting_state(false);
+    }
+
+    async fn show_now(&mut self) {
+        let anew = std::mem::take(&mut self.gate.needs_full_state);
+        let shown =
+            guard_call(HookOf(self.handle.room_type(), "view"), || self.room.show_state(&mut self.context, anew));
+        self.release_events();
+        self.check_once(Problem::View, shown.and_then(|shown| shown)).await;
+    }
+
+    /// Shows players how it has ended, such as who has won, when the room is over.
+    pub(in crate::room::actor) async fn show_last_state(&mut self) {
+        if self.room.shows_state() {
+            // What was shown last may have been dropped with what could not be saved.
+            self.gate.needs_full_state = true;
+            self.show_now().await;
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Runs a room's hooks. No other code of the task calls one.
+
+use std::{any::Any, time::Duration};
+
+use futures_util::FutureExt;
+use serde_json::Value;
+
+use super::{
+    RoomActor,
+    guard::{HookOf, guard},
+};
+use crate::{
+    model::PlayerId,
+    room::{Player, RoomError},
+};
+
+/// How long a hook may take: until it returns, nobody can join, leave or end its room.
+const LIMIT: Duration = Duration::from_mins(1);
+/// The same for `on_create` and `restore`.
+pub(super) const BEGIN_LIMIT: Duration = Duration::from_secs(30);
+/// The same while the room ends.
+const END_LIMIT: Duration = Duration::from_secs(5);
+
+/// A hook with its arguments.
+pub(super) enum Hook<'a> {
+    Create(Value),
+    Restore(Value),
+    Join(&'a Player),
+    Disconnected(&'a Player),
+    Reconnected(&'a Player),
+    Leave(&'a Player, &'a str),
+    Message(&'a Player, &'a str, Value),
+    RemoteMessage(&'a str, Value, Option<&'a PlayerId>),
+    Tick(f32),
+    WorkDone(Box<dyn Any + Send>),
+    Error(&'a RoomError),
+    Dispose,
+}
+
+impl RoomActor {
+    /// Runs a hook once the lease runs; its output waits at the gate. `None` if the room is abandoned before that: it ends
+    /// after the current item.
+    pub(super) async fn run_hook(&mut self, hook: Hook<'_>) -> Option<Result<(), RoomError>> {
+        if !self.is_still_owner().await {
+            return None;
+        }
+        self.gate.close();
+        let limit = match hook {
+            Hook::Create(_) | Hook::Restore(_) => BEGIN_LIMIT,
+            _ if self.core().ended.get().is_some() => END_LIMIT,
+            _ => LIMIT,
+        };
+        let (room, ctx) = (&mut self.room, &mut self.context);
+        let (name, running) = match hook {
+            Hook::Create(options) => ("on_create", room.on_create(ctx, options)),
+            Hook::Restore(state) => ("restore", room.restore(ctx, state)),
+            Hook::Join(player) => ("on_join", room.on_join(ctx, player)),
+            Hook::Disconnected(player) => ("on_player_disconnected", room.on_player_disconnected(ctx, player)),
+            Hook::Reconnected(player) => ("on_player_reconnected", room.on_player_reconnected(ctx, player)),
+            Hook::Leave(player, reason) => ("on_leave", room.on_leave(ctx, player, reason)),
+            Hook::Message(player, kind, data) => ("on_message", room.on_message(ctx, player, kind, data)),
+            Hook::RemoteMessage(kind, data, from) => {
+                ("on_remote_message", room.on_remote_message(ctx, kind, data, from))
+            }
+            Hook::Tick(dt) => ("on_tick", room.on_tick(ctx, dt)),
+            Hook::WorkDone(outcome) => ("on_work_done", async move { room.on_work_done(ctx, outcome) }.boxed()),
+            Hook::Error(error) => ("on_error", async move { room.on_error(ctx, error).await }.map(Ok).boxed()),
+            Hook::Dispose => ("on_dispose", room.on_dispose(ctx)),
+        };
+        Some(guard(HookOf(self.handle.room_type(), name), limit, running).await)
+    }
+
+    /// Runs a hook, and hands its error to `on_error`.
+    pub(super) async fn call_hook(&mut self, hook: Hook<'_>) {
+        if let Some(outcome) = self.run_hook(hook).await {
+            self.check(outcome).await;
+        }
+    }
+}
