@@ -153,7 +153,8 @@ impl RoomContext {
         self.effect(Effect::Update(RoomUpdate { metadata: Some(metadata), ..RoomUpdate::default() }));
     }
 
-    /// Ends the room for good, once the current hook has returned.
+    /// Ends the room for good, once the current hook has returned. A crash right afterwards can bring the room back: with
+    /// [`save`](Self::save), the hook's output waits until that is no longer possible.
     pub fn dispose(&self, reason: &str) {
         self.effect(Effect::Dispose { reason: reason.to_owned() });
     }

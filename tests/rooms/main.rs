@@ -27,6 +27,7 @@ mod relay;
 mod requests;
 mod restarts;
 mod sandbox;
+mod saved_output;
 mod sessions;
 #[path = "../support/shop.rs"]
 #[expect(dead_code, unreachable_pub, reason = "other test binaries use the rest")]

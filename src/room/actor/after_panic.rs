@@ -28,9 +28,11 @@ impl RoomActor {
             return Ended::Failed(reason);
         }
         // What the failed hook has sent is rolled back with the state.
+        while self.receivers.effects.try_recv().is_ok() {}
         self.gate.drop_last_hook();
         self.withdraw_copy();
         self.finish_writing().await;
+        self.gate.drop_held();
         self.core().lock(self.record.is_locked);
         if self.context.saves.stored_version().is_none() || self.is_unused().await {
             return Ended::Disposed(reason);

@@ -54,13 +54,9 @@ impl RoomActor {
         };
         made?;
         self.apply_effects().await?;
-        // Requests leave once the room is live, and wait for a save that this hook has asked for.
-        let requests = self.gate.take_requests();
-        self.queue_output();
-        for open in requests {
-            self.gate.add(crate::room::Effect::Request(Box::new(open)));
-        }
-        let mut update = std::mem::take(&mut self.record.update);
+        // The other output passes the gate once the room is live.
+        let mut update = self.gate.take_update();
+        self.record.is_locked = update.is_locked.unwrap_or(self.record.is_locked);
         update.state = Some(RoomState::Live);
         if self.transfer.former_owner.is_some() {
             crash_point("migration::restored").await;

@@ -2,26 +2,22 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
-
-use super::{Hook, RoomActor, RoomCommand, is_loss, leave_to_others, saving::LAST_MAX};
+use super::{RoomActor, RoomCommand, leave_to_others};
 use crate::{
     adapter::AdapterError,
     model::{RoomState, RoomUpdate},
-    room::{Effect, Problem, RoomError, core::Ended, message::left_message},
+    room::{RoomError, core::Ended, message::left_message},
     util::log_limit::log_limited,
 };
 
 /// How long to wait before a call to the registry is repeated.
-const RETRY: Duration = Duration::from_millis(500);
+pub(super) const RETRY: Duration = Duration::from_millis(500);
 
 impl RoomActor {
     /// Ends the room. When this returns, its record is removed from the registry or given up, unless
     /// this server no longer owns the room.
     pub(super) async fn end(mut self, ended: Ended) {
-        if matches!(ended, Ended::Disposed(_)) {
-            self.finish_saving().await;
-        } else if !self.services.lease.may_act() {
+        if !matches!(ended, Ended::Disposed(_)) && !self.services.lease.may_act() {
             // Without a lease the messages of the last hook must not be sent.
             self.gate.drop_messages();
         }
@@ -45,14 +41,14 @@ impl RoomActor {
         };
         // A room that goes on elsewhere gets its last hooks there.
         if matches!(ended, Ended::Disposed(_))
-            && let Err(lost) = self.wait_for_lease().await
+            && let Err(lost) = self.prepare_disposal().await
         {
             ended = lost;
         }
         self.end_copying(&ended);
-        // What is not saved by now never happened, for whoever has the room next.
-        self.gate.drop_held();
         if !matches!(ended, Ended::Disposed(_)) {
+            // What is not saved by now never happened, for whoever has the room next.
+            self.gate.drop_held();
             // No further patch comes.
             self.release_events();
         }
@@ -61,12 +57,7 @@ impl RoomActor {
         // Set before the players are told, so that a player that asks at once gets the same answer.
         let _ = self.core().ended.set(ended.clone());
         match &ended {
-            Ended::Disposed(reason) => {
-                self.show_last_state().await;
-                self.call_last_hooks(reason).await;
-                self.send_last_room_messages();
-                self.unregister(reason).await;
-            }
+            Ended::Disposed(reason) => self.dispose(reason).await,
             Ended::Failed(reason) => {
                 self.tell_players(reason, false);
                 self.unregister(reason).await;
@@ -84,29 +75,6 @@ impl RoomActor {
         self.dismiss_watchers(&ended);
         self.return_messages().await;
         self.forget_players();
-    }
-
-    /// Gives the saves that output waits for some time, before the room ends for good.
-    async fn finish_saving(&mut self) {
-        let deadline = Instant::now() + LAST_MAX;
-        while self.context.saves.is_holding() && self.ending.is_none() {
-            let Some(steps) = self.next_write(deadline).await else { return };
-            self.perform(steps).await;
-        }
-    }
-
-    /// Sends what the room's last hooks had to say to other rooms. Nothing else that they have asked for matters any more.
-    fn send_last_room_messages(&mut self) {
-        while let Ok(effect) = self.receivers.effects.try_recv() {
-            match effect {
-                Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
-                Effect::Report(_, error) => {
-                    log_limited!(warn, room = %self.core().room_id, %error, "a room's last hooks failed");
-                }
-                other => self.gate.add(other),
-            }
-        }
-        self.queue_output();
     }
 
     /// Gives the messages that the room has not come to back to those who can send them elsewhere.
@@ -167,27 +135,7 @@ impl RoomActor {
         }
     }
 
-    /// Calls the last hooks. After an `on_leave` that hangs or panics, the other players get none.
-    async fn call_last_hooks(&mut self, reason: &str) {
-        self.tell_players(reason, false);
-        for player in self.core().players() {
-            self.core().remove(player.id());
-            self.services.sessions.remove(player.id(), self.core());
-            match self.run_hook(Hook::Leave(&player, reason)).await {
-                None => return,
-                Some(Err(error)) if error.is_fatal() => break,
-                Some(outcome) => self.check(outcome).await,
-            }
-        }
-        let Some(outcome) = self.run_hook(Hook::Dispose).await else { return };
-        if let Err(error) = outcome {
-            // The room ends in any case.
-            self.run_hook(Hook::Error(&error)).await;
-        }
-        self.gate.open();
-    }
-
-    fn tell_players(&self, reason: &str, can_reconnect: bool) {
+    pub(super) fn tell_players(&self, reason: &str, can_reconnect: bool) {
         let told = left_message(&self.core().room_id, reason, can_reconnect);
         // Who is brought back to the room by its gateway need not know that it was away.
         let players = self.core().players().into_iter().filter(|player| !(can_reconnect && player.is_carried()));
@@ -201,22 +149,6 @@ impl RoomActor {
         for player in self.core().players() {
             self.services.sessions.remove(player.id(), self.core());
             self.core().remove(player.id());
-        }
-    }
-
-    /// Removes the room from the registry; retries until the registry answers.
-    async fn unregister(&mut self, reason: &str) {
-        let room = self.core().room_epoch();
-        loop {
-            let turn = self.services.turns.ending().await;
-            let answer = self.services.adapter.unregister_room(&room, reason).await;
-            drop(turn);
-            match answer {
-                Err(error) if error.is_temporary() => tokio::time::sleep(RETRY).await,
-                Err(error) if is_loss(&error) => return,
-                Err(error) => return log_limited!(error, room = %room.room_id, %error, "the room was not unregistered"),
-                Ok(()) => return,
-            }
         }
     }
 }

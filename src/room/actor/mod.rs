@@ -15,6 +15,7 @@ mod after_panic;
 mod begin;
 mod command;
 mod copying;
+mod disposal;
 mod ending;
 mod errors;
 mod gate;

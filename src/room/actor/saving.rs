@@ -51,7 +51,12 @@ impl RoomActor {
                 Step::Release => self.release_batch(),
                 Step::Discard { error, with_last_hook } => {
                     self.discard_batches(with_last_hook);
-                    self.check(Err(error)).await;
+                    if error.is_fatal() {
+                        self.check(Err(error)).await;
+                    } else {
+                        // In a turn of its own, since `on_error` may ask for a save too.
+                        self.core().ask(Effect::Report(Problem::Snapshot, error));
+                    }
                 }
                 Step::Postpone => self.timers.save_soon(),
                 Step::Report(outcome) => self.check_once(Problem::Snapshot, outcome).await,

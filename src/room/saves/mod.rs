@@ -169,6 +169,11 @@ impl Saves {
         self.is_requested = true;
     }
 
+    /// Whether a save was asked for since the last call. For a room that ends for good, and takes no further steps.
+    pub(super) fn take_request(&mut self) -> bool {
+        std::mem::take(&mut self.is_requested)
+    }
+
     /// A hook has panicked.
     pub(super) fn end(&mut self) {
         self.is_over = true;

@@ -125,9 +125,14 @@ impl Gate {
         let _ = done.send(());
     }
 
-    /// Drops the messages of the hook that has just panicked.
+    pub(super) fn is_holding(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Drops the output of the hook that has just panicked.
     pub(super) fn drop_last_hook(&mut self) {
         self.outbox.drop_held();
+        self.last_hook = Batch::default();
     }
 
     /// Drops what waits for a save.
@@ -141,9 +146,9 @@ impl Gate {
         self.outbox.clear();
     }
 
-    /// Takes the last hook's requests out of its output.
-    pub(super) fn take_requests(&mut self) -> Vec<OpenRequest> {
-        std::mem::take(&mut self.last_hook.requests)
+    /// Takes the first hook's changes of the record out of its output: the room goes live with them.
+    pub(super) fn take_update(&mut self) -> RoomUpdate {
+        std::mem::take(&mut self.last_hook.update)
     }
 }
 

@@ -1,0 +1,112 @@
+//! Ends a room for good.
+//!
+//! Until the registry has removed it, a crash would bring the room back. So output that waits for a save waits for that too.
+
+use super::{Hook, RoomActor, ending::RETRY, is_loss, wait_for_abandon};
+use crate::{
+    room::{Effect, Problem, RoomError, core::Ended, message::left_message},
+    util::log_limit::log_limited,
+};
+
+impl RoomActor {
+    /// Stores the state that output waits for. An error if another server has the room, or may have it.
+    pub(super) async fn prepare_disposal(&mut self) -> Result<(), Ended> {
+        self.wait_for_lease().await?;
+        self.collect_last_output();
+        // The removal alone is no fence: it also succeeds if the room's next owner has ended it.
+        while self.gate.is_holding() && self.core().begun.is_cancelled() {
+            match self.save_now().await {
+                Err(RoomError::Save(error)) if is_loss(&error) => return Err(Ended::Lost(error.to_string())),
+                Err(RoomError::Save(error)) if error.is_temporary() => {}
+                // A state that cannot be saved cannot come back either, once the room is removed.
+                Ok(_) | Err(_) => break,
+            }
+            tokio::select! {
+                () = tokio::time::sleep(RETRY) => {}
+                stop = wait_for_abandon(&mut self.receivers.stop) => return Err(stop.into()),
+            }
+        }
+        self.wait_for_lease().await
+    }
+
+    /// Calls the last hooks, removes the room from the registry, and lets out what has waited for that.
+    pub(super) async fn dispose(&mut self, reason: &str) {
+        let players = self.core().players();
+        self.show_last_state().await;
+        self.queue_output();
+        self.call_last_hooks(reason).await;
+        self.collect_last_output();
+        if self.is_still_owner().await {
+            self.gate.open();
+            self.queue_output();
+        }
+        let is_removed = self.unregister(reason).await;
+        if !self.gate.is_holding() {
+            return;
+        }
+        if is_removed && self.is_still_owner().await {
+            while self.gate.is_holding() {
+                self.release_batch();
+            }
+        } else {
+            let lost = left_message(&self.core().room_id, "the room has another owner", true);
+            for connection in players.iter().filter_map(crate::room::Player::connection) {
+                connection.send(lost.clone());
+            }
+        }
+    }
+
+    /// Calls the last hooks. After an `on_leave` that hangs or panics, the other players get none.
+    async fn call_last_hooks(&mut self, reason: &str) {
+        self.tell_players(reason, false);
+        for player in self.core().players() {
+            self.core().remove(player.id());
+            self.services.sessions.remove(player.id(), self.core());
+            match self.run_hook(Hook::Leave(&player, reason)).await {
+                None => return,
+                Some(Err(error)) if error.is_fatal() => break,
+                Some(outcome) => self.check(outcome).await,
+            }
+        }
+        if let Some(Err(error)) = self.run_hook(Hook::Dispose).await {
+            // The room ends in any case.
+            self.run_hook(Hook::Error(&error)).await;
+        }
+    }
+
+    /// Takes the output of hooks to the gate. Nothing else that they have asked for matters any more.
+    fn collect_last_output(&mut self) {
+        while let Ok(effect) = self.receivers.effects.try_recv() {
+            match effect {
+                Effect::Save => self.context.saves.request(),
+                Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
+                Effect::Report(_, error) => {
+                    log_limited!(warn, room = %self.core().room_id, %error, "a room's last hooks failed");
+                }
+                other => self.gate.add(other),
+            }
+        }
+        if self.context.saves.take_request() {
+            self.gate.hold();
+        }
+    }
+
+    /// Removes the room from the registry; retries until the registry answers. `false` if that refuses.
+    pub(super) async fn unregister(&mut self, reason: &str) -> bool {
+        let room = self.core().room_epoch();
+        loop {
+            let turn = self.services.turns.ending().await;
+            let answer = self.services.adapter.unregister_room(&room, reason).await;
+            drop(turn);
+            match answer {
+                Ok(()) => return true,
+                Err(error) if error.is_temporary() => tokio::time::sleep(RETRY).await,
+                Err(error) if is_loss(&error) => return false,
+                Err(error) => {
+                    log_limited!(error, room = %room.room_id, %error, "the room was not unregistered");
+                    return false;
+                }
+            }
+        }
+    }
+}

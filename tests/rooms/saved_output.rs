@@ -1,0 +1,219 @@
+//! Nothing that a hook lets out after `ctx.save()` leaves its room while a crash could undo the hook.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use roomraft::{game::hosted, prelude::*};
+use tokio::{sync::Semaphore, time::sleep};
+
+use super::{
+    flaky::Flaky,
+    lab::Lab,
+    sandbox::received,
+    support::{Guest, backend, bare, eventually, joined, record, say},
+};
+
+/// The hook that pays a prize, and whether it ends the room.
+#[derive(Debug, Clone, Copy)]
+struct Payer(&'static str, bool);
+
+/// What has reached the outside, except players.
+#[derive(Default, Clone)]
+struct Ledger(Arc<Mutex<Vec<&'static str>>>);
+
+#[derive(Default, Serialize, Deserialize)]
+struct Chest {
+    hooks: u32,
+}
+
+impl Chest {
+    fn run(&mut self, ctx: &RoomContext, hook: &str) {
+        let Payer(payer, ends) = *ctx.shared::<Payer>();
+        if payer != hook {
+            return;
+        }
+        self.hooks += 1;
+        let ledger = ctx.shared::<Ledger>();
+        ctx.broadcast("prize", &(), None);
+        ctx.send_to_room(&"clerk".parse().expect("an id"), "prize", &());
+        ctx.request("clerk", "prize", &(), |_: &mut Self, _, _: Result<Value, _>| {});
+        ctx.wait_for(async move { ledger.0.lock().push("work") }, |_: &mut Self, _, ()| {});
+        ctx.save();
+        if ends {
+            ctx.dispose("it is empty");
+        }
+    }
+}
+
+#[derive(Deserialize)]
+enum Input {
+    Take,
+    End,
+    Fail,
+}
+
+impl Room for Chest {
+    type Input = Input;
+
+    fn on_create(&mut self, ctx: &mut RoomContext, _: Value) -> Result<(), RoomError> {
+        self.run(ctx, "on_create");
+        Ok(())
+    }
+
+    fn on_restore(&mut self, ctx: &mut RoomContext) -> Result<(), RoomError> {
+        self.run(ctx, "on_restore");
+        Ok(())
+    }
+
+    fn on_join(&mut self, ctx: &mut RoomContext, _: &Player) -> Result<(), RoomError> {
+        self.run(ctx, "on_join");
+        Ok(())
+    }
+
+    fn on_input(&mut self, ctx: &mut RoomContext, _: &Player, input: Input) -> Result<(), RoomError> {
+        match input {
+            Input::Take => self.run(ctx, "on_input"),
+            Input::End => ctx.dispose("it is over"),
+            Input::Fail => ctx.set_metadata([("name", json!("x".repeat(20_000)))].into_iter().collect()),
+        }
+        Ok(())
+    }
+
+    fn on_leave(&mut self, ctx: &mut RoomContext, _: &Player, _: &str) {
+        self.run(ctx, "on_leave");
+    }
+
+    fn on_error(&mut self, ctx: &mut RoomContext, _: &RoomError) {
+        self.run(ctx, "on_error");
+    }
+
+    fn on_dispose(&mut self, ctx: &mut RoomContext) {
+        self.run(ctx, "on_dispose");
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Clerk {}
+
+impl Room for Clerk {
+    type Input = ();
+
+    fn on_remote_message(&mut self, ctx: &mut RoomContext, _: &str, _: Value) {
+        ctx.shared::<Ledger>().0.lock().push("message");
+    }
+
+    fn on_remote_request(&mut self, ctx: &mut RoomContext, _: RoomRequest) -> Result<Value, RoomError> {
+        ctx.shared::<Ledger>().0.lock().push("request");
+        Ok(Value::Null)
+    }
+}
+
+struct Server {
+    manager: DistributedRoomManager,
+    flaky: Arc<Flaky>,
+    ledger: Ledger,
+}
+
+impl Server {
+    async fn start(backend: Arc<dyn DistributedAdapter>, name: &str, payer: Payer) -> Self {
+        let (flaky, ledger) = (Arc::new(Flaky::new(backend)), Ledger::default());
+        let manager = bare(&(Arc::clone(&flaky) as Arc<dyn DistributedAdapter>), name, |_| {});
+        manager.define("probe", Chest::CONFIG, hosted::<Chest>).expect("a valid type");
+        manager.define_single("clerk", Clerk::CONFIG, hosted::<Clerk>).expect("a valid name");
+        manager.share(payer);
+        manager.share(ledger.clone());
+        manager.start().await.expect("the backend is there");
+        Self { manager, flaky, ledger }
+    }
+}
+
+fn close(gate: &std::sync::OnceLock<Semaphore>) -> &Semaphore {
+    gate.get_or_init(|| Semaphore::new(0))
+}
+
+/// The kinds of output that have left the chest since the last call.
+async fn output(ledger: &Ledger, guest: &mut Guest) -> Vec<&'static str> {
+    let messages = received(guest).await;
+    let has_prize = messages.as_array().expect("a list").iter().any(|message| message[0] == "prize");
+    let mut kinds = std::mem::take(&mut *ledger.0.lock());
+    kinds.extend(has_prize.then_some("broadcast"));
+    kinds.sort_unstable();
+    kinds
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_output_of_every_hook_waits_for_its_save() {
+    for hook in ["on_create", "on_join", "on_input", "on_error"] {
+        let Server { manager, flaky, ledger } = Server::start(backend(), "s1", Payer(hook, false)).await;
+        let (saves, mut ann) = (close(&flaky.save_gate), Guest::new("ann"));
+        ann.enter(&manager).await;
+        say(&manager, &ann, "take", Value::Null).await;
+        say(&manager, &ann, "fail", Value::Null).await;
+        assert_eq!(output(&ledger, &mut ann).await, [""; 0], "{hook}");
+        saves.add_permits(1);
+        assert!(output(&ledger, &mut ann).await.ends_with(&["message", "request", "work"]), "{hook}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_output_of_a_restored_room_waits_for_its_save() {
+    let (backend, payer) = (backend(), Payer("on_restore", false));
+    let first = Server::start(Arc::clone(&backend), "s1", payer).await.manager;
+    let mut ann = Guest::new("ann");
+    let room = ann.enter(&first).await.room_id;
+    let Server { manager: second, flaky, ledger } = Server::start(backend, "s2", payer).await;
+    let saves = close(&flaky.save_gate);
+    first.migrate_room(&room, &second.options().server_id).await.expect("moved");
+    first.stop(true).await.expect("connected");
+    assert_eq!(output(&ledger, &mut ann).await, [""; 0]);
+    saves.add_permits(1);
+    assert_eq!(output(&ledger, &mut ann).await, ["message", "request", "work"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_output_of_a_room_that_ends_waits_until_the_registry_has_removed_it() {
+    for payer in
+        [Payer("on_input", true), Payer("on_input", false), Payer("on_leave", false), Payer("on_dispose", false)]
+    {
+        let Server { manager, flaky, ledger } = Server::start(backend(), "s1", payer).await;
+        let (saves, removals, mut ann) = (close(&flaky.save_gate), close(&flaky.unregister_gate), Guest::new("ann"));
+        let room = ann.enter(&manager).await.room_id;
+        say(&manager, &ann, "take", Value::Null).await;
+        say(&manager, &ann, "end", Value::Null).await;
+        sleep(Duration::from_secs(6)).await;
+        saves.add_permits(1);
+        assert_eq!(output(&ledger, &mut ann).await, [""; 0], "{payer:?}");
+        removals.add_permits(1);
+        let kinds = output(&ledger, &mut ann).await;
+        assert!(kinds.ends_with(&["message", "request"]), "{payer:?}: {kinds:?}");
+        assert_eq!(kinds.contains(&"broadcast"), payer.0 == "on_input", "players have left before the last hooks");
+        assert_eq!(record(manager.adapter(), &room).await, None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_prize_is_paid_once_if_its_room_is_taken_over_before_it_has_ended() {
+    for is_saved in [false, true] {
+        let (lab, payer) = (Lab::new().await, Payer("on_input", true));
+        let Server { manager: first, flaky, ledger } = Server::start(lab.handle(), "s1", payer).await;
+        let mut ann = Guest::new("ann");
+        let entered = ann.enter(&first).await;
+        first.save_snapshot(&entered.room_id).await.expect("saved");
+        let gate = close(if is_saved { &flaky.unregister_gate } else { &flaky.save_gate });
+        say(&first, &ann, "take", Value::Null).await;
+        assert_eq!(output(&ledger, &mut ann).await, [""; 0]);
+
+        flaky.silent.store(true, Ordering::SeqCst);
+        lab.pass(16);
+        let second = Server::start(lab.handle(), "s2", payer).await.manager;
+        eventually("the room is taken over", async || second.room(&entered.room_id).is_some()).await;
+        gate.add_permits(1);
+        assert_eq!(output(&ledger, &mut ann).await, [""; 0]);
+        let mut back = ann.again();
+        joined(back.reconnect(&second, &entered.session_token).await);
+        assert_eq!(back.next_of("$state").await["hooks"], u32::from(is_saved));
+    }
+}
