@@ -40,11 +40,13 @@ pub struct RoomContext {
     pub(super) adapter: Arc<dyn DistributedAdapter>,
     pub(super) saves: Saves,
     pub(super) requests: Mutex<Option<Box<Requests>>>,
+    /// The player whose message the running hook handles.
+    pub(super) acting_player: Option<PlayerId>,
 }
 
 impl RoomContext {
     pub(super) fn new(core: Arc<RoomCore>, adapter: Arc<dyn DistributedAdapter>) -> Self {
-        Self { saves: Saves::new(core.saved_version()), core, adapter, requests: Mutex::default() }
+        Self { saves: Saves::new(core.saved_version()), core, adapter, requests: Mutex::default(), acting_player: None }
     }
 
     /// The room's id.

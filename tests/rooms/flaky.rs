@@ -4,7 +4,7 @@ use std::{
     fmt,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -57,6 +57,11 @@ pub(crate) struct Flaky {
     pub(crate) release_gate: OnceLock<Semaphore>,
     /// How many writes of releases there were.
     pub(crate) releasing: AtomicUsize,
+    /// Messages to rooms are lost: all, or the requests with ids below this.
+    pub(crate) drops_messages: AtomicBool,
+    pub(crate) drops_requests_below: AtomicU64,
+    /// How many were lost.
+    pub(crate) dropped: AtomicUsize,
     silence: EventHub,
 }
 
@@ -79,6 +84,9 @@ impl Flaky {
             deaf: AtomicBool::new(false),
             unregister_gate: OnceLock::new(),
             unregistering: AtomicUsize::new(0),
+            drops_messages: AtomicBool::new(false),
+            drops_requests_below: AtomicU64::new(0),
+            dropped: AtomicUsize::new(0),
             silence: EventHub::default(),
         }
     }
@@ -235,6 +243,11 @@ impl DistributedAdapter for Flaky {
         data: Value,
         player_id: Option<&PlayerId>,
     ) -> AdapterResult<()> {
+        let is_old = |id| id < self.drops_requests_below.load(Ordering::SeqCst);
+        if self.drops_messages.load(Ordering::SeqCst) || data["request"]["id"].as_u64().is_some_and(is_old) {
+            self.dropped.fetch_add(1, Ordering::SeqCst);
+            return Ok(());
+        }
         self.up()?.send_to_room(room_id, message_type, data, player_id).await
     }
     async fn acquire_lock(&self, key: &str, ttl: Duration) -> AdapterResult<Option<LockToken>> {

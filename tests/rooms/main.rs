@@ -24,6 +24,7 @@ mod probe;
 mod redirects;
 mod refusals;
 mod relay;
+mod request_load;
 mod requests;
 mod restarts;
 mod sandbox;

@@ -222,11 +222,12 @@ async fn concurrent_requests_of_a_program_are_handled_once_while_the_room_moves(
         sleep(Duration::from_millis(number / 10)).await;
         program.request::<usize>(&bank, "book", &number.to_string(), MINUTE).await.expect("an answer")
     };
+    let mut moves = 0;
     let keep_moving = async {
         loop {
             for (from, to) in [(&servers[0], &servers[1]), (&servers[1], &servers[0])] {
                 // It may be on the other server.
-                let _ = from.migrate_room(&bank, &to.options().server_id).await;
+                moves += usize::from(from.migrate_room(&bank, &to.options().server_id).await.is_ok());
                 sleep(Duration::from_millis(3)).await;
             }
         }
@@ -238,7 +239,7 @@ async fn concurrent_requests_of_a_program_are_handled_once_while_the_room_moves(
     let booked = accounts(&program).await;
     assert_eq!(booked.len(), 1_000);
     assert!(places.iter().enumerate().all(|(number, place)| booked[place - 1] == number.to_string()));
-    assert!(record(&backend, &bank).await.expect("the bank").snapshot_version > Some(20));
+    assert!(moves >= 10, "the room has moved {moves} times while it was asked");
 }
 
 #[tokio::test(start_paused = true)]

@@ -13,7 +13,7 @@ use crate::{
         Connection, ConnectionId, JoinError, JoinedRoom, Responder, RoomError,
         migration::Forwarded,
         player_message::PlayerMessage,
-        requests::{OpenRequest, Outcome},
+        requests::{Asked, OpenRequest},
         saves::{Reason, Unsaved},
         token::SessionToken,
     },
@@ -87,7 +87,7 @@ pub(super) enum Done {
     /// What the work of a hook gave.
     Worked(Result<Box<dyn Any + Send>, RoomError>),
     /// The outcome of one of the room's requests.
-    Answered(Box<OpenRequest>, Outcome),
+    Answered(Box<OpenRequest>, Asked),
 }
 
 /// The registry's answer to a player that reconnects.

@@ -41,14 +41,12 @@ impl RoomActor {
             self.queue_output();
         }
         let is_removed = self.unregister(reason).await;
-        if !self.gate.is_holding() {
-            return;
-        }
-        if is_removed && self.is_still_owner().await {
+        if is_removed && (!self.gate.is_holding() || self.is_still_owner().await) {
             while self.gate.is_holding() {
                 self.release_batch();
             }
-        } else {
+            self.send_last_receipts();
+        } else if self.gate.is_holding() {
             let lost = left_message(&self.core().room_id, "the room has another owner", true);
             for connection in players.iter().filter_map(crate::room::Player::connection) {
                 connection.send(lost.clone());

@@ -12,6 +12,7 @@
 //! The lease is checked before each item, before each hook (`hook`), and before output leaves (`gate`).
 
 mod after_panic;
+mod background;
 mod begin;
 mod command;
 mod copying;
@@ -41,12 +42,12 @@ use std::{
     sync::Arc,
 };
 
-use futures_util::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tokio::{
     sync::{mpsc, watch},
     time::Instant,
 };
 
+use background::Background;
 pub(crate) use begin::Start;
 use command::Done;
 pub(crate) use command::{Leaver, PlayerJoin, RoomCommand, SeatEntry, Stop};
@@ -63,7 +64,8 @@ use super::{
     RoomContext, RoomError, RoomHandle, RoomHooks,
     core::{Ended, RoomCore},
     error::is_loss,
-    requests::REMOTE_REQUEST,
+    requests::{REMOTE_REQUEST, Receipts},
+    saves::Reason,
     services::Services,
 };
 use crate::{
@@ -97,8 +99,8 @@ pub(crate) struct RoomActor {
     keep_empty: KeepEmpty,
     transfer: Transfer,
     copying: Option<Box<Copying>>,
-    /// Calls to the registry and work of hooks under way, and connections that may close.
-    work: FuturesUnordered<BoxFuture<'static, Done>>,
+    work: Background,
+    receipts: Receipts,
     ending: Option<Ended>,
 }
 
@@ -167,7 +169,8 @@ impl RoomActor {
             absent: AbsentPlayers::default(),
             keep_empty: KeepEmpty::default(),
             transfer: Transfer::default(),
-            work: FuturesUnordered::new(),
+            work: Background::default(),
+            receipts: Receipts::default(),
             ending: None,
             room,
             context,
@@ -316,6 +319,7 @@ impl RoomActor {
             }
             Item::Timer(Timer::Snapshot) => {
                 self.context.expire_requests();
+                self.send_receipts();
                 self.perform(self.context.saves.interval_passed()).await;
             }
             Item::Timer(Timer::Copy) => self.copy().await,
@@ -333,6 +337,9 @@ impl RoomActor {
             Done::Written(reason, answer) => {
                 let steps = self.context.saves.written(reason, answer);
                 self.perform(steps).await;
+                if reason == Reason::Periodic {
+                    self.send_receipts();
+                }
             }
             Done::Returned(returned) => self.finish_reconnect(*returned).await,
             // The player may have left, and have come back with the same connection.
@@ -346,7 +353,7 @@ impl RoomActor {
                 self.gate.running_work -= 1;
                 self.work_done(outcome).await;
             }
-            Done::Answered(open, outcome) => self.work_done(Ok(self.context.close_request(*open, outcome))).await,
+            Done::Answered(open, asked) => self.answered(*open, asked).await,
         }
     }
 

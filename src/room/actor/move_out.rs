@@ -6,7 +6,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::StreamExt;
 use tokio::{
     sync::{futures::Notified, oneshot},
     time::{Instant, timeout, timeout_at},

@@ -1,13 +1,14 @@
 //! Sends the room's requests and its answers to other rooms, once they may leave the room.
 
-use std::sync::Arc;
+use std::{mem::take, sync::Arc};
+
+use futures_util::StreamExt;
 
 use super::{Done, RoomActor};
 use crate::{
-    protocol::RequestError,
     room::{
         core::{Ended, RoomCore},
-        requests::{OpenRequest, RemoteAnswer},
+        requests::{Asked, OpenRequest, RemoteAnswer},
     },
     util::log_limit::log_limited,
 };
@@ -25,9 +26,37 @@ impl RoomActor {
     /// Fails requests that have waited for a save in vain.
     pub(super) fn drop_requests(&self, requests: Vec<OpenRequest>) {
         for open in requests {
-            let error = RequestError::unanswered(open.is_restored(), "the room's state could not be saved".to_owned());
-            self.work.push(Box::pin(async move { Done::Answered(Box::new(open), Err(error)) }));
+            let asked = Asked::unanswered(open.is_restored(), "the room's state could not be saved".to_owned());
+            self.work.requests.push(Box::pin(async move { Done::Answered(Box::new(open), asked) }));
         }
+    }
+
+    /// Hands the outcome of a request to the room.
+    pub(super) async fn answered(&mut self, open: OpenRequest, asked: Asked) {
+        self.receipts.closed(&open.request, &asked, self.context.saves.version());
+        self.work_done(Ok(self.context.close_request(open, asked.outcome))).await;
+    }
+
+    /// Sends the receipts for the requests that the stored snapshot no longer has.
+    pub(super) fn send_receipts(&mut self) {
+        let stored = self.context.saves.stored_version().unwrap_or(0);
+        let due = self.receipts.take_due(stored, |target| self.context.is_waiting_for(target));
+        self.services.dispatcher.send_receipts(due);
+    }
+
+    /// The same for all requests, once they have ended. The registry has removed the room.
+    pub(super) fn send_last_receipts(&mut self) {
+        let (mut requests, mut receipts) = (take(&mut self.work.requests), take(&mut self.receipts));
+        if requests.is_empty() && receipts.is_empty() {
+            return;
+        }
+        let services = Arc::clone(&self.services);
+        tokio::spawn(async move {
+            while let Some(Done::Answered(open, asked)) = requests.next().await {
+                receipts.closed(&open.request, &asked, 0);
+            }
+            services.dispatcher.send_receipts(receipts.take_due(u64::MAX, |_| false));
+        });
     }
 
     /// Sends a request in a task of its own, which outlives a room that is disposed of.
@@ -35,17 +64,17 @@ impl RoomActor {
         let (services, core) = (Arc::clone(&self.services), Arc::clone(self.handle.core_arc()));
         let (request, timeout, was_sent) = (open.request.clone(), open.timeout, open.is_restored());
         let task = tokio::spawn(async move {
-            let outcome = tokio::select! {
-                outcome = services.dispatcher.ask(request, Some(core.room_id.clone()), timeout, was_sent) => outcome,
+            let asked = tokio::select! {
+                asked = services.dispatcher.ask(request, Some(core.room_id.clone()), timeout, was_sent) => asked,
                 () = has_left(&core) => return None,
             };
-            if let (Err(error), Some(_)) = (&outcome, core.ended.get()) {
+            if let (Err(error), Some(_)) = (&asked.outcome, core.ended.get()) {
                 log_limited!(warn, room = %core.room_id, %error, "a request of a room that has ended has failed");
             }
-            Some(outcome)
+            Some(asked)
         });
-        self.work.push(Box::pin(async move {
-            let stopped = || Err(RequestError::TimedOut("the server is stopping".to_owned()));
+        self.work.requests.push(Box::pin(async move {
+            let stopped = || Asked::unanswered(true, "the server is stopping".to_owned());
             Done::Answered(Box::new(open), task.await.ok().flatten().unwrap_or_else(stopped))
         }));
     }

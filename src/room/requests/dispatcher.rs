@@ -3,18 +3,18 @@
 //! A request travels as a message to its room. The answer goes to the server that has asked, so it also reaches a program,
 //! or a room that has ended. Either may be lost.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::{
-    sync::{Semaphore, oneshot},
-    time::{Instant, sleep, sleep_until},
+    sync::{Semaphore, mpsc},
+    time::{Instant, sleep, timeout_at},
 };
 
 use super::{
-    Outcome, outcome_bytes,
+    Outcome, Receipt, outcome_bytes,
     outgoing::{Request, TIMEOUT_MAX},
 };
 use crate::{
@@ -28,12 +28,18 @@ use crate::{
 
 /// The type of the room message that carries a request. Games cannot send it themselves.
 pub(crate) const REMOTE_REQUEST: &str = "$remoteRequest";
+/// The only field of such a message if it is a [`Receipt`].
+pub(super) const RECEIPT: &str = "receipt";
 /// The kind of the event that carries an answer.
 pub(in crate::room) const ANSWER: &str = "roomraft:answer";
 
 /// The pause before a request is repeated. It doubles each time.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// Pauses are multiplied by this server's unanswered requests, in units of this size, so that repetitions do not add to an
+/// overload.
+const UNANSWERED_STEP: usize = 128;
+const SLOWDOWN_MAX: u32 = 8;
 /// Fits into an event of every backend, also if each byte is escaped.
 const ANSWER_BYTES_MAX: usize = 256 * 1024;
 /// The most unanswered requests of the program.
@@ -63,6 +69,24 @@ pub(crate) struct ReturnAddress {
 pub(crate) struct RemoteAnswer {
     pub(crate) address: ReturnAddress,
     pub(crate) outcome: Outcome,
+    #[serde(default, rename = "wantsReceipt")]
+    pub(crate) wants_receipt: bool,
+}
+
+/// How a request has ended.
+#[derive(Debug)]
+pub(in crate::room) struct Asked {
+    pub(in crate::room) outcome: Outcome,
+    /// Whether a sending may still be on its way.
+    pub(super) may_arrive_again: bool,
+    pub(super) wants_receipt: bool,
+}
+
+impl Asked {
+    pub(in crate::room) fn unanswered(may_have_arrived: bool, cause: String) -> Self {
+        let outcome = Err(RequestError::unanswered(may_have_arrived, cause));
+        Self { outcome, may_arrive_again: may_have_arrived, wants_receipt: false }
+    }
 }
 
 #[derive(Debug)]
@@ -71,19 +95,11 @@ pub(crate) struct Dispatcher {
     server_id: ServerId,
     clock: Clock,
     /// By ticket.
-    waiting: Mutex<BTreeMap<u64, oneshot::Sender<Outcome>>>,
+    waiting: Mutex<BTreeMap<u64, mpsc::UnboundedSender<RemoteAnswer>>>,
     /// The program's clients that have no request now, with their last ids. Each makes one request at a time, so a room
     /// keeps one answer for each, however many requests the program makes.
     idle_clients: Mutex<Vec<(String, u64)>>,
     program_requests: Semaphore,
-}
-
-/// What is known about the sendings of a request.
-#[derive(Default)]
-struct Progress {
-    /// How many may have reached the room.
-    sendings: u32,
-    last_error: Option<AdapterError>,
 }
 
 impl Dispatcher {
@@ -101,7 +117,7 @@ impl Dispatcher {
         let id = last_id + 1;
         let request = request.numbered(client.clone(), id, id);
         let _release = OnDrop(Some(|| self.idle_clients.lock().push((client, id))));
-        self.ask(request, None, timeout, false).await
+        self.ask(request, None, timeout, false).await.outcome
     }
 
     /// Sends a request until its outcome is known. `was_sent`: another server may have sent it before.
@@ -111,29 +127,49 @@ impl Dispatcher {
         sender: Option<RoomId>,
         timeout: Duration,
         was_sent: bool,
-    ) -> Outcome {
+    ) -> Asked {
         let deadline = Instant::now() + timeout.min(TIMEOUT_MAX);
-        let (ticket, (answer, answered)) = (rand::random(), oneshot::channel());
+        let (ticket, (answer, mut answers)) = (rand::random(), mpsc::unbounded_channel());
         self.waiting.lock().insert(ticket, answer);
         let _release = OnDrop(Some(|| drop(self.waiting.lock().remove(&ticket))));
+        let mut cause = format!("room {} did not answer within {timeout:?}", request.target);
         let address = ReturnAddress { server: self.server_id.clone(), ticket };
         let mut message = RemoteRequest { request, sender, address, remaining_ms: 0 };
-        let mut progress = Progress { sendings: was_sent.into(), last_error: None };
-        let outcome = tokio::select! {
-            biased;
-            Ok(outcome) = answered => Some(outcome),
-            () = sleep_until(deadline) => None,
-            () = self.repeat(&mut message, deadline, &mut progress) => None,
-        };
-        match outcome {
-            // It says nothing about the other sendings.
-            Some(Err(RequestError::NotHandled(cause))) => Err(RequestError::unanswered(progress.sendings > 1, cause)),
-            Some(outcome) => outcome,
-            None => {
-                let silence = || format!("room {} did not answer within {timeout:?}", message.request.target);
-                let cause = progress.last_error.map_or_else(silence, |error| error.to_string());
-                Err(RequestError::unanswered(progress.sendings > 0, cause))
+        let progress = Mutex::new(Progress { sendings: was_sent.into(), last_error: None });
+        let asking = async {
+            let mut repeating = pin!(self.repeat(&mut message, deadline, &progress));
+            loop {
+                let answer = tokio::select! {
+                    biased;
+                    answer = answers.recv() => answer?,
+                    () = &mut repeating => return None,
+                };
+                match answer.outcome {
+                    // That says nothing about the other sendings, so only an answer to a later one settles it.
+                    Err(RequestError::NotHandled(refusal)) if progress.lock().sendings > 1 => cause = refusal,
+                    _ => return Some(answer),
+                }
             }
+        };
+        let answer = timeout_at(deadline, asking).await.ok().flatten();
+        let Progress { sendings, last_error } = progress.into_inner();
+        match answer {
+            Some(RemoteAnswer { outcome, wants_receipt, .. }) => {
+                Asked { outcome, may_arrive_again: sendings > 1, wants_receipt }
+            }
+            None => Asked::unanswered(sendings > 0, last_error.map_or(cause, |error| error.to_string())),
+        }
+    }
+
+    /// Sends receipts in the background. They create no single room.
+    pub(in crate::room) fn send_receipts(&self, receipts: Vec<(RoomId, Receipt)>) {
+        for (target, receipt) in receipts {
+            let adapter = Arc::clone(&self.adapter);
+            tokio::spawn(async move {
+                if let Err(error) = adapter.send_to_room(&target, REMOTE_REQUEST, json!({ RECEIPT: receipt }), None).await {
+                    tracing::debug!(%error, "a receipt was not sent: its room keeps the ids until they expire");
+                }
+            });
         }
     }
 
@@ -173,35 +209,51 @@ impl Dispatcher {
     }
 
     fn resolve(&self, answer: RemoteAnswer) {
-        if let Some(waiting) = self.waiting.lock().remove(&answer.address.ticket) {
+        if let Some(waiting) = self.waiting.lock().get(&answer.address.ticket) {
             // The caller may just have given up.
-            let _ = waiting.send(answer.outcome);
+            let _ = waiting.send(answer);
         }
     }
 
     /// Returns only when another sending would be useless.
-    async fn repeat(&self, message: &mut RemoteRequest, deadline: Instant, progress: &mut Progress) {
+    async fn repeat(&self, message: &mut RemoteRequest, deadline: Instant, progress: &Mutex<Progress>) {
         let mut pause = PAUSE_MIN;
         // After the deadline the room may have forgotten the id.
         while Instant::now() < deadline {
             message.remaining_ms = millis(deadline.saturating_duration_since(Instant::now()));
             let data: Value = json!(message);
-            progress.sendings += 1;
+            progress.lock().sendings += 1;
             let sent = single::send_to_room(&*self.adapter, &message.request.target, REMOTE_REQUEST, data, None).await;
-            progress.last_error = sent.err();
-            match &progress.last_error {
-                None | Some(AdapterError::Timeout(_)) => {}
-                Some(error) => {
-                    progress.sendings -= 1;
-                    if is_final(error) {
-                        return;
-                    }
-                }
+            let is_over = sent.as_ref().is_err_and(is_final);
+            progress.lock().sent(sent);
+            if is_over {
+                return;
             }
-            sleep(pause).await;
+            let unanswered = self.waiting.lock().len();
+            sleep(pause * slowdown(unanswered)).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }
     }
+}
+
+/// What is known about the sendings of a request.
+struct Progress {
+    /// How many may have reached the room.
+    sendings: u32,
+    last_error: Option<AdapterError>,
+}
+
+impl Progress {
+    fn sent(&mut self, outcome: AdapterResult<()>) {
+        self.last_error = outcome.err();
+        if !matches!(self.last_error, None | Some(AdapterError::Timeout(_))) {
+            self.sendings -= 1;
+        }
+    }
+}
+
+fn slowdown(unanswered: usize) -> u32 {
+    u32::try_from(unanswered.div_ceil(UNANSWERED_STEP)).unwrap_or(u32::MAX).clamp(1, SLOWDOWN_MAX)
 }
 
 /// Refuses the type of requests for a message: a game may pass on types that players have chosen.

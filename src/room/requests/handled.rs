@@ -1,25 +1,32 @@
 //! Which requests a room has handled, and their answers. Pure: time is passed in.
 //!
-//! Each sender numbers its requests. An answer may be dropped, but not the fact that its id was used: either the id
-//! stays, or the sender's floor is raised above it. So a limit can cost an answer, but never causes a second handling.
+//! Each sender numbers its requests. An answer may be dropped, but not the fact that its id was used, and an id counts as
+//! used only if it has arrived or its sender has given it up. So a limit can cost an answer or delay a request, but it
+//! neither causes a second handling nor prevents the first.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{Outcome, ReturnAddress, outcome_bytes};
+use super::{
+    Outcome, ReturnAddress,
+    history::{Entry, History, json_bytes},
+    receipts::Receipt,
+};
 use crate::model::PlayerId;
 
-/// The most ids that are kept for one sender.
-const IDS_MAX: usize = 256;
-/// A larger answer is sent, but not kept.
-const ANSWER_BYTES_MAX: usize = 32 * 1024;
 /// The most that all answers take. Beyond it, the sender whose answers take the most loses its oldest.
-const BYTES_MAX: usize = 128 * 1024;
-/// What an answer counts besides its text.
-const ENTRY_BYTES: usize = 24;
-/// A player's present client, and the one before it, whose last requests may still be on their way.
-const CLIENTS_PER_PLAYER: usize = 2;
+const ANSWERS_BYTES_MAX: usize = 128 * 1024;
+/// What the ids of a player may take whatever others do: those of several clients, or of a dozen open requests.
+const PLAYER_BYTES_MIN: usize = 320;
+/// What all players share beyond that.
+const SHARED_BYTES_MAX: usize = 64 * 1024;
+/// The most for the ids of one player, room or program.
+const SENDER_BYTES_MAX: usize = 16 * 1024;
+/// How long a player's client is kept at least after its last request.
+const CLIENT_KEEP: Duration = Duration::from_mins(10);
+/// How long an id is kept beyond its last sending: for delays on the way, and for the clocks of the sender's servers.
+pub(super) const KEEP_MARGIN: Duration = Duration::from_secs(30);
 /// The most senders that are rooms or programs.
 pub(super) const REMOTE_SENDERS_MAX: usize = 4_096;
 
@@ -38,8 +45,10 @@ pub(super) struct RequestKey {
 #[derive(Debug)]
 pub(super) struct Arrival {
     pub(super) key: RequestKey,
-    /// The lowest id that the sender still waits for.
+    /// The lowest id that the sender still waits for; 0 if it does not say.
     pub(super) oldest: u64,
+    /// The highest such id below this one, if the sender says it.
+    pub(super) previous: Option<u64>,
     /// Whether it may ask for lower ones all the same, as a room does after a rollback.
     pub(super) may_roll_back: bool,
     /// For how long the sender may repeat it. Players are kept until they leave.
@@ -56,6 +65,8 @@ pub(super) enum Admission {
     Repeat(Outcome),
     /// It may have been handled, and its answer is not kept.
     Forgotten,
+    /// Its sender has used up its share: it is left to a repetition.
+    Postpone,
     TooManySenders,
 }
 
@@ -63,28 +74,9 @@ pub(super) enum Admission {
 pub(super) struct HandledRequests {
     senders: BTreeMap<Sender, History>,
     remote_senders: usize,
-    bytes: usize,
-}
-
-#[derive(Debug, Default, Serialize, Deserialize)]
-struct History {
-    /// A lower id without an entry may have been handled.
-    floor: u64,
-    ids: BTreeMap<u64, Entry>,
-    /// The longest time for which a request was to be kept, in seconds.
-    keep: u64,
-    #[serde(skip)]
-    expires: Duration,
-    #[serde(skip)]
-    bytes: usize,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-enum Entry {
-    Open(Option<ReturnAddress>),
-    Answered(Outcome),
-    Forgotten,
+    answer_bytes: usize,
+    /// What the ids of players take beyond [`PLAYER_BYTES_MIN`] each.
+    shared_bytes: usize,
 }
 
 impl HandledRequests {
@@ -94,34 +86,36 @@ impl HandledRequests {
 
     /// Decides about a request. One that is to be handled is open from now on.
     pub(super) fn admit(&mut self, arrival: &Arrival, now: Duration) -> Admission {
-        let RequestKey { sender, id } = &arrival.key;
-        if !self.senders.contains_key(sender) && !self.add_sender(sender, now) {
-            return Admission::TooManySenders;
+        let (sender, id) = (&arrival.key.sender, arrival.key.id);
+        let is_new = !self.senders.contains_key(sender);
+        if is_new && let Err(refusal) = self.add_sender(sender, now) {
+            return refusal;
         }
-        let admit = |history: &mut History| {
-            history.keep = history.keep.max(arrival.keep.as_secs());
+        self.change(sender, |history| {
+            history.keep = history.keep.max(arrival.keep);
             history.expires = history.expires.max(now + arrival.keep);
-            history.acknowledge(arrival.oldest.min(*id), arrival.may_roll_back);
-            history.admit(*id, arrival.address.clone())
-        };
-        self.change(sender, admit).unwrap_or(Admission::TooManySenders)
+            history.acknowledge(0..arrival.oldest.min(id), arrival.may_roll_back);
+            if let Some(previous) = arrival.previous {
+                history.acknowledge(previous.saturating_add(1)..id, arrival.may_roll_back);
+            }
+        });
+        let has_place = is_new || self.has_place(sender);
+        self.change(sender, |history| admit_to(history, arrival, has_place)).unwrap_or(Admission::Postpone)
     }
 
     /// Records the answer to an open request. `None` if it is not open; else the address of a room or program that waits.
     #[expect(clippy::option_option, reason = "a request can be open without an address")]
     pub(super) fn answer(&mut self, key: &RequestKey, outcome: &Outcome) -> Option<Option<ReturnAddress>> {
         let address = self.change(&key.sender, |history| {
-            let entry = history.ids.get_mut(&key.id)?;
-            let Entry::Open(address) = entry else { return None };
+            let Entry::Open(address) = history.entry(key.id)? else { return None };
             let address = address.take();
-            let is_kept = outcome_bytes(outcome) <= ANSWER_BYTES_MAX;
-            *entry = if is_kept { Entry::Answered(outcome.clone()) } else { Entry::Forgotten };
+            history.answer(key.id, outcome);
             Some(address)
         })??;
-        while self.bytes > BYTES_MAX
-            && let Some((largest, _)) = self.senders.iter().max_by_key(|(_, history)| history.bytes)
+        while self.answer_bytes > ANSWERS_BYTES_MAX
+            && let Some((largest, _)) = self.senders.iter().max_by_key(|(_, history)| history.answer_bytes())
         {
-            self.change(&largest.clone(), |history| history.forget_answers(1));
+            self.change(&largest.clone(), History::forget_oldest_answer);
         }
         Some(address)
     }
@@ -129,135 +123,158 @@ impl HandledRequests {
     /// The requests that wait for their answer.
     pub(super) fn open(&self) -> impl Iterator<Item = (RequestKey, Option<ReturnAddress>)> {
         self.senders.iter().flat_map(|(sender, history)| {
-            history.ids.iter().filter_map(|(id, entry)| match entry {
-                Entry::Open(address) => Some((RequestKey { sender: sender.clone(), id: *id }, address.clone())),
-                Entry::Answered(_) | Entry::Forgotten => None,
-            })
+            history.open().map(|(id, address)| (RequestKey { sender: sender.clone(), id }, address.clone()))
         })
     }
 
     /// Drops all answers, and keeps their ids.
     pub(super) fn forget_answers(&mut self) {
-        self.senders.values_mut().for_each(|history| history.forget_answers(IDS_MAX));
-        self.recount();
+        self.senders.values_mut().for_each(History::forget_answers);
+        self.answer_bytes = 0;
     }
 
     pub(super) fn remove_player(&mut self, player: &PlayerId) {
-        for (sender, _) in self.clients_of(player) {
+        let clients: Vec<Sender> = self.clients_of(player).map(|(sender, _)| sender.clone()).collect();
+        for sender in clients {
+            self.remove(&sender);
+        }
+    }
+
+    /// Forgets a room that will send none of its requests again.
+    pub(super) fn take_receipt(&mut self, receipt: Receipt, now: Duration) {
+        let sender = Sender(None, receipt.client);
+        let Some(history) = self.senders.get_mut(&sender) else { return };
+        history.has_repetitions |= receipt.has_repetitions;
+        if history.used().end() > receipt.last_id.saturating_add(1) {
+            // A newer request has overtaken the receipt.
+        } else if history.has_repetitions {
+            history.expires = history.expires.min(now + KEEP_MARGIN);
+        } else {
             self.remove(&sender);
         }
     }
 
     /// Removes the rooms and programs that repeat nothing any more.
     pub(super) fn expire(&mut self, now: Duration) {
-        let before = self.senders.len();
-        self.senders.retain(|Sender(player, _), history| player.is_some() || now < history.expires);
-        if self.senders.len() < before {
-            self.recount();
+        let remote = self.senders.iter().take(self.remote_senders);
+        let over: Vec<Sender> = remote.filter(|(_, history)| history.expires <= now).map(|(it, _)| it.clone()).collect();
+        for sender in over {
+            self.remove(&sender);
         }
     }
 
     /// Call after it was read from a snapshot. The times to keep start again, so no two clocks are compared.
     pub(super) fn restart(&mut self, now: Duration) {
         for history in self.senders.values_mut() {
-            history.expires = now.saturating_add(Duration::from_secs(history.keep));
+            history.expires = now.saturating_add(history.keep);
+            // That is not saved.
+            history.has_repetitions = true;
         }
-        self.recount();
     }
 
-    fn add_sender(&mut self, sender: &Sender, now: Duration) -> bool {
+    fn add_sender(&mut self, sender: &Sender, now: Duration) -> Result<(), Admission> {
         if let Some(player) = &sender.0 {
-            let clients = self.clients_of(player);
-            let is_full = clients.len() >= CLIENTS_PER_PLAYER;
-            if let Some((least_recent, _)) = clients.iter().min_by_key(|(_, expires)| *expires).filter(|_| is_full) {
-                self.remove(least_recent);
+            self.remove_silent_clients(player, now);
+            if !self.has_place(sender) {
+                return Err(Admission::Postpone);
             }
-        } else {
+        } else if self.remote_senders >= REMOTE_SENDERS_MAX {
+            self.expire(now);
             if self.remote_senders >= REMOTE_SENDERS_MAX {
-                self.expire(now);
+                return Err(Admission::TooManySenders);
             }
-            if self.remote_senders >= REMOTE_SENDERS_MAX {
-                return false;
-            }
-            self.remote_senders += 1;
         }
-        self.senders.insert(sender.clone(), History::default());
-        true
+        self.insert(sender.clone(), History::default());
+        Ok(())
     }
 
-    fn clients_of(&self, player: &PlayerId) -> Vec<(Sender, Duration)> {
+    /// Makes place for a new client of a player. The one before it always stays.
+    fn remove_silent_clients(&mut self, player: &PlayerId, now: Duration) {
+        let mut clients: Vec<_> = self.clients_of(player).map(|(it, history)| (history.expires, it.clone())).collect();
+        clients.sort_unstable();
+        clients.pop();
+        for (last_request, sender) in clients {
+            if last_request + CLIENT_KEEP <= now && self.player_bytes(player) >= PLAYER_BYTES_MIN {
+                self.remove(&sender);
+            }
+        }
+    }
+
+    /// Whether more may be kept of a sender's ids.
+    fn has_place(&self, sender: &Sender) -> bool {
+        let Some(player) = &sender.0 else {
+            return self.senders.get(sender).is_none_or(|history| history.id_bytes() < SENDER_BYTES_MAX);
+        };
+        let own = self.player_bytes(player);
+        own < PLAYER_BYTES_MIN || (own < SENDER_BYTES_MAX && self.shared_bytes < SHARED_BYTES_MAX)
+    }
+
+    fn clients_of(&self, player: &PlayerId) -> impl Iterator<Item = (&Sender, &History)> {
         let from_first = self.senders.range(Sender(Some(player.clone()), String::new())..);
-        let clients = from_first.take_while(|(sender, _)| sender.0.as_ref() == Some(player));
-        clients.map(|(sender, history)| (sender.clone(), history.expires)).collect()
+        from_first.take_while(move |(sender, _)| sender.0.as_ref() == Some(player))
     }
 
-    /// Removes a player's client.
+    fn player_bytes(&self, player: &PlayerId) -> usize {
+        self.clients_of(player).map(|(Sender(_, client), history)| json_bytes(client) + history.id_bytes()).sum()
+    }
+
+    fn insert(&mut self, sender: Sender, history: History) {
+        self.remote_senders += usize::from(sender.0.is_none());
+        self.counted(&sender.clone(), |senders| senders.insert(sender, history));
+    }
+
     fn remove(&mut self, sender: &Sender) {
-        self.bytes -= self.senders.remove(sender).map_or(0, |history| history.bytes);
+        if self.counted(sender, |senders| senders.remove(sender)).is_some() {
+            self.remote_senders -= usize::from(sender.0.is_none());
+        }
     }
 
     fn change<T>(&mut self, sender: &Sender, change: impl FnOnce(&mut History) -> T) -> Option<T> {
-        let history = self.senders.get_mut(sender)?;
-        let result = change(history);
-        self.bytes -= history.bytes;
-        self.bytes += history.recount();
-        Some(result)
+        self.counted(sender, |senders| senders.get_mut(sender).map(change))
     }
 
-    fn recount(&mut self) {
-        self.bytes = self.senders.values_mut().map(History::recount).sum();
-        self.remote_senders = self.senders.keys().take_while(|sender| sender.0.is_none()).count();
+    /// Changes what is kept of one sender, and the totals with it.
+    fn counted<T>(&mut self, sender: &Sender, change: impl FnOnce(&mut BTreeMap<Sender, History>) -> T) -> T {
+        let before = self.counts(sender);
+        let result = change(&mut self.senders);
+        let after = self.counts(sender);
+        self.answer_bytes = self.answer_bytes - before.0 + after.0;
+        self.shared_bytes = self.shared_bytes - before.1 + after.1;
+        result
+    }
+
+    fn counts(&self, sender: &Sender) -> (usize, usize) {
+        let shared = sender.0.as_ref().map_or(0, |player| self.player_bytes(player).saturating_sub(PLAYER_BYTES_MIN));
+        (self.senders.get(sender).map_or(0, History::answer_bytes), shared)
     }
 }
 
-impl History {
-    fn acknowledge(&mut self, oldest: u64, keeps_answers: bool) {
-        self.floor = self.floor.max(oldest);
-        self.ids.retain(|id, entry| *id >= oldest || (keeps_answers && matches!(entry, Entry::Answered(_))));
-    }
-
-    fn admit(&mut self, id: u64, address: Option<ReturnAddress>) -> Admission {
-        match self.ids.get_mut(&id) {
-            Some(Entry::Answered(outcome)) => Admission::Repeat(outcome.clone()),
-            Some(Entry::Open(waiting)) => {
-                // The sender may be on another server by now.
-                *waiting = address;
-                Admission::Wait
-            }
-            Some(Entry::Forgotten) => Admission::Forgotten,
-            None if id < self.floor => Admission::Forgotten,
-            None => {
-                if self.ids.len() >= IDS_MAX {
-                    self.drop_oldest_id();
-                }
-                self.ids.insert(id, Entry::Open(address));
-                Admission::Handle
-            }
+fn admit_to(history: &mut History, arrival: &Arrival, has_place: bool) -> Admission {
+    let id = arrival.key.id;
+    match history.entry(id) {
+        Some(Entry::Answered(outcome)) => return Admission::Repeat(outcome.clone()),
+        Some(Entry::Open(waiting)) => {
+            // The sender may be on another server by now.
+            waiting.clone_from(&arrival.address);
+            return Admission::Wait;
         }
+        Some(Entry::Forgotten) | None => {}
     }
-
-    /// An open one goes only if all are open.
-    fn drop_oldest_id(&mut self) {
-        if let Some((&id, _)) = self.ids.iter().min_by_key(|(_, entry)| matches!(entry, Entry::Open(_))) {
-            self.ids.remove(&id);
-            self.floor = self.floor.max(id.saturating_add(1));
-        }
+    if history.used().contains(id) {
+        return Admission::Forgotten;
     }
-
-    fn forget_answers(&mut self, count: usize) {
-        let answered = self.ids.values_mut().filter(|entry| matches!(entry, Entry::Answered(_)));
-        answered.take(count).for_each(|entry| *entry = Entry::Forgotten);
-        self.ids.retain(|id, entry| *id >= self.floor || !matches!(entry, Entry::Forgotten));
+    let grows = history.open_count() > 0 || !history.used().adjoins(id);
+    // Such a sender would never make place.
+    let never_acknowledges = arrival.previous.is_none() && (arrival.oldest == 0 || arrival.may_roll_back);
+    if grows && !has_place && !never_acknowledges {
+        return Admission::Postpone;
     }
-
-    fn recount(&mut self) -> usize {
-        let bytes = |entry: &Entry| match entry {
-            Entry::Answered(outcome) => ENTRY_BYTES + outcome_bytes(outcome),
-            Entry::Open(_) | Entry::Forgotten => 0,
-        };
-        self.bytes = self.ids.values().map(bytes).sum();
-        self.bytes
+    let limit = history.id_bytes();
+    history.begin(id, arrival.address.clone());
+    if grows && !has_place {
+        history.shrink_to(limit, id);
     }
+    Admission::Handle
 }
 
 /// A list of pairs: JSON has only texts as keys.
@@ -269,8 +286,12 @@ impl Serialize for HandledRequests {
 
 impl<'de> Deserialize<'de> for HandledRequests {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let senders = Vec::<(Sender, History)>::deserialize(deserializer)?.into_iter().collect();
-        Ok(Self { senders, ..Self::default() })
+        let mut handled = Self::default();
+        for (sender, history) in Vec::<(Sender, History)>::deserialize(deserializer)? {
+            handled.remove(&sender);
+            handled.insert(sender, history);
+        }
+        Ok(handled)
     }
 }
 

@@ -2,19 +2,19 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
-use super::*;
+use super::{super::history::ANSWER_BYTES_MAX, *};
 
 const START: Duration = Duration::ZERO;
 const KEEP: Duration = Duration::from_secs(90);
 
 fn from_player(player: &str, client: &str, id: u64, oldest: u64) -> Arrival {
     let key = RequestKey { sender: Sender(PlayerId::new(player).ok(), client.to_owned()), id };
-    Arrival { key, oldest, may_roll_back: false, keep: Duration::ZERO, address: None }
+    Arrival { key, oldest, previous: None, may_roll_back: false, keep: Duration::ZERO, address: None }
 }
 
 fn from_room(client: &str, id: u64) -> Arrival {
     let key = RequestKey { sender: Sender(None, client.to_owned()), id };
-    Arrival { key, oldest: id, may_roll_back: true, keep: KEEP, address: None }
+    Arrival { key, oldest: id, previous: Some(0), may_roll_back: true, keep: KEEP, address: None }
 }
 
 fn handle(handled: &mut HandledRequests, arrival: &Arrival, answer: &str) {
@@ -52,9 +52,9 @@ fn a_player_who_floods_loses_only_its_own_answers_and_takes_bounded_memory() {
     }
     assert_eq!(handled.admit(&from_player("ada", "a", 1, 1), START), repeat(&large));
     assert_eq!(handled.admit(&from_player("eve", "3", 1_500, 0), START), Admission::Forgotten);
-    assert!(serde_json::to_vec(&handled).unwrap().len() < BYTES_MAX + 16 * 1024);
+    assert!(serde_json::to_vec(&handled).unwrap().len() < ANSWERS_BYTES_MAX + 16 * 1024);
     handled.remove_player(&PlayerId::new("eve").unwrap());
-    assert_eq!((handled.senders.len(), handled.bytes), (1, ENTRY_BYTES + ANSWER_BYTES_MAX));
+    assert_eq!((handled.senders.len(), handled.answer_bytes / 1_024, handled.shared_bytes), (1, 32, 0));
 }
 
 #[test]
@@ -88,6 +88,111 @@ fn new_rooms_are_refused_at_the_limit_until_others_expire() {
     assert_eq!(handled.admit(&from_room("new", 1), later + KEEP), Admission::Handle);
 }
 
+#[test]
+fn a_players_third_client_does_not_evict_the_ids_of_the_first() {
+    let mut handled = HandledRequests::default();
+    (0..20).for_each(|client| handle(&mut handled, &from_player("ada", &client.to_string(), 1, 1), "1"));
+    assert_eq!(handled.admit(&from_player("ada", "0", 1, 1), START), repeat("1"));
+}
+
+#[test]
+fn a_player_can_reload_for_ever() {
+    let mut handled = HandledRequests::default();
+    for minute in 0..1_000 {
+        let arrival = from_player("ada", &minute.to_string(), 1, 1);
+        assert_eq!(handled.admit(&arrival, Duration::from_mins(minute)), Admission::Handle);
+        handled.answer(&arrival.key, &Ok("1".to_owned()));
+    }
+    assert!(handled.senders.len() <= 12);
+}
+
+#[test]
+fn a_thousand_greedy_players_neither_fill_a_snapshot_nor_keep_another_from_asking() {
+    for says_oldest in [false, true] {
+        let mut handled = HandledRequests::default();
+        for (player, number) in (0..1_000).flat_map(|player| (0..40).map(move |number| (player, number))) {
+            let client = format!("{}{}", "\0".repeat(player % 2 * 30), number * (player % 3) / 8);
+            let id = 10_u64.pow(19) + 2 * number as u64;
+            let arrival = from_player(&format!("player-{player:013}"), &client, id, says_oldest.into());
+            if handled.admit(&arrival, START) == Admission::Handle && player % 5 == 0 {
+                handled.answer(&arrival.key, &Err(crate::protocol::RequestError::Refused("\0".repeat(100))));
+            }
+        }
+        let bytes = serde_json::to_vec(&handled).unwrap().len();
+        assert!(bytes < 750_000, "{bytes}");
+        (1..=10).for_each(|id| assert_eq!(handled.admit(&from_player("ada", "a", id, 1), START), Admission::Handle));
+    }
+}
+
+#[test]
+fn a_client_that_skips_ids_and_names_no_oldest_is_never_postponed() {
+    let mut handled = HandledRequests::default();
+    for id in (1..5_000).map(|number| number * 1_000) {
+        assert_eq!(handled.admit(&from_player("ada", "a", id, 0), START), Admission::Handle);
+    }
+    assert!(serde_json::to_vec(&handled).unwrap().len() < SENDER_BYTES_MAX + 100);
+}
+
+#[test]
+fn a_receipt_ends_a_room_unless_it_is_overtaken_or_repetitions_may_come() {
+    let receipt = |last_id, has_repetitions| Receipt { client: "match".to_owned(), last_id, has_repetitions };
+    let mut handled = HandledRequests::default();
+    handle(&mut handled, &from_room("match", 2), "1");
+    handled.take_receipt(receipt(1, false), START);
+    assert!(!handled.is_empty());
+    handled.take_receipt(receipt(2, false), START);
+    assert!(handled.is_empty());
+
+    handle(&mut handled, &from_room("match", 3), "1");
+    handled.take_receipt(receipt(3, true), START);
+    handled.expire(KEEP_MARGIN / 2);
+    assert_eq!(handled.admit(&Arrival { keep: Duration::ZERO, ..from_room("match", 3) }, START), repeat("1"));
+    handled.expire(KEEP_MARGIN);
+    assert!(handled.is_empty());
+}
+
+#[test]
+fn ids_are_read_as_servers_without_ranges_write_them_and_the_other_way_round() {
+    let ids = serde_json::json!({ "7": { "answered": { "Ok": "1" } }, "8": "forgotten", "10": { "open": null } });
+    let saved = serde_json::json!([[["ada", "a"], { "floor": 5, "ids": ids, "keep": 0 }]]);
+    let mut handled: HandledRequests = serde_json::from_value(saved).unwrap();
+    let written = &serde_json::to_value(&handled).unwrap()[0][1];
+    assert_eq!((&written["floor"], &written["ids"]["7"], &written["ids"]["10"]), (&9.into(), &ids["7"], &ids["10"]));
+    let admissions = [4, 5, 7, 8, 9, 10].map(|id| handled.admit(&from_player("ada", "a", id, 1), START));
+    let (new, forgotten) = (|| Admission::Handle, || Admission::Forgotten);
+    assert_eq!(admissions, [forgotten(), new(), repeat("1"), forgotten(), new(), Admission::Wait]);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    /// A room asks this one and others. Its sendings are lost or overtake each other, and one request stays open throughout.
+    #[test]
+    fn every_request_that_is_repeated_is_handled_once(
+        steps in prop::collection::vec((0..3_u8, any::<prop::sample::Index>(), 0..100_u8), 0..3_000)
+    ) {
+        let mut handled = HandledRequests::default();
+        let (mut waiting, mut last_id) = (vec![(1, 0)], 1);
+        let sending = |(id, previous)| Arrival { oldest: 1, previous: Some(previous), ..from_room("match", id) };
+        for (targets, index, chance) in steps {
+            last_id += 1 + u64::from(targets);
+            waiting.push((last_id, waiting[waiting.len() - 1].0));
+            if chance > 2 || waiting.len() == 256 {
+                let place = if chance < 10 { 1 + index.index(waiting.len() - 1) } else { waiting.len() - 1 };
+                let arrival = sending(waiting.remove(place));
+                handle(&mut handled, &arrival, "1");
+                prop_assert_ne!(handled.admit(&arrival, START), Admission::Handle);
+            }
+            if chance == 99 {
+                handled = restored(&handled, START);
+            }
+        }
+        for request in waiting {
+            handle(&mut handled, &sending(request), "1");
+        }
+    }
+}
+
 proptest! {
     #[test]
     fn no_request_is_handled_twice_or_gets_another_answer(
@@ -97,7 +202,7 @@ proptest! {
         for (sender, id, oldest, bytes, chance) in steps {
             let oldest = if chance < 2 { oldest } else { 0 };
             let arrival = match sender {
-                0 => Arrival { oldest, ..from_room("match", id) },
+                0 => Arrival { oldest, previous: None, ..from_room("match", id) },
                 _ => from_player(&sender.to_string(), "a", id, oldest),
             };
             let name = format!("{sender}:{id}:");
@@ -109,7 +214,7 @@ proptest! {
                 Admission::Repeat(answer) => prop_assert!(answer.unwrap().starts_with(&name)),
                 _ => {}
             }
-            prop_assert!(handled.bytes <= BYTES_MAX);
+            prop_assert!(handled.answer_bytes <= ANSWERS_BYTES_MAX);
             if chance == 99 {
                 handled = restored(&handled, START);
             }

@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{
-    Outcome, RemoteAnswer, RemoteRequest, ReturnAddress, RoomRequest,
-    handled::{Admission, Arrival, REMOTE_SENDERS_MAX, RequestKey, Sender},
+    Outcome, Receipt, RemoteAnswer, RemoteRequest, ReturnAddress, RoomRequest,
+    dispatcher::RECEIPT,
+    handled::{Admission, Arrival, KEEP_MARGIN, REMOTE_SENDERS_MAX, RequestKey, Sender},
     outgoing::TIMEOUT_MAX,
 };
 use crate::{
@@ -21,8 +22,6 @@ use crate::{
 };
 
 const CLIENT_BYTES_MAX: usize = 32;
-/// How long an id is kept beyond its request's timeout: for delays on the way, and for the clocks of the sender's servers.
-const KEEP_MARGIN: Duration = Duration::from_secs(30);
 const NO_GAME_ROOM: &str = "this room takes no requests: only a `game::Room` does";
 
 /// A request that is [answered later](RoomContext::answer_later). Keep it in the room's state to answer after a restore.
@@ -78,7 +77,7 @@ impl RoomContext {
             Err(problem) => return reject(player, &message, &problem),
         };
         let key = RequestKey { sender: Sender(Some(player.id().clone()), client), id };
-        let arrival = Arrival { key, oldest, may_roll_back: false, keep: Duration::ZERO, address: None };
+        let arrival = Arrival { key, oldest, previous: None, may_roll_back: false, keep: Duration::ZERO, address: None };
         self.handle(arrival, |ctx| hook(ctx, &request_type, data));
     }
 
@@ -88,10 +87,15 @@ impl RoomContext {
         message: Value,
         hook: impl FnOnce(&mut Self, RoomRequest) -> Result<Value, RoomError>,
     ) {
+        if let Ok(receipt) = Receipt::deserialize(&message[RECEIPT]) {
+            let now = self.clock().boot();
+            return self.with_requests(|requests| requests.handled.take_receipt(receipt, now));
+        }
         let Some(RemoteRequest { request, sender, address, remaining_ms }) = self.read_remote(message) else { return };
         let arrival = Arrival {
             key: RequestKey { sender: Sender(None, request.client.clone()), id: request.id },
             oldest: request.oldest,
+            previous: request.previous,
             may_roll_back: sender.is_some(),
             keep: Duration::from_millis(remaining_ms).min(TIMEOUT_MAX) + KEEP_MARGIN,
             address: Some(address),
@@ -108,7 +112,7 @@ impl RoomContext {
     pub(in crate::room) fn reject_remote_request(&self, message: Value) {
         if let Some(RemoteRequest { address, .. }) = self.read_remote(message) {
             let outcome = Err(RequestError::Refused(NO_GAME_ROOM.to_owned()));
-            self.effects().send(Effect::Answer(RemoteAnswer { address, outcome }));
+            self.effects().send(Effect::Answer(RemoteAnswer { address, outcome, wants_receipt: false }));
         }
     }
 
@@ -149,7 +153,7 @@ impl RoomContext {
             if let Some(connection) = player.and_then(|player| player.connection()) {
                 connection.send(response(&key, &outcome));
             }
-            remote.extend(address.map(|address| RemoteAnswer { address, outcome: outcome.clone() }));
+            remote.extend(address.map(|address| RemoteAnswer { address, outcome: outcome.clone(), wants_receipt: false }));
         }
         remote
     }
@@ -158,7 +162,7 @@ impl RoomContext {
         let now = self.clock().boot();
         let outcome = match self.with_requests(|requests| requests.handled.admit(&arrival, now)) {
             Admission::Handle => return self.call_hook(arrival.key, hook),
-            Admission::Wait => return,
+            Admission::Wait | Admission::Postpone => return,
             Admission::Repeat(outcome) => outcome,
             Admission::Forgotten => Err(RequestError::TimedOut("the room no longer has its answer".to_owned())),
             Admission::TooManySenders => {
@@ -198,7 +202,7 @@ impl RoomContext {
 
     fn respond(&self, key: &RequestKey, address: Option<ReturnAddress>, outcome: Outcome) {
         if let Some(address) = address {
-            self.effects().send(Effect::Answer(RemoteAnswer { address, outcome }));
+            self.effects().send(Effect::Answer(RemoteAnswer { address, outcome, wants_receipt: true }));
         } else if let Some(player) = key.sender.0.as_ref().and_then(|player| self.player(player)) {
             player.send_outgoing(&response(key, &outcome));
         }

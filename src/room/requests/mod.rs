@@ -6,25 +6,30 @@
 //!
 //! | to understand | read |
 //! |---|---|
-//! | which requests a room has handled | `handled` |
+//! | which requests a room has handled | `handled`, `history`, `id_set` |
 //! | from a request to its answer | `incoming` |
 //! | a room's own requests | `outgoing`, `actor::requests` |
+//! | when their targets may forget them | `receipts` |
 //! | the way between servers, and repetition | `dispatcher` |
 
 mod dispatcher;
 mod handled;
+mod history;
+mod id_set;
 mod incoming;
 mod outgoing;
+mod receipts;
 mod room_request;
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-pub(super) use dispatcher::{ANSWER, Dispatcher, check_message_type};
+pub(super) use dispatcher::{ANSWER, Asked, Dispatcher, check_message_type};
 pub(crate) use dispatcher::{REMOTE_REQUEST, RemoteAnswer, RemoteRequest, ReturnAddress};
 use handled::HandledRequests;
 pub use incoming::Reply;
 pub(crate) use outgoing::{OpenRequest, Request, RestoredAnswer};
+pub(crate) use receipts::{Receipt, Receipts};
 pub use room_request::RoomRequest;
 
 use super::{RoomContext, RoomError};

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{Outcome, RoomRequest, dispatcher::new_client, read_outcome};
 use crate::{
     clock::millis,
-    model::RoomId,
+    model::{PlayerId, RoomId},
     protocol::{RequestError, check_readable},
     room::{Effect, RoomContext, Then},
 };
@@ -21,19 +21,29 @@ const REQUEST_BYTES_MAX: usize = 64 * 1024;
 /// The most unanswered requests of a room, and their size.
 const OPEN_MAX: usize = 256;
 const OPEN_BYTES_MAX: usize = 128 * 1024;
+/// One player can cause that many. So whoever has caused fewer than this, the room itself included, may use twice the limits.
+const RESERVED: usize = 4;
+const RESERVED_BYTES: usize = 4 * 1024;
 
 /// A request of a room or program, as it is sent and saved.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Request {
     pub(super) client: String,
     pub(super) id: u64,
-    /// The lowest id that the client still waited for when it made this request.
+    /// The lowest id that the client still waited for from this target when it made the request.
     pub(super) oldest: u64,
+    /// The highest such id below this one, or 0. A room's ids count up over all targets, so the target needs it to tell
+    /// which ones may still come.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) previous: Option<u64>,
     pub(super) target: RoomId,
     #[serde(rename = "type")]
     kind: String,
     /// JSON text.
     data: String,
+    /// The player whose message has caused it.
+    #[serde(skip)]
+    cause: Option<PlayerId>,
 }
 
 /// A room's unanswered requests.
@@ -91,6 +101,7 @@ impl RoomContext {
         let timeout = timeout.min(TIMEOUT_MAX);
         let deadline_ms = self.clock().wall_ms() + millis(timeout);
         let request = Request::new(target.as_ref(), request_type, data)
+            .map(|request| Request { cause: self.acting_player.clone(), ..request })
             .and_then(|request| self.with_requests(|requests| requests.sent.add(request, deadline_ms)));
         match request {
             Ok(request) => {
@@ -106,6 +117,11 @@ impl RoomContext {
 
     pub(in crate::room) fn has_open_requests(&self) -> bool {
         self.requests.lock().as_ref().is_some_and(|requests| !requests.sent.is_empty())
+    }
+
+    pub(in crate::room) fn is_waiting_for(&self, target: &RoomId) -> bool {
+        let requests = self.requests.lock();
+        requests.as_ref().is_some_and(|requests| requests.sent.requests().any(|open| open.target == *target))
     }
 
     /// Removes a request from the saved state. Returns what `on_work_done` gets.
@@ -141,7 +157,8 @@ impl Request {
         let unwritable = |problem| RequestError::NotHandled(format!("its data cannot be sent as JSON: {problem}"));
         let data = serde_json::to_string(data).map_err(|error| unwritable(error.to_string()))?;
         check_readable(data.as_bytes()).map_err(unwritable)?;
-        let request = Self { client: String::new(), id: 0, oldest: 0, target, kind: request_type.to_owned(), data };
+        let (client, kind) = (String::new(), request_type.to_owned());
+        let request = Self { client, id: 0, oldest: 0, previous: None, target, kind, data, cause: None };
         match request.bytes() {
             0..=REQUEST_BYTES_MAX => Ok(request),
             bytes => {
@@ -171,18 +188,35 @@ impl Sent {
     }
 
     fn add(&mut self, request: Request, deadline_ms: u64) -> Result<Request, RequestError> {
-        let bytes = request.bytes() + self.open.iter().map(|(open, _)| open.bytes()).sum::<usize>();
-        if self.open.len() >= OPEN_MAX || bytes > OPEN_BYTES_MAX {
+        if !self.has_place_for(&request) {
             let limit = format!("a room may have {OPEN_MAX} unanswered requests, with {OPEN_BYTES_MAX} bytes in all");
             return Err(RequestError::NotHandled(limit));
         }
         let (client, id) = self.client.get_or_insert_with(|| (new_client(), 0));
         *id += 1;
-        let oldest = self.open.iter().find(|(open, _)| open.client == *client).map_or(*id, |(open, _)| open.id);
-        let request = request.numbered(client.clone(), *id, oldest);
+        let (client, id) = (client.clone(), *id);
+        let waiting = || self.requests().filter(|open| open.client == client && open.target == request.target);
+        let (oldest, previous) = (waiting().next().map_or(id, |open| open.id), waiting().last().map_or(0, |open| open.id));
+        let request = Request { previous: Some(previous), ..request.numbered(client, id, oldest) };
         self.open.push((request.clone(), deadline_ms));
         Ok(request)
     }
+
+    fn has_place_for(&self, request: &Request) -> bool {
+        let (own, own_bytes) = size(self.requests().filter(|open| open.cause == request.cause));
+        let factor = if own < RESERVED && own_bytes + request.bytes() <= RESERVED_BYTES { 2 } else { 1 };
+        let (all, bytes) = size(self.requests());
+        all < OPEN_MAX * factor && bytes + request.bytes() <= OPEN_BYTES_MAX * factor
+    }
+
+    fn requests(&self) -> impl Iterator<Item = &Request> {
+        self.open.iter().map(|(request, _)| request)
+    }
+}
+
+/// The number of requests, and their bytes.
+fn size<'a>(requests: impl Iterator<Item = &'a Request>) -> (usize, usize) {
+    requests.fold((0, 0), |(count, bytes), request| (count + 1, bytes + request.bytes()))
 }
 
 impl OpenRequest {

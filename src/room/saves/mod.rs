@@ -135,6 +135,11 @@ impl Saves {
         Some(RoomSnapshot { version: self.version, ..snapshot })
     }
 
+    /// The newest snapshot that was handed to the backend.
+    pub(super) fn version(&self) -> u64 {
+        self.version
+    }
+
     /// The newest snapshot that the backend has stored.
     pub(super) fn stored_version(&self) -> Option<u64> {
         self.stored.as_ref().map(|(version, _)| *version)

@@ -1,0 +1,74 @@
+//! Tells the targets of a room's requests that none of them will come again, so that they need not keep the ids until the
+//! timeout. Pure.
+//!
+//! A room can repeat a request for as long as a snapshot or a copy has it open. So its receipt is due once a later
+//! snapshot is stored, or the room is removed from the registry. A receipt may be lost.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Asked, Request};
+use crate::model::RoomId;
+
+/// The most targets that wait for a receipt.
+const TARGETS_MAX: usize = 256;
+
+/// Says that a client's requests up to an id will not be sent again.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Receipt {
+    pub(super) client: String,
+    pub(super) last_id: u64,
+    /// Whether a sending may still be on its way.
+    pub(super) has_repetitions: bool,
+}
+
+/// The receipts that a room owes.
+#[derive(Debug, Default)]
+pub(crate) struct Receipts {
+    owed: BTreeMap<(RoomId, String), Owed>,
+    /// Whether a repeated request is missing here, because of the limit.
+    is_incomplete: bool,
+}
+
+#[derive(Debug, Default)]
+struct Owed {
+    last_id: u64,
+    has_repetitions: bool,
+    /// Servers that do not say so would log it as a malformed request.
+    is_wanted: bool,
+    /// The newest snapshot that may have a request open.
+    version: u64,
+}
+
+impl Receipts {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.owed.is_empty()
+    }
+
+    /// A request has its outcome. `version`: of the newest snapshot that was taken before.
+    pub(in crate::room) fn closed(&mut self, request: &Request, asked: &Asked, version: u64) {
+        let key = (request.target.clone(), request.client.clone());
+        if self.owed.len() >= TARGETS_MAX && !self.owed.contains_key(&key) {
+            self.is_incomplete |= asked.may_arrive_again;
+            return;
+        }
+        let owed = self.owed.entry(key).or_default();
+        owed.last_id = owed.last_id.max(request.id);
+        owed.has_repetitions |= asked.may_arrive_again;
+        owed.is_wanted |= asked.wants_receipt;
+        owed.version = version;
+    }
+
+    /// Takes those that are due once this snapshot is stored. `is_waiting`: whether a request to a target is open.
+    pub(crate) fn take_due(&mut self, stored: u64, is_waiting: impl Fn(&RoomId) -> bool) -> Vec<(RoomId, Receipt)> {
+        let is_incomplete = self.is_incomplete;
+        let due = self.owed.extract_if(.., |(target, _), owed| owed.version < stored && !is_waiting(target));
+        let receipt = |((target, client), owed): ((RoomId, String), Owed)| {
+            let has_repetitions = owed.has_repetitions || is_incomplete;
+            owed.is_wanted.then_some((target, Receipt { client, last_id: owed.last_id, has_repetitions }))
+        };
+        due.filter_map(receipt).collect()
+    }
+}
