@@ -113,6 +113,7 @@ pub fn install_metrics() -> bool {
             describe_gauge!("roomraft_queue_players", "Players who wait in a queue that this server owns");
             describe_histogram!("roomraft_queue_wait_seconds", "How long players waited for their match");
             describe_counter!("roomraft_queue_matches_total", "Matches that a queue has started or filled");
+            describe_counter!("roomraft_skipped_ticks_total", "Ticks that rooms had no time for");
             describe_counter!("roomraft_slow_hooks_total", "Hooks of rooms that took too long");
             for (name, what) in COUNTERS {
                 describe_counter!(name, what);

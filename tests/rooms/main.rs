@@ -37,5 +37,6 @@ mod snapshots;
 mod standby;
 mod support;
 mod survivors;
+mod ticks;
 mod typed;
 mod values;

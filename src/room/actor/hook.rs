@@ -50,7 +50,8 @@ impl RoomActor {
             _ if self.core().ended.get().is_some() => END_LIMIT,
             _ => LIMIT,
         };
-        self.context.acting_player = if let Hook::Message(player, ..) = hook { Some(player.id().clone()) } else { None };
+        self.context.acting_player =
+            if let Hook::Message(player, ..) = hook { Some(player.id().clone()) } else { None };
         let (room, ctx) = (&mut self.room, &mut self.context);
         let (name, running) = match hook {
             Hook::Create(options) => ("on_create", room.on_create(ctx, options)),

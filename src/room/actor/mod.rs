@@ -33,6 +33,7 @@ mod rollback;
 mod room_messages;
 mod saving;
 mod spectators;
+mod ticks;
 mod timers;
 
 use std::{
@@ -42,6 +43,7 @@ use std::{
     sync::Arc,
 };
 
+use futures_util::FutureExt;
 use tokio::{
     sync::{mpsc, watch},
     time::Instant,
@@ -280,12 +282,15 @@ impl RoomActor {
         }
         self.timers.grace = self.absent.deadlines().map(|(_, due)| due).min();
         let may_go_on = !self.context.saves.must_pause(Instant::now, || self.gate.held_bytes());
+        if may_go_on && self.timers.ticks.is_due() {
+            return self.next_before_tick();
+        }
         let RoomReceivers { mailbox, effects, stop: _ } = &mut self.receivers;
         let item = tokio::select! {
             biased;
             stop = stopped => Item::Stop(stop),
             item = async {
-                // Not `biased`: a room whose ticks take too long must still read its mailbox.
+                // Not `biased`: none of these may keep the others waiting.
                 tokio::select! {
                     Some(effect) = effects.recv() => Item::Effect(effect),
                     Some(done) = self.work.next(), if !self.work.is_empty() => Item::Done(done),
@@ -297,7 +302,42 @@ impl RoomActor {
         if !may_go_on {
             self.timers.go_on();
         }
-        item
+        if !matches!(item, Item::Timer(Timer::Tick)) {
+            return item;
+        }
+        if self.timers.ticks.is_overdue(Instant::now()) {
+            // The tasks that read the players' sockets may be waiting for this thread.
+            tokio::task::yield_now().await;
+        }
+        self.timers.ticks.set_due(self.receivers.mailbox.len(), Instant::now());
+        self.next_before_tick()
+    }
+
+    /// What has arrived before the tick that is due, and then that tick.
+    fn next_before_tick(&mut self) -> Item {
+        let Some(backlog) = self.timers.ticks.backlog(Instant::now()) else { return Item::Timer(Timer::Tick) };
+        if let Some(done) = self.work.next().now_or_never().flatten() {
+            return Item::Done(done);
+        }
+        let Some(commands) = backlog.commands.checked_sub(1) else { return Item::Timer(Timer::Tick) };
+        backlog.commands = commands;
+        self.receivers.mailbox.try_recv().map_or(Item::Timer(Timer::Tick), Item::Command)
+    }
+
+    async fn tick(&mut self) {
+        let tick = self.timers.ticks.begin(Instant::now());
+        let (room, room_type) = (self.handle.id(), self.handle.room_type());
+        if tick.skipped > 0 {
+            metrics::counter!("roomraft_skipped_ticks_total", "room_type" => room_type.to_string())
+                .increment(tick.skipped.into());
+        }
+        if tick.needs_warning {
+            let (tick_rate, last_ms) = (self.core().config.tick_rate, crate::clock::millis(tick.dt));
+            log_limited!(warn, %room, %room_type, tick_rate, last_ms, "a room skips ticks: its hooks take too long, or the machine is too busy");
+        }
+        self.gate.ticked();
+        self.call_hook(Hook::Tick(tick.dt.as_secs_f32())).await;
+        self.timers.ticks.end(Instant::now());
     }
 
     async fn handle_item(&mut self, item: Item) {
@@ -312,11 +352,7 @@ impl RoomActor {
             Item::Stop(stop) => self.ending = Some(stop.into()),
             Item::Effect(effect) => self.apply_effect(effect).await,
             Item::Done(done) => Box::pin(self.handle_done(done)).await,
-            Item::Timer(Timer::Tick) => {
-                let dt = self.timers.since_last_tick();
-                self.gate.ticked();
-                self.call_hook(Hook::Tick(dt)).await;
-            }
+            Item::Timer(Timer::Tick) => self.tick().await,
             Item::Timer(Timer::Snapshot) => {
                 self.context.expire_requests();
                 self.send_receipts();

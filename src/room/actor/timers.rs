@@ -5,6 +5,8 @@ use std::time::Duration;
 use rand::Rng;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
+use super::ticks::Ticks;
+
 /// How soon a new room saves for the first time, and any room after a player has joined: until then the room, or what the
 /// player came with, is lost with the server.
 const SOON: Duration = Duration::from_secs(1);
@@ -33,7 +35,7 @@ pub(super) enum Timer {
 /// A room's timers. Those that are off are `None`.
 pub(super) struct Timers {
     tick: Option<Interval>,
-    last_tick: Instant,
+    pub(super) ticks: Ticks,
     snapshot: Option<Interval>,
     /// Whether the next snapshot comes earlier than usual.
     saves_soon: bool,
@@ -53,9 +55,10 @@ pub(super) struct Timers {
 
 impl Timers {
     pub(super) fn new(tick_rate: u32, snapshot_interval: Duration) -> Self {
+        let tick_period = Duration::from_secs(1).checked_div(tick_rate);
         Self {
             tick: None,
-            last_tick: Instant::now(),
+            ticks: Ticks::new(tick_period.unwrap_or_default(), Instant::now()),
             snapshot: None,
             saves_soon: false,
             copy: None,
@@ -63,7 +66,7 @@ impl Timers {
             vacancy: None,
             patch: None,
             flush: None,
-            tick_period: (tick_rate > 0).then(|| Duration::from_secs(1) / tick_rate.max(1)),
+            tick_period,
             snapshot_period: (!snapshot_interval.is_zero()).then_some(snapshot_interval),
         }
     }
@@ -71,7 +74,7 @@ impl Timers {
     /// Starts ticks and snapshots, once the room is live. `is_new`: it was not restored from a snapshot.
     pub(super) fn start(&mut self, is_new: bool) {
         self.tick = self.tick_period.map(interval);
-        self.last_tick = Instant::now();
+        self.ticks = Ticks::new(self.tick_period.unwrap_or_default(), Instant::now());
         if is_new {
             self.save_soon();
         } else {
@@ -97,17 +100,9 @@ impl Timers {
         Some(interval_from(Instant::now() + first, period))
     }
 
-    /// The seconds since the last tick, for the one that begins now.
-    pub(super) fn since_last_tick(&mut self) -> f32 {
-        let now = Instant::now();
-        now.saturating_duration_since(std::mem::replace(&mut self.last_tick, now)).as_secs_f32()
-    }
-
-    /// The room goes on after it has stood still. For its game no time has passed: the next tick is one like any other.
+    /// The room goes on after it has stood still.
     pub(super) fn go_on(&mut self) {
-        let now = Instant::now();
-        let one_ago = self.tick_period.and_then(|period| now.checked_sub(period));
-        self.last_tick = self.last_tick.max(one_ago.unwrap_or(now));
+        self.ticks.go_on(Instant::now());
     }
 
     /// Waits for the next timer. Cancel-safe.

@@ -166,7 +166,9 @@ impl Dispatcher {
         for (target, receipt) in receipts {
             let adapter = Arc::clone(&self.adapter);
             tokio::spawn(async move {
-                if let Err(error) = adapter.send_to_room(&target, REMOTE_REQUEST, json!({ RECEIPT: receipt }), None).await {
+                if let Err(error) =
+                    adapter.send_to_room(&target, REMOTE_REQUEST, json!({ RECEIPT: receipt }), None).await
+                {
                     tracing::debug!(%error, "a receipt was not sent: its room keeps the ids until they expire");
                 }
             });

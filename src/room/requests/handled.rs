@@ -157,7 +157,8 @@ impl HandledRequests {
     /// Removes the rooms and programs that repeat nothing any more.
     pub(super) fn expire(&mut self, now: Duration) {
         let remote = self.senders.iter().take(self.remote_senders);
-        let over: Vec<Sender> = remote.filter(|(_, history)| history.expires <= now).map(|(it, _)| it.clone()).collect();
+        let over: Vec<Sender> =
+            remote.filter(|(_, history)| history.expires <= now).map(|(it, _)| it.clone()).collect();
         for sender in over {
             self.remove(&sender);
         }

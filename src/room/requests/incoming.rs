@@ -77,7 +77,8 @@ impl RoomContext {
             Err(problem) => return reject(player, &message, &problem),
         };
         let key = RequestKey { sender: Sender(Some(player.id().clone()), client), id };
-        let arrival = Arrival { key, oldest, previous: None, may_roll_back: false, keep: Duration::ZERO, address: None };
+        let arrival =
+            Arrival { key, oldest, previous: None, may_roll_back: false, keep: Duration::ZERO, address: None };
         self.handle(arrival, |ctx| hook(ctx, &request_type, data));
     }
 
@@ -153,7 +154,11 @@ impl RoomContext {
             if let Some(connection) = player.and_then(|player| player.connection()) {
                 connection.send(response(&key, &outcome));
             }
-            remote.extend(address.map(|address| RemoteAnswer { address, outcome: outcome.clone(), wants_receipt: false }));
+            remote.extend(address.map(|address| RemoteAnswer {
+                address,
+                outcome: outcome.clone(),
+                wants_receipt: false,
+            }));
         }
         remote
     }

@@ -196,7 +196,8 @@ impl Sent {
         *id += 1;
         let (client, id) = (client.clone(), *id);
         let waiting = || self.requests().filter(|open| open.client == client && open.target == request.target);
-        let (oldest, previous) = (waiting().next().map_or(id, |open| open.id), waiting().last().map_or(0, |open| open.id));
+        let (oldest, previous) =
+            (waiting().next().map_or(id, |open| open.id), waiting().last().map_or(0, |open| open.id));
         let request = Request { previous: Some(previous), ..request.numbered(client, id, oldest) };
         self.open.push((request.clone(), deadline_ms));
         Ok(request)

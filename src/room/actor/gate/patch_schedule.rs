@@ -11,8 +11,8 @@ use crate::room::RoomConfig;
 pub(super) enum PatchSchedule {
     /// The room shows none.
     Never,
-    /// After every so many ticks, since that is when things move.
-    AfterTicks { every: u32, passed: u32 },
+    /// After ticks, since that is when things move. Each earns `patch_rate`, and a patch costs `tick_rate`.
+    AfterTicks { patch_rate: u32, tick_rate: u32, earned: u32 },
     /// After a change, but not before this time.
     From { every: Duration, next: Instant },
 }
@@ -23,15 +23,15 @@ impl PatchSchedule {
         if !shows_state {
             Self::Never
         } else if config.tick_rate >= rate {
-            Self::AfterTicks { every: config.tick_rate.div_ceil(rate), passed: 0 }
+            Self::AfterTicks { patch_rate: rate, tick_rate: config.tick_rate, earned: 0 }
         } else {
             Self::From { every: Duration::from_secs(1) / rate, next: Instant::now() }
         }
     }
 
     pub(super) fn ticked(&mut self) {
-        if let Self::AfterTicks { passed, .. } = self {
-            *passed += 1;
+        if let Self::AfterTicks { patch_rate, earned, .. } = self {
+            *earned = earned.saturating_add(*patch_rate);
         }
     }
 
@@ -39,11 +39,9 @@ impl PatchSchedule {
     pub(super) fn is_due(&mut self, now: Instant, timer: &mut Option<Instant>) -> bool {
         match self {
             Self::Never => false,
-            Self::AfterTicks { every, passed } => {
-                let is_due = passed >= every;
-                if is_due {
-                    *passed = 0;
-                }
+            Self::AfterTicks { tick_rate, earned, .. } => {
+                let is_due = earned >= tick_rate;
+                *earned %= *tick_rate;
                 is_due
             }
             Self::From { every, next } => {
@@ -66,12 +64,14 @@ mod tests {
     fn a_room_with_ticks_shows_its_state_after_them_and_any_other_at_its_rate() {
         let now = Instant::now();
         let mut timer = None;
-        let mut ticking = PatchSchedule::new(true, &RoomConfig::new().tick_rate(50));
-        let shown = (0..9).filter(|_| {
-            ticking.ticked();
-            ticking.is_due(now, &mut timer)
-        });
-        assert_eq!((shown.count(), timer), (3, None), "each third tick: 17 times a second, not more than 20");
+        for tick_rate in 20..=128 {
+            let mut ticking = PatchSchedule::new(true, &RoomConfig::new().tick_rate(tick_rate));
+            let shown = (0..tick_rate).filter(|_| {
+                ticking.ticked();
+                ticking.is_due(now, &mut timer)
+            });
+            assert_eq!((shown.count(), timer), (20, None), "in a second of {tick_rate} ticks");
+        }
 
         let mut calm = PatchSchedule::new(true, &RoomConfig::new());
         let later = Instant::now();

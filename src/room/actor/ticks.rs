@@ -1,0 +1,112 @@
+//! Decides when a tick that is due begins, and notices ticks that are skipped. Pure: time is passed in.
+//!
+//! What has arrived by the time that a tick is due is handled first, or slow ticks would keep all input waiting. That gets
+//! as much time as a tick has or takes, or a flood of input would stop the ticks.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// A warning is due when so many of [`WINDOW`] ticks have come after a skipped one. A single stall is not enough.
+const LATE_TICKS_MAX: u32 = 10;
+const WINDOW: u32 = 100;
+/// How late a timer is on an idle machine.
+const TIMER_DELAY: Duration = Duration::from_millis(2);
+
+#[derive(Debug)]
+pub(super) struct Ticks {
+    period: Duration,
+    last_start: Instant,
+    last_duration: Duration,
+    backlog: Option<Backlog>,
+    /// How far the ticks are behind their times, below one period.
+    behind: Duration,
+    /// The ticks of the current window, and how many of them were late.
+    window: (u32, u32),
+}
+
+/// What comes before the tick that is due.
+#[derive(Debug)]
+pub(super) struct Backlog {
+    /// How many commands of the mailbox.
+    pub(super) commands: usize,
+    until: Instant,
+}
+
+/// A tick that begins.
+#[derive(Debug)]
+pub(super) struct Tick {
+    /// The time since the last one.
+    pub(super) dt: Duration,
+    pub(super) skipped: u32,
+    pub(super) needs_warning: bool,
+}
+
+impl Ticks {
+    pub(super) fn new(period: Duration, now: Instant) -> Self {
+        let (last_duration, behind) = (Duration::ZERO, Duration::ZERO);
+        Self { period, last_start: now, last_duration, backlog: None, behind, window: (0, 0) }
+    }
+
+    /// Whether the room may have had no pause since its last tick.
+    pub(super) fn is_overdue(&self, now: Instant) -> bool {
+        self.last_duration >= self.period || now > self.last_start + self.period + TIMER_DELAY
+    }
+
+    /// A tick is due, and so many commands have arrived.
+    pub(super) fn set_due(&mut self, commands: usize, now: Instant) {
+        self.backlog = Some(Backlog { commands, until: now + self.period.max(self.last_duration) });
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        self.backlog.is_some()
+    }
+
+    /// `None` if the tick must not wait any longer.
+    pub(super) fn backlog(&mut self, now: Instant) -> Option<&mut Backlog> {
+        self.backlog.as_mut().filter(|backlog| now < backlog.until)
+    }
+
+    pub(super) fn begin(&mut self, now: Instant) -> Tick {
+        self.backlog = None;
+        let dt = now.saturating_duration_since(std::mem::replace(&mut self.last_start, now));
+        let behind = (self.behind + dt).saturating_sub(self.period);
+        let skipped = u32::try_from(behind.as_nanos() / self.period.as_nanos().max(1)).unwrap_or(u32::MAX);
+        self.behind = behind.saturating_sub(self.period * skipped);
+        let (ticks, late) = if self.window.0 < WINDOW { self.window } else { (0, 0) };
+        self.window = (ticks + 1, late + u32::from(skipped > 0));
+        Tick { dt, skipped, needs_warning: skipped > 0 && self.window.1 == LATE_TICKS_MAX }
+    }
+
+    pub(super) fn end(&mut self, now: Instant) {
+        self.last_duration = now.saturating_duration_since(self.last_start);
+    }
+
+    /// The room goes on after it has stood still. For its game no time has passed: the next tick is one like any other.
+    pub(super) fn go_on(&mut self, now: Instant) {
+        self.last_start = self.last_start.max(now.checked_sub(self.period).unwrap_or(now));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The skipped ticks and the warnings, for ticks of 30 ms that begin after these pauses.
+    fn count(pauses_ms: impl IntoIterator<Item = u64>) -> (u32, usize) {
+        let mut now = Instant::now();
+        let mut ticks = Ticks::new(Duration::from_millis(30), now);
+        pauses_ms.into_iter().fold((0, 0), |(skipped, warnings), pause| {
+            now += Duration::from_millis(pause);
+            let tick = ticks.begin(now);
+            (skipped + tick.skipped, warnings + usize::from(tick.needs_warning))
+        })
+    }
+
+    #[test]
+    fn skipped_ticks_are_counted_and_only_a_lasting_delay_gives_a_warning() {
+        assert_eq!(count([50, 10].repeat(100)), (0, 0), "jitter");
+        assert_eq!(count([30, 3_030, 30]), (100, 0), "one stall");
+        assert_eq!(count([45; 200]), (100, 2), "once in each window");
+    }
+}

@@ -1,0 +1,81 @@
+//! Ticks and input share a room's time.
+
+use std::time::Duration;
+
+use roomraft::{
+    async_trait,
+    room::{DistributedRoomManager, Player, RoomConfig, RoomContext, RoomError, RoomHooks},
+};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::support::{Guest, backend, bare, say};
+
+/// Has 30 ticks a second, and takes this long for a tick and for a message.
+#[derive(Clone)]
+struct Busy {
+    tick: Duration,
+    message: Duration,
+    ticks: u32,
+}
+
+#[async_trait]
+impl RoomHooks for Busy {
+    async fn on_tick(&mut self, _: &mut RoomContext, _: f32) -> Result<(), RoomError> {
+        self.ticks += 1;
+        sleep(self.tick).await;
+        Ok(())
+    }
+
+    async fn on_message(
+        &mut self,
+        _: &mut RoomContext,
+        player: &Player,
+        kind: &str,
+        _: Value,
+    ) -> Result<(), RoomError> {
+        if kind == "count" {
+            player.send("ticks", &self.ticks);
+        } else if !self.message.is_zero() {
+            sleep(self.message).await;
+        }
+        Ok(())
+    }
+}
+
+async fn busy(tick_ms: u64, message_ms: u64) -> (DistributedRoomManager, Guest) {
+    let room = Busy { tick: Duration::from_millis(tick_ms), message: Duration::from_millis(message_ms), ticks: 0 };
+    let (manager, ann) = (bare(&backend(), "s1", |_| {}), Guest::new("ann"));
+    manager.define("probe", RoomConfig::new().tick_rate(30), move || room.clone()).expect("a valid type");
+    manager.start().await.expect("the backend is there");
+    ann.enter(&manager).await;
+    (manager, ann)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_room_whose_ticks_are_late_handles_all_that_has_arrived_before_the_next() {
+    let (manager, mut ann) = busy(50, 0).await;
+    sleep(Duration::from_secs(1)).await;
+    let start = Instant::now();
+    for number in 0..500 {
+        say(&manager, &ann, "step", json!(number)).await;
+    }
+    say(&manager, &ann, "count", Value::Null).await;
+    ann.next_of("ticks").await;
+    assert!(start.elapsed() <= Duration::from_millis(51), "{:?}", start.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_flood_of_input_does_not_stop_the_ticks() {
+    let (manager, mut ann) = busy(1, 5).await;
+    let start = Instant::now();
+    let flood = async {
+        loop {
+            say(&manager, &ann, "step", Value::Null).await;
+        }
+    };
+    timeout(Duration::from_secs(5), flood).await.expect_err("it goes on");
+    say(&manager, &ann, "count", Value::Null).await;
+    let rate = ann.next_of("ticks").await.as_f64().expect("a number") / start.elapsed().as_secs_f64();
+    assert!(rate > 20.0, "{rate} ticks a second");
+}
