@@ -10,7 +10,7 @@ use super::{
         Step::{Broadcast, CountViews, Dispose, Grow, Panic, Put, PutOwn, Save},
         Table, received, server,
     },
-    support::Guest,
+    support::{Guest, say},
 };
 
 fn configs() -> [RoomConfig; 5] {
@@ -55,6 +55,45 @@ async fn events_do_not_raise_the_patch_rate() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         assert!(read_events(&mut table.ann, 100).await <= 11);
+    }
+}
+
+async fn ask(table: &Table, id: u64) {
+    let request = json!({ "id": id, "oldest": id, "type": "run", "data": [Put(json!(id))] });
+    say(&table.manager, &table.ann, "$request", request).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_answer_brings_its_patch_forward() {
+    for config in configs() {
+        let mut table = Table::new(config).await;
+        let start = Instant::now();
+        for id in 1..=20 {
+            ask(&table, id).await;
+            assert_eq!(table.ann.next_of("$state").await["value"], id);
+            assert_eq!(table.ann.next_of("$response").await["id"], id);
+        }
+        assert_eq!(start.elapsed(), Duration::ZERO);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_greedy_client_causes_a_bounded_number_of_patches_and_fewer_in_a_large_room() {
+    for (others, patches_max) in [(1, 150), (49, 50)] {
+        let mut table = Table::new(RoomConfig::new().max_players(50)).await;
+        let mut guests: Vec<Guest> = (0..others).map(|number| Guest::new(&format!("guest-{number}"))).collect();
+        for guest in &guests {
+            guest.enter(&table.manager).await;
+        }
+        received(&mut guests[0]).await;
+        let (start, mut patches) = (Instant::now(), 0);
+        for id in (1..).take_while(|_| start.elapsed() < Duration::from_secs(1)) {
+            ask(&table, id).await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            table.ann.waiting();
+            patches += guests[0].waiting();
+        }
+        assert!((21..=patches_max).contains(&patches), "{patches} patches for {others} others");
     }
 }
 

@@ -136,6 +136,12 @@ impl RoomContext {
         }
     }
 
+    /// Whether the last hook has answered a player's request.
+    pub(in crate::room) fn has_answered_player(&mut self) -> bool {
+        let requests = self.requests.get_mut().as_ref();
+        requests.is_some_and(|requests| requests.hook.answered.iter().any(|(_, address)| address.is_none()))
+    }
+
     /// The last hook's answers are on their way.
     pub(crate) fn answers_queued(&mut self) {
         if let Some(requests) = self.requests.get_mut() {

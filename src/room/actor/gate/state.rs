@@ -18,6 +18,9 @@ impl RoomActor {
             return;
         }
         self.timers.patch = None;
+        if self.context.has_answered_player() {
+            self.gate.event_order.answered();
+        }
         if self.context.saves.is_holding() && !self.context.saves.is_fresh() {
             // The answer of the save leads here again.
             return self.gate.outbox.set_awaiting_state(true);
@@ -48,6 +51,11 @@ impl RoomActor {
         loop {
             match self.gate.event_order.next_step(now) {
                 Step::Show => return self.show_now().await,
+                Step::ShowEarly => {
+                    self.show_now().await;
+                    let receivers = self.core().player_count() + self.core().watchers().len();
+                    return self.gate.event_order.shown_early(now, receivers, now.elapsed());
+                }
                 Step::WaitUntil(time) => {
                     self.timers.patch = Some(self.timers.patch.map_or(time, |patch| patch.min(time)));
                     return self.gate.outbox.set_awaiting_state(true);
