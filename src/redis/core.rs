@@ -11,12 +11,12 @@ use tokio::time::Instant;
 
 use super::{
     answer::{Answer, Outcome, outcome},
-    arguments::{Arguments, arguments, number, time},
+    arguments::{Arguments, number, time},
     census::Census,
     channels::Channels,
     directory::Directory,
     inbox::Inbox,
-    keys::{ShardName, name_base, servers_base, shard_base},
+    keys::{ShardName, servers_base, shard_base},
     link::Link,
     options::RedisOptions,
     scripts::{self, Script},
@@ -25,12 +25,9 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult},
     clock::millis,
-    model::{Epoch, RoomId, RoomRegistration, ServerId},
+    model::{Epoch, ServerId},
     registry::Rejection,
 };
-
-/// How long a room id that a server chose stays reserved while no room has it yet.
-pub(super) const NAMING_MS: u64 = 60_000;
 
 /// A handle's calls to Redis; its subscriptions are in [`Bus`](super::bus::Bus).
 pub(super) struct Core {
@@ -200,71 +197,5 @@ impl Core {
             _ if again => Err(unknown()),
             _ => Ok(()),
         }
-    }
-
-    /// The shard where a room is, if it exists.
-    pub(super) async fn shard_of(&self, room_id: &RoomId) -> AdapterResult<Option<ShardName>> {
-        if let Some(shard) = ShardName::in_room_id(room_id) {
-            return Ok(Some(shard));
-        }
-        let mut get = redis::cmd("GET");
-        get.arg(format!("{}shard", name_base(&self.options.prefix, room_id)));
-        match self.link()?.query(&get).await? {
-            redis::Value::BulkString(bytes) => {
-                let text = String::from_utf8_lossy(&bytes);
-                Ok(text.rsplit_once('|').map(|(shard, _)| ShardName::stored(shard)))
-            }
-            _ => Ok(None),
-        }
-    }
-
-    /// The shard of a room that must exist.
-    pub(super) async fn known_shard_of(&self, room_id: &RoomId) -> AdapterResult<ShardName> {
-        let shard = self.shard_of(room_id).await?;
-        shard.ok_or_else(|| Rejection::RoomUnknown(room_id.clone()).into())
-    }
-
-    /// Reserves a room id that a server chose, for a room in this shard.
-    pub(super) async fn take_name(&self, room_id: &RoomId, shard: &ShardName) -> AdapterResult<()> {
-        let base = name_base(&self.options.prefix, room_id);
-        let mut call = arguments!({ "shard": shard.as_str() });
-        for _ in 0..2 {
-            let Outcome::Done(mut answer) = self.call(&scripts::NAMES, &base, &call, &[]).await? else { break };
-            let (present, now_ms) = (answer.text()?, answer.number::<u64>()?);
-            let Some((other, since)) = present.rsplit_once('|') else { break };
-            if other == shard.as_str() {
-                return Ok(());
-            }
-            let since: u64 = since.parse().unwrap_or_default();
-            let other = ShardName::stored(other);
-            if since.saturating_add(NAMING_MS) > now_ms || self.room_in(&other, room_id).await?.is_some() {
-                break;
-            }
-            call.insert("replace".to_owned(), present.into());
-        }
-        Err(Rejection::RoomExists(room_id.clone()).into())
-    }
-
-    /// Writes the name key of a new room with a generated id, so that handles of format 5 find the room after a rollback.
-    /// Nothing else reads it, so the join does not wait.
-    pub(super) fn name_for_rollback(&self, room: &RoomRegistration) {
-        let is_unknown_form = |shard: &ShardName| !room.room_id.as_str().starts_with(shard.as_str());
-        let (Some(shard), Ok(link)) = (ShardName::in_room_id(&room.room_id).filter(is_unknown_form), self.link())
-        else {
-            return;
-        };
-        let key = format!("{}shard", name_base(&self.options.prefix, &room.room_id));
-        let write = redis::Cmd::set(key, format!("{shard}|{}", room.created_at));
-        tokio::spawn(async move {
-            if let Err(error) = link.query(&write).await {
-                tracing::debug!(%error, "the previous release would not find a new room");
-            }
-        });
-    }
-
-    /// Ends the reservation of a room id that no room of this shard has any more.
-    pub(super) async fn free_name(&self, room_id: &RoomId, shard: &ShardName) -> AdapterResult<()> {
-        let call = arguments!({ "shard": shard.as_str(), "free": true, "naming_ms": NAMING_MS });
-        self.call(&scripts::NAMES, &name_base(&self.options.prefix, room_id), &call, &[]).await.map(|_| ())
     }
 }

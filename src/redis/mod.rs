@@ -41,6 +41,7 @@ mod keys;
 mod link;
 mod locks;
 mod mode;
+mod names;
 mod options;
 mod ownership;
 mod pending;
