@@ -15,6 +15,7 @@
 //! | rooms and seats for the matches of queues | `matches` |
 //! | rooms that exist once | `single_rooms` |
 //! | events, and the comparison that finds missed ones | `events`, `reconcile` |
+//! | rooms that have no owner | `orphans` |
 //! | moving rooms to and from other servers | `migrate`, `drain` |
 //! | starting a room's task | `launch`, `table` |
 //! | orders of operators, kicks and bans | `operators` |
@@ -35,6 +36,7 @@ mod matches;
 mod migrate;
 mod operators;
 mod options;
+mod orphans;
 mod placement;
 mod players;
 mod reconcile;
