@@ -337,6 +337,11 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         Ok(self.view(consistency).await?.rooms_offered_to(server_id))
     }
 
+    async fn has_orphans_for(&self, claim: &OrphanClaim) -> AdapterResult<bool> {
+        let has_work = |registry: &Registry| registry.has_work_for(&claim.claimant.server_id, &claim.room_types);
+        self.look(Consistency::Local, has_work).await
+    }
+
     async fn claim_orphans(&self, claim: OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
         let has_nothing_to_claim = |registry: Registry| {
             let claimant = registry.server(&claim.claimant.server_id);

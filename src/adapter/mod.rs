@@ -159,6 +159,12 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
         Ok(Vec::new())
     }
 
+    /// For this crate's own backends: whether rooms without an owner wait for this claimant, even if it is full.
+    #[doc(hidden)]
+    async fn has_orphans_for(&self, _claim: &OrphanClaim) -> AdapterResult<bool> {
+        Ok(false)
+    }
+
     /// Registers a server as online, with a new lease. If the id was registered already, the rooms of the older epoch
     /// are orphaned at once.
     async fn register_server(&self, server: NewServer) -> AdapterResult<Epoch>;

@@ -338,6 +338,10 @@ impl DistributedAdapter for RedisAdapter {
         self.core.offered_rooms(server_id).await
     }
 
+    async fn has_orphans_for(&self, claim: &OrphanClaim) -> AdapterResult<bool> {
+        self.core.has_orphans_for(claim).await
+    }
+
     async fn claim_orphans(&self, claim: OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
         self.core.claim_orphans(&claim).await
     }

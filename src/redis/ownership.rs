@@ -115,10 +115,20 @@ impl Core {
         } else {
             self.claim_from(&ownerless, claim).await
         };
-        // A name that is not freed costs a hundred bytes. Rooms do not wait for it.
+        self.free_unused(&ownerless).await;
+        claimed
+    }
+
+    pub(super) async fn has_orphans_for(&self, claim: &OrphanClaim) -> AdapterResult<bool> {
+        let ownerless = self.ownerless(claim, 1).await?;
+        self.free_unused(&ownerless).await;
+        Ok(!ownerless.waiting.is_empty())
+    }
+
+    /// A name that is not freed costs a hundred bytes. Rooms do not wait for it.
+    async fn free_unused(&self, ownerless: &Ownerless) {
         let freed = join_all(ownerless.unused.iter().map(|(room_id, shard)| self.free_name(room_id, shard)));
         let _ = timeout(PART_MAX, freed).await;
-        claimed
     }
 
     /// For large fleets: each shard decides the share by its own counts, so that no claimant reads all servers.

@@ -4,6 +4,7 @@
 #![allow(unreachable_pub, missing_docs, reason = "nobody sees the items of a test binary")]
 #![expect(clippy::unwrap_used, reason = "a test fails by a panic")]
 
+mod full_cluster;
 mod memory;
 #[cfg(any(feature = "raft", feature = "redis"))]
 #[path = "../support/ports.rs"]
@@ -18,6 +19,8 @@ mod redis_server;
 #[cfg(feature = "redis")]
 #[path = "../support/signals.rs"]
 mod signals;
+#[path = "../support/wait.rs"]
+mod wait;
 
 use roomraft::contract_tests;
 

@@ -35,12 +35,22 @@ pub async fn start_three() -> Backend {
 }
 
 fn node(folder: &TempDir, name: &str, listen: SocketAddr, peers: &[SocketAddr]) -> RaftAdapter {
+    // Short enough to wait for, long enough for a loaded machine.
+    node_with_lease(folder, name, listen, peers, Duration::from_secs(2))
+}
+
+pub fn node_with_lease(
+    folder: &TempDir,
+    name: &str,
+    listen: SocketAddr,
+    peers: &[SocketAddr],
+    lease: Duration,
+) -> RaftAdapter {
     let data_dir = folder.path().join(name);
     let mut config = RaftConfig::new(ServerId::new(name).unwrap(), data_dir, ClusterSecurity::Secret(SECRET.clone()));
     config.listen = listen;
     config.peers = peers.iter().map(ToString::to_string).collect();
-    // Short enough to wait for, long enough for a loaded machine.
-    config.lease = Duration::from_secs(2);
+    config.lease = lease;
     let options = RaftOptions { call_max: Duration::from_secs(20), ..RaftOptions::new(config) };
     RaftAdapter::new(options)
 }

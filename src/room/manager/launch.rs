@@ -121,6 +121,7 @@ impl Inner {
                 Some(manager) if starts_again => manager.wake.notify_one(),
                 // The registry may still list the room here.
                 Some(manager) if !is_orderly => manager.compare_soon(),
+                Some(manager) if manager.has_reserved_place() => manager.claim_now.notify_one(),
                 _ => {}
             }
         };

@@ -149,6 +149,8 @@ struct Inner {
     comparison_due: AtomicBool,
     /// Starts a claim of rooms that have no owner.
     claim_now: Notify,
+    /// Set from before this server reserves its places for such rooms until after it has released them.
+    reserving: AtomicBool,
     /// Signals that a room moved or ended, or that a server went offline.
     handovers: watch::Sender<()>,
     /// The events about servers.
@@ -203,6 +205,7 @@ impl DistributedRoomManager {
             wake: Notify::new(),
             comparison_due: AtomicBool::new(false),
             claim_now: Notify::new(),
+            reserving: AtomicBool::new(false),
             handovers: watch::Sender::new(()),
             server_events: broadcast::Sender::new(SERVER_EVENTS_KEPT),
             heartbeat_now: Notify::new(),

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Inner, refusal::refusal};
+use super::{Inner, orphans::is_reserved, refusal::refusal};
 use crate::{
     adapter::{AdapterError, AdapterResult, Freshness, ServerList, server_list},
     model::{NewServer, RoomType, RoundTrips, RoutingRequest, ServerId, ServerRegistration, ServerStatus},
@@ -65,9 +65,9 @@ impl Inner {
         server_list(self.adapter.as_ref(), freshness).await.map_err(|error| refusal(&error))
     }
 
-    /// This server's record, from what it knows itself.
+    /// This server's record, from what it knows itself; `None` while it takes no new rooms.
     fn own_record(&self) -> Option<ServerRegistration> {
-        let epoch = self.server.borrow().as_ref()?.epoch;
+        let epoch = self.server.borrow().as_ref().filter(|_| !self.is_reserving())?.epoch;
         let server = NewServer { room_types: self.room_types(), ..self.options.registration() };
         let room_count = u32::try_from(self.table.len()).unwrap_or(u32::MAX);
         Some(ServerRegistration { room_count, ..ServerRegistration::new(&server, epoch, 0) })
@@ -80,11 +80,12 @@ impl Inner {
             request.preferences.round_trips = self.own_round_trips();
         }
         let draw = Draw { turn: self.turn.fetch_add(1, Ordering::Relaxed), entropy: rand::random() };
-        if self.suspects.lock().is_empty() {
+        if self.suspects.lock().is_empty() && !servers.iter().any(is_reserved) {
             return router.plan(&request, servers, own, draw);
         }
-        let alive: Vec<_> = servers.iter().filter(|server| !self.is_suspect(&server.server_id)).cloned().collect();
-        router.plan(&request, &alive, own, draw)
+        let is_fit = |server: &&ServerRegistration| !self.is_suspect(&server.server_id) && !is_reserved(server);
+        let fit: Vec<_> = servers.iter().filter(is_fit).cloned().collect();
+        router.plan(&request, &fit, own, draw)
     }
 
     /// For players that sent no round trips: they are assumed to be near this server.

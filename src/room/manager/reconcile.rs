@@ -125,6 +125,9 @@ impl Inner {
             if schedule.is_due(remote.comparison_interval()) {
                 return Work::Comparison;
             }
+            if self.has_reserved_place() {
+                return Work::Claim;
+            }
         }
     }
 

@@ -27,6 +27,9 @@ impl DistributedRoomManager {
         let server = self.inner.require_accepting().await?;
         let definition = self.inner.definition(room_type);
         let config = definition.ok_or_else(|| not_defined(room_type))?.config;
+        if self.inner.is_reserving() && !room_type.is_single() {
+            return Err(refusal(&Rejection::ServerFull(server.server_id).into()));
+        }
         let options = options_text(&options);
         let room = NewRoom { options, ..NewRoom::new(room_type.clone(), config.spec()) };
         let record = self.inner.adapter.register_room(&server, room).await.map_err(|error| refusal(&error))?;
