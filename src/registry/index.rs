@@ -10,7 +10,7 @@ use super::{
     effects::Effects,
     records::{Due, LockRecord, Room, RoomNumber, Server, Standing},
 };
-use crate::model::{RoomId, RoomState, RoomType, ServerId};
+use crate::model::{RoomId, RoomRegistration, RoomState, RoomType, ServerId};
 
 /// An orphaned room that no server claims is parked after this time, in milliseconds.
 pub(crate) const ORPHAN_MS: u64 = 30_000;
@@ -38,7 +38,9 @@ impl Registry {
         effects.change(Change::Room(room_id.clone()));
         self.types.entry(room.registration.room_type.clone()).or_default().all.insert(room.number);
         self.add_to_indexes(&room);
-        self.rooms.insert(room.number, Arc::new(room));
+        let number = room.number;
+        self.rooms.insert(number, Arc::new(room));
+        self.index_attributes(number);
     }
 
     /// Removes a room from the registry; its seats must be removed before.
@@ -46,6 +48,7 @@ impl Registry {
         let room = self.rooms.remove(&number)?;
         debug_assert!(room.seats.is_empty(), "seats are removed before their room");
         self.remove_from_indexes(&room);
+        self.index_attributes(number);
         let registration = &room.registration;
         self.named.remove(&registration.room_id);
         if let Some(of_type) = self.types.get_mut(&registration.room_type) {
@@ -66,6 +69,7 @@ impl Registry {
         self.add_to_indexes(&room);
         effects.change(Change::Room(room.registration.room_id.clone()));
         self.rooms.insert(number, room);
+        self.index_attributes(number);
     }
 
     /// Adds a server that owns no room yet, or replaces one that owns none any more.
@@ -119,6 +123,7 @@ impl Registry {
             let room_type = room.registration.room_type.clone();
             self.delist(number, &room_type, Some(server_id), before);
             self.list(number, &room_type, Some(server_id), after);
+            self.index_attributes(number);
         }
         effects.change(Change::Server(server_id.clone()));
     }
@@ -137,6 +142,16 @@ impl Registry {
             self.deadlines.insert((lock.deadline_ms, Due::Lock(Arc::clone(&name))));
         }
         effects.change(Change::Lock(name));
+    }
+
+    /// Lists a room by its attributes after a change. Unlike with the other indexes, it is not removed first: that would hash
+    /// its attributes for each snapshot.
+    pub(super) fn index_attributes(&mut self, number: RoomNumber) {
+        let room = self.rooms.get(&number).map(|room| &room.registration);
+        let is_open = |room: &&RoomRegistration| {
+            self.types.get(&room.room_type).is_some_and(|of_type| of_type.open.contains(&number))
+        };
+        self.attributes.update(number, room.filter(|room| !room.metadata.is_empty()).filter(is_open));
     }
 
     /// Adds a room to the indexes that depend on its owner and state.

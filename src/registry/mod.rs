@@ -15,6 +15,7 @@
 //! ```
 #![deny(clippy::disallowed_types, clippy::disallowed_methods)]
 
+mod attributes;
 mod command;
 mod effects;
 mod expiry;
@@ -57,12 +58,14 @@ pub use rejection::Rejection;
 pub use reply::{Applied, Change, Reply};
 
 use self::{
+    attributes::AttributeIndex,
     effects::{Effects, Outcome, Refusal},
     proposers::Proposer,
     records::{Due, Room, RoomNumber, RoomsOfType, Server},
 };
 #[cfg(feature = "redis")]
 pub(crate) use self::{
+    attributes::{COMBINED_MAX, INDEXED_MAX},
     failures::SEATS_KEPT_MS,
     index::{OFFLINE_MS, ORPHAN_MS},
     ownership::{PASSED_OVER_MAX, SHARE_MS},
@@ -88,6 +91,7 @@ pub struct Registry {
     /// Rooms whose names do not end in their numbers.
     named: OrdMap<RoomId, RoomNumber>,
     types: OrdMap<RoomType, RoomsOfType>,
+    attributes: AttributeIndex,
     seat_rooms: OrdMap<SeatId, RoomNumber>,
     held_by_address: OrdSet<(u64, RoomNumber, SeatId)>,
     deadlines: OrdSet<(u64, Due)>,

@@ -11,6 +11,7 @@ use imbl::OrdSet;
 
 use super::{
     Format, Registry, Rejection,
+    attributes::Scope,
     effects::{Effects, Outcome},
     limits,
     records::{Room, RoomNumber, Server},
@@ -110,23 +111,23 @@ impl Registry {
 
     /// The oldest open room of a type with these attributes.
     pub(super) fn open_room(&self, room_type: &RoomType, wanted: &Metadata) -> Option<RoomNumber> {
-        self.oldest_with(&self.types.get(room_type)?.open, wanted)
+        self.oldest_with(&self.types.get(room_type)?.open, Scope { room_type, owner: None }, wanted)
     }
 
     fn open_room_of(&self, server_id: &ServerId, room_type: &RoomType, wanted: &Metadata) -> Option<RoomNumber> {
-        self.oldest_with(self.servers.get(server_id)?.open.get(room_type)?, wanted)
+        let open = self.servers.get(server_id)?.open.get(room_type)?;
+        self.oldest_with(open, Scope { room_type, owner: Some(server_id) }, wanted)
     }
 
-    fn oldest_with(&self, open: &OrdSet<RoomNumber>, wanted: &Metadata) -> Option<RoomNumber> {
+    fn oldest_with(&self, open: &OrdSet<RoomNumber>, scope: Scope<'_>, wanted: &Metadata) -> Option<RoomNumber> {
         if wanted.is_empty() {
             return open.get_min().copied();
         }
         let contains =
             if self.format >= Format::Sixth { Metadata::contains_all } else { Metadata::contains_all_verbatim };
-        let fits = |number: &&RoomNumber| {
-            self.rooms.get(*number).is_some_and(|room| contains(&room.registration.metadata, wanted))
-        };
-        open.iter().find(fits).copied()
+        let has_wanted =
+            |number| self.rooms.get(&number).is_some_and(|room| contains(&room.registration.metadata, wanted));
+        self.attributes.oldest(scope, wanted, |number| open.contains(&number) && has_wanted(number))
     }
 
     /// A room of the type on the caller's server in which a seat is held for the request's address.

@@ -55,6 +55,7 @@ impl Registry {
             let owner = self.rooms.get(&number).and_then(|room| room.registration.server_id.clone());
             self.delist(number, &room_type, owner.as_ref(), before);
             self.list(number, &room_type, owner.as_ref(), after);
+            self.index_attributes(number);
         }
         self.index_seat(number, seat_id, old.as_deref(), seat.map(|seat| &**seat));
         old

@@ -125,6 +125,26 @@ fn an_away_seat_is_kept_for_its_player_alone() {
 }
 
 #[test]
+fn the_oldest_room_is_found_however_many_attributes_the_rooms_have() {
+    let counts = [0, 3, 4, 31, 32, 500];
+    for first in 0..counts.len() {
+        let mut world = World::newest();
+        let server = world.server("a", 10);
+        let rooms = counts.iter().cycle().skip(first).take(counts.len()).map(|further| {
+            let further = (0..*further).map(|number| (format!("k{number}"), json!(number)));
+            let metadata = further.chain([("rules".to_owned(), json!({ "rounds": [3.0, -0.0] }))]).collect();
+            world.room_with(&server, |room| (room.spec.max_players, room.spec.metadata) = (1, metadata))
+        });
+        for room in rooms.collect::<Vec<_>>() {
+            let mut target = any_room(&[]);
+            let SeatTarget::Type { metadata, .. } = &mut target else { panic!("{target:?}") };
+            *metadata = [("rules", json!({ "rounds": [3, 0] }))].into_iter().collect();
+            assert_eq!(world.join(&server, target).room.room_id, room.room_id);
+        }
+    }
+}
+
+#[test]
 fn a_room_stored_with_a_float_matches_an_integer_only_once_all_nodes_agree() {
     for (format, matches) in [(Format::Fifth, false), (Format::Sixth, true)] {
         let mut world = World::default();

@@ -4,11 +4,17 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use roomraft::{
-    model::{Epoch, MigrationStage, RoomId, RoomQuery, RoomRegistration, RoomState, SeatState, ServerId, ServerStatus},
+    model::{
+        Epoch, MigrationStage, RoomId, RoomQuery, RoomRegistration, RoomState, SeatState, SeatTarget, ServerId,
+        ServerStatus,
+    },
     registry::{Applied, Command, Format, Operation, Record, RecordKind, Registry, Reply},
 };
 
-use crate::steps::{Step, room_type, steps, three_servers};
+use crate::{
+    steps::{Step, room_type, steps, three_servers},
+    support::World,
+};
 
 fn next(registry: &mut Registry, command: &Command) -> Applied {
     registry.apply(command)
@@ -69,6 +75,11 @@ proptest! {
     fn every_index_agrees_with_a_scan(steps in steps(80)) {
         let registry = run(&steps, |registry, _| indexes_agree_with_a_scan(registry));
         indexes_agree_with_a_scan(&registry);
+    }
+
+    #[test]
+    fn a_join_by_attributes_gets_the_room_that_a_scan_finds(steps in steps(60)) {
+        joins_agree_with_a_scan(&run(&steps, |_, _| {}));
     }
 
     #[test]
@@ -220,6 +231,34 @@ fn indexes_agree_with_a_scan(registry: &Registry) {
         assert_eq!(room.server_id.is_none(), matches!(room.state, RoomState::Orphaned | RoomState::Parked));
         migration_makes_sense(registry, room);
         assert!(room.state != RoomState::Parked || room.snapshot_version.is_some(), "only what is saved is parked");
+    }
+}
+
+/// Asks the servers in turn for the first and for the last attribute of each room, and for all of them.
+fn joins_agree_with_a_scan(registry: &Registry) {
+    let rooms = all_rooms(registry);
+    let online: Vec<_> = registry.servers().filter(|server| server.status == ServerStatus::Online).collect();
+    let is_open = |room: &&RoomRegistration| {
+        !room.is_locked
+            && room.has_space()
+            && online.iter().any(|owner| Some(&owner.server_id) == room.server_id.as_ref())
+    };
+    for (sample, caller) in rooms.iter().zip(online.iter().cycle()) {
+        let entries = || sample.metadata.entries().clone().into_iter();
+        for wanted in [entries().take(1).collect(), entries().rev().take(1).collect(), sample.metadata.clone()] {
+            let fits =
+                |room: &&RoomRegistration| room.room_type == sample.room_type && room.metadata.contains_all(&wanted);
+            let own_first = |room: &&RoomRegistration| room.server_id.as_ref() != Some(&caller.server_id);
+            let expected = rooms.iter().filter(is_open).filter(fits).min_by_key(own_first);
+            let (room_type, candidates, options) = (sample.room_type.clone(), Vec::new(), String::new());
+            let target = SeatTarget::Type { room_type, metadata: wanted.clone(), candidates, options };
+            let mut world = World { registry: registry.clone(), seats: 1 << 40, ..World::default() };
+            let found = match world.try_join(&caller.server_epoch(), target) {
+                Reply::Seat(grant) => Some(grant.room.room_id),
+                _ => None,
+            };
+            assert_eq!(found.as_ref(), expected.map(|room| &room.room_id), "{wanted:?}");
+        }
     }
 }
 
