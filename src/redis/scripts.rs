@@ -6,8 +6,10 @@ use super::keys::NUMBER_LENGTH;
 use crate::{model, registry};
 
 /// The limits that the scripts share with Rust, by their names in Lua.
-const LIMITS: [(&str, u64); 11] = [
+const LIMITS: [(&str, u64); 13] = [
     ("ATTEMPTS_MAX", registry::ATTEMPTS_MAX as u64),
+    ("COMBINED_MAX", registry::COMBINED_MAX as u64),
+    ("INDEXED_MAX", registry::INDEXED_MAX as u64),
     ("MOVE_GRACE_MS", registry::MOVE_GRACE_MS),
     ("NUMBER_LENGTH_MIN", *NUMBER_LENGTH.start() as u64),
     ("OFFLINE_MS", registry::OFFLINE_MS),
@@ -46,13 +48,13 @@ macro_rules! script {
     };
 }
 
-script!(JOIN, "base", "fleet", "rooms", "seats", "ownership", "metadata", "join");
-script!(SEATS, even if full, "base", "fleet", "rooms", "seats", "ownership", "seat_ops");
-script!(NEW_DATA, "base", "fleet", "rooms", "seats", "ownership", "room_ops");
-script!(ROOMS, even if full, "base", "fleet", "rooms", "seats", "ownership", "room_ops");
-script!(CLAIMS, even if full, "base", "fleet", "rooms", "seats", "ownership", "claim_ops");
-script!(COPIES, even if full, "base", "fleet", "rooms", "seats", "ownership", "shard_servers");
-script!(READS, even if full, "base", "fleet", "rooms", "seats", "ownership", "shard_reads");
+script!(JOIN, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "join");
+script!(SEATS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "seat_ops");
+script!(NEW_DATA, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "room_ops");
+script!(ROOMS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "room_ops");
+script!(CLAIMS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "claim_ops");
+script!(COPIES, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "shard_servers");
+script!(READS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "shard_reads");
 script!(SERVERS, even if full, "base", "servers");
 script!(NAMES, "base", "names");
 script!(NEW_LOCK, "base", "locks");

@@ -8,6 +8,7 @@ mod support;
 
 mod handles;
 mod nodes;
+mod redis_attributes;
 mod redis_failover;
 mod redis_fast_failover;
 mod redis_faults;

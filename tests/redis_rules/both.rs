@@ -10,6 +10,7 @@ use roomraft::{
 };
 
 use crate::{
+    index::Index,
     lossy::LossyWay,
     side::{Side, room_type, server_id},
     steps::{SERVERS, Step, TYPES},
@@ -27,12 +28,14 @@ pub struct Both {
     memory: MemoryAdapter,
     sides: [Side; 2],
     events: [EventStream; 2],
+    index: Index,
     /// Where replies are lost an event may come twice: what happened is not compared then.
     way: Option<LossyWay>,
 }
 
 impl Both {
-    pub async fn start(url: &str) -> Self {
+    /// The handles reach Redis over `way`, if there is one.
+    pub async fn start(url: &str, way: Option<LossyWay>) -> Self {
         let clock = Clock::manual(1_700_000_000_000);
         let options = MemoryOptions {
             server_ttl: TTL,
@@ -44,6 +47,8 @@ impl Both {
         let siblings = [memory.sibling(), memory.sibling()];
         let memories = siblings.into_iter().map(|handle| Arc::new(handle) as Arc<dyn DistributedAdapter>).collect();
         let prefix = format!("test-{:016x}:", rand::random::<u64>());
+        let index = Index::new(url, prefix.clone());
+        let url = way.as_ref().map_or(url, |way| &way.url);
         let redis = || {
             let (prefix, clock) = (prefix.clone(), clock.clone());
             let options = RedisOptions { prefix, clock, server_ttl: TTL, ..RedisOptions::new([url]) };
@@ -58,12 +63,7 @@ impl Both {
             sides[0].handles[0].subscribe(EventFilter::All, None).await.unwrap(),
             sides[1].handles[0].subscribe(EventFilter::All, None).await.unwrap(),
         ];
-        Self { clock, memory, sides, events, way: None }
-    }
-
-    /// Keeps the way that it uses.
-    pub fn over(self, way: LossyWay) -> Self {
-        Self { way: Some(way), ..self }
+        Self { clock, memory, sides, events, index, way }
     }
 
     pub async fn stop(&self) {
@@ -80,6 +80,9 @@ impl Both {
             // Rooms of different shards are ordered by time, so some passes between two of them.
             let (ms, alive) = if let Step::Wait { ms, alive } = step { (*ms, *alive) } else { (1, 0) };
             self.wait(ms, alive).await?;
+            if let Step::SpoilIndex { room_type, by_earlier_release } = *step {
+                self.index.spoil(room_type, by_earlier_release);
+            }
             for side in &mut self.sides {
                 seen.push(side.run(step).await);
             }
@@ -96,6 +99,8 @@ impl Both {
             if states[0] != states[1] {
                 return Err(format!("after step {number}, {step:?}:\n{}", difference(&states[0], &states[1])));
             }
+            let checked = self.index.check(self.sides[1].handles[1].as_ref()).await;
+            checked.map_err(|problem| format!("after step {number}, {step:?}, the index has {problem}"))?;
         }
         if self.way.is_none() { self.compare_events().await } else { Ok(()) }
     }

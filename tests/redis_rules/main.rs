@@ -7,6 +7,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by a panic")]
 
 mod both;
+mod index;
 mod lossy;
 #[path = "../support/ports.rs"]
 mod ports;
@@ -43,7 +44,7 @@ fn compare(cases: u32, side: impl AsyncFn() -> Both) {
 #[ignore = "needs redis-server"]
 fn random_sequences_on_redis_end_as_in_the_registry() {
     let server = RedisServer::start(&[]);
-    compare(100, async || Both::start(&server.url()).await);
+    compare(100, async || Both::start(&server.url(), None).await);
 }
 
 /// A script whose reply is lost is sent again: it must give the same, and change nothing.
@@ -51,8 +52,5 @@ fn random_sequences_on_redis_end_as_in_the_registry() {
 #[ignore = "needs redis-server"]
 fn a_lost_reply_of_redis_makes_no_difference() {
     let server = RedisServer::start(&[]);
-    compare(4, async || {
-        let way = LossyWay::to(server.port).await;
-        Both::start(&way.url.clone()).await.over(way)
-    });
+    compare(4, async || Both::start(&server.url(), Some(LossyWay::to(server.port).await)).await);
 }

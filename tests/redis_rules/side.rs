@@ -41,12 +41,21 @@ fn seat_id(room_type: usize, seat: usize) -> SeatId {
     SeatId((room_type * SEATS + seat + 1) as u128)
 }
 
-fn metadata(desert: bool) -> Metadata {
-    if desert {
-        [("map", json!("desert/\u{e9}")), ("big", json!([1.5, {}]))].into_iter().collect()
-    } else {
-        Metadata::default()
-    }
+/// Sets that contain each other, with numbers in both forms, and of each size that the index treats in its own way.
+fn metadata(number: usize) -> Metadata {
+    let map = "desert/\u{e9}";
+    let (named, further) = match number {
+        0 => (json!({}), 0),
+        1 => (json!({ "map": map }), 0),
+        2 => (json!({ "level": 3 }), 0),
+        3 => (json!({ "map": map, "level": 3.0 }), 0),
+        4 => (json!({ "map": map, "big": [1.5, {}] }), 0),
+        5 => (json!({ "map": "ice", "level": 3 }), 2),
+        6 => (json!({ "map": map, "level": 3 }), 3),
+        _ => (json!({ "map": map, "level": 3.0 }), 30),
+    };
+    let further = (0..further).map(|number| (format!("k{number}"), json!(number)));
+    named.as_object().unwrap().clone().into_iter().chain(further).collect()
 }
 
 fn specs(mask: u8) -> BTreeMap<RoomType, RoomTypeSpec> {
@@ -144,7 +153,7 @@ impl Side {
             }
             Step::Join { .. } | Step::Confirm { .. } | Step::Release { .. } => self.run_on_seat(step).await,
             Step::Claim { .. } | Step::Offer { .. } | Step::ClaimOrphans { .. } => self.run_on_owner(step).await,
-            Step::Wait { .. } => Ok(String::new()),
+            Step::Wait { .. } | Step::SpoilIndex { .. } => Ok(String::new()),
             _ => self.run_on_room(step).await,
         }
     }
@@ -154,7 +163,7 @@ impl Side {
             Step::Register { server, handle, capacity, types } => {
                 let new = NewServer {
                     capacity,
-                    metadata: metadata(true),
+                    metadata: metadata(4),
                     room_types: specs(types),
                     ..NewServer::new(server_id(server), "game.example".to_owned(), 3000)
                 };
@@ -189,7 +198,7 @@ impl Side {
     async fn run_on_room(&mut self, step: &Step) -> Seen {
         let handle = Arc::clone(&self.handles[0]);
         match *step {
-            Step::MakeRoom { server, stale, room_type: kind, max, grace, live, desert, name } => {
+            Step::MakeRoom { server, stale, room_type: kind, max, grace, live, attributes, name } => {
                 let name = name.map(|name| RoomId::new(format!("{} chosen {name}", room_type(kind))).unwrap());
                 let room = NewRoom {
                     room_id: name,
@@ -200,7 +209,7 @@ impl Side {
                         RoomTypeSpec {
                             max_players: max,
                             reconnect_grace_ms: if grace { 4000 } else { 0 },
-                            metadata: metadata(desert),
+                            metadata: metadata(attributes),
                         },
                     )
                 };
@@ -211,10 +220,10 @@ impl Side {
                 let outcome = handle.unregister_room(&self.room(room, stale), "over").await;
                 self.said(outcome, |_, ()| "done".to_owned())
             }
-            Step::UpdateRoom { room, stale, locked, desert, max, state } => {
+            Step::UpdateRoom { room, stale, locked, attributes, max, state } => {
                 let update = RoomUpdate {
                     is_locked: locked,
-                    metadata: desert.map(metadata),
+                    metadata: attributes.map(metadata),
                     max_players: max,
                     state: state.map(|live| if live { RoomState::Live } else { RoomState::Parked }),
                 };
@@ -244,7 +253,7 @@ impl Side {
                 seat,
                 stranger,
                 address_hash,
-                desert,
+                attributes,
                 candidates,
                 near,
             } => {
@@ -254,13 +263,13 @@ impl Side {
                     Some(room_id) => SeatTarget::Room(room_id),
                     None if *near => SeatTarget::Nearest {
                         room_type: room_type(kind),
-                        metadata: metadata(*desert),
+                        metadata: metadata(*attributes),
                         tiers: candidates.iter().map(|number| vec![server_id(*number)]).collect(),
                         options: "{}".to_owned(),
                     },
                     None => SeatTarget::Type {
                         room_type: room_type(kind),
-                        metadata: metadata(*desert),
+                        metadata: metadata(*attributes),
                         candidates: candidates.iter().map(|number| server_id(*number)).collect(),
                         options: "{}".to_owned(),
                     },

@@ -8,6 +8,8 @@ pub const SERVERS: usize = 3;
 pub const TYPES: usize = 2;
 /// Seat ids of each type.
 pub const SEATS: usize = 8;
+/// Sets of attributes.
+pub const ATTRIBUTES: usize = 8;
 
 /// One operation. `stale` names an older epoch, where there was one.
 #[derive(Debug, Clone)]
@@ -40,7 +42,7 @@ pub enum Step {
         max: u32,
         grace: bool,
         live: bool,
-        desert: bool,
+        attributes: usize,
         name: Option<usize>,
     },
     RemoveRoom {
@@ -51,7 +53,7 @@ pub enum Step {
         room: usize,
         stale: bool,
         locked: Option<bool>,
-        desert: Option<bool>,
+        attributes: Option<usize>,
         max: Option<u32>,
         state: Option<bool>,
     },
@@ -63,7 +65,7 @@ pub enum Step {
         seat: usize,
         stranger: bool,
         address_hash: u64,
-        desert: bool,
+        attributes: usize,
         candidates: Vec<usize>,
         /// Each candidate is a tier of its own, the nearest first.
         near: bool,
@@ -108,6 +110,11 @@ pub enum Step {
         room: usize,
         stale: bool,
     },
+    /// Redis's index of attributes is lost, or an earlier release has made it wrong.
+    SpoilIndex {
+        room_type: usize,
+        by_earlier_release: bool,
+    },
     /// Time passes; the servers of the mask go on renewing their leases.
     Wait {
         ms: u64,
@@ -126,6 +133,15 @@ fn room() -> impl Strategy<Value = usize> {
 
 fn seat() -> impl Strategy<Value = usize> {
     0..SEATS
+}
+
+fn attributes() -> impl Strategy<Value = usize> {
+    0..ATTRIBUTES
+}
+
+/// Mostly few attributes, which many rooms have.
+fn wanted() -> impl Strategy<Value = usize> {
+    prop_oneof![2 => 0..4_usize, 1 => attributes()]
 }
 
 fn stale() -> impl Strategy<Value = bool> {
@@ -149,41 +165,38 @@ fn of_servers() -> impl Strategy<Value = Step> {
 }
 
 fn of_rooms() -> impl Strategy<Value = Step> {
-    let about = (any::<bool>(), any::<bool>(), any::<bool>(), prop::option::weighted(0.2, 0..3_usize));
+    let about = (any::<bool>(), any::<bool>(), attributes(), prop::option::weighted(0.2, 0..3_usize));
     let make = (server(), stale(), 0..TYPES, 1..4_u32, about).prop_map(
-        |(server, stale, room_type, max, (grace, live, desert, name))| Step::MakeRoom {
+        |(server, stale, room_type, max, (grace, live, attributes, name))| Step::MakeRoom {
             server,
             stale,
             room_type,
             max,
             grace,
             live,
-            desert,
+            attributes,
             name,
         },
     );
     let remove = (room(), stale()).prop_map(|(room, stale)| Step::RemoveRoom { room, stale });
     let changes = (
         prop::option::of(any::<bool>()),
-        prop::option::of(any::<bool>()),
+        prop::option::of(attributes()),
         prop::option::of(1..4_u32),
         prop::option::of(prop::bool::weighted(0.7)),
     );
-    let update = (room(), stale(), changes).prop_map(|(room, stale, (locked, desert, max, state))| Step::UpdateRoom {
-        room,
-        stale,
-        locked,
-        desert,
-        max,
-        state,
+    let update = (room(), stale(), changes).prop_map(|(room, stale, (locked, attributes, max, state))| {
+        Step::UpdateRoom { room, stale, locked, attributes, max, state }
     });
     let save = (room(), stale(), 0..4_u64).prop_map(|(room, stale, version)| Step::Save { room, stale, version });
     let forget = (room(), stale()).prop_map(|(room, stale)| Step::Forget { room, stale });
-    prop_oneof![4 => make, 1 => remove, 3 => update, 4 => save, 1 => forget]
+    let spoil = (0..TYPES, any::<bool>())
+        .prop_map(|(room_type, by_earlier_release)| Step::SpoilIndex { room_type, by_earlier_release });
+    prop_oneof![4 => make, 1 => remove, 3 => update, 4 => save, 1 => forget, 1 => spoil]
 }
 
 fn of_seats() -> impl Strategy<Value = Step> {
-    let who = (seat(), prop::bool::weighted(0.1), 0..3_u64, prop::bool::weighted(0.2));
+    let who = (seat(), prop::bool::weighted(0.1), 0..3_u64, wanted());
     let target = (
         0..TYPES,
         prop::option::weighted(0.4, room()),
@@ -191,7 +204,7 @@ fn of_seats() -> impl Strategy<Value = Step> {
         prop::bool::weighted(0.3),
     );
     let join = (server(), stale(), target, who).prop_map(
-        |(server, stale, (room_type, room, candidates, near), (seat, stranger, address_hash, desert))| Step::Join {
+        |(server, stale, (room_type, room, candidates, near), (seat, stranger, address_hash, attributes))| Step::Join {
             server,
             stale,
             room_type,
@@ -199,7 +212,7 @@ fn of_seats() -> impl Strategy<Value = Step> {
             seat,
             stranger,
             address_hash,
-            desert,
+            attributes,
             candidates,
             near,
         },

@@ -27,14 +27,21 @@ end
 local now_us = read_clock()
 local now = math.floor(now_us / 1000)
 
+-- Begins the clock of a shard whose index of attributes is kept up to date. Earlier releases read it as the same number.
+local CLOCK_MARK = '0'
+
+local function is_marked(clock)
+  return clock and string.sub(clock, 1, #CLOCK_MARK) == CLOCK_MARK
+end
+
 -- The number of this call, used for epochs, room numbers and the revisions of events. It only grows, even after
 -- a loss of all data, since it is never below the current time.
 local stamped
 local function stamp()
   if not stamped then
-    local last = tonumber(redis.call('GET', base .. 'clock') or '0')
-    stamped = math.max(last + 1, now_us)
-    redis.call('SET', base .. 'clock', text(stamped))
+    local last = redis.call('GET', base .. 'clock')
+    stamped = math.max(tonumber(last or '0') + 1, now_us)
+    redis.call('SET', base .. 'clock', (is_marked(last) and CLOCK_MARK or '') .. text(stamped))
   end
   return stamped
 end

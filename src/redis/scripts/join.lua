@@ -14,7 +14,7 @@ end
 
 -- The oldest room in an index of open rooms that is really open and has the wanted metadata. A room whose owner's
 -- status has changed is removed from the index here. Rooms are read one by one, or by 50 if metadata is wanted.
-local function oldest_open(index)
+local function oldest_by_scan(index)
   local key, skipped, filtered = base .. index, 0, next(call.wanted) ~= nil
   while true do
     local members = redis.call('ZRANGE', key, skipped, filtered and skipped + 49 or skipped)
@@ -34,6 +34,53 @@ local function oldest_open(index)
       end
     end
   end
+end
+
+-- The same among the rooms under a term of the index of attributes.
+local function oldest_under(prefix)
+  local from, page = '[' .. prefix, 16
+  repeat
+    local entries = redis.call('ZRANGEBYLEX', ATTRIBUTES, from, '[' .. prefix .. '\255', 'LIMIT', 0, page)
+    for _, entry in ipairs(entries) do
+      local room = read_room(id_of(string.sub(entry, #prefix + 1)))
+      if room and standing_of(room) ~= 'open' then
+        relist(room)
+      elseif room and wanted_fits(cjson.decode(room.meta)) then
+        return room
+      end
+      from = '(' .. entry
+    end
+  until #entries < page
+end
+
+local function older_of(room, other)
+  return (not room or other and tonumber(other.number) < tonumber(room.number)) and other or room
+end
+
+local function oldest_by_attributes(index)
+  local scope, hashes = hash_of(index), attribute_hashes(call.wanted)
+  local oldest = oldest_under(term(UNINDEXED, scope, 0))
+  if not hashes then
+    return oldest
+  end
+  local sum, rarest, fewest = 0, nil, math.huge
+  for _, hash in ipairs(hashes) do
+    local count = fewest > 0 and count_under(term(ATTRIBUTE, scope, hash)) or 0
+    if count < fewest then
+      rarest, fewest = hash, count
+    end
+    sum = sum + hash
+  end
+  oldest = older_of(oldest, fewest > 0 and oldest_under(term(ATTRIBUTE, scope, rarest)) or nil)
+  return older_of(oldest, #hashes <= COMBINED_MAX and oldest_under(term(COMBINATION, scope, sum)) or nil)
+end
+
+local uses_attributes
+local function oldest_open(index)
+  if uses_attributes == nil then
+    uses_attributes = next(call.wanted) ~= nil and is_index_complete()
+  end
+  return (uses_attributes and oldest_by_attributes or oldest_by_scan)(index)
 end
 
 -- Refuses a seat for an address that holds `call.held_max` seats in this shard for players who have not come yet.
@@ -204,9 +251,8 @@ local function oldest_of_tier(tier)
     local room = copy.epoch and oldest_open('open:' .. registration(server_id, copy.epoch))
     if room and server_id == call.caller then
       return room
-    elseif room and (not oldest or tonumber(room.number) < tonumber(oldest.number)) then
-      oldest = room
     end
+    oldest = older_of(oldest, room)
   end
   return oldest
 end

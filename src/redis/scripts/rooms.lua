@@ -157,11 +157,12 @@ end
 -- Changes fields of a room, and updates its indexes, counts and deadline.
 local function change_room(room, changes)
   note_parties(room)
-  local before, due_before = place_of(room), deadline_of(room)
+  local before, listed, due_before = place_of(room), listing_of(room), deadline_of(room)
   local old_reg, old_seats, old_players = counts_of(room)
   write_hash(room_key(room.id), room, changes)
   write_hash(room_key(room.id), room, { standing = standing_of(room) })
   move(room, before, place_of(room))
+  index_attributes(member_of(room), listed, listing_of(room))
   recount(old_reg, old_seats, old_players, counts_of(room))
   local due = deadline_of(room)
   if due and due ~= due_before then
@@ -193,10 +194,41 @@ end
 -- Removes a room whose seats are freed already.
 local function remove_room(room)
   move(room, place_of(room), {})
+  index_attributes(member_of(room), listing_of(room), {})
   redis.call('ZREM', base .. 'due', 'r' .. room.id)
   redis.call('DEL', room_key(room.id), base .. 'seats:' .. room.id, base .. 'snap:' .. room.id)
   if not string.find(room.id, '.#%d+%-[%da-z]+$') then
     redis.call('ZADD', base .. 'unused', text(now), room.id)
+  end
+end
+
+-- How many rooms one call adds to the index of attributes: heartbeats wait while it runs.
+local INDEXED_CHUNK = 250
+
+-- Does one step of rebuilding the index of attributes, if it needs that.
+local function repair_attributes()
+  if is_index_complete() then
+    return
+  end
+  local clock, after = unpack(redis.call('MGET', base .. 'clock', base .. 'indexing'))
+  if not (is_marked(clock) and after) then
+    after = '0'
+    redis.call('DEL', ATTRIBUTES, base .. 'indexing')
+    redis.call('SET', base .. 'clock', CLOCK_MARK .. text(tonumber(clock or '0')))
+  end
+  local members = redis.call('ZRANGEBYSCORE', base .. 'open', '(' .. after, '+inf', 'LIMIT', 0, INDEXED_CHUNK)
+  for _, member in ipairs(members) do
+    local room = read_room(id_of(member))
+    if room then
+      index_attributes(member, {}, listing_of(room))
+    else
+      redis.call('ZREM', base .. 'open', member)
+    end
+  end
+  if #members == INDEXED_CHUNK then
+    redis.call('SET', base .. 'indexing', string.sub(members[#members], 1, 16), 'PX', 60000)
+  else
+    redis.call('DEL', base .. 'indexing')
   end
 end
 

@@ -115,6 +115,7 @@ end
 -- Like every script, it handles the passed deadlines first.
 local function tick()
   ask_for_claims()
+  repair_attributes()
   return set_audience()
 end
 

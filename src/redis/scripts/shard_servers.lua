@@ -45,6 +45,8 @@ local function put()
   for _, member in ipairs(members) do
     relist(read_room(id_of(member)))
   end
+  -- A new shard need not wait for its first tick.
+  repair_attributes()
   return { 'OK', #members == CHUNK and text(call.from + CHUNK) or '' }
 end
 

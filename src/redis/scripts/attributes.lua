@@ -1,0 +1,91 @@
+-- An index of the open rooms by their attributes. `registry/attributes.rs` describes its terms.
+--
+--   attributes   zset    a member is a term, then the room's member of `open`; all scores are 0
+--   indexing     string  while the index is rebuilt: the number of the last room that was added
+--
+-- Scripts of earlier releases change rooms and leave the index as it is. Therefore it is used only while the shard's clock
+-- has CLOCK_MARK, which they drop, and while it has as many rooms as `open`. Otherwise joins read `open`, and the
+-- index is rebuilt.
+local ATTRIBUTES = base .. 'attributes'
+
+-- A term begins with a letter for its kind. Each open room is also listed once under ANY_ROOM, to count them.
+local COMBINATION, ATTRIBUTE, UNINDEXED, ANY_ROOM = 'c', 'a', 'u', 'r'
+
+-- 48 bits, so that sums of a few are exact.
+local function hash_of(value)
+  return tonumber(string.sub(redis.sha1hex(value), 1, 12), 16)
+end
+
+-- Nil if there are too many.
+local function attribute_hashes(meta)
+  local hashes = {}
+  for key, value in pairs(meta) do
+    if #hashes == INDEXED_MAX then
+      return nil
+    end
+    hashes[#hashes + 1] = hash_of(key .. '=' .. comparable(value))
+  end
+  return hashes
+end
+
+-- The kind of a room's terms, and their hashes.
+local function terms_of(meta)
+  local hashes = attribute_hashes(meta)
+  if not hashes then
+    return UNINDEXED, { 0 }
+  elseif #hashes > COMBINED_MAX then
+    return ATTRIBUTE, hashes
+  end
+  local sums = {}
+  for _, hash in ipairs(hashes) do
+    for i = 1, #sums do
+      sums[#sums + 1] = sums[i] + hash
+    end
+    sums[#sums + 1] = hash
+  end
+  return COMBINATION, sums
+end
+
+-- `scope` is the hash of the name of an index of open rooms: `open` or `open:REG`.
+local function term(kind, scope, hash)
+  return kind .. pad(scope + hash)
+end
+
+-- What decides a room's entries; empty unless it is open.
+local function listing_of(room)
+  return room.standing == 'open' and { owner = registration(room.owner, room.reg), meta = room.meta } or {}
+end
+
+local function entries_of(member, listing)
+  local entries, kind, hashes = { ANY_ROOM .. member }, terms_of(cjson.decode(listing.meta))
+  for _, scope in ipairs({ hash_of('open'), hash_of('open:' .. listing.owner) }) do
+    for _, hash in ipairs(hashes) do
+      entries[#entries + 1] = term(kind, scope, hash) .. member
+    end
+  end
+  return entries
+end
+
+local function index_attributes(member, before, after)
+  if before.owner == after.owner and before.meta == after.meta then
+    return
+  end
+  if before.owner then
+    redis.call('ZREM', ATTRIBUTES, unpack(entries_of(member, before)))
+  end
+  if after.owner then
+    local scored = {}
+    for i, entry in ipairs(entries_of(member, after)) do
+      scored[2 * i - 1], scored[2 * i] = 0, entry
+    end
+    redis.call('ZADD', ATTRIBUTES, unpack(scored))
+  end
+end
+
+local function count_under(prefix)
+  return redis.call('ZLEXCOUNT', ATTRIBUTES, '[' .. prefix, '[' .. prefix .. '\255')
+end
+
+local function is_index_complete()
+  return is_marked(redis.call('GET', base .. 'clock')) and count_under(ANY_ROOM) == redis.call('ZCARD', base .. 'open')
+end
