@@ -1,20 +1,29 @@
 //! The keys that lead from a room id that a server chose to the room's shard.
+//!
+//! Such a key is in another slot than its room, so a Redis Cluster can lose it alone. Whoever misses one looks for the room
+//! in the shards, and writes the key again.
+
+use futures_util::future::join_all;
+use tokio::time::timeout;
 
 use super::{
     answer::Outcome,
     arguments::arguments,
     core::Core,
-    keys::{ShardName, name_base},
+    keys::{ShardName, name_base, servers_base, shard_base},
     scripts,
+    view::{PART_MAX, stored},
 };
 use crate::{
     adapter::AdapterResult,
-    model::{RoomId, RoomRegistration},
+    model::{RoomId, RoomRegistration, RoomType},
     registry::Rejection,
 };
 
 /// How long a room id that a server chose stays reserved while no room has it yet.
 pub(super) const NAMING_MS: u64 = 60_000;
+/// The length of a private room's code.
+const CODE_LENGTH: usize = 8;
 
 impl Core {
     /// The shard where a room is, if it exists.
@@ -29,8 +38,36 @@ impl Core {
                 let text = String::from_utf8_lossy(&bytes);
                 Ok(text.rsplit_once('|').map(|(shard, _)| ShardName::stored(shard)))
             }
-            _ => Ok(None),
+            _ => Ok(self.recover_name(room_id).await),
         }
+    }
+
+    /// Looks for a room that has no name key. A part of Redis that does not answer counts as empty: nearly always, there is
+    /// no such room.
+    async fn recover_name(&self, room_id: &RoomId) -> Option<ShardName> {
+        let prefix = &self.options.prefix;
+        let shards: Vec<ShardName> = match private_type_in(room_id) {
+            // A join by code tries an id of each type, and must not ask all shards for each.
+            Some(room_type) => ShardName::of_type(&room_type, self.options.shards).collect(),
+            None => {
+                stored(&self.ask::<Vec<String>>(redis::Cmd::smembers(format!("{}shards", servers_base(prefix)))).await?)
+            }
+        };
+        let reads = shards.into_iter().map(|shard| async move {
+            let key = format!("{}room:{room_id}", shard_base(prefix, &shard));
+            self.ask::<bool>(redis::Cmd::exists(key)).await?.then_some(shard)
+        });
+        let shard = join_all(reads).await.into_iter().flatten().next()?;
+        // The time 0 lets it be freed as soon as its room has ended.
+        let mut write = redis::Cmd::set(format!("{}shard", name_base(prefix, room_id)), format!("{shard}|0"));
+        write.arg("NX");
+        self.ask::<redis::Value>(write).await;
+        Some(shard)
+    }
+
+    async fn ask<T: redis::FromRedisValue>(&self, command: redis::Cmd) -> Option<T> {
+        let reply = timeout(PART_MAX, self.link().ok()?.query(&command)).await.ok()?;
+        redis::from_redis_value(reply.ok()?).ok()
     }
 
     /// The shard of a room that must exist.
@@ -41,6 +78,8 @@ impl Core {
 
     /// Reserves a room id that a server chose, for a room in this shard.
     pub(super) async fn take_name(&self, room_id: &RoomId, shard: &ShardName) -> AdapterResult<()> {
+        // Restores the key of a room that has this id in another shard.
+        self.shard_of(room_id).await?;
         let base = name_base(&self.options.prefix, room_id);
         let mut call = arguments!({ "shard": shard.as_str() });
         for _ in 0..2 {
@@ -82,4 +121,11 @@ impl Core {
         let call = arguments!({ "shard": shard.as_str(), "free": true, "naming_ms": NAMING_MS });
         self.call(&scripts::NAMES, &name_base(&self.options.prefix, room_id), &call, &[]).await.map(|_| ())
     }
+}
+
+/// The type that the id of a private room names, such as `arena-K7QM2XWP`.
+fn private_type_in(room_id: &RoomId) -> Option<RoomType> {
+    let (name, code) = room_id.as_str().rsplit_once('-')?;
+    let is_code = code.len() == CODE_LENGTH && code.contains(char::is_uppercase) && !code.contains(char::is_lowercase);
+    RoomType::new(name).ok().filter(|_| is_code)?.private()
 }

@@ -23,7 +23,7 @@ impl Core {
     }
 
     pub(super) async fn room_in(&self, shard: &ShardName, room_id: &RoomId) -> AdapterResult<Option<RoomRegistration>> {
-        let call = arguments!({ "op": "room", "room": room_id });
+        let call = arguments!({ "op": "room", "room": room_id, "named": ShardName::in_room_id(room_id).is_none() });
         let fields = self.shard_plain(&scripts::READS, shard, call).await?.fields()?;
         if fields.is_empty() { Ok(None) } else { records::room(&fields).map(Some) }
     }

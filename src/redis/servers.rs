@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::{join, join_all};
 use serde_json::Value;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{
     arguments::{Arguments, arguments, call_name, number},
     core::Core,
     keys::ShardName,
     ownership::is_of_one_shard,
-    records,
+    records, scripts,
+    view::PART_MAX,
 };
 use crate::{
     adapter::AdapterResult,
@@ -34,6 +36,7 @@ impl Core {
             "caller": server.server_id,
             "by": call_name(),
             "shards": self.shards_of(server.room_types.keys()),
+            "shards_per_type": self.options.shards.to_string(),
             "row": record,
         });
         if let Some(former) = self.own_servers.lock().get(&server.server_id) {
@@ -41,7 +44,7 @@ impl Core {
         }
         let epoch = Epoch(self.servers_call(&call).await?.number()?);
         self.own_servers.lock().insert(server.server_id.clone(), epoch);
-        match self.finish_of(&server.server_id).await {
+        match join(self.finish_of(&server.server_id), self.sweep_unknown(&server.room_types)).await.0 {
             // The note of this work stays, and shards fetch the record when they need it: a shard that is full or silent
             // keeps no server from the others.
             Err(error) if is_of_one_shard(&error) => {
@@ -86,7 +89,29 @@ impl Core {
         call.insert("row".to_owned(), Value::Object(record));
         call.insert("shards".to_owned(), self.shards_of(update.room_types.iter().flat_map(BTreeMap::keys)));
         self.servers_call(&call).await?;
+        if let Some(room_types) = &update.room_types {
+            self.sweep_unknown(room_types).await;
+        }
         self.finish_of(&server.server_id).await
+    }
+
+    /// Finds rooms of these types whose owner has no record, as when a Redis Cluster has lost the servers' slot. No lease
+    /// would end for them. After such a loss every server registers anew, so one failed attempt does no harm.
+    async fn sweep_unknown(&self, room_types: &BTreeMap<RoomType, RoomTypeSpec>) {
+        let shards = room_types.keys().flat_map(|room_type| ShardName::of_type(room_type, self.options.shards));
+        let checks = shards.map(|shard| async move {
+            let read = arguments!({ "op": "registrations" });
+            let registrations = self.shard_plain(&scripts::READS, &shard, read).await?.texts()?;
+            if !registrations.is_empty() {
+                let call =
+                    arguments!({ "op": "sweep_unknown", "registrations": registrations, "shards": [shard.as_str()] });
+                self.servers_call(&call).await?;
+            }
+            AdapterResult::Ok(())
+        });
+        if !timeout(PART_MAX, join_all(checks)).await.is_ok_and(|checks| checks.iter().all(Result::is_ok)) {
+            tracing::debug!("a shard was not checked for rooms of unknown servers");
+        }
     }
 
     pub(super) async fn heartbeat(&self, server: &ServerEpoch) -> AdapterResult<()> {

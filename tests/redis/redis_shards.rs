@@ -16,7 +16,10 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 
-use crate::support::{redis::RedisServer, wait::until};
+use crate::{
+    nodes::started,
+    support::{player::Player, redis::RedisServer, wait::until},
+};
 
 const LEASE: Duration = Duration::from_secs(30);
 
@@ -42,6 +45,16 @@ impl Registry {
     fn break_shard(&self) {
         let keys = ["acl", "setuser", "default", "resetkeys", "~dist:{servers}*", "~dist:{whole#*"];
         assert_eq!(self.redis.cli(&keys).trim(), "OK");
+    }
+
+    /// Deletes keys, as when the master that has their slots returns empty.
+    fn lose(&self, pattern: &str) {
+        let script = "return redis.call('del', unpack(redis.call('keys', ARGV[1])))";
+        assert!(self.redis.cli(&["eval", script, "0", pattern]).trim().parse::<u32>().is_ok(), "no key is {pattern}");
+    }
+
+    fn count(&self, pattern: &str) -> usize {
+        self.redis.cli(&["--scan", "--pattern", pattern]).lines().count()
     }
 
     fn mend_shard(&self) {
@@ -77,6 +90,11 @@ async fn room(handle: &RedisAdapter, server: &ServerEpoch, room_type: &RoomType)
     };
     handle.save_snapshot(room.epoch, &snapshot).await.expect("its owner");
     room.room_id
+}
+
+fn named(name: &str, room_type: &RoomType) -> NewRoom {
+    let room_id = Some(RoomId::new(name).expect("a valid name"));
+    NewRoom { room_id, ..NewRoom::new(room_type.clone(), RoomTypeSpec::default()) }
 }
 
 fn request(caller: &ServerEpoch, target: SeatTarget) -> SeatRequest {
@@ -265,23 +283,78 @@ async fn nothing_is_left_of_a_room_with_a_chosen_id() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let handle = registry.handle().await;
     let [room_type, _] = types();
-    let named = |name: &str| NewRoom {
-        room_id: Some(RoomId::new(name).expect("a valid name")),
-        ..NewRoom::new(room_type.clone(), RoomTypeSpec::default())
-    };
-    let reserved = || registry.redis.cli(&["--scan", "--pattern", "*shard"]).lines().count();
+    let reserved = || registry.count("*shard");
     let server = register(&handle, "alive").await;
+    let lost = handle.register_room(&server, named("lost", &room_type)).await.expect("capacity");
+    registry.lose("dist:{broken#*");
+    assert_eq!(handle.room(&lost.room_id, Consistency::Linearizable).await.expect("an answer"), None);
+    let stranger = ServerEpoch { server_id: ServerId::new("stranger").expect("a valid name"), ..server.clone() };
+    handle.register_room(&stranger, named("refused", &room_type)).await.expect_err("it is not registered");
     for name in ["over", "again"] {
-        let room = handle.register_room(&server, named(name)).await.expect("capacity");
+        let room = handle.register_room(&server, named(name, &room_type)).await.expect("capacity");
         handle.unregister_room(&room.room_epoch(), "it is late").await.expect("its owner");
     }
-    handle.register_room(&server, named("again")).await.expect("the id is free");
-    assert_eq!(reserved(), 2);
+    handle.register_room(&server, named("again", &room_type)).await.expect("the id is free");
+    assert_eq!(reserved(), 4);
     registry.clock.advance(Duration::from_mins(2));
     let server = register(&handle, "late").await;
     let claim = OrphanClaim { claimant: server, room_types: types().to_vec(), limit: 100 };
     handle.claim_orphans(claim).await.expect("an answer");
     assert_eq!(reserved(), 1, "only that of the room that goes on");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn a_room_whose_name_key_is_lost_keeps_its_id_and_can_end() {
+    let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
+    let handle = registry.handle().await;
+    let server = register(&handle, "alive").await;
+    let [room_type, other] = types();
+    let room = handle.register_room(&server, named("final", &room_type)).await.expect("capacity");
+    registry.lose("dist:{name:*");
+    let twin = handle.register_room(&server, named("final", &other)).await;
+    assert!(matches!(twin, Err(AdapterError::Rejected(Rejection::RoomExists(_)))), "{twin:?}");
+    registry.lose("dist:{name:*");
+    handle.unregister_room(&room.room_epoch(), "it is over").await.expect("its owner");
+    assert_eq!(registry.count("*:room:*"), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn a_private_room_whose_name_key_is_lost_is_found_by_its_code_and_ends_with_its_players() {
+    let redis = RedisServer::start(&[]);
+    let cluster = started(1, &[redis.url()], &[]).await;
+    let (node, registry) = (&cluster.nodes[0], Registry { redis, clock: Clock::system() });
+    let mut players = [Player::connect(&node.gateway).await.unwrap(), Player::connect(&node.gateway).await.unwrap()];
+    let seat = players[0].call("JoinRoom", json!({ "roomType": "relay", "private": true })).await.expect("a seat");
+    registry.lose("dist:{name:*");
+    let code = seat["roomId"].as_str().and_then(|room_id| room_id.strip_prefix("relay-")).expect("a code");
+    let guest = players[1].call("JoinRoom", json!({ "roomId": code })).await.expect("a seat");
+    assert_eq!(guest["roomId"], seat["roomId"]);
+    registry.lose("dist:{name:*");
+    for player in &mut players {
+        player.call("LeaveRoom", json!({})).await.expect("it was in the room");
+    }
+    until("the end of the room", async || if registry.count("*:room:*") == 0 { Ok(()) } else { Err(()) }).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn rooms_of_a_server_that_is_lost_with_the_servers_slot_are_taken_over_after_its_lease() {
+    let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
+    let handle = registry.handle().await;
+    let dying = register(&handle, "dying").await;
+    let room_id = room(&handle, &dying, &types()[1]).await;
+    registry.lose("dist:{servers}*");
+    let heir = register(&handle, "heir").await;
+    assert_eq!(registry.redis.cli(&["get", "dist:{servers}:shards_per_type"]).trim(), "1");
+    registry.clock.advance(LEASE.saturating_sub(Duration::from_millis(1)));
+    handle.heartbeat(&heir).await.expect("it is alive");
+    handle.servers(Consistency::Linearizable).await.expect("all that was to be done is done");
+    let room = handle.room(&room_id, Consistency::Linearizable).await.expect("an answer").expect("the room");
+    assert_eq!(room.server_id, Some(dying.server_id), "its owner may still run it");
+    registry.clock.advance(Duration::from_millis(1));
+    assert_eq!(claimed(&handle, &heir, 1).await, [room_id]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

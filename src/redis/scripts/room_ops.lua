@@ -1,6 +1,10 @@
 -- Registers, changes and removes rooms, saves and loads their snapshots, and sends them messages.
 
 local function register()
+  if call.id then
+    -- The id is reserved already, also if the room is refused.
+    note_unused(call.id)
+  end
   local owner = present_with_capacity(call.caller, call.epoch)
   if call.id and read_room(call.id) then
     reject('RoomExists', quote(call.id))

@@ -191,15 +191,20 @@ local function insert_room(room)
   end
 end
 
+-- Has the name key of a room id freed later, unless a room has the id by then.
+local function note_unused(room_id)
+  if not string.find(room_id, '.#%d+%-[%da-z]+$') then
+    redis.call('ZADD', base .. 'unused', text(now), room_id)
+  end
+end
+
 -- Removes a room whose seats are freed already.
 local function remove_room(room)
   move(room, place_of(room), {})
   index_attributes(member_of(room), listing_of(room), {})
   redis.call('ZREM', base .. 'due', 'r' .. room.id)
   redis.call('DEL', room_key(room.id), base .. 'seats:' .. room.id, base .. 'snap:' .. room.id)
-  if not string.find(room.id, '.#%d+%-[%da-z]+$') then
-    redis.call('ZADD', base .. 'unused', text(now), room.id)
-  end
+  note_unused(room.id)
 end
 
 -- How many rooms one call adds to the index of attributes: heartbeats wait while it runs.

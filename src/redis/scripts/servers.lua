@@ -15,7 +15,7 @@
 --   pending    hash    notes of work that is still to be done in the shards: sweeps, which remove the rooms of an
 --                      ended registration from it, and copies of changed records. Whoever finds a note finishes
 --                      the work; whoever removes the note publishes its event.
---   again      zset    notes of sweeps that will be done once more, by the time of that
+--   again      zset    notes of sweeps that will be done later or once more, by the time of that
 
 -- A shard that fails over to an older replica has forgotten its last sweeps. Therefore each one is repeated for an hour:
 -- first after REPEAT_MS, then each time after twice as long.
@@ -228,6 +228,8 @@ local function register()
     -- Redis has lost the record, but perhaps not the rooms in other slots.
     pend_sweep(id, { epoch = call.former, version = text(stamp()) }, nil, false)
   end
+  -- Redis may have lost it since the handle has connected.
+  redis.call('SET', base .. 'shards_per_type', call.shards_per_type, 'NX')
   local changes = call.row
   changes.epoch, changes.status, changes.by, changes.seen = text(stamp()), 'online', call.by, text(now)
   write_record(id, record, changes)
@@ -237,6 +239,21 @@ local function register()
   place_in(id, call.shards)
   pend_copy(id, record, event('server:online', id, nil, '{}'))
   return { 'OK', record.epoch }
+end
+
+-- Has those of a shard's registrations swept of which there is no record. Such a server may still run its rooms, so the
+-- sweep waits for the end of its last lease.
+local function sweep_unknown()
+  for _, registration in ipairs(call.registrations) do
+    local server_id, epoch = string.match(registration, '^(.*)@(%d+)$')
+    if redis.call('HGET', record_key(server_id), 'epoch') ~= epoch then
+      place_in(server_id, call.shards)
+      -- A record's version counts its changes, so the epoch is above any.
+      local sweep = cjson.encode({ server = server_id, epoch = epoch, version = epoch, dispose = false })
+      redis.call('ZADD', base .. 'again', 'NX', text(now + call.ttl_ms), sweep)
+    end
+  end
+  return { 'OK' }
 end
 
 local function unregister()
@@ -416,7 +433,7 @@ end
 local operations = {
   register = register, unregister = unregister, update = update, heartbeat = heartbeat, locate = locate, present = present,
   list = list, records = records, changes = changes, pending = pending, swept = swept, copied = copied, agree = agree,
-  suspect = suspect, witness = witness,
+  suspect = suspect, witness = witness, sweep_unknown = sweep_unknown,
 }
 
 return answer(function()

@@ -1,7 +1,12 @@
 -- Reads from a shard.
 
 local function room()
-  return { 'OK', flat(read_room(call.room) or {}) }
+  local found = read_room(call.room)
+  if not found and call.named then
+    -- A name key leads here: the shard may have lost the room, and its list of unused ids too.
+    redis.call('ZADD', base .. 'unused', 'NX', text(now), call.room)
+  end
+  return { 'OK', flat(found or {}) }
 end
 
 -- The oldest room that accepts players.
@@ -91,6 +96,11 @@ local function loads()
   return { 'OK', stamped and text(stamped - 1) or redis.call('GET', base .. 'clock') or '0', list }
 end
 
+-- The registrations that have had rooms here and are not swept.
+local function registrations()
+  return { 'OK', redis.call('HKEYS', base .. 'loads') }
+end
+
 -- How many rooms a registration has up to a room number: that room and the older ones.
 local function older()
   return { 'OK', text(redis.call('ZCOUNT', base .. 'of:' .. call.registration, '-inf', call.number)) }
@@ -149,6 +159,7 @@ end
 local operations = {
   room = room, players = players, find = find, rooms = rooms, counts = counts, loads = loads, older = older,
   totals = totals, audience = set_audience, tick = tick, claim_round = claim_round, held_seats = held_seats,
+  registrations = registrations,
 }
 
 return answer(function()
