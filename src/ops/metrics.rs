@@ -6,7 +6,7 @@ use ::metrics::{counter, describe_counter, describe_gauge, describe_histogram, g
 use axum::{extract::State, http::header, response::IntoResponse};
 use futures_util::future::try_join;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
-use tokio::time::timeout;
+use tokio::{runtime::Handle, time::timeout};
 
 use super::{
     OpsState, Role,
@@ -63,6 +63,7 @@ pub fn install_metrics() -> bool {
             describe_gauge!("roomraft_quorum", "Whether the backend answers (1) or not (0)");
             describe_gauge!("roomraft_standby_lag_seconds", "How far the copies of this server's rooms were behind");
             describe_gauge!("roomraft_standby_bytes", "Memory for the copies of other servers' rooms");
+            describe_gauge!("roomraft_tasks", "Asynchronous tasks that are alive, by runtime");
             describe_gauge!("roomraft_ready", "Whether players can be sent here (1) or not (0)");
             describe_gauge!("roomraft_certificate_expiry_timestamp_seconds", "When a certificate in use expires");
             describe_gauge!("roomraft_certificate_expiring", "Whether it expires soon or has expired (1) or not (0)");
@@ -143,6 +144,8 @@ async fn refresh_node(state: &OpsState) {
     let cluster = state.node.cluster().await;
     set("roomraft_quorum", u64::from(cluster.quorum));
     set("roomraft_ready", u64::from(state.node.readiness().await.is_ok()));
+    let tasks = Handle::current().metrics().num_alive_tasks();
+    gauge!("roomraft_tasks", "runtime" => "players").set(float(tasks as u64));
     if cluster.role != Role::None {
         set("roomraft_raft_leader", u64::from(cluster.role == Role::Leader));
         if cluster.cluster_id.is_some() {

@@ -159,7 +159,11 @@ impl RaftNode {
         let metrics = parts.raft.metrics();
         let metrics = metrics.borrow_watched();
         let status = status::status(&metrics, cluster_id, &answered, quorum_answers);
-        RaftStatus { busy: parts.runtime.metrics().worker_total_busy_duration(0), ..status }
+        let runtime = parts.runtime.metrics();
+        // Each scrape asks for the status.
+        let tasks = u32::try_from(runtime.num_alive_tasks()).unwrap_or(u32::MAX);
+        metrics::gauge!("roomraft_tasks", "runtime" => "consensus").set(tasks);
+        RaftStatus { busy: runtime.worker_total_busy_duration(0), ..status }
     }
 
     /// The round-trip times to the other members that answer, by the names of their servers.
