@@ -8,6 +8,7 @@ mod addresses;
 mod certificates;
 mod damage;
 mod death;
+mod disk_space;
 mod distance;
 mod draining;
 mod fast_failover;

@@ -8,4 +8,5 @@ mod helpers;
 mod ports;
 mod power_cuts;
 mod restart;
+mod space;
 mod suite;

@@ -2,7 +2,7 @@
 //!
 //! A snapshot is due when the log has grown, since the last one, by more than a limit and by more than the last
 //! one's size. So the cost of snapshots stays in proportion to what is written. A snapshot that was found damaged on
-//! the disk is replaced as well.
+//! the disk is replaced as well, and so is one that is much larger than what is left of the state.
 //! After a snapshot openraft purges the log, except for the entries that its configuration keeps. If those take more
 //! bytes than the limit, the oldest are purged here, since a log of large entries would fill the disk.
 
@@ -19,6 +19,8 @@ use crate::raft::{
 
 /// Time between two checks of the log.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// By how much a snapshot may be too large in any case, in bytes.
+const SPARE_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Starts a Raft snapshot whenever one is due; ends when the node has stopped. `log_bytes` is the least growth of the
 /// log before a snapshot, and the most that the log keeps of what a snapshot covers, both in bytes. A leader keeps up to
@@ -38,7 +40,8 @@ pub(in crate::raft) async fn trigger_snapshots(
         checks.tick().await;
         let written = storage.log_bytes();
         let grown = is_due(written.saturating_sub(covered), storage.snapshot_bytes(), log_bytes);
-        if grown || storage.state_machine().snapshot_is_damaged() {
+        let shrunk = is_oversized(storage.snapshot_bytes(), storage.live_bytes());
+        if grown || shrunk || storage.state_machine().snapshot_is_damaged() {
             covered = written;
             if raft.trigger().snapshot().await.is_err() {
                 return;
@@ -71,6 +74,10 @@ fn required(asked: Option<u64>, overdue: Option<u64>, purged: Option<u64>) -> u6
 
 fn is_due(grown: u64, last_snapshot: u64, limit: u64) -> bool {
     grown > limit.max(last_snapshot)
+}
+
+fn is_oversized(last_snapshot: u64, live: u64) -> bool {
+    last_snapshot > live + live / 2 + SPARE_BYTES
 }
 
 #[cfg(test)]

@@ -45,14 +45,14 @@ pub(in crate::raft) fn remove_durably(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Syncs `folder` and every file and folder in it. Blocks.
-pub(in crate::raft) fn sync_tree(folder: &Path) -> io::Result<()> {
+/// Syncs `folder` and every file and folder in it, except for the folders with the name `skipped`. Blocks.
+pub(in crate::raft) fn sync_tree(folder: &Path, skipped: &str) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            sync_tree(&entry.path())?;
-        } else {
+        if !entry.file_type()?.is_dir() {
             File::open(entry.path())?.sync_all()?;
+        } else if entry.file_name() != skipped {
+            sync_tree(&entry.path(), skipped)?;
         }
     }
     sync_folder(folder)

@@ -32,7 +32,7 @@ use parking_lot::{Mutex, RwLock};
 
 use self::{
     error::StorageError,
-    files::{create_folder_durably, sync_tree},
+    files::create_folder_durably,
     identity::Identity,
     log::LogStore,
     snapshots::SnapshotFolder,
@@ -139,7 +139,7 @@ impl Storage {
             return Err(StorageError::Damaged { path: snapshot_folder, detail });
         }
         let core = Arc::new(RwLock::new(core));
-        let registry = SharedRegistry::new(Arc::clone(&core), write_behind::start(core), events);
+        let registry = SharedRegistry::new(Arc::clone(&core), write_behind::start(core, data_dir), events);
         let state_machine = StateMachine::new(data_dir, registry.clone(), snapshots.clone(), newest);
         let (data_dir, identity) = (data_dir.to_owned(), Mutex::new(identity));
         Ok(Self { data_dir, _lock: lock, identity, log, state_machine, registry, snapshots })
@@ -221,6 +221,11 @@ impl Storage {
         self.state_machine.snapshot_bytes()
     }
 
+    /// Size in bytes of the records and room snapshots in the store: about that of a Raft snapshot made now.
+    pub(in crate::raft) fn live_bytes(&self) -> u64 {
+        self.registry.live_bytes()
+    }
+
     /// Closes the folder cleanly, so that the next start need not rebuild the store. Call it after `Raft::shutdown`.
     ///
     /// # Errors
@@ -242,7 +247,6 @@ impl Storage {
         self.log.close().map_err(io)?;
         let (store, mark) = stopped.map_err(io)?;
         store.close().map_err(io)?;
-        sync_tree(store.folder()).map_err(io)?;
         // Not the whole tree: another thread may be removing a replaced store from it.
         files::sync_folder(&self.data_dir.join("sled")).map_err(io)?;
         clean_mark::save(&self.data_dir, &mark).map_err(io)

@@ -4,6 +4,7 @@
 //! subscribers. The state machine makes no decisions of its own.
 
 pub(in crate::raft) mod clean_mark;
+mod large_values;
 pub(in crate::raft) mod pending;
 pub(in crate::raft) mod restore;
 pub(in crate::raft) mod shared_registry;

@@ -9,6 +9,8 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
+
 use super::{
     clean_mark::{self, CleanMark},
     store::{AppliedState, Store, StoreBatch, StoredItem},
@@ -26,8 +28,8 @@ use crate::{
     util::private_files::create_folder,
 };
 
-/// The folder of the databases. Each has a numbered subfolder, because a Raft snapshot is installed into a new
-/// database while the older one is still read. They are not renamed, because sled opens its larger files by path.
+/// The folder of the databases. Each has a numbered subfolder, because a new database is filled, from a Raft snapshot
+/// or from a wasteful one, while the older one is still read. They are not renamed, because files are opened by path.
 const FOLDER: &str = "sled";
 /// The timeout for opening and scanning a database: with a damaged one sled may never finish.
 const OPEN_DEADLINE: Duration = Duration::from_mins(1);
@@ -71,12 +73,22 @@ pub(in crate::raft) fn restore(
     rebuild(&folder, snapshot).map_err(|error| StorageError::io("rebuild", &folder, &error))
 }
 
-/// Creates an empty store next to the existing ones. Blocks.
+/// Creates an empty, temporary store next to the existing ones. Blocks.
 pub(in crate::raft) fn new_store(data_dir: &Path) -> io::Result<Store> {
+    // A snapshot may be installed while the writer begins a copy: each needs a number of its own.
+    static NUMBERING: Mutex<()> = Mutex::new(());
     let folder = data_dir.join(FOLDER);
-    create_folder(&folder)?;
-    let newest = generations(&folder)?.pop().map_or(0, |(number, _)| number);
-    Store::open(&folder.join((newest + 1).to_string()))
+    let generation = {
+        let _numbering = NUMBERING.lock();
+        create_folder(&folder)?;
+        let newest = generations(&folder)?.pop().map_or(0, |(number, _)| number);
+        let generation = folder.join((newest + 1).to_string());
+        create_folder(&generation)?;
+        generation
+    };
+    let store = Store::create(&generation)?;
+    store.set_temporary(true);
+    Ok(store)
 }
 
 /// Fills an empty store from a Raft snapshot. After an error the store is incomplete and not used. Blocks.
@@ -96,7 +108,7 @@ fn rebuild(folder: &Path, snapshot: Option<&(SnapshotMeta, SnapshotFile)>) -> io
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => create_folder(folder)?,
     }
-    let store = Store::open(&folder.join("1"))?;
+    let store = Store::create(&folder.join("1"))?;
     match snapshot {
         Some((_, file)) => fill(store, file),
         None => Ok(Restored { registry: Registry::default(), applied: AppliedState::default(), store }),
@@ -137,16 +149,12 @@ fn load_with_deadline(folder: PathBuf, deadline: Duration) -> Result<Restored, S
 }
 
 fn load(folder: &Path) -> io::Result<Restored> {
-    let store = Store::open(folder)?;
     let mut contents = Collected::default();
     let mut applied = None;
-    store.scan(|item| {
-        match item {
-            StoredItem::Applied(found) => applied = Some(found),
-            StoredItem::Record(record) => contents.records.push(record),
-            StoredItem::RoomBytes { room_id, index, bytes } => contents.note_room_bytes(room_id, index, &bytes),
-        }
-        Ok(())
+    let store = Store::open(folder, |item| match item {
+        StoredItem::Applied(found) => applied = Some(found),
+        StoredItem::Record(record) => contents.records.push(record),
+        StoredItem::RoomBytes { room_id, index, bytes } => contents.note_room_bytes(room_id, index, &bytes),
     })?;
     // A node that was stopped before it applied anything has an empty store.
     let registry = if applied.is_none() { Registry::default() } else { contents.into_registry()? };

@@ -74,6 +74,14 @@ impl Core {
         Self { registry, applied, pending: Pending::default(), store: Arc::new(store), failure: None, closed: false }
     }
 
+    /// Goes on with another store. The build of a Raft snapshot may still read from the older one: its last user
+    /// removes it.
+    pub(in crate::raft) fn replace_store(&mut self, store: Store) {
+        store.set_temporary(false);
+        self.store.set_temporary(true);
+        self.store = Arc::new(store);
+    }
+
     pub(in crate::raft) fn take_unwritten(&mut self) -> Option<Unwritten> {
         let batch = self.pending.take()?;
         let (registry, applied) = (self.registry.clone(), self.applied.clone());
@@ -108,6 +116,11 @@ impl SharedRegistry {
     /// Why the store cannot be written any more; `None` while it can.
     pub(in crate::raft) fn failure(&self) -> Option<String> {
         self.core.read().failure.clone()
+    }
+
+    /// See [`Store::live_bytes`].
+    pub(in crate::raft) fn live_bytes(&self) -> u64 {
+        self.core.read().store.live_bytes()
     }
 
     /// The encoded snapshot of a room, with its metadata.
@@ -184,15 +197,13 @@ impl SharedRegistry {
     /// Replaces the whole state at once, when a Raft snapshot is installed.
     pub(in crate::raft) fn replace(&self, restored: Restored) {
         let revision = Revision { index: restored.registry.last_index(), ordinal: u32::MAX };
-        let older = {
+        {
             let mut core = self.core.write();
             core.registry = restored.registry;
             core.applied = restored.applied;
             core.pending.reset();
-            std::mem::replace(&mut core.store, Arc::new(restored.store))
-        };
-        // The build of a Raft snapshot may still read from it: its last user removes it.
-        older.remove_when_dropped();
+            core.replace_store(restored.store);
+        }
         self.events.lag(revision);
     }
 

@@ -5,26 +5,32 @@
 //! it. sled's `flush` is no fsync, and a damaged database may open and return wrong data. So it is
 //! opened only if [`super::clean_mark`] says that it is complete; otherwise it is deleted and rebuilt.
 //!
-//! All records share one tree, and the first byte of a key gives the kind: sled can write a batch to
-//! several trees only in a transaction, which would block readers. Every value begins with a checksum
-//! of its key and content.
+//! All records share one tree, and the first byte of a key gives the kind. Every value begins with a checksum of its
+//! key and content. An empty value stands for one that is in [`super::large_values`].
+//!
+//! sled reuses the space of old values, but its file hardly ever shrinks. So a store that has become
+//! [wasteful](Store::is_wasteful) is copied to a new one and removed.
 
 use std::{
     fmt,
     fs::File,
     io,
     path::{Path, PathBuf},
-    sync::atomic::{AtomicBool, Ordering},
+    sync::atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
 use bytes::Bytes;
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 
+use super::large_values::{self, LargeValues};
 use crate::{
     codec,
     model::RoomId,
-    raft::types::{LogId, StoredMembership},
+    raft::{
+        storage::files::sync_tree,
+        types::{LogId, StoredMembership},
+    },
     registry::{Record, RecordKind},
 };
 
@@ -34,8 +40,12 @@ const APPLIED_KEY: &[u8] = b"a";
 const ROOM_BYTES: u8 = b'b';
 /// sled's page cache in bytes: the registry itself is in memory, so little is read.
 const CACHE_BYTES: u64 = 16 * 1024 * 1024;
-/// The most changes that sled gets at once: it frees no memory meanwhile, and each change takes kilobytes.
-const PART_CHANGES: usize = 512;
+/// The number of changes after which sled's old pages are freed: each change leaves kilobytes of them.
+const CHANGES_PER_CLEANUP: usize = 64;
+/// The largest value that sled holds itself, in bytes: a full page of these stays below the 128 KiB of a page with a file.
+const SMALL_BYTES_MAX: usize = 6 * 1024;
+/// What sled may take on the disk however little it holds, in bytes.
+const SPARE_BYTES: u64 = 32 * 1024 * 1024;
 
 /// The last applied entry, and the cluster's membership at that entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,9 +58,8 @@ pub(in crate::raft) struct AppliedState {
 /// atomic.
 #[derive(Default)]
 pub(in crate::raft) struct StoreBatch {
-    /// Each with [`PART_CHANGES`], the last one with what is left.
-    parts: Vec<sled::Batch>,
-    changes: usize,
+    /// Keys with their new values; `None` removes one.
+    changes: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
 impl fmt::Debug for StoreBatch {
@@ -84,21 +93,11 @@ impl StoreBatch {
 
     fn insert(&mut self, key: Vec<u8>, content: &[u8]) {
         let value = [&checksum(&key, content).to_be_bytes(), content].concat();
-        self.part().insert(key, value);
+        self.changes.push((key, Some(value)));
     }
 
     fn delete(&mut self, key: Vec<u8>) {
-        self.part().remove(key);
-    }
-
-    /// The part that the next change belongs to.
-    fn part(&mut self) -> &mut sled::Batch {
-        if self.changes.is_multiple_of(PART_CHANGES) {
-            self.parts.push(sled::Batch::default());
-        }
-        let last = self.changes / PART_CHANGES;
-        self.changes += 1;
-        &mut self.parts[last]
+        self.changes.push((key, None));
     }
 }
 
@@ -110,12 +109,17 @@ pub(in crate::raft) enum StoredItem {
     RoomBytes { room_id: RoomId, index: u64, bytes: Bytes },
 }
 
-/// An open database. Every method blocks on the disk.
+/// An open database. Every method blocks on the disk. Many threads may read, but only one at a time may write.
 pub(in crate::raft) struct Store {
     folder: PathBuf,
     /// `None` once it is closed.
     database: RwLock<Option<sled::Db>>,
-    replaced: AtomicBool,
+    large_values: LargeValues,
+    /// The size of the keys and values in sled.
+    small_bytes: AtomicU64,
+    /// The size of the values in files.
+    large_bytes: AtomicU64,
+    is_temporary: AtomicBool,
 }
 
 impl fmt::Debug for Store {
@@ -125,18 +129,44 @@ impl fmt::Debug for Store {
 }
 
 impl Store {
-    /// Opens the database in `folder`, or creates one.
-    pub(in crate::raft) fn open(folder: &Path) -> io::Result<Self> {
+    /// Creates an empty store in `folder`.
+    pub(in crate::raft) fn create(folder: &Path) -> io::Result<Self> {
+        Self::open(folder, |_| ())
+    }
+
+    /// Opens the store in `folder`. Checks every item and passes it to `take`, in key order.
+    pub(in crate::raft) fn open(folder: &Path, mut take: impl FnMut(StoredItem)) -> io::Result<Self> {
+        // sled's flusher would sync the file twice a second, beside the log. Writes reuse old space without it.
         let config = sled::Config::new().path(folder).cache_capacity(CACHE_BYTES).flush_every_ms(None);
-        let database = RwLock::new(Some(config.open().map_err(sled_error)?));
-        Ok(Self { folder: folder.to_owned(), database, replaced: AtomicBool::new(false) })
+        let database = config.open().map_err(sled_error)?;
+        let large_values = LargeValues::open(folder)?;
+        let (mut small_bytes, mut large_bytes) = (0, 0);
+        for pair in &*database {
+            let (key, value) = pair.map_err(sled_error)?;
+            small_bytes += size_of_pair(&key, &value);
+            if value.is_empty() {
+                let value = large_values.read(&key)?.ok_or_else(|| damaged("the file of a value is missing"))?;
+                large_bytes += value.len() as u64;
+                take(stored_item(&key, checked(&key, &value)?)?);
+            } else {
+                take(stored_item(&key, checked(&key, &value)?)?);
+            }
+        }
+        Ok(Self {
+            folder: folder.to_owned(),
+            database: RwLock::new(Some(database)),
+            large_values,
+            small_bytes: small_bytes.into(),
+            large_bytes: large_bytes.into(),
+            is_temporary: AtomicBool::new(false),
+        })
     }
 
     /// Writes changes, but not durably.
     pub(in crate::raft) fn write(&self, batch: StoreBatch) -> io::Result<()> {
-        for part in batch.parts {
-            self.with(|database| database.apply_batch(part).map_err(sled_error))?;
-            free_old_pages();
+        for (count, (key, value)) in batch.changes.into_iter().enumerate() {
+            self.set(&key, value.as_deref())?;
+            free_old_pages(count);
         }
         Ok(())
     }
@@ -144,38 +174,73 @@ impl Store {
     /// The snapshot of a room that the command at `index` saved.
     pub(in crate::raft) fn room_bytes(&self, room_id: &RoomId, index: u64) -> io::Result<Option<Bytes>> {
         let key = room_bytes_key(room_id, index);
-        let value = self.with(|database| database.get(&key).map_err(sled_error))?;
-        value.map(|value| checked(&key, &value).map(Bytes::copy_from_slice)).transpose()
+        let content = |value: &[u8]| checked(&key, value).map(Bytes::copy_from_slice);
+        match self.with(|database| database.get(&key).map_err(sled_error))? {
+            Some(value) if value.is_empty() => self.large_values.read(&key)?.as_deref().map(content).transpose(),
+            value => value.as_deref().map(content).transpose(),
+        }
     }
 
-    /// Checks every item and passes it to `take`, in key order.
-    pub(in crate::raft) fn scan(&self, mut take: impl FnMut(StoredItem) -> io::Result<()>) -> io::Result<()> {
+    /// The size of its keys and values in bytes. Does not block.
+    pub(in crate::raft) fn live_bytes(&self) -> u64 {
+        self.small_bytes.load(Ordering::Relaxed) + self.large_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Whether sled takes so much more of the disk than it needs that a [copy](Self::copy_to) is worth its cost.
+    pub(in crate::raft) fn is_wasteful(&self) -> io::Result<bool> {
+        let taken = self.with(|database| database.size_on_disk().map_err(sled_error))?;
+        Ok(taken > self.small_bytes.load(Ordering::Relaxed) * 5 / 2 + SPARE_BYTES)
+    }
+
+    /// Copies all items to an empty store.
+    pub(in crate::raft) fn copy_to(&self, other: &Self) -> io::Result<()> {
         self.with(|database| {
-            for pair in database.iter() {
+            for (count, pair) in database.iter().enumerate() {
                 let (key, value) = pair.map_err(sled_error)?;
-                take(stored_item(&key, checked(&key, &value)?)?)?;
+                if value.is_empty() {
+                    other.large_bytes.fetch_add(self.large_values.share(&key, &other.large_values)?, Ordering::Relaxed);
+                }
+                other.set(&key, Some(&value))?;
+                free_old_pages(count);
             }
             Ok(())
         })
     }
 
-    /// Flushes sled's buffers and closes the database; the files are not synced yet.
+    /// Closes the database, and syncs sled's files.
     pub(in crate::raft) fn close(&self) -> io::Result<()> {
         let Some(database) = self.database.write().take() else { return Ok(()) };
         database.flush().map_err(sled_error)?;
         drop(database);
         // sled's own threads use the database a little longer: wait until they release the lock on its file.
-        File::open(self.folder.join(DATABASE_FILE))?.lock()
+        File::open(self.folder.join(DATABASE_FILE))?.lock()?;
+        sync_tree(&self.folder, large_values::FOLDER)
     }
 
-    /// Another store has replaced this one: when its last user drops it, its folder is removed.
-    pub(in crate::raft) fn remove_when_dropped(&self) {
-        self.replaced.store(true, Ordering::Relaxed);
+    /// The folder of a temporary store is removed when its last user drops it.
+    pub(in crate::raft) fn set_temporary(&self, is_temporary: bool) {
+        self.is_temporary.store(is_temporary, Ordering::Relaxed);
     }
 
-    /// The database's folder.
-    pub(in crate::raft) fn folder(&self) -> &Path {
-        &self.folder
+    /// Replaces or removes a value. Readers may miss it meanwhile: they read only room snapshots, which never change.
+    fn set(&self, key: &[u8], value: Option<&[u8]>) -> io::Result<()> {
+        let large = value.filter(|value| value.len() > SMALL_BYTES_MAX);
+        let small = if large.is_some() { Some(&[][..]) } else { value };
+        let replaced = self.with(|database| {
+            small.map_or_else(|| database.remove(key), |small| database.insert(key, small)).map_err(sled_error)
+        })?;
+        self.small_bytes.fetch_add(small.map_or(0, |small| size_of_pair(key, small)), Ordering::Relaxed);
+        if let Some(replaced) = replaced {
+            self.small_bytes.fetch_sub(size_of_pair(key, &replaced), Ordering::Relaxed);
+            if replaced.is_empty() {
+                self.large_bytes.fetch_sub(self.large_values.remove(key)?, Ordering::Relaxed);
+            }
+        }
+        if let Some(large) = large {
+            self.large_values.write(key, large)?;
+            self.large_bytes.fetch_add(large.len() as u64, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     fn with<T>(&self, work: impl FnOnce(&sled::Db) -> io::Result<T>) -> io::Result<T> {
@@ -188,7 +253,7 @@ impl Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        if !self.replaced.load(Ordering::Relaxed) {
+        if !self.is_temporary.load(Ordering::Relaxed) {
             return;
         }
         let (database, folder) = (self.database.get_mut().take(), std::mem::take(&mut self.folder));
@@ -203,13 +268,17 @@ impl Drop for Store {
     }
 }
 
-/// Frees the copies of pages that a part of a batch has replaced. sled leaves that to crossbeam-epoch, which by itself
-/// frees a few of them in each 128th call, however large the calls are: under load a node would take gigabytes.
-fn free_old_pages() {
+/// Frees the copies of pages that changes have replaced; `count` numbers the changes of one write. sled leaves that to
+/// crossbeam-epoch, which by itself frees too few of them: under load a node would take gigabytes.
+fn free_old_pages(count: usize) {
     // Each change leaves some four copies, and one round frees 512 of them.
-    for _ in 0..PART_CHANGES / 64 {
+    if count.is_multiple_of(CHANGES_PER_CLEANUP) {
         crossbeam_epoch::pin().flush();
     }
+}
+
+fn size_of_pair(key: &[u8], value: &[u8]) -> u64 {
+    (key.len() + value.len()) as u64
 }
 
 fn stored_item(key: &[u8], content: &[u8]) -> io::Result<StoredItem> {
@@ -302,7 +371,7 @@ mod tests {
             line.trim_end_matches("kB").trim().parse::<usize>().expect("a number")
         };
         let folder = tempfile::tempdir().expect("a folder");
-        let store = Store::open(folder.path()).expect("opened");
+        let store = Store::create(folder.path()).expect("created");
         let before = resident_kib();
         let mut keys = 0_u64..;
         for _ in 0..15 {
@@ -316,38 +385,86 @@ mod tests {
         assert!(grown < 200, "300,000 records of 500 bytes in a cache of 16 MiB took {grown} MiB");
     }
 
+    fn room_id() -> RoomId {
+        RoomId::new("arena-1").expect("an id")
+    }
+
+    /// Closes a store, and returns what it has when it is opened again.
+    fn reopened(store: &Store) -> io::Result<(Store, Vec<String>)> {
+        store.close().expect("closed");
+        let mut found = Vec::new();
+        let store = Store::open(&store.folder, |item| {
+            found.push(match item {
+                StoredItem::Record(record) => format!("{:?}", record.kind),
+                StoredItem::Applied(_) => "applied".to_owned(),
+                StoredItem::RoomBytes { room_id, index, .. } => format!("{room_id}/{index}"),
+            });
+        })?;
+        found.sort();
+        Ok((store, found))
+    }
+
     #[test]
-    fn what_was_written_is_scanned_and_a_wrong_checksum_is_refused() {
+    fn what_was_written_is_there_again_and_a_wrong_checksum_is_refused() {
         let folder = tempfile::tempdir().expect("a folder");
-        let store = Store::open(folder.path()).expect("opened");
-        let room_id = RoomId::new("arena-1").expect("an id");
+        let store = Store::create(folder.path()).expect("created");
         let mut batch = StoreBatch::default();
         for (kind, _) in KINDS {
             batch.put(kind, b"key", b"value");
         }
-        batch.put_room_bytes(&room_id, 7, b"state");
+        batch.put_room_bytes(&room_id(), 7, b"state");
         batch.put_applied(&AppliedState::default()).expect("encodes");
         store.write(batch).expect("written");
-        assert_eq!(store.room_bytes(&room_id, 7).expect("read").as_deref(), Some(&b"state"[..]));
-        assert_eq!(store.room_bytes(&room_id, 8).expect("read"), None);
+        assert_eq!(store.room_bytes(&room_id(), 7).expect("read").as_deref(), Some(&b"state"[..]));
+        assert_eq!(store.room_bytes(&room_id(), 8).expect("read"), None);
 
-        let mut found = Vec::new();
-        store
-            .scan(|item| {
-                found.push(match item {
-                    StoredItem::Record(record) => format!("{:?}", record.kind),
-                    StoredItem::Applied(_) => "applied".to_owned(),
-                    StoredItem::RoomBytes { room_id, index, .. } => format!("{room_id}/{index}"),
-                });
-                Ok(())
-            })
-            .expect("scanned");
-        found.sort();
+        let (store, found) = reopened(&store).expect("opened");
         assert_eq!(found, ["Header", "Lock", "Proposer", "Room", "Seat", "Server", "applied", "arena-1/7"]);
 
+        store.set(&record_key(RecordKind::Lock, b"key"), Some(b"0000value")).expect("written");
+        assert!(reopened(&store).is_err());
+    }
+
+    #[test]
+    fn a_large_value_that_a_power_cut_has_shortened_or_removed_is_noticed() {
+        let damages: [fn(&Path) -> io::Result<()>; 2] =
+            [|file| File::options().write(true).open(file)?.set_len(4096), |file| std::fs::remove_file(file)];
+        for damage in damages {
+            let folder = tempfile::tempdir().expect("a folder");
+            let store = Store::create(folder.path()).expect("created");
+            let mut batch = StoreBatch::default();
+            batch.put_room_bytes(&room_id(), 7, &[1; SMALL_BYTES_MAX]);
+            store.write(batch).expect("written");
+            let (store, _) = reopened(&store).expect("it is whole");
+            for file in std::fs::read_dir(folder.path().join(large_values::FOLDER)).expect("listed") {
+                damage(&file.expect("a file").path()).expect("damaged");
+            }
+            assert_eq!(reopened(&store).expect_err("damaged").kind(), io::ErrorKind::InvalidData);
+        }
+    }
+
+    #[test]
+    fn a_copy_and_its_original_do_not_change_each_other() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let [original, copy] = ["1", "2"].map(|name| Store::create(&folder.path().join(name)).expect("created"));
+        let sizes = [(1, 10), (2, 100_000)];
         let mut batch = StoreBatch::default();
-        batch.part().insert(record_key(RecordKind::Lock, b"key"), b"0000value".to_vec());
-        store.write(batch).expect("written");
-        assert!(store.scan(|_| Ok(())).is_err());
+        for (index, size) in sizes {
+            batch.put_room_bytes(&room_id(), index, &vec![1; size]);
+        }
+        original.write(batch).expect("written");
+        original.copy_to(&copy).expect("copied");
+        assert_eq!(copy.live_bytes(), original.live_bytes());
+
+        let mut batch = StoreBatch::default();
+        batch.put_room_bytes(&room_id(), 1, &vec![2; 50_000]);
+        batch.put_room_bytes(&room_id(), 2, &vec![2; 50_000]);
+        batch.remove_room_bytes(&room_id(), 1);
+        copy.write(batch).expect("written");
+        for (index, size) in sizes {
+            assert_eq!(original.room_bytes(&room_id(), index).expect("read"), Some(vec![1; size].into()));
+        }
+        let (counted, (copy, found)) = (copy.live_bytes(), reopened(&copy).expect("opened"));
+        assert_eq!((copy.live_bytes(), found), (counted, vec!["arena-1/2".to_owned()]));
     }
 }

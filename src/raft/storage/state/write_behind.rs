@@ -3,13 +3,16 @@
 //! All changes within one pause go into one batch, together with the last applied entry's log id: a
 //! batch for each entry would compete with the log for the disk. A crash loses nothing, because the
 //! store is then rebuilt from the newest Raft snapshot and the log.
+//!
+//! The same task replaces a store that wastes space with a copy, so that nothing is written to it meanwhile.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, path::Path, sync::Arc, time::Duration};
 
 use parking_lot::RwLock;
 use tokio::{sync::mpsc, time::timeout};
 
 use super::{
+    restore::new_store,
     shared_registry::{Core, Order, Unwritten},
     store::StoreBatch,
 };
@@ -19,13 +22,13 @@ use crate::util::threads;
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// Starts the writer on the current runtime; it ends on [`Order::Stop`], or when all senders are dropped.
-pub(in crate::raft) fn start(core: Arc<RwLock<Core>>) -> mpsc::UnboundedSender<Order> {
+pub(in crate::raft) fn start(core: Arc<RwLock<Core>>, data_dir: &Path) -> mpsc::UnboundedSender<Order> {
     let (orders, inbox) = mpsc::unbounded_channel();
-    tokio::spawn(run(core, inbox));
+    tokio::spawn(run(core, data_dir.into(), inbox));
     orders
 }
 
-async fn run(core: Arc<RwLock<Core>>, mut inbox: mpsc::UnboundedReceiver<Order>) {
+async fn run(core: Arc<RwLock<Core>>, data_dir: Arc<Path>, mut inbox: mpsc::UnboundedReceiver<Order>) {
     while let Some(order) = inbox.recv().await {
         let stop = match order {
             Order::Stop(done) => Some(done),
@@ -35,10 +38,9 @@ async fn run(core: Arc<RwLock<Core>>, mut inbox: mpsc::UnboundedReceiver<Order>)
             },
         };
         // sled may panic on a full or broken disk; that must stop the node, not only this task.
-        let changed = Arc::clone(&core);
-        let written = threads::blocking(move || {
-            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| write_pending(&changed)))
-        });
+        let (changed, data_dir) = (Arc::clone(&core), Arc::clone(&data_dir));
+        let work = move || write_pending(&changed).and_then(|()| compact(&changed, &data_dir));
+        let written = threads::blocking(move || std::panic::catch_unwind(std::panic::AssertUnwindSafe(work)));
         let written = written.await.map_err(io::Error::other);
         let written = written.and_then(|written| written.unwrap_or_else(|_| Err(io::Error::other("sled panicked"))));
         if let Err(error) = &written {
@@ -56,6 +58,23 @@ fn write_pending(core: &RwLock<Core>) -> io::Result<()> {
     let Some(unwritten) = core.write().take_unwritten() else { return Ok(()) };
     write(&unwritten)?;
     core.write().pending.mark_written();
+    Ok(())
+}
+
+/// Replaces the store with a copy, if it is wasteful.
+fn compact(core: &RwLock<Core>, data_dir: &Path) -> io::Result<()> {
+    let store = Arc::clone(&core.read().store);
+    if !store.is_wasteful()? {
+        return Ok(());
+    }
+    let copy = new_store(data_dir)?;
+    store.copy_to(&copy)?;
+    tracing::info!(bytes = copy.live_bytes(), "copied the state machine's store, to free disk space");
+    let mut core = core.write();
+    // A Raft snapshot may have been installed meanwhile.
+    if Arc::ptr_eq(&core.store, &store) {
+        core.replace_store(copy);
+    }
     Ok(())
 }
 

@@ -1,0 +1,94 @@
+//! Beside its log, a data directory follows the live data.
+
+use std::{fs, path::Path};
+
+use nix::sys::signal::Signal;
+use serde_json::json;
+use tokio::task::JoinSet;
+
+use crate::support::{
+    player::{Place, Player},
+    process::{Cluster, Node},
+    releases::Release,
+    wait::until,
+};
+
+const MB: u64 = 1_000_000;
+
+/// A node with the room type `world`, which has these further options.
+fn alone(options: &str, arguments: &[&str]) -> Cluster {
+    let world = format!("world=relay,max_players=1,{options}");
+    let common = ["--bootstrap-expect", "1", "--player-data-bytes-max", "950000", "--room", &world];
+    Cluster::new(1, &[&common[..], arguments].concat())
+}
+
+/// A relay's state is small, so the player's data gives a snapshot its size.
+async fn in_a_large_room(node: &Node) -> (Player, Place) {
+    let player = Player::connect(&node.gateway).await.expect("a connection");
+    let input = json!({ "roomType": "world", "playerData": { "inventory": "x".repeat(900_000) } });
+    player.join_with(input).await.expect("a seat")
+}
+
+/// The size of what is below `path`, in bytes. Files may disappear meanwhile.
+fn size(path: &Path) -> u64 {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flatten().map(|entry| size(&entry.path())).sum(),
+        Err(_) => fs::metadata(path).map_or(0, |metadata| metadata.len()),
+    }
+}
+
+async fn until_size(node: &Node, part: &str, is_right: impl Fn(u64) -> bool) {
+    until(&format!("the size of {part}"), async || {
+        let bytes = size(&node.data_dir.join(part));
+        if is_right(bytes) { Ok(()) } else { Err(bytes) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn store_and_raft_snapshot_shrink_when_the_rooms_have_ended() {
+    // One Raft snapshot is made on the way, and the log does not grow enough for another.
+    let mut cluster = alone("reconnect_grace_ms=0", &["--snapshot-log-bytes", "20000000"]);
+    cluster.start().await;
+    let (node, mut players) = (cluster.any(), JoinSet::new());
+    while size(&node.data_dir.join("snapshots")) < 18 * MB {
+        assert!(players.len() < 100, "no Raft snapshot has the rooms");
+        players.spawn(in_a_large_room(node).await.0.undisturbed());
+    }
+    drop(players);
+    until_size(node, "sled", |bytes| bytes < 2 * MB).await;
+    until_size(node, "snapshots", |bytes| bytes < 17 * MB).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the program of the last release"]
+async fn a_directory_that_the_last_release_has_grown_shrinks_and_keeps_its_rooms() {
+    let mut cluster = alone("reconnect_grace_ms=600000,snapshot_interval_ms=300", &[]);
+    cluster.nodes[0].program = Some(Release::Last.program());
+    cluster.start().await;
+    let (mut player, place) = in_a_large_room(cluster.any()).await;
+    let (node, mut moves) = (cluster.any(), 0);
+    while size(&node.data_dir.join("sled")) < 40 * MB {
+        moves += 1;
+        assert!(moves < 1_000, "the store does not grow");
+        let before = node.snapshot_version(&place.room_id).await.ok();
+        player.say("$set", json!({ "key": "move", "value": moves })).await.expect("a connection");
+        while player.heard("$state").await.expect("an acknowledged write")["move"] != moves {}
+        until("a save", async || match node.snapshot_version(&place.room_id).await? {
+            version if Some(version) > before => Ok(()),
+            version => Err(version.to_string()),
+        })
+        .await;
+    }
+    cluster.nodes[0].signal(Signal::SIGTERM);
+    assert!(cluster.nodes[0].exit().await.success());
+
+    cluster.nodes[0].program = None;
+    cluster.start().await;
+    let node = cluster.any();
+    until_size(node, "sled", |bytes| bytes < 5 * MB).await;
+    assert!(!node.log().contains("sled is rebuilt"), "the older store is opened as it is");
+    let mut again = Player::connect(&node.gateway).await.expect("a connection");
+    again.call("ReconnectRoom", json!({ "sessionToken": place.session_token })).await.expect("its seat");
+    assert_eq!(again.heard("$state").await.expect("the state")["move"], moves);
+}
