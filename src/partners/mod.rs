@@ -103,14 +103,16 @@ impl Partners {
         Member::of(server).map(|member| self.partner(member))
     }
 
-    /// The other servers that may have been partners of a server that has ended lately.
-    async fn of_ended_servers(&self) -> Vec<Partner> {
+    /// The other servers that may have been partners of a server that has ended lately. Those that are `known` keep
+    /// their connections.
+    async fn of_ended_servers(&self, known: &[Partner]) -> Vec<Partner> {
         // The event about the end may still be on its way.
         if let Err(error) = self.read_servers().await {
             tracing::debug!(%error, "the servers could not be read: the last list is used");
         }
         let members = self.inner.roster.lock().partners_of_ended(Instant::now());
-        members.into_iter().map(|member| self.partner(member)).collect()
+        let known = |member: &Member| known.iter().find(|partner| *partner.server() == member.server).cloned();
+        members.into_iter().map(|member| known(&member).unwrap_or_else(|| self.partner(member))).collect()
     }
 
     /// The open connection to the partner at this address, if there is one.
@@ -131,7 +133,7 @@ impl Partners {
             Kind::Witness => self.witness(&from, &mut send, &mut receive).await,
             Kind::Ping => stream::write(&mut send, &()).await,
             Kind::Copies => self.inner.copies.keep(&mut send, &mut receive).await,
-            Kind::Fetch => self.inner.copies.hand_out(&mut send, &mut receive).await,
+            Kind::Fetch => self.inner.copies.hand_out(from.node_id, &mut send, &mut receive).await,
         };
         if let Err(error) = served {
             tracing::debug!(server = %from.server_id, ?kind, %error, "the stream of a partner was lost");

@@ -7,7 +7,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::choice::{Member, PARTNERS, ranking};
+use super::{
+    Attribute,
+    choice::{Member, PARTNERS, ranking},
+};
 use crate::model::{ServerEpoch, ServerId};
 
 /// How long after the end of a server's registration its partners are asked.
@@ -70,6 +73,11 @@ impl Roster {
     pub(super) fn note_unregistered(&mut self, server_id: &ServerId) {
         self.online.retain(|member| member.server.server_id != *server_id);
         self.left.retain(|(member, _)| member.server.server_id != *server_id);
+    }
+
+    /// Whether a server is online at this address, under whichever registration.
+    pub(super) fn is_online(&self, attribute: &Attribute) -> bool {
+        self.online.iter().any(|member| member.attribute.address == attribute.address)
     }
 
     pub(super) fn own_partners(&self) -> Vec<Member> {

@@ -8,13 +8,21 @@ use super::{Attribute, Partner, Partners};
 use crate::{
     adapter::{DistributedAdapter, MemoryAdapter},
     model::{Metadata, NewServer, NodeId, ServerId},
-    quic::{ClusterSecret, ClusterSecurity, Endpoint, Identity},
+    quic::{ClusterSecret, ClusterSecurity, Endpoint, Identity, StreamHandler},
     room::{DistributedRoomManager, ManagerOptions},
 };
 
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 
-async fn start(name: &str, adapter: &Arc<MemoryAdapter>) -> Partners {
+pub(super) async fn start(name: &str, adapter: &Arc<MemoryAdapter>) -> Partners {
+    start_with(name, adapter, |partners| partners).await
+}
+
+pub(super) async fn start_with<H: StreamHandler>(
+    name: &str,
+    adapter: &Arc<MemoryAdapter>,
+    handler: impl FnOnce(Partners) -> H,
+) -> Partners {
     let server_id = ServerId::new(name).unwrap();
     let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests").unwrap());
     let identity = Identity::new(NodeId(rand::random()), server_id.clone(), None);
@@ -23,12 +31,12 @@ async fn start(name: &str, adapter: &Arc<MemoryAdapter>) -> Partners {
     let options = ManagerOptions { server_id, metadata, ..ManagerOptions::default() };
     let manager = DistributedRoomManager::new(Arc::clone(adapter) as _, options);
     let partners = Partners::start(endpoint.clone(), manager.clone()).unwrap();
-    endpoint.serve(Arc::new(partners.clone()));
+    endpoint.serve(Arc::new(handler(partners.clone())));
     manager.start().await.unwrap();
     partners
 }
 
-async fn chosen(of: &Partners, names: &[&str]) -> Vec<Partner> {
+pub(super) async fn chosen(of: &Partners, names: &[&str]) -> Vec<Partner> {
     let has = |chosen: &[Partner], name: &str| chosen.iter().any(|one| one.server().server_id.as_str() == name);
     let mut chosen = of.chosen();
     let all = chosen.wait_for(|chosen| chosen.len() == names.len() && names.iter().all(|name| has(chosen, name)));

@@ -71,6 +71,12 @@ impl Peer {
         self.live().map(|(connection, _)| connection.rtt())
     }
 
+    /// How many dials have failed since the last connection.
+    #[cfg(any(feature = "gateway", feature = "internals"))]
+    pub(crate) fn failed_dials(&self) -> u32 {
+        self.shared.link.state.lock().failures
+    }
+
     /// Its hello. Dials it if there is no connection.
     ///
     /// # Errors

@@ -44,3 +44,18 @@ async fn copies_work_beside_a_node_from_before_the_last_release() {
     cluster.start().await;
     a_kill_loses_no_copied_move(&mut cluster, 0, 2).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the program of the last release"]
+async fn a_takeover_fetches_its_copy_whichever_side_is_of_the_last_release() {
+    // The standby of the first node, by the hashes of their ids, takes no room over.
+    let (taker, standby) = (1, 2);
+    for older in [taker, standby] {
+        let mut cluster = Cluster::new(3, &ARENA);
+        let node = cluster.nodes.remove(standby).with(&["--enable-failover", "false"]);
+        cluster.nodes.push(node);
+        cluster.nodes[older].program = Some(Release::Last.program());
+        cluster.start().await;
+        a_kill_loses_no_copied_move(&mut cluster, 0, taker).await;
+    }
+}

@@ -12,7 +12,7 @@ use super::{
 /// The arguments for such nodes. Copies and snapshots keep their defaults.
 pub const ARENA: [&str; 4] = ["--room", "arena=relay,max_players=4", "--redirect", "never"];
 /// The size of the last move, by which it shows in a standby's memory.
-const LAST_MOVE_BYTES: usize = 20_000;
+const LAST_MOVE_BYTES: usize = 10_000;
 
 /// Plays in a room on one node through the gateway of another, and kills the first once a standby has the last move.
 pub async fn a_kill_loses_no_copied_move(cluster: &mut Cluster, owner: usize, gateway: usize) {
@@ -22,27 +22,42 @@ pub async fn a_kill_loses_no_copied_move(cluster: &mut Cluster, owner: usize, ga
     for number in 1..=20 {
         set(&mut player, "move", &json!(number)).await;
     }
-    let last = json!("x".repeat(LAST_MOVE_BYTES));
-    set(&mut player, "last", &last).await;
-    until("the last move on a standby", async || {
-        let mut kept = Vec::new();
-        for node in &cluster.nodes {
-            kept.push(standby_bytes(node).await?);
-        }
-        if kept.iter().any(|bytes| *bytes > LAST_MOVE_BYTES) { Ok(()) } else { Err(format!("{kept:?}")) }
-    })
-    .await;
-    cluster.nodes[owner].kill();
-    let restored = player.heard("$state").await.expect("the room's state from its next server");
-    assert_eq!((&restored["move"], restored["last"] == last), (&json!(20), true));
+    assert_eq!(kill_after_a_copied_move(cluster, owner, &mut player, &room_id).await["move"], 20);
 }
 
-/// Kills the server of a room as soon as its players are in.
+/// Kills the server of a room right after the first move of its players.
 pub async fn a_kill_spares_a_new_room(cluster: &mut Cluster, owner: usize, gateway: usize) {
-    let (mut player, _) = Box::pin(seated(cluster, owner, gateway)).await;
-    cluster.nodes[owner].kill();
-    player.heard("$state").await.expect("the room's state from its next server");
+    let (mut player, room_id) = Box::pin(seated(cluster, owner, gateway)).await;
+    kill_after_a_copied_move(cluster, owner, &mut player, &room_id).await;
     set(&mut player, "move", &json!(1)).await;
+}
+
+/// Makes a move that a standby has and the snapshot lacks, and kills the room's server. Returns the restored state, which
+/// must have that move.
+async fn kill_after_a_copied_move(cluster: &mut Cluster, owner: usize, player: &mut Player, room_id: &str) -> Value {
+    let version = async || cluster.nodes[owner].snapshot_version(room_id).await.expect("a snapshot from the start");
+    let mut last = String::new();
+    loop {
+        let before = version().await;
+        last += &"x".repeat(LAST_MOVE_BYTES);
+        set(player, "last", &json!(last)).await;
+        until("the last move on a standby", async || {
+            let mut kept = Vec::new();
+            for node in &cluster.nodes {
+                kept.push(standby_bytes(node).await?);
+            }
+            if kept.iter().any(|bytes| *bytes > last.len()) { Ok(()) } else { Err(format!("{kept:?}")) }
+        })
+        .await;
+        // The snapshot after a join comes at a random moment, and may have the move.
+        if version().await == before {
+            break;
+        }
+    }
+    cluster.nodes[owner].kill();
+    let restored = player.heard("$state").await.expect("the room's state from its next server");
+    assert!(restored["last"] == last, "the room has gone back to its snapshot");
+    restored
 }
 
 async fn seated(cluster: &Cluster, owner: usize, gateway: usize) -> (Player, String) {

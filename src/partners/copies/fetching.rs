@@ -1,38 +1,31 @@
 //! Fetches the copies of rooms that this server takes over. All rooms that wait share one request to each server.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::future::join_all;
 use tokio::{
-    sync::oneshot,
+    sync::{Mutex, oneshot},
+    task::yield_now,
     time::{Instant, timeout},
 };
 
-use super::{
-    Requests,
-    frame::{Offer, Wanted},
-};
+use super::{Requests, asking::Found, frame::Wanted};
 use crate::{
     model::RoomId,
-    partners::{Kind, Partner, Partners, stream},
-    quic::{QuicError, read_frame},
-    registry::limits::SNAPSHOT_BYTES_MAX,
+    partners::{Partner, Partners},
     room::SnapshotId,
-    util::log_limit::log_limited,
 };
 
 /// The most rooms in one request.
 const ROOMS_MAX: usize = 1_024;
-/// How long a server may take to answer, beside the round trips. It is busy: it takes rooms over as well. To wait in vain
-/// costs less than to miss a copy, and happens only if a second server is gone.
-const BUSY_MAX: Duration = Duration::from_millis(500);
-/// How many round trips it gets: enough for a lost packet.
-const ROUND_TRIPS: u32 = 4;
-/// How long a dial may take, before which no round trip is known.
-const DIAL_MAX: Duration = Duration::from_secs(1);
-/// How long the copies may take once the server has answered.
-const TRANSFER_MAX: Duration = Duration::from_secs(5);
+/// How long the connections of a takeover stay open for its further rooms.
+const CONNECTIONS_KEPT: Duration = Duration::from_secs(10);
+/// How many bytes of copies the rooms get before other tasks have a turn. Thousands of rooms that read theirs at once
+/// would stall this server for seconds, while others ask it for copies.
+const TURN_BYTES: usize = 256 * 1024;
+/// A room with a smaller copy, or without one, counts as this many bytes.
+const ROOM_BYTES_MIN: usize = 16 * 1024;
 
 /// A room that waits for its copy. Without one, `reply` is dropped.
 #[derive(Debug)]
@@ -44,57 +37,55 @@ pub(super) struct Request {
 
 impl Partners {
     pub(super) async fn keep_fetching(self, Requests(mut waiting): Requests) {
-        let mut requests = Vec::new();
-        while waiting.recv_many(&mut requests, ROOMS_MAX).await > 0 {
-            let holders = self.of_ended_servers().await;
-            self.spawn(self.clone().fetch(holders, std::mem::take(&mut requests)));
-        }
-    }
-
-    async fn fetch(self, holders: Vec<Partner>, requests: Vec<Request>) {
-        let wanted: Wanted = requests.iter().map(|request| (request.room_id.clone(), request.snapshot)).collect();
-        let own = self.inner.copies.store.lock().take(&wanted, Instant::now());
-        let others = join_all(holders.iter().map(|holder| copies_of(holder, &wanted))).await;
-        // A server of an older release may have run the room since, and has not made the copy void.
-        let age_max = self.inner.roster.lock().older_server_left_at().map_or(Duration::MAX, |time| time.elapsed());
-        let mut found: Vec<_> = others.into_iter().flatten().chain(own).collect();
-        found.retain(|(offer, _)| Duration::from_millis(offer.released_ms) <= age_max);
-        found.sort_by_key(|(offer, _)| offer.serial);
-        let mut replies: Vec<_> = requests.into_iter().map(|request| Some(request.reply)).collect();
-        for (offer, content) in found.into_iter().rev() {
-            if let Some(reply) = replies.get_mut(offer.position).and_then(Option::take) {
-                // The room may have been stopped meanwhile.
-                let _ = reply.send(content);
+        let (mut requests, mut holders, turn) = (Vec::new(), Vec::new(), Arc::default());
+        loop {
+            let next = waiting.recv_many(&mut requests, ROOMS_MAX);
+            let received = if holders.is_empty() { Ok(next.await) } else { timeout(CONNECTIONS_KEPT, next).await };
+            match received {
+                Ok(0) => return,
+                Ok(_) => {
+                    holders = self.of_ended_servers(&holders).await;
+                    self.spawn(self.clone().fetch(holders.clone(), std::mem::take(&mut requests), Arc::clone(&turn)));
+                }
+                Err(_) => holders.clear(),
             }
         }
     }
-}
 
-/// What a server sends in time.
-async fn copies_of(holder: &Partner, wanted: &Wanted) -> Vec<(Offer, Bytes)> {
-    let mut copies = Vec::new();
-    if let Err(error) = ask(holder, wanted, &mut copies).await {
-        let server = &holder.server().server_id;
-        log_limited!(warn, %server, %error, "a server that may have copies of rooms has not sent them");
-    }
-    copies
-}
-
-async fn ask(holder: &Partner, wanted: &Wanted, copies: &mut Vec<(Offer, Bytes)>) -> Result<(), QuicError> {
-    let late = |_| QuicError::Deadline { address: holder.attribute().address.clone() };
-    let (mut send, mut receive) = timeout(DIAL_MAX, holder.open(Kind::Fetch)).await.map_err(late)??;
-    let offers = async {
-        stream::write(&mut send, wanted).await?;
-        stream::expect::<Vec<Offer>>(&mut receive).await
-    };
-    let patience = BUSY_MAX + holder.round_trip().unwrap_or_default() * ROUND_TRIPS;
-    let offers = timeout(patience, offers).await.map_err(late)??;
-    let transfer = async {
-        for offer in offers {
-            let Some(content) = read_frame(&mut receive, SNAPSHOT_BYTES_MAX).await? else { break };
-            copies.push((offer, content.into()));
+    /// `turn` is held while rooms get their answers.
+    async fn fetch(self, holders: Vec<Partner>, requests: Vec<Request>, turn: Arc<Mutex<()>>) {
+        let wanted: Wanted = requests.iter().map(|request| (request.room_id.clone(), request.snapshot)).collect();
+        let copies = self.newest_copies(&holders, &wanted).await;
+        let (_turn, mut bytes) = (turn.lock().await, 0);
+        for (request, copy) in requests.into_iter().zip(copies) {
+            bytes += copy.as_ref().map_or(0, Bytes::len).max(ROOM_BYTES_MIN);
+            // The room may have been stopped meanwhile.
+            let _ = copy.map(|content| request.reply.send(content));
+            if bytes >= TURN_BYTES {
+                bytes = 0;
+                yield_now().await;
+            }
         }
-        Ok(())
-    };
-    timeout(TRANSFER_MAX, transfer).await.map_err(late)?
+    }
+
+    /// The newest copy of each wanted room, here or at the `holders`.
+    async fn newest_copies(&self, holders: &[Partner], wanted: &Wanted) -> Vec<Option<Bytes>> {
+        let (process, offered_at) = (self.inner.endpoint.identity().hello().node_id, Instant::now());
+        let own = self.inner.copies.store.lock().take(wanted, process, offered_at);
+        let own = own.into_iter().map(|(offer, content)| Found { offer, offered_at, content });
+        let others = join_all(holders.iter().map(|holder| self.copies_of(holder, wanted))).await;
+        // A server of an older release may have run the room since, and has not made the copy void.
+        let older_left_at = self.inner.roster.lock().older_server_left_at();
+        let is_valid = |copy: &Found| {
+            let age = Duration::from_millis(copy.offer.released_ms);
+            older_left_at.is_none_or(|time| copy.offered_at.checked_duration_since(time) >= Some(age))
+        };
+        let mut found: Vec<_> = others.into_iter().flatten().chain(own).filter(is_valid).collect();
+        found.sort_by_key(|copy| copy.offer.serial);
+        let mut newest = vec![None; wanted.len()];
+        for Found { offer, content, .. } in found {
+            newest[offer.position] = Some(content);
+        }
+        newest
+    }
 }

@@ -4,6 +4,7 @@
 //! Kind::Copies   the owner: Updates, Updates, …        the standby: a Receipt for each
 //! Kind::Fetch    the new owner: Wanted                 the standby: Offers, then the content of each in a frame
 //! ```
+//! The new owner ends its stream when it has the copies, or wants them no more. Only then does the standby delete them.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Copies, frame::Wanted};
 use crate::{
+    model::NodeId,
     partners::{Partners, roster::ASKED_FOR, stream},
     quic::{QuicError, write_frame},
     room::Standby,
@@ -36,18 +37,22 @@ impl Copies {
         ended
     }
 
-    /// Answers a server that takes rooms over.
+    /// Answers the process `taker`, which takes rooms over. If the connection is lost, it may ask again.
     pub(in crate::partners) async fn hand_out(
         &self,
+        taker: NodeId,
         send: &mut SendStream,
         receive: &mut RecvStream,
     ) -> Result<(), QuicError> {
         let wanted: Wanted = stream::expect(receive).await?;
-        let (offers, contents): (Vec<_>, Vec<_>) = self.store.lock().take(&wanted, Instant::now()).into_iter().unzip();
+        let reserved = self.store.lock().reserve(&wanted, taker, Instant::now());
+        let (offers, contents): (Vec<_>, Vec<_>) = reserved.into_iter().unzip();
         stream::write(send, &offers).await?;
         for content in contents {
             write_frame(send, content).await?;
         }
+        stream::read::<()>(receive).await?;
+        self.store.lock().delete_reserved(&wanted, taker);
         Ok(())
     }
 }

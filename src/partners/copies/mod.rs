@@ -11,8 +11,9 @@
 //! | what crosses | `frame`, `delta` |
 //! | the owner's side | `outbox`, `sending` |
 //! | the standby's side | `store`, `keeping` |
-//! | a takeover | `fetching` |
+//! | a takeover | `fetching`, `asking` |
 
+mod asking;
 mod delta;
 mod fetching;
 mod frame;
@@ -20,6 +21,8 @@ mod keeping;
 mod outbox;
 mod sending;
 mod store;
+#[cfg(test)]
+mod takeover_tests;
 #[cfg(test)]
 mod tests;
 

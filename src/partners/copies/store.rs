@@ -9,7 +9,12 @@ use super::{
     delta,
     frame::{Offer, Receipt, Serial, Update, Updates, Wanted},
 };
-use crate::{clock::millis, model::RoomId, registry::limits::SNAPSHOT_BYTES_MAX, room::SnapshotId};
+use crate::{
+    clock::millis,
+    model::{NodeId, RoomId},
+    registry::limits::SNAPSHOT_BYTES_MAX,
+    room::SnapshotId,
+};
 
 /// The memory that a copy takes beside its content, about.
 const OVERHEAD_BYTES: usize = 256;
@@ -36,6 +41,8 @@ struct Kept {
     content: Bytes,
     /// Since when it gets no more updates.
     released_at: Option<Instant>,
+    /// The process that it was sent to, and has not confirmed it yet.
+    reserved_for: Option<NodeId>,
 }
 
 impl Store {
@@ -60,7 +67,8 @@ impl Store {
                 (Update::Put { serial, follows, is_first, delta }, own) => {
                     let old = if is_first { Some(Bytes::new()) } else { own.map(|kept| kept.content.clone()) };
                     let content = old.and_then(|old| delta::apply(&old, &delta, self.space_for(&room_id)));
-                    let copy = |content| Kept { source, serial, follows, content, released_at: None };
+                    let copy =
+                        |content| Kept { source, serial, follows, content, released_at: None, reserved_for: None };
                     if !content.map(Bytes::from).map(copy).is_some_and(|copy| self.insert(&room_id, copy)) {
                         refused.push(room_id);
                     }
@@ -86,26 +94,45 @@ impl Store {
         self.bytes -= expired.map(|(_, kept)| kept.bytes()).sum::<usize>();
     }
 
-    /// Hands out the copies that follow these snapshots, and deletes them: a state that has killed one server must not
-    /// reach the next.
-    pub(super) fn take(&mut self, wanted: &Wanted, now: Instant) -> Vec<(Offer, Bytes)> {
-        let take = |(position, (room_id, snapshot)): (usize, &(RoomId, SnapshotId))| {
-            self.content(room_id, *snapshot)?;
-            let Kept { serial, content, released_at, .. } = self.remove(room_id)?;
-            let released_ms = released_at.map_or(0, |time| millis(now - time));
-            Some((Offer { position, serial, released_ms }, content))
+    /// Hands out the copies that follow these snapshots. From now on only the process `taker` gets them: a state that has
+    /// killed one server must not reach the next.
+    pub(super) fn reserve(&mut self, wanted: &Wanted, taker: NodeId, now: Instant) -> Vec<(Offer, Bytes)> {
+        let reserve = |(position, (room_id, snapshot)): (usize, &(RoomId, SnapshotId))| {
+            let kept = self.copies.get_mut(room_id).filter(|kept| kept.follows.contains(snapshot))?;
+            let is_takers = *kept.reserved_for.get_or_insert(taker) == taker;
+            let released_ms = kept.released_at.map_or(0, |time| millis(now - time));
+            is_takers.then(|| (Offer { position, serial: kept.serial, released_ms }, kept.content.clone()))
         };
-        wanted.iter().enumerate().filter_map(take).collect()
+        wanted.iter().enumerate().filter_map(reserve).collect()
+    }
+
+    /// The copies of these rooms have arrived at `taker`.
+    pub(super) fn delete_reserved(&mut self, wanted: &Wanted, taker: NodeId) {
+        for (room_id, _) in wanted {
+            if self.copies.get(room_id).is_some_and(|kept| kept.reserved_for == Some(taker)) {
+                self.remove(room_id);
+            }
+        }
+    }
+
+    /// Both at once, for this server's own process.
+    pub(super) fn take(&mut self, wanted: &Wanted, taker: NodeId, now: Instant) -> Vec<(Offer, Bytes)> {
+        let copies = self.reserve(wanted, taker, now);
+        self.delete_reserved(wanted, taker);
+        copies
     }
 
     /// The copy of a room, if it follows this snapshot.
+    #[cfg(test)]
     pub(super) fn content(&self, room_id: &RoomId, snapshot: SnapshotId) -> Option<&Bytes> {
         self.copies.get(room_id).filter(|kept| kept.follows.contains(&snapshot)).map(|kept| &kept.content)
     }
 
+    /// The copies that any server may get.
     #[cfg(feature = "internals")]
     pub(super) fn contents(&self) -> impl Iterator<Item = (&RoomId, &Bytes)> {
-        self.copies.iter().map(|(room_id, kept)| (room_id, &kept.content))
+        let free = self.copies.iter().filter(|(_, kept)| kept.reserved_for.is_none());
+        free.map(|(room_id, kept)| (room_id, &kept.content))
     }
 
     /// How large a room's next copy may be.

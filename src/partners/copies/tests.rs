@@ -10,7 +10,7 @@ use super::{
     store::{Source, Store},
 };
 use crate::{
-    model::{Epoch, RoomEpoch},
+    model::{Epoch, NodeId, RoomEpoch},
     room::{NewCopy, SnapshotId},
 };
 
@@ -134,6 +134,25 @@ fn a_copy_is_handed_out_once_and_only_on_top_of_a_snapshot_that_it_names() {
     owner.put("room", "state");
     owner.send(&mut store);
     let asked = [SnapshotId { version: 4, ..STORED }, SnapshotId { timestamp: 1_001, ..STORED }, STORED, STORED];
-    let found = asked.map(|snapshot| store.take(&vec![(owner.room("room").room_id, snapshot)], owner.now).len());
+    let found =
+        asked.map(|snapshot| store.take(&vec![(owner.room("room").room_id, snapshot)], NodeId(1), owner.now).len());
     assert_eq!(found, [0, 0, 1, 0]);
+}
+
+#[test]
+fn a_copy_on_its_way_is_sent_again_to_the_same_process_and_to_no_other() {
+    let mut store = Store::new(10_000);
+    let mut owner = Owner::new(&mut store, 1);
+    owner.put("room", "state");
+    owner.send(&mut store);
+    let wanted = vec![(owner.room("room").room_id, STORED)];
+    assert_eq!([1, 2, 1].map(|process| store.reserve(&wanted, NodeId(process), owner.now).len()), [1, 0, 1]);
+    store.delete_reserved(&wanted, NodeId(2));
+    assert_eq!(kept(&store, "room"), Some("state"));
+
+    let mut successor = Owner::new(&mut store, 2);
+    successor.put("room", "newer");
+    successor.send(&mut store);
+    store.delete_reserved(&wanted, NodeId(1));
+    assert_eq!(kept(&store, "room"), Some("newer"), "a late confirmation is not about this copy");
 }

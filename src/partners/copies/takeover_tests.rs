@@ -1,0 +1,163 @@
+//! A server fetches copies from a standby that is slow, stalled or gone. Each has a runtime, and a socket on loopback.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::future::join_all;
+use quinn::{RecvStream, SendStream, VarInt};
+use tokio::{
+    runtime::{Builder, Runtime},
+    time::{Instant, sleep, timeout},
+};
+
+use super::outbox::Outbox;
+use crate::{
+    adapter::{DistributedAdapter, MemoryAdapter},
+    model::{Epoch, RoomEpoch, RoomId},
+    partners::{
+        Kind, Partners, stream,
+        tests::{PATIENCE, chosen, start, start_with},
+    },
+    quic::{Hello, StreamHandler},
+    room::{NewCopy, SnapshotId, Standby},
+};
+
+const STORED: SnapshotId = SnapshotId { version: 3, timestamp: 1_000 };
+/// Longer than a connection outlasts a silent server.
+const LONG: Duration = Duration::from_secs(2);
+
+/// What happens to the first request for copies.
+#[derive(Clone, Copy)]
+enum Trouble {
+    /// It waits, while the connection stays alive.
+    Delay,
+    /// The standby's only thread is blocked.
+    Stall,
+    /// Its answer is lost.
+    LostAnswer,
+}
+
+struct Troubled {
+    partners: Partners,
+    trouble: Trouble,
+    requests: AtomicUsize,
+}
+
+#[async_trait]
+impl StreamHandler for Troubled {
+    async fn handle(&self, from: Hello, mut send: SendStream, mut receive: RecvStream) {
+        let Some(kind) = stream::read(&mut receive).await.ok().flatten().and_then(Kind::from_number) else { return };
+        if kind == Kind::Fetch && self.requests.fetch_add(1, Ordering::Relaxed) == 0 {
+            match self.trouble {
+                Trouble::Delay => sleep(LONG).await,
+                Trouble::Stall => std::thread::sleep(LONG),
+                Trouble::LostAnswer => send.reset(VarInt::from_u32(0)).unwrap(),
+            }
+        }
+        self.partners.serve(kind, from, send, receive).await;
+    }
+}
+
+struct Pair {
+    adapter: Arc<MemoryAdapter>,
+    taker: Partners,
+    standby: Partners,
+    takers_runtime: Runtime,
+    standbys_runtime: Runtime,
+}
+
+fn rooms() -> impl Iterator<Item = (RoomId, Bytes)> {
+    (0..200).map(|number| (format!("room-{number}").parse().unwrap(), format!("{number:5000}").into()))
+}
+
+impl Pair {
+    /// The standby has the copies of all [`rooms`]. A server that has just started asks its own partners.
+    fn new(trouble: Trouble) -> Self {
+        let runtime = || Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let (takers_runtime, standbys_runtime) = (runtime(), runtime());
+        let adapter = takers_runtime.block_on(async { Arc::new(MemoryAdapter::default()) });
+        let troubled = |partners| Troubled { partners, trouble, requests: AtomicUsize::new(0) };
+        let standby = standbys_runtime.block_on(start_with("standby", &adapter, troubled));
+        let taker = takers_runtime.block_on(start("taker", &adapter));
+        takers_runtime.block_on(chosen(&taker, &["standby"]));
+
+        let (mut outbox, now) = (Outbox::default(), Instant::now());
+        for (room_id, content) in rooms() {
+            let copy = NewCopy { follows: vec![STORED], content, changed_at: now };
+            outbox.put(&RoomEpoch { room_id, epoch: Epoch(1) }, copy);
+        }
+        while let Some(batch) = outbox.next_batch(now) {
+            let mut store = standby.inner.copies.store.lock();
+            let source = store.new_source();
+            assert_eq!(store.apply(source, batch.into_updates(), now), []);
+        }
+        Self { adapter, taker, standby, takers_runtime, standbys_runtime }
+    }
+}
+
+/// How many rooms get their copy.
+async fn take_over(taker: &Partners) -> usize {
+    let fetch = async |(room_id, content)| taker.inner.copies.fetch(&room_id, STORED).await == Some(content);
+    timeout(PATIENCE, join_all(rooms().map(fetch))).await.unwrap().into_iter().filter(|is_right| *is_right).count()
+}
+
+fn assert_no_copy_is_lost(trouble: Trouble) {
+    let pair = Pair::new(trouble);
+    assert_eq!(pair.takers_runtime.block_on(take_over(&pair.taker)), rooms().count());
+}
+
+#[test]
+fn a_standby_that_answers_late_is_waited_for() {
+    assert_no_copy_is_lost(Trouble::Delay);
+}
+
+#[test]
+fn a_standby_whose_stall_ends_the_connection_is_asked_again() {
+    assert_no_copy_is_lost(Trouble::Stall);
+}
+
+#[test]
+fn copies_are_deleted_once_they_have_arrived_and_not_before() {
+    let pair = Pair::new(Trouble::LostAnswer);
+    pair.takers_runtime.block_on(async {
+        assert_eq!(take_over(&pair.taker).await, rooms().count());
+        let deleted = async {
+            while pair.standby.inner.copies.store.lock().bytes() > 0 {
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        timeout(PATIENCE, deleted).await.expect("the standby deletes them");
+    });
+}
+
+#[test]
+fn a_dead_standby_is_waited_for_only_while_it_is_registered() {
+    let Pair { adapter, taker, standby, takers_runtime, standbys_runtime } = Pair::new(Trouble::Delay);
+    let server_id = standby.inner.manager.options().server_id.clone();
+    // Without its runtime it cannot tell its peers that it ends.
+    standbys_runtime.shutdown_timeout(PATIENCE);
+    takers_runtime.block_on(async {
+        let server = adapter.server(&server_id).await.unwrap().unwrap();
+        let mut taking_over = std::pin::pin!(take_over(&taker));
+        timeout(Duration::from_millis(300), &mut taking_over).await.expect_err("it may be only busy");
+        adapter.unregister_server(&server.server_epoch()).await.unwrap();
+        // Its attempts would last for another 4.7 s.
+        assert_eq!(timeout(Duration::from_secs(4), taking_over).await, Ok(0));
+    });
+}
+
+#[test]
+fn a_standby_that_is_registered_and_out_of_reach_holds_up_no_room_for_long() {
+    let Pair { taker, standby, takers_runtime, .. } = &Pair::new(Trouble::Delay);
+    takers_runtime.block_on(async {
+        standby.inner.endpoint.close().await;
+        assert_eq!(take_over(taker).await, 0);
+    });
+}
