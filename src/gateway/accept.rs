@@ -21,7 +21,7 @@ use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
     sync::{OwnedSemaphorePermit, Semaphore},
-    time::{sleep, timeout},
+    time::timeout,
 };
 use tokio_tungstenite::{
     WebSocketStream,
@@ -42,14 +42,11 @@ use super::{
     transfer::Transfers,
     web,
 };
+use crate::util::open_files::{Shares, pause_after};
 
 /// How many bytes are read of a player at once. Each connection keeps such a buffer, and the library clears it before every
 /// read: with 8 KiB that alone empties the processor's caches. Most packets are small; larger ones take several reads.
 const READ_BYTES: usize = 1024;
-/// How many refused connections are told why at the same time; further ones are closed without a word.
-const REFUSALS_MAX: usize = 64;
-/// How long to wait when no connection can be accepted, most likely since no file descriptor is free.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// What is known of a connection when its request arrives.
 #[derive(Clone)]
@@ -79,15 +76,14 @@ pub(super) async fn accept_all(
     shared: Arc<Shared>,
     stopping: CancellationToken,
 ) {
-    let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
+    let refusals = Arc::new(Semaphore::new(Shares::of_this_process().refusals));
     let router = Router::new().fallback(upgrade).with_state(Arc::clone(&shared));
     let accept = async {
         loop {
             let (stream, remote) = match listener.accept().await {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    tracing::debug!(%error, "no connection can be accepted");
-                    sleep(ACCEPT_PAUSE).await;
+                    pause_after(&error, "the gateway").await;
                     continue;
                 }
             };

@@ -16,7 +16,6 @@ use super::{
     accept::accept_all,
     address_limit::AddressLimit,
     certificate::Certificate,
-    descriptors::connections_within_limit,
     other_servers::OtherServers,
     room_lists::RoomLists,
     room_quota::RoomQuota,
@@ -26,6 +25,7 @@ use crate::{
     matchmaking::Queues,
     relay::Relay,
     room::{Connection, ConnectionId, DistributedRoomManager, Outgoing},
+    util::open_files::{ADVICE, Shares},
 };
 
 /// How long a drained gateway waits until its players are back in their rooms.
@@ -228,6 +228,18 @@ impl Gateway {
         // Do not wait longer for players that do not read.
         let _ = tokio::time::timeout(STOP_MAX, self.shared.tasks.wait()).await;
     }
+}
+
+/// How many connections can be let in, if `wanted` are allowed; warns if they are fewer.
+fn connections_within_limit(wanted: usize) -> usize {
+    let Shares { limit, players, .. } = Shares::of_this_process();
+    if players < wanted {
+        tracing::warn!(
+            "this process may open {limit} files and sockets, so that only {players} players can be connected instead \
+             of {wanted}: {ADVICE}, or lower --connections-max"
+        );
+    }
+    players.min(wanted).max(1)
 }
 
 fn listen(address: SocketAddr) -> io::Result<TcpListener> {

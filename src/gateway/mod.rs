@@ -31,7 +31,6 @@ mod connection;
 mod connection_state;
 #[cfg(feature = "internals")]
 pub(crate) mod decoders;
-mod descriptors;
 mod handshake;
 mod joining;
 mod listener;

@@ -11,7 +11,7 @@ use hyper_util::{
 use metrics::counter;
 use tokio::{
     net::{TcpListener, TcpStream},
-    sync::Semaphore,
+    sync::{AcquireError, OwnedSemaphorePermit, Semaphore},
 };
 use tokio_util::{
     sync::CancellationToken,
@@ -20,9 +20,8 @@ use tokio_util::{
 use tower_http::limit::RequestBodyLimitLayer;
 
 use super::{Memory, OpsState, admin::Caller, resting, resting::Resting, router};
+use crate::util::open_files::{Shares, pause_after};
 
-/// The maximum number of open connections. For one more, the one is ended that has waited longest for a request.
-const CONNECTIONS_MAX: usize = 256;
 /// The time limit for the head of a request, and for an idle connection.
 const HEAD_TIME: Duration = Duration::from_secs(10);
 /// The largest body of a request.
@@ -64,35 +63,36 @@ impl OpsListener {
             tokio::spawn(Arc::clone(&memory.history).record()),
         ]
         .map(AbortOnDropHandle::new);
-        self.serve_router(router(state, &memory), stop).await;
+        self.serve_router(router(state, &memory), Shares::of_this_process().operators, stop).await;
     }
 
-    async fn serve_router(self, router: Router, stop: CancellationToken) {
+    /// For one connection more than `connections_max`, the one is ended that has waited longest for a request.
+    async fn serve_router(self, router: Router, connections_max: usize, stop: CancellationToken) {
         let service = router.layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX));
-        let (connections, resting) = (Arc::new(Semaphore::new(CONNECTIONS_MAX)), Arc::new(Resting::default()));
+        let (connections, resting) = (Arc::new(Semaphore::new(connections_max)), Arc::new(Resting::default()));
         let tasks = TaskTracker::new();
         let accept = async {
             loop {
                 match self.socket.accept().await {
                     Ok((stream, from)) => {
-                        if connections.available_permits() == 0 {
-                            resting.end_one();
-                        }
-                        let Ok(permit) = Arc::clone(&connections).acquire_owned().await else { return };
+                        let Ok(permit) = make_room(&connections, &resting).await else { return };
                         let visit = resting.enter();
                         let working = middleware::from_fn_with_state(Arc::clone(&visit), resting::work);
                         let service = service.clone().layer(working).layer(Extension(Caller(from)));
                         let connection = answer(stream, service, stop.clone());
                         tasks.spawn(async move {
                             tokio::select! {
+                                // An answer that is ready is written first.
+                                biased;
                                 () = connection => {}
                                 () = visit.ended() => {}
                             }
                             drop(permit);
                         });
+                        // Its request is read before further connections can take its place.
+                        tokio::task::yield_now().await;
                     }
-                    // Most likely no file descriptor is free: wait until a connection has ended.
-                    Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
+                    Err(error) => pause_after(&error, "the ops listener").await,
                 }
             }
         };
@@ -104,6 +104,18 @@ impl OpsListener {
         // Answers that are not written by then are lost; nothing depends on them.
         let _ = tokio::time::timeout(STOP_TIME, tasks.wait()).await;
     }
+}
+
+/// A place for one more connection. If all are in the middle of a request, the first that finishes gives up its own.
+async fn make_room(connections: &Arc<Semaphore>, resting: &Resting) -> Result<OwnedSemaphorePermit, AcquireError> {
+    if connections.available_permits() == 0 {
+        tokio::select! {
+            biased;
+            permit = Arc::clone(connections).acquire_owned() => return permit,
+            () = resting.end_one() => {}
+        }
+    }
+    Arc::clone(connections).acquire_owned().await
 }
 
 async fn answer(stream: TcpStream, service: Router, stop: CancellationToken) {
@@ -131,6 +143,8 @@ mod tests {
 
     use super::*;
 
+    const CONNECTIONS_MAX: usize = 8;
+
     /// Sends one raw request, and returns the whole answer.
     async fn exchange(address: SocketAddr, request: &[u8]) -> String {
         let mut stream = TcpStream::connect(address).await.unwrap();
@@ -148,7 +162,7 @@ mod tests {
         let service = Router::new()
             .route("/", axum::routing::get(|| async { "here" }))
             .route("/", axum::routing::post(|body: axum::body::Bytes| async move { body.len().to_string() }));
-        tokio::spawn(listener.serve_router(service, stop.clone()));
+        tokio::spawn(listener.serve_router(service, CONNECTIONS_MAX, stop.clone()));
         (address, stop)
     }
 
@@ -171,6 +185,26 @@ mod tests {
         }
         let probe = exchange(address, b"GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
         let answer = tokio::time::timeout(HEAD_TIME / 2, probe).await.expect("an answer long before the idle ones end");
+        assert!(answer.ends_with("here"), "{answer}");
+    }
+
+    #[tokio::test]
+    async fn connections_that_were_all_busy_when_a_probe_came_do_not_keep_it_out() {
+        let (address, _stop) = service().await;
+        let mut busy = Vec::new();
+        for _ in 0..CONNECTIONS_MAX {
+            let mut stream = TcpStream::connect(address).await.unwrap();
+            let head = b"POST / HTTP/1.1\r\nhost: x\r\nexpect: 100-continue\r\ncontent-length: 1\r\n\r\n";
+            stream.write_all(head).await.unwrap();
+            // The server asks for the body.
+            stream.read_u8().await.unwrap();
+            busy.push(stream);
+        }
+        let probe = exchange(address, b"GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
+        tokio::pin!(probe);
+        tokio::time::timeout(Duration::from_millis(100), &mut probe).await.expect_err("no request is cut off");
+        busy[0].write_all(b"x").await.unwrap();
+        let answer = tokio::time::timeout(HEAD_TIME / 2, probe).await.expect("an answer long before the idle one ends");
         assert!(answer.ends_with("here"), "{answer}");
     }
 

@@ -14,6 +14,7 @@ use axum::{
     response::Response,
 };
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 /// The connections for which nothing is being worked out, the one that rests longest first.
@@ -21,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 pub(super) struct Resting {
     connections: Mutex<VecDeque<(u64, CancellationToken)>>,
     next: AtomicU64,
+    one_rests: Notify,
 }
 
 /// One connection, until it is dropped.
@@ -40,10 +42,14 @@ impl Resting {
         Arc::new(visit)
     }
 
-    /// Ends the connection that rests longest, if any does.
-    pub(super) fn end_one(&self) {
-        if let Some((_, ended)) = self.connections.lock().pop_front() {
-            ended.cancel();
+    /// Ends the connection that rests longest, as soon as any does.
+    pub(super) async fn end_one(&self) {
+        loop {
+            let longest = self.connections.lock().pop_front();
+            match longest {
+                Some((_, ended)) => return ended.cancel(),
+                None => self.one_rests.notified().await,
+            }
         }
     }
 }
@@ -56,6 +62,7 @@ impl Visit {
 
     fn rest(&self) {
         self.resting.connections.lock().push_back((self.number, self.ended.clone()));
+        self.resting.one_rests.notify_one();
     }
 
     fn work(&self) {

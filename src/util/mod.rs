@@ -8,6 +8,8 @@ pub(crate) mod cryptography;
 #[cfg(feature = "quic")]
 pub(crate) mod customer_address;
 pub(crate) mod log_limit;
+#[cfg(any(feature = "raft", feature = "gateway"))]
+pub(crate) mod open_files;
 #[cfg(feature = "cli")]
 pub(crate) mod printable;
 #[cfg(feature = "raft")]

@@ -20,6 +20,7 @@ mod metronome;
 mod migration;
 mod monitoring;
 mod one_address;
+mod open_files;
 mod partition;
 mod queues;
 mod recovery;

@@ -54,8 +54,12 @@ impl Port {
                 continue;
             };
             pending.retain(|task| !task.is_finished());
-            if pending.len() == PENDING_MAX {
-                pending.pop_front();
+            if pending.len() == PENDING_MAX
+                && let Some(oldest) = pending.pop_front()
+            {
+                // Its socket stays open until its task has had a turn, and this loop would accept many more before.
+                oldest.abort();
+                let _ = oldest.await;
             }
             let admitted = timeout(CONNECT_MAX, Arc::clone(&self).admit(socket));
             pending.push_back(AbortOnDropHandle::new(tokio::spawn(admitted)));

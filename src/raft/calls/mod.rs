@@ -56,6 +56,7 @@ use crate::{
     clock::{Clock, millis},
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
     registry::{Format, Operation, Registry, Reply},
+    util::open_files::shortage,
 };
 
 /// How long a start waits for a leader.
@@ -233,11 +234,14 @@ impl RaftCalls {
     /// The bytes of a room's last snapshot.
     ///
     /// # Errors
-    /// `Unavailable` without a quorum; `Damaged` where they cannot be read.
+    /// `Unavailable` without a quorum or a file descriptor; `Damaged` where they cannot be read.
     pub(in crate::raft) async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
         self.catch_up().await?;
         let loaded = self.registry().load_snapshot(room_id).await;
-        loaded.map(|found| found.map(|(_, bytes)| bytes)).map_err(|error| AdapterError::Damaged(error.to_string()))
+        loaded.map(|found| found.map(|(_, bytes)| bytes)).map_err(|error| match error.to_string() {
+            problem if shortage(&problem).is_some() => AdapterError::Unavailable(problem),
+            problem => AdapterError::Damaged(problem),
+        })
     }
 
     /// Renews a server's lease at the leader. Where the leader that this node knows does not answer soon, the other

@@ -49,6 +49,7 @@ use super::types::TypeConfig;
 use crate::{
     adapter::EventHub,
     util::{
+        open_files,
         private_files::{close_to_others, open_lock},
         threads,
     },
@@ -210,10 +211,8 @@ impl Storage {
         let store = || self.registry.failure().map(|reason| (self.data_dir.join("sled"), reason));
         let snapshots = || self.snapshots.failure().map(|reason| (self.data_dir.join("snapshots"), reason));
         let (path, reason) = log.or_else(store).or_else(snapshots)?;
-        let path = path.display();
-        Some(format!(
-            "{path} cannot be written ({reason}): free some space or repair the disk, and start this node again"
-        ))
+        let advice = open_files::shortage(&reason).map_or("free some space or repair the disk", |_| open_files::ADVICE);
+        Some(format!("{} cannot be written ({reason}): {advice}, and start this node again", path.display()))
     }
 
     /// Size in bytes of the newest Raft snapshot, 0 if there is none.

@@ -42,9 +42,12 @@ use self::{
     torn_tail::{Prepared, prepare},
 };
 use super::error::StorageError;
-use crate::raft::{
-    machine::Machine,
-    types::{Entry, LogId, TypeConfig, Vote},
+use crate::{
+    raft::{
+        machine::Machine,
+        types::{Entry, LogId, TypeConfig, Vote},
+    },
+    util::open_files,
 };
 
 /// About how many bytes of entries are read at once; one entry may be larger.
@@ -160,8 +163,11 @@ fn open_error(folder: &Path, error: &io::Error) -> StorageError {
     }
 }
 
-/// Names the damaged file if `detail` contains its number, else the folder.
+/// Names the damaged file if `detail` contains its number, else the folder. A lack of file descriptors is no damage.
 fn garbled(folder: &Path, detail: &str) -> StorageError {
+    if let Some(shortage) = open_files::shortage(detail) {
+        return StorageError::io("open", folder, &shortage);
+    }
     let named = std::fs::read_dir(folder).ok().and_then(|files| {
         files.filter_map(Result::ok).map(|file| file.path()).find(|path| {
             let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();

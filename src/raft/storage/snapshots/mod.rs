@@ -28,7 +28,7 @@ use crate::{
     model::RoomId,
     raft::types::{LogId, SnapshotMeta, TypeConfig},
     registry::Record,
-    util::private_files::create_file,
+    util::{open_files::shortage, private_files::create_file},
 };
 
 const MAGIC: &[u8; 8] = b"RRSNAP01";
@@ -99,6 +99,7 @@ impl SnapshotFolder {
             });
             match checked {
                 Ok(newest) => return Ok(Some(newest)),
+                Err(error) if shortage(&error.to_string()).is_some() => return Err(error),
                 Err(error) => tracing::warn!(file = %path.display(), %error, "a Raft snapshot is damaged and not used"),
             }
         }

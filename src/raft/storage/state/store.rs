@@ -32,6 +32,7 @@ use crate::{
         types::{LogId, StoredMembership},
     },
     registry::{Record, RecordKind},
+    util::open_files::shortage,
 };
 
 /// The file that sled keeps locked while it is open.
@@ -352,7 +353,9 @@ fn damaged(problem: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::
 fn sled_error(error: sled::Error) -> io::Error {
     match error {
         // The system's error has become a dump for programmers by now; its kind still says it in words.
-        sled::Error::Io(error) if error.kind() != io::ErrorKind::Other => error.kind().into(),
+        sled::Error::Io(error) if error.kind() != io::ErrorKind::Other => {
+            shortage(&error.to_string()).unwrap_or_else(|| error.kind().into())
+        }
         sled::Error::Io(error) => error,
         other => io::Error::other(other),
     }

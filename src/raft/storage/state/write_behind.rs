@@ -16,7 +16,7 @@ use super::{
     shared_registry::{Core, Order, Unwritten},
     store::StoreBatch,
 };
-use crate::util::threads;
+use crate::util::{open_files::shortage, threads};
 
 /// How long a change waits for others, to be written in one batch with them.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -39,7 +39,11 @@ async fn run(core: Arc<RwLock<Core>>, data_dir: Arc<Path>, mut inbox: mpsc::Unbo
         };
         // sled may panic on a full or broken disk; that must stop the node, not only this task.
         let (changed, data_dir) = (Arc::clone(&core), Arc::clone(&data_dir));
-        let work = move || write_pending(&changed).and_then(|()| compact(&changed, &data_dir));
+        let work = move || {
+            write_pending(&changed)?;
+            // Without a file descriptor it is tried again after the next write.
+            compact(&changed, &data_dir).or_else(|error| shortage(&error.to_string()).map(drop).ok_or(error))
+        };
         let written = threads::blocking(move || std::panic::catch_unwind(std::panic::AssertUnwindSafe(work)));
         let written = written.await.map_err(io::Error::other);
         let written = written.and_then(|written| written.unwrap_or_else(|_| Err(io::Error::other("sled panicked"))));

@@ -1,0 +1,70 @@
+//! A node that may open few files: no listener takes those of its disk, and a shortage is called by its name.
+
+use serde_json::json;
+use tokio::net::TcpStream;
+
+use crate::support::{player::Player, process::Cluster, wait::until};
+
+/// A node whose relay room is saved often, and which soon makes a Raft snapshot. Both need new files.
+fn alone(open_files: u32) -> Cluster {
+    let arguments = ["--bootstrap-expect", "1", "--snapshot-log-bytes", "65536", "--snapshot-interval-ms", "50"];
+    let mut cluster = Cluster::new(1, &arguments);
+    let node = cluster.nodes.remove(0).with_open_files(open_files);
+    cluster.nodes.push(node);
+    cluster
+}
+
+async fn idle_connections(address: &str, count: usize) -> Vec<TcpStream> {
+    let mut idle = Vec::new();
+    for _ in 0..count {
+        idle.push(TcpStream::connect(address).await.expect("connected, or in the backlog"));
+    }
+    idle
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn idle_connections_to_players_and_ops_ports_stop_neither_the_disk_nor_health_checks() {
+    let mut cluster = alone(256);
+    cluster.start().await;
+    let node = cluster.any();
+    let (mut player, _) = Player::join(&node.gateway, "relay").await.expect("a seat");
+    player.say("$set", json!({ "key": "map", "value": "x".repeat(30_000) })).await.expect("a connection");
+    let _idle = (idle_connections(&node.gateway, 200).await, idle_connections(&node.ops, 200).await);
+
+    let snapshots = || node.log().matches("made a Raft snapshot").count();
+    let (before, mut moves) = (snapshots(), 0);
+    until("two more Raft snapshots", async || {
+        moves += 1;
+        player.say("$set", json!({ "key": "move", "value": moves })).await.expect("the node runs");
+        while player.heard("$state").await.expect("the node runs")["move"] != moves {}
+        node.http("/readyz").await.expect("a health check is answered");
+        if snapshots() >= before + 2 { Ok(()) } else { Err("fewer") }
+    })
+    .await;
+    assert!(!node.log().contains("cannot accept"), "{}", node.log());
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_runs_out_of_files_says_so_and_does_not_blame_its_disk() {
+    use rustix::process::{Pid, Resource, Rlimit, prlimit};
+
+    let mut cluster = alone(256);
+    cluster.start().await;
+    let node = &mut cluster.nodes[0];
+    let (mut player, _) = Player::join(&node.gateway, "relay").await.expect("a seat");
+    // As if the game had opened all others.
+    let process = node.process().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("it runs");
+    prlimit(Some(process), Resource::Nofile, Rlimit { current: Some(3), maximum: Some(256) }).expect("lowered");
+    for moves in 0..1_000 {
+        let said = player.say("$set", json!({ "key": "map", "value": format!("{moves:20000}") })).await;
+        if said.is_err() || player.heard("$state").await.is_err() {
+            break;
+        }
+    }
+
+    assert_eq!(node.exit().await.code(), Some(1));
+    let log = node.log();
+    let last_words = log.lines().last().expect("a line");
+    assert!(last_words.contains("ulimit -n") && !last_words.contains("disk"), "{log}");
+}
