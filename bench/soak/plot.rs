@@ -9,6 +9,8 @@ use crate::{
 const WIDTH: u64 = 300;
 const HEIGHT: u64 = 100;
 const MARGIN: u64 = 50;
+/// With round ends, so that a single sample shows as a dot.
+const LINE: &str = r#"fill="none" stroke-width="2" stroke-linecap="round""#;
 /// In the order of [`Setting::ALL`].
 const COLOURS: [&str; 8] = ["#000000", "#e69f00", "#56b4e9", "#009e73", "#0072b2", "#d55e00", "#cc79a7", "#999999"];
 
@@ -70,9 +72,7 @@ fn panel(backend: Backend, resource: Resource, samples: &[&Sample], seconds: u64
                 |sample: &&Sample| format!("{},{}", sample.time.as_secs() * WIDTH / seconds, y(amounts(sample)[phase]));
             let points = own.map(point).collect::<Vec<_>>().join(" ");
             if !points.is_empty() {
-                parts.push(format!(
-                    r#"<polyline points="{points}" fill="none" stroke="{colour}" opacity="{opacity}"/>"#
-                ));
+                parts.push(format!(r#"<path d="M{points}h0" {LINE} stroke="{colour}" opacity="{opacity}"/>"#));
             }
         }
     }

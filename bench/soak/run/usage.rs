@@ -69,7 +69,10 @@ impl Resource {
     /// By how much it may rise after the first rounds. The log takes many rounds to reach the size at which it is cut.
     fn rise_max(self) -> u64 {
         match self {
-            Self::Memory | Self::Disk => 20,
+            // The caches of the log and the store fill slowly.
+            Self::Memory => 40,
+            // The store and the Raft snapshot are replaced only when they waste this much together.
+            Self::Disk => 48,
             Self::Descriptors | Self::Tasks | Self::RedisKeys | Self::RedisMembers => 4,
             Self::Log => u64::MAX,
         }
