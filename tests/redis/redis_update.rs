@@ -1,17 +1,35 @@
-//! Servers of the last release and of this one in the same fleet.
+//! Servers of the last two releases and of this one in the same fleet, and the data that they leave.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{
     nodes::{TOKEN, nodes, write},
     support::{
         command::{ended, roomraft},
-        player::Player,
-        process::Node,
+        player::{Place, Player},
+        process::{Cluster, Node},
         redis::{RedisCluster, RedisServer},
+        releases::Release,
         wait::until,
     },
 };
+
+/// Two nodes, of which the second runs an earlier release.
+fn mixed_fleet(urls: &[String], release: Release) -> Cluster {
+    let arena = "arena=relay,max_players=4,reconnect_grace_ms=60000";
+    let times = ["--server-ttl-ms", "2000", "--snapshot-interval-ms", "200"];
+    let mut cluster = nodes(2, urls, &[&["--room", arena, "--redirect", "never"], &times[..]].concat());
+    cluster.nodes[1].program = Some(release.program());
+    cluster
+}
+
+async fn join(node: &Node, input: Value) -> (Player, Place) {
+    Player::connect(&node.gateway).await.expect("a gateway").join_with(input).await.expect("a seat")
+}
+
+fn at_table(table: usize) -> Value {
+    json!({ "roomType": "arena", "metadata": { "table": table } })
+}
 
 /// Runs an operator's command at a node, and returns its output.
 fn order(node: &Node, words: &[&str]) -> String {
@@ -22,16 +40,13 @@ fn order(node: &Node, words: &[&str]) -> String {
 }
 
 /// Joins, orders, migrations and failovers go from each release to the other.
-async fn both_releases_work_together(urls: &[String]) {
-    let last = std::env::var_os("ROOMRAFT_LAST_RELEASE").expect("ROOMRAFT_LAST_RELEASE=$(tests/last_release)");
-    let arena = "arena=relay,max_players=4,reconnect_grace_ms=60000";
-    let mut cluster = nodes(2, urls, &["--room", arena, "--redirect", "never", "--server-ttl-ms", "2000"]);
-    cluster.nodes[1].program = Some(last.into());
+async fn both_releases_work_together(urls: &[String], release: Release) {
+    let mut cluster = mixed_fleet(urls, release);
     // The old one comes second, as when an update is taken back.
     cluster.nodes[0].start();
     cluster.nodes[0].ready().await;
     for (stays, dies) in [(0, 1), (1, 0)] {
-        // The first room is made before the old release starts, so its id has the new form.
+        // The first room is made before the old release starts, so its id has a form that `e4b5501` does not generate.
         if stays == 1 {
             cluster.start().await;
         }
@@ -55,11 +70,67 @@ async fn both_releases_work_together(urls: &[String]) {
     }
 }
 
+/// The old release does not maintain the index of attributes.
+async fn joins_by_metadata_meet(release: Release) {
+    let redis = RedisServer::start(&[]);
+    let mut cluster = mixed_fleet(&[redis.url()], release);
+    cluster.start().await;
+    let (new, old) = (&cluster.nodes[0], &cluster.nodes[1]);
+    let (_first, first) = join(new, at_table(1)).await;
+    let mut guests = vec![join(old, at_table(1)).await, join(old, at_table(1)).await];
+    until("the rebuilt index", async || {
+        let clock = redis.cli(&["get", "dist:{arena#0}:clock"]);
+        if clock.starts_with('0') { Ok(()) } else { Err(clock) }
+    })
+    .await;
+    // The old server fills one room and opens another, so the index has as many rooms as are open.
+    guests.push(join(old, at_table(1)).await);
+    assert!(guests.iter().all(|(_, place)| place.room_id == first.room_id));
+    let (_second, second) = join(old, at_table(2)).await;
+    assert_eq!(join(new, at_table(2)).await.1.room_id, second.room_id);
+}
+
+/// The old server is killed before a new one has ever run.
+async fn saved_rooms_go_on(release: Release) {
+    let redis = RedisServer::start(&[]);
+    let mut cluster = mixed_fleet(&[redis.url()], release);
+    let [new, old] = &mut cluster.nodes[..] else { unreachable!() };
+    old.start();
+    old.ready().await;
+    let mut rooms = Vec::new();
+    for input in [at_table(1), json!({ "roomType": "arena", "private": true })] {
+        let (mut player, place) = join(old, input).await;
+        write(&mut player, "score", &json!("seven")).await.expect("an acknowledged write");
+        until("its snapshot", async || {
+            let key = redis.cli(&["--scan", "--pattern", &format!("*:snap:{}", place.room_id)]);
+            let snapshot = redis.cli(&["--no-raw", "get", key.trim()]);
+            if snapshot.contains("seven") { Ok(()) } else { Err(snapshot) }
+        })
+        .await;
+        rooms.push((player, place));
+    }
+    old.kill();
+    new.start();
+    new.ready().await;
+    until("the takeover", async || {
+        let listed = new.rooms().await?;
+        let taken = listed.iter().filter(|room| room["serverId"] == new.server_id.as_str());
+        if taken.count() == rooms.len() { Ok(()) } else { Err(json!(listed).to_string()) }
+    })
+    .await;
+    for (_, place) in &rooms {
+        let mut player = Player::connect(&new.gateway).await.expect("a gateway");
+        player.call("ReconnectRoom", json!({ "sessionToken": place.session_token })).await.expect("its seat");
+        assert_eq!(player.heard("$state").await.expect("the state")["score"], "seven");
+    }
+    assert_eq!(join(new, at_table(1)).await.1.room_id, rooms[0].1.room_id);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the last release"]
 async fn a_server_of_the_last_release_works_in_the_same_fleet() {
     let redis = RedisServer::start(&[]);
-    Box::pin(both_releases_work_together(&[redis.url()])).await;
+    Box::pin(both_releases_work_together(&[redis.url()], Release::Last)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -67,5 +138,38 @@ async fn a_server_of_the_last_release_works_in_the_same_fleet() {
 async fn a_server_of_the_last_release_works_in_the_same_fleet_on_a_redis_cluster() {
     let redis = RedisCluster::start();
     redis.never_fails_over();
-    Box::pin(both_releases_work_together(&redis.urls())).await;
+    Box::pin(both_releases_work_together(&redis.urls(), Release::Last)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server and the program of the last release"]
+async fn a_join_by_metadata_finds_the_rooms_of_the_last_release_at_once() {
+    Box::pin(joins_by_metadata_meet(Release::Last)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server and the program of the last release"]
+async fn saved_rooms_of_the_last_release_go_on_with_their_players() {
+    Box::pin(saved_rooms_go_on(Release::Last)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server and the program of the release before the last"]
+async fn a_server_from_before_the_last_release_works_in_the_same_fleet() {
+    let redis = RedisServer::start(&[]);
+    Box::pin(both_releases_work_together(&[redis.url()], Release::BeforeLast)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server and the program of the release before the last"]
+async fn a_server_from_before_the_last_release_works_in_the_same_fleet_on_a_redis_cluster() {
+    let redis = RedisCluster::start();
+    redis.never_fails_over();
+    Box::pin(both_releases_work_together(&redis.urls(), Release::BeforeLast)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server and the program of the release before the last"]
+async fn saved_rooms_from_before_the_last_release_go_on_with_their_players() {
+    Box::pin(saved_rooms_go_on(Release::BeforeLast)).await;
 }
