@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 
 use super::{AdapterResult, Consistency, DistributedAdapter, EventFilter, EventStream};
-use crate::model::{RoomType, ServerId, ServerRegistration};
+use crate::model::{RoomId, RoomType, SeatId, ServerId, ServerRegistration};
 
 /// The kind of the event by which a remote registry asks a server to claim rooms that have no owner.
 pub(crate) const CLAIM_REQUEST: &str = "roomraft:claim";
@@ -40,6 +40,8 @@ pub trait RemoteRegistry: Send + Sync {
     fn comparison_interval(&self) -> Duration;
     /// Grows with each failed request, after which the registry may differ from what the server believes.
     fn failed_requests(&self) -> u64;
+    /// The seats of a room whose players count as connected.
+    async fn joined_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<SeatId>>;
     /// The servers for a router.
     async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList>;
     /// One server's addresses and attributes, without its counts.

@@ -182,6 +182,10 @@ impl RemoteRegistry for RedisAdapter {
         self.core.census().failures
     }
 
+    async fn joined_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<SeatId>> {
+        Ok(self.core.seats_in_state(room_id, "j").await?.into_iter().map(|(_, seat_id)| seat_id).collect())
+    }
+
     async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
         self.core.routing_list(freshness).await
     }
@@ -303,7 +307,7 @@ impl DistributedAdapter for RedisAdapter {
     }
 
     async fn held_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
-        self.core.held_seats(room_id).await
+        self.core.seats_in_state(room_id, "h").await
     }
 
     async fn totals(&self, server_id: &ServerId) -> AdapterResult<Totals> {

@@ -35,9 +35,10 @@ impl Core {
         Ok(names.into_iter().filter_map(|name| PlayerId::new(name).ok()).collect())
     }
 
-    pub(super) async fn held_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
+    /// `state`: `h` for held or `j` for joined.
+    pub(super) async fn seats_in_state(&self, room_id: &RoomId, state: &str) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
         let Some(shard) = self.shard_of(room_id).await? else { return Ok(Vec::new()) };
-        let call = arguments!({ "op": "held_seats", "room": room_id });
+        let call = arguments!({ "op": "seats", "room": room_id, "state": state });
         let seats = self.shard_plain(&scripts::READS, &shard, call).await?.texts()?;
         let parse =
             |seat: &String| seat.split_once(' ').and_then(|(id, player)| player.parse().ok().zip(id.parse().ok()));

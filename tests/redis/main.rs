@@ -15,6 +15,7 @@ mod redis_faults;
 mod redis_fleet;
 mod redis_identity;
 mod redis_joining;
+mod redis_older_dump;
 mod redis_queues;
 mod redis_relaying;
 mod redis_servers;

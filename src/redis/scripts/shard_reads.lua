@@ -145,11 +145,11 @@ local function players()
   return { 'OK', list }
 end
 
--- The held seats of a room, each as its id, a space and its player.
-local function held_seats()
+-- The seats of a room that are in one state, each as its id, a space and its player.
+local function seats()
   local list = {}
   for _, entry in ipairs(seats_of({ id = call.room })) do
-    if entry.seat.state == 'h' then
+    if entry.seat.state == call.state then
       list[#list + 1] = entry.id .. ' ' .. entry.seat.player
     end
   end
@@ -158,7 +158,7 @@ end
 
 local operations = {
   room = room, players = players, find = find, rooms = rooms, counts = counts, loads = loads, older = older,
-  totals = totals, audience = set_audience, tick = tick, claim_round = claim_round, held_seats = held_seats,
+  totals = totals, audience = set_audience, tick = tick, claim_round = claim_round, seats = seats,
   registrations = registrations,
 }
 

@@ -10,7 +10,7 @@
 //! | start and stop; heartbeats | `lifecycle`; `heartbeats` |
 //! | servers that are reported dead, this one included | `deaths` |
 //! | joins and reconnects | `entry`, then `joins`, `seats`, `waitlist`, `shortcut`, `returns` |
-//! | leaving | `players`, `remote_leave` |
+//! | leaving | `players`, `remote_leave`, `stale_seats` |
 //! | private rooms, and seats for a group | `groups`, `group_seats`, `repeated_groups`, `codes` |
 //! | rooms and seats for the matches of queues | `matches` |
 //! | rooms that exist once | `single_rooms` |
@@ -51,6 +51,7 @@ mod seats;
 mod shortcut;
 mod single_rooms;
 mod snapshots;
+mod stale_seats;
 mod table;
 mod waitlist;
 
@@ -137,6 +138,7 @@ struct Inner {
     #[cfg(feature = "gateway")]
     match_watchers: matches::MatchWatchers,
     shortcut_pause: ShortcutPause,
+    seat_search: Mutex<stale_seats::SeatSearch>,
     types: RwLock<BTreeMap<RoomType, Definition>>,
     types_changed: AtomicBool,
     phase: watch::Sender<Phase>,
@@ -197,6 +199,7 @@ impl DistributedRoomManager {
             #[cfg(feature = "gateway")]
             match_watchers: Mutex::default(),
             shortcut_pause: ShortcutPause::default(),
+            seat_search: Mutex::default(),
             types: RwLock::default(),
             types_changed: AtomicBool::new(false),
             phase: watch::Sender::new(Phase::New),

@@ -161,6 +161,7 @@ impl Inner {
         let saved = self.saved_versions();
         let listed = self.adapter.rooms(&query, Consistency::Local).await?;
         saved.replace_lost(&listed);
+        let freed = self.free_stale_seats(&listed).await;
         let differences = compare(listed, self.table.epochs());
         for record in differences.start {
             self.start_or_clear(server, &record).await?;
@@ -168,7 +169,7 @@ impl Inner {
         for room in differences.doubtful {
             self.check_ownership(server, &room, Consistency::Linearizable).await?;
         }
-        Ok(())
+        freed
     }
 
     /// Starts a room that this server owns. If it has already ended here, the registry is told so: after a failover Redis

@@ -52,6 +52,11 @@ impl Drop for PendingJoin {
 }
 
 impl Waitlist {
+    /// Whether a join waits for `on_join`.
+    pub(super) fn has_pending(&self) -> bool {
+        *self.pending.lock() > 0
+    }
+
     /// Whether the room itself takes no players; `None` while `on_join` may still refuse one.
     fn is_closed(&self, room: &RoomHandle) -> Option<bool> {
         // The lock is held so that no join begins between the two checks.

@@ -1,0 +1,51 @@
+//! A Redis that returns with an older dump, while its servers go on.
+
+use std::time::Duration;
+
+use roomraft::{
+    adapter::Consistency,
+    model::{RoomId, RoomQuery},
+    redis::RedisOptions,
+    room::{DistributedRoomManager, ManagerOptions},
+};
+
+use crate::support::{
+    managers::{join, saved_room, start_manager},
+    redis::RedisServer,
+    wait::until,
+};
+
+/// Waits until exactly these rooms run and are registered, each with so many players.
+async fn until_rooms(manager: &DistributedRoomManager, expected: &[(&RoomId, u32)]) {
+    until("the rooms", async || {
+        let rooms = manager.adapter().rooms(&RoomQuery::default(), Consistency::Linearizable).await;
+        let rooms = rooms.map_err(|error| error.to_string())?;
+        let is_listed = rooms.iter().map(|room| (&room.room_id, room.player_count)).eq(expected.iter().copied());
+        if is_listed && manager.rooms().len() == expected.len() { Ok(()) } else { Err(format!("{rooms:?}")) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn newer_rooms_stop_and_older_ones_go_on_without_the_players_who_have_left() {
+    let mut redis = RedisServer::start(&[]);
+    let options = ManagerOptions { seat_hold: Duration::from_millis(500), ..ManagerOptions::default() };
+    let manager = start_manager(0, RedisOptions::new([redis.url()]), options, &["arena"]).await;
+    for _ in 0..2 {
+        join(&manager, "arena", None).await.expect("a seat");
+    }
+    let older = manager.rooms()[0].id().clone();
+    let players = manager.adapter().players(&older).await.expect("an answer");
+    assert_eq!(redis.cli(&["save"]).trim(), "OK");
+    manager.leave(&players[0], "it is late").await;
+    let newer = saved_room(&manager, "arena").await;
+    until_rooms(&manager, &[(&older, 1), (&newer, 0)]).await;
+
+    redis.kill();
+    redis.restart();
+    until_rooms(&manager, &[(&older, 1)]).await;
+    assert_eq!(manager.adapter().players(&older).await.expect("an answer"), players[1..]);
+    manager.leave(&players[1], "it is late").await;
+    until_rooms(&manager, &[]).await;
+}
