@@ -96,7 +96,23 @@ impl<R: Room> TestRoom<R> {
     /// # Panics
     /// As [`new`](Self::new).
     pub fn create(options: Value) -> Self {
+        Self::create_with(options, None)
+    }
+
+    /// A new room that a [queue](crate::guide::matchmaking) has made for these teams. Let them in with
+    /// [`try_join_team`](Self::try_join_team).
+    ///
+    /// # Panics
+    /// As [`new`](Self::new).
+    pub fn of_queue(queue: &str, teams: &[&[&str]]) -> Self {
+        let (options, label) =
+            (serde_json::json!({ "queue": queue, "teams": teams }), serde_json::json!({ "queue": queue }));
+        Self::create_with(options, Some(label))
+    }
+
+    fn create_with(options: Value, match_label: Option<Value>) -> Self {
         let mut room = Self::bare(Arc::default(), Clock::manual(START_MS));
+        room.stage.set_metadata(room.stage.context.metadata().with_match_label(match_label));
         let created = room.call(|hosted, ctx| now(hosted.on_create(ctx, options)));
         assert!(created.is_ok(), "on_create refused: {created:?}");
         room
@@ -248,7 +264,7 @@ impl<R: Room> TestRoom<R> {
         next.warnings = std::mem::take(&mut self.warnings);
         self.collect_responses();
         next.requests = self.requests.restarted();
-        next.stage.context.set_metadata(self.stage.context.metadata());
+        next.stage.set_metadata(self.stage.context.metadata());
         if self.stage.context.is_locked() {
             next.stage.context.lock();
         }

@@ -65,27 +65,28 @@ impl Caller {
             return;
         }
         match call {
-            Call::Join { id, mut input, .. } => {
+            Call::Join { id, input, .. } => {
+                let mut input = input.into_inner();
                 if let (Some(typed), None) = (&input.room_id, input.reservation) {
                     match self.shared.manager.resolve_code(typed).await {
                         Ok(room_id) => input.room_id = Some(room_id),
                         Err(failure) => return self.fail(id, ErrorCode::Unavailable, &failure.to_string()),
                     }
                 }
-                self.join(id, *input).await;
+                self.join(id, input).await;
             }
             Call::Reconnect { id, input, .. } => self.reconnect(id, input).await,
             Call::Leave { id } => self.leave_room(id).await,
-            Call::List { id, input } => match list(&self.shared.manager, input).await {
+            Call::List { id, input } => match list(&self.shared.manager, input.into_inner()).await {
                 Ok(page) => self.respond(id, &page),
                 Err(failure) => self.fail_adapter(id, &failure),
             },
-            Call::WatchRooms { id, input, .. } => self.watch_rooms(id, input).await,
+            Call::WatchRooms { id, input, .. } => self.watch_rooms(id, input.into_inner()).await,
             Call::Info { id, input } => match self.shared.manager.resolve_code(&input.room_id).await {
                 Ok(room_id) => self.info(id, &room_id).await,
                 Err(failure) => self.fail_adapter(id, &failure),
             },
-            Call::FindMatch { id, input, .. } => self.find_match(id, *input).await,
+            Call::FindMatch { id, input, .. } => self.find_match(id, input.into_inner()).await,
             Call::LeaveQueue { id } => self.leave_queue(id),
             Call::Authenticate { id, input } => self.authenticate(id, &input).await,
             Call::RoomMessage(message) => self.forward_to_room(message, memory).await,

@@ -15,7 +15,7 @@ use super::{
     seat::Seat,
 };
 use crate::{
-    model::{PlayerId, RoomId, RoomType},
+    model::{PlayerId, Public, RoomId, RoomType},
     protocol::{
         CallId, ErrorCode, JoinRoomInput, JoinRoomOutput, Packet, ReconnectRoomInput, RedirectMessage, RefusalReason,
         check_kept, message, values,
@@ -75,8 +75,8 @@ impl Caller {
             if may_create { Some(self.shared.room_quota.admit(self.visitor.remote.ip()).await) } else { None };
         let budget = admission.as_ref().map_or(RoomBudget::Unlimited, |admission| admission.budget.clone());
         let outcome = match self.join_request(id.clone(), input, budget) {
-            Some(request) => Route::new(self, Some(&id)).enter(request).await,
-            None => Err(JoinError::Invalid("JoinRoom needs a roomType or a roomId".to_owned())),
+            Ok(request) => Route::new(self, Some(&id)).enter(request).await,
+            Err(error) => Err(error),
         };
         drop(admission);
         match &outcome {
@@ -151,8 +151,13 @@ impl Caller {
         }
     }
 
-    /// The request for the manager; `None` if the call names neither a room nor a type.
-    fn join_request(&mut self, id: CallId, input: JoinRoomInput, budget: RoomBudget) -> Option<EntryRequest> {
+    /// The request for the manager.
+    fn join_request(
+        &mut self,
+        id: CallId,
+        input: JoinRoomInput,
+        budget: RoomBudget,
+    ) -> Result<EntryRequest, JoinError> {
         self.connection.set_reads_compact(input.compact_state);
         let keeps_reservations = input.reservations || input.reservation.is_some();
         self.set_follows_redirects(keeps_reservations);
@@ -170,8 +175,9 @@ impl Caller {
         });
         // Who was redirected to a room and also names the type wants any room of that type.
         let wanted = by_type.clone().filter(|_| input.room_id.is_none() || input.reservation.is_some());
-        let mut join = Join::new(JoinRequest {
-            target: input.room_id.map(JoinTarget::Room).or(by_type)?,
+        let target = input.room_id.map(JoinTarget::Room).or(by_type);
+        let mut join = Join::parse(JoinRequest {
+            target: target.ok_or_else(|| JoinError::Invalid("JoinRoom needs a roomType or a roomId".to_owned()))?,
             reservation: input.reservation,
             player_id: self.player_id.clone(),
             player_data: input.player_data,
@@ -180,10 +186,10 @@ impl Caller {
             address_hash,
             preferences: input.preferences,
             watches: input.watch,
-        });
+        })?;
         join.may_rejoin = self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::AutoLeave;
-        (join.budget, join.wanted) = (budget, wanted);
-        Some(EntryRequest::join(join))
+        (join.budget, join.wanted) = (budget, wanted.map(Public::parse).transpose()?);
+        Ok(EntryRequest::join(join))
     }
 
     /// Why a player may join no room, if it may not.

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{DuplicateJoinPolicy, User};
 use crate::{
-    model::{PlayerId, Preferences},
+    model::{InternalName, Names, PlayerId, Preferences, Public},
     protocol::{
         AuthenticateInput, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput, JoinRoomInput, ListRoomsInput, Packet,
         PacketError, ReconnectRoomInput, RoomMessage, WANTS_ADDRESSES, WANTS_REASONS, call, call_id, is_message,
@@ -29,13 +29,13 @@ pub(super) enum Action {
 /// A player's call, or its message to its room.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Call {
-    Join { id: CallId, input: Box<JoinRoomInput>, wants_addresses: bool },
+    Join { id: CallId, input: Box<Public<JoinRoomInput>>, wants_addresses: bool },
     Reconnect { id: CallId, input: ReconnectRoomInput, wants_addresses: bool },
     Leave { id: CallId },
-    List { id: CallId, input: ListRoomsInput },
-    WatchRooms { id: CallId, input: ListRoomsInput, wants_addresses: bool },
-    Info { id: CallId, input: GetRoomInfoInput },
-    FindMatch { id: CallId, input: Box<FindMatchInput>, wants_addresses: bool },
+    List { id: CallId, input: Public<ListRoomsInput> },
+    WatchRooms { id: CallId, input: Public<ListRoomsInput>, wants_addresses: bool },
+    Info { id: CallId, input: Public<GetRoomInfoInput> },
+    FindMatch { id: CallId, input: Box<Public<FindMatchInput>>, wants_addresses: bool },
     LeaveQueue { id: CallId },
     Authenticate { id: CallId, input: AuthenticateInput },
     RoomMessage(RoomMessage),
@@ -105,7 +105,7 @@ fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
         call::JOIN_ROOM => {
             // On their own first: serde loses the names of flattened fields.
             parse::<Preferences>(&id, &mut input)?;
-            let input: JoinRoomInput = parse(&id, &mut input)?;
+            let input: Public<JoinRoomInput> = parse_public(&id, &mut input)?;
             if input.room_id.is_none() && input.room_type.is_none() {
                 return Err(id.error(ErrorCode::InvalidRequest, "JoinRoom needs a roomType or a roomId"));
             }
@@ -113,16 +113,23 @@ fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
         }
         call::RECONNECT_ROOM => Call::Reconnect { input: parse(&id, &mut input)?, id, wants_addresses },
         call::LEAVE_ROOM => Call::Leave { id },
-        call::LIST_ROOMS => Call::List { input: parse(&id, &mut input)?, id },
-        call::WATCH_ROOMS => Call::WatchRooms { input: parse(&id, &mut input)?, id, wants_addresses },
-        call::GET_ROOM_INFO => Call::Info { input: parse(&id, &mut input)?, id },
-        call::FIND_MATCH => Call::FindMatch { input: parse(&id, &mut input)?, id, wants_addresses },
+        call::LIST_ROOMS => Call::List { input: parse_public(&id, &mut input)?, id },
+        call::WATCH_ROOMS => Call::WatchRooms { input: parse_public(&id, &mut input)?, id, wants_addresses },
+        call::GET_ROOM_INFO => Call::Info { input: parse_public(&id, &mut input)?, id },
+        call::FIND_MATCH => Call::FindMatch { input: Box::new(parse_public(&id, &mut input)?), id, wants_addresses },
         call::LEAVE_QUEUE => Call::LeaveQueue { id },
         call::AUTHENTICATE => Call::Authenticate { input: parse(&id, &mut input)?, id },
         unknown => {
             let message = format!("there is no call {:?}", unknown.chars().take(64).collect::<String>());
             return Err(error(id.id, ErrorCode::NotFound, &message));
         }
+    })
+}
+
+fn parse_public<T: DeserializeOwned + Names>(id: &CallId, input: &mut Value) -> Result<Public<T>, Packet> {
+    Public::parse(parse(id, input)?).map_err(|name| {
+        let code = if name == InternalName::MatchLabel { ErrorCode::InvalidRequest } else { ErrorCode::NotFound };
+        id.clone().error(code, &name.to_string())
     })
 }
 
@@ -244,7 +251,7 @@ mod tests {
     fn a_list_without_input_lists_everything() {
         let action = sort(&mut Sorter::new(2), r#"[0,"a","ListRooms",null]"#);
         let id = CallId { id: json!("a"), unknown_fields: Vec::new(), wants_reason: false };
-        assert_eq!(action, Action::Call(Call::List { id, input: ListRoomsInput::default() }));
+        assert_eq!(action, Action::Call(Call::List { id, input: Public::parse(ListRoomsInput::default()).unwrap() }));
     }
 
     #[test]

@@ -88,7 +88,7 @@ impl Caller {
         let JoinedRoom { room_id, player_id, session_token, .. } = joined.clone();
         let mut request = if joined.is_watching() {
             let request = JoinRequest::new(JoinTarget::Room(room_id), player_id, self.connection.clone());
-            EntryRequest::join(Join::new(JoinRequest { watches: true, ..request }))
+            EntryRequest::join(Join::parse(JoinRequest { watches: true, ..request })?)
         } else {
             EntryRequest::reconnect(session_token, None, self.connection.clone(), Box::new(|_| None))
         };

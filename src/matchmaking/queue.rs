@@ -33,6 +33,7 @@ pub struct Queue {
     pub(super) check: Option<Check>,
     pub(super) capacity: usize,
     pub(super) seat_hold: Duration,
+    pub(super) is_exclusive: bool,
 }
 
 /// A number of players, such as `4`, or a range, such as `2..=8`.
@@ -90,6 +91,7 @@ impl Queue {
             check: None,
             capacity: 100_000,
             seat_hold: Duration::from_secs(10),
+            is_exclusive: false,
         }
     }
 
@@ -125,6 +127,12 @@ impl Queue {
     /// How long a matched player's seat is held before it goes to another one; 1 s to 10 minutes. Default 10 s.
     pub fn seat_hold(self, hold: Duration) -> Self {
         Self { seat_hold: hold, ..self }
+    }
+
+    /// Opens the room type to queues alone: no client and no reservation creates such a room, and nobody gets a seat in
+    /// a match by its id. Players still reconnect, and watch. By default a type can be joined like any other.
+    pub fn exclusive(self) -> Self {
+        Self { is_exclusive: true, ..self }
     }
 
     /// `room_seats`: those of the room type; `None` if this server does not define it.

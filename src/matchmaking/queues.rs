@@ -70,7 +70,7 @@ impl Queues {
         if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
             return Err(format!("a name has 1 to {NAME_BYTES_MAX} bytes"));
         }
-        let room_id = RoomId::new(format!("$queue:{name}")).map_err(|error| error.to_string())?;
+        let room_id = RoomId::of_queue(name).map_err(|error| error.to_string())?;
         let match_type = RoomType::new(&options.room_type).map_err(|error| error.to_string())?;
         options.validate(manager.seats_of(&match_type))?;
 
@@ -79,6 +79,9 @@ impl Queues {
         manager
             .define_single(room_id.as_str(), RoomConfig::new().max_players(1), room)
             .map_err(|error| error.problem)?;
+        if options.is_exclusive {
+            manager.keep_for_queues(match_type.clone());
+        }
         let queue = DefinedQueue { name: name.to_owned(), options, room_id, match_type, manager: manager.clone() };
         let queue = Arc::new(queue);
         let (client, link) = QueueClient::new(Arc::clone(&queue));

@@ -121,6 +121,20 @@ text_id!(
 const PRIVATE: &str = "$private";
 /// Ends the type of a single room. It is private too, so that no release lists the room or joins it by type.
 const SINGLE: &str = "$single$private";
+/// Begins the id of the single room in which a queue runs.
+const QUEUE: &str = "$queue:";
+
+impl RoomId {
+    /// The id of a queue's own room.
+    #[cfg(feature = "gateway")]
+    pub(crate) fn of_queue(name: &str) -> Result<Self, InvalidId> {
+        Self::new(format!("{QUEUE}{name}"))
+    }
+
+    pub(crate) fn is_queue(&self) -> bool {
+        self.0.starts_with(QUEUE)
+    }
+}
 
 impl RoomType {
     /// The type under which private rooms of this type are registered; `None` if the name would be too long.

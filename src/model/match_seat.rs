@@ -3,13 +3,26 @@
 //! A seat's id is in every record, snapshot and copy, and no client can choose it. So it carries the player's team:
 //! 32 bits of a mark, 8 of the team, 32 that the members of a party share, and 56 random ones.
 
-use super::SeatId;
+use super::{Metadata, SeatId};
 
 /// The key in a room's metadata that says which queue has made it, and for whom.
 pub(crate) const MATCH_LABEL: &str = "$match";
 
 /// `redis/scripts/join.lua` has the same number.
 const MARK: u128 = 0x7ea3_5ea7;
+
+impl Metadata {
+    /// The queue that has made the room with this metadata.
+    pub(crate) fn queue(&self) -> Option<&str> {
+        self.value(MATCH_LABEL)?["queue"].as_str()
+    }
+
+    /// The same with another label of a match, or without one.
+    pub(crate) fn with_match_label(&self, label: Option<serde_json::Value>) -> Self {
+        let others = self.entries().clone().into_iter().filter(|(key, _)| key != MATCH_LABEL);
+        others.chain(label.map(|label| (MATCH_LABEL.to_owned(), label))).collect()
+    }
+}
 
 impl SeatId {
     /// A new seat in a match. `team` is below 256, `party` is not 0.

@@ -13,6 +13,7 @@ mod metadata;
 mod migration;
 mod numbers;
 mod place;
+mod public;
 mod query;
 mod room;
 mod round_trips;
@@ -28,6 +29,7 @@ pub use metadata::Metadata;
 pub use migration::{MigrationStage, RoomMigration, RoomOffer};
 pub(crate) use numbers::{SAFE_INTEGER_MAX, safe_integer};
 pub use place::{Coordinates, InvalidPlace, Place, REGION_BYTES_MAX};
+pub(crate) use public::{InternalName, Names, Public};
 pub use query::RoomQuery;
 pub use room::{NewRoom, RoomEpoch, RoomFailure, RoomRegistration, RoomState, RoomUpdate};
 #[cfg(feature = "gateway")]

@@ -16,6 +16,8 @@ mod find_match;
 pub(crate) mod lenient;
 #[cfg(feature = "gateway")]
 mod limits;
+#[cfg(feature = "gateway")]
+mod names;
 mod packet;
 mod readable;
 mod reason;

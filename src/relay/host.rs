@@ -226,7 +226,7 @@ async fn enter(
         Entry::Return { session_token } => EntryRequest::reconnect(session_token, None, connection.clone(), respond),
         Entry::Watch { room_id, player_id } => {
             let request = JoinRequest::new(JoinTarget::Room(room_id), player_id, connection.clone());
-            EntryRequest::join(Join::new(JoinRequest { respond, watches: true, ..request }))
+            EntryRequest::join(Join::parse(JoinRequest { respond, watches: true, ..request })?)
         }
         Entry::Join { room_id, reservation, player_id, player_data, address_hash } => {
             let may_rejoin = leaves_first && !connection.is_closed();
@@ -236,7 +236,7 @@ async fn enter(
             }
             let player_data = serde_json::from_str(&player_data).map_err(malformed)?;
             let request = JoinRequest::new(JoinTarget::Room(room_id), player_id, connection.clone());
-            let mut join = Join::new(JoinRequest { reservation, player_data, respond, address_hash, ..request });
+            let mut join = Join::parse(JoinRequest { reservation, player_data, respond, address_hash, ..request })?;
             join.may_rejoin = may_rejoin;
             EntryRequest::join(join)
         }

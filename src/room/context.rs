@@ -99,6 +99,12 @@ impl RoomContext {
         self.core.metadata()
     }
 
+    /// The [queue](crate::guide::matchmaking) that has made this room; `None` for any other room. Unlike the options of
+    /// `on_create`, no client can choose it.
+    pub fn queue(&self) -> Option<String> {
+        self.core.metadata().queue().map(str::to_owned)
+    }
+
     /// The clock to take time from.
     pub fn clock(&self) -> &Clock {
         &self.core.clock
@@ -141,12 +147,9 @@ impl RoomContext {
     }
 
     /// Replaces its attributes, here and in the registry. Above 16 KiB of JSON the old ones stay, and `on_error` is called.
+    /// The key `$match` belongs to queues: it is neither set, changed nor removed.
     pub fn set_metadata(&self, mut metadata: Metadata) {
-        if let Some(label) = self.core.metadata().value(MATCH_LABEL) {
-            // The queue knows its match by this.
-            metadata =
-                metadata.entries().clone().into_iter().chain([(MATCH_LABEL.to_owned(), label.clone())]).collect();
-        }
+        metadata = metadata.with_match_label(self.core.metadata().value(MATCH_LABEL).cloned());
         if let Err(problem) = check_metadata(&metadata) {
             return self.effects().report(Problem::Metadata, || format!("set_metadata is ignored: {problem}"));
         }

@@ -9,7 +9,7 @@ use super::{
     Connection, JoinError, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder, RoomBudget, session::Session,
     token::SessionToken,
 };
-use crate::model::{RoomId, SeatId, ServerId};
+use crate::model::{Names, Public, RoomId, SeatId, ServerId};
 
 /// A player's request to join, watch or reconnect.
 pub(crate) struct EntryRequest {
@@ -40,7 +40,7 @@ pub(crate) struct Join {
     pub(crate) may_rejoin: bool,
     pub(crate) budget: RoomBudget,
     /// The kind of room that will do if the first one refuses the player or ends with its server.
-    pub(crate) wanted: Option<JoinTarget>,
+    pub(crate) wanted: Option<Public<JoinTarget>>,
     pub(super) refused_by: Vec<RoomId>,
     /// Whether a room was made after a refusal: if that refuses the player too, so would any other.
     pub(super) has_made_room: bool,
@@ -99,10 +99,12 @@ pub(crate) struct NoGateway;
 impl PlayerGateway for NoGateway {}
 
 impl Join {
-    pub(crate) fn new(request: JoinRequest) -> Self {
+    /// The only way to make one, so no join names anything internal, whichever way it comes.
+    pub(crate) fn parse(request: JoinRequest) -> Result<Self, JoinError> {
+        request.target.check_names()?;
         let names_room = request.target.room_id().is_some();
         let (budget, refused_by) = (RoomBudget::Unlimited, Vec::new());
-        Self { request, may_rejoin: false, budget, wanted: None, refused_by, has_made_room: false, names_room }
+        Ok(Self { request, may_rejoin: false, budget, wanted: None, refused_by, has_made_room: false, names_room })
     }
 }
 
@@ -155,7 +157,7 @@ impl EntryRequest {
         if let Goal::Join(join) = &mut self.goal
             && let Some(wanted) = join.wanted.clone().filter(|_| !join.names_room)
         {
-            (join.request.target, join.request.reservation) = (wanted, None);
+            (join.request.target, join.request.reservation) = (wanted.into_inner(), None);
         }
     }
 }

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, fmt};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Connection, Outgoing};
-use crate::model::{Metadata, PlayerId, Preferences, RoomId, RoomType, SeatId, ServerId};
+use super::{Connection, JoinError, Outgoing};
+use crate::model::{InternalName, Metadata, Names, PlayerId, Preferences, RoomId, RoomType, SeatId, ServerId};
 
 /// A player's request to join a room.
 pub struct JoinRequest {
@@ -78,6 +78,32 @@ impl JoinTarget {
     /// The room, if it names one.
     pub(crate) fn room_id(&self) -> Option<&RoomId> {
         if let Self::Room(room_id) = self { Some(room_id) } else { None }
+    }
+}
+
+impl Names for JoinTarget {
+    fn check_names(&self) -> Result<(), InternalName> {
+        match self {
+            Self::Room(room_id) => room_id.check_names(),
+            Self::Type { room_type, metadata, .. } | Self::Private { room_type, metadata, .. } => {
+                room_type.check_names().and(metadata.check_names())
+            }
+        }
+    }
+}
+
+impl Names for GroupRequest {
+    fn check_names(&self) -> Result<(), InternalName> {
+        self.room_type.check_names().and(self.metadata.check_names())
+    }
+}
+
+impl From<InternalName> for JoinError {
+    fn from(name: InternalName) -> Self {
+        match name {
+            InternalName::Type(_) | InternalName::Room(_) => Self::NotFound(name.to_string()),
+            InternalName::MatchLabel => Self::Invalid(name.to_string()),
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness, is_served, server_list},
-    model::{NewRoom, PlayerId, RoomId, RoomRegistration, RoomType, ServerRegistration, ServerStatus},
+    model::{Names, NewRoom, PlayerId, RoomId, RoomRegistration, RoomType, ServerRegistration, ServerStatus},
     registry::Rejection,
 };
 
@@ -27,8 +27,20 @@ pub(super) async fn ensure(
     Ok((record.room_type == room_type).then_some(record))
 }
 
-/// Sends a message to a room on any server.
+/// Sends a game's message to a room on any server. The game may pass on an id that a player has chosen.
 pub(super) async fn send_to_room(
+    adapter: &dyn DistributedAdapter,
+    room_id: &RoomId,
+    message_type: &str,
+    data: Value,
+    player_id: Option<&PlayerId>,
+) -> AdapterResult<()> {
+    room_id.check_names().map_err(|_| Rejection::RoomUnknown(room_id.clone()))?;
+    deliver(adapter, room_id, message_type, data, player_id).await
+}
+
+/// Sends a message to any room, which is registered first if it is a single one.
+pub(super) async fn deliver(
     adapter: &dyn DistributedAdapter,
     room_id: &RoomId,
     message_type: &str,

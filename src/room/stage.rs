@@ -13,7 +13,7 @@ use crate::{
     adapter::MemoryAdapter,
     clock::Clock,
     model::{
-        Epoch, InvalidId, NewRoom, NewServer, PlayerId, RoomId, RoomRegistration, RoomType, SeatId, ServerId,
+        Epoch, InvalidId, Metadata, NewRoom, NewServer, PlayerId, RoomId, RoomRegistration, RoomType, SeatId, ServerId,
         ServerRegistration,
     },
 };
@@ -38,6 +38,11 @@ impl Stage {
         let core = Arc::new(RoomCore::new(&record, config, clock, shared, outbox, asked));
         let context = RoomContext::new(Arc::clone(&core), Arc::new(MemoryAdapter::default()));
         Ok(Self { context, core, effects, seats: 0 })
+    }
+
+    /// Sets the metadata as the registry would, with the label of a match.
+    pub(crate) fn set_metadata(&self, metadata: Metadata) {
+        self.core.set_metadata(metadata);
     }
 
     /// Puts a player into the room. The queue has what it is sent.

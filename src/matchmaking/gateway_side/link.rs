@@ -149,7 +149,7 @@ impl Link {
             let batch = Batch { server_id, session: session.id, serial: session.batches, updates };
             session.batches += 1;
             let text = serde_json::to_string(&batch).unwrap_or_default();
-            queue.manager.send_to_remote_room(&queue.room_id, BATCH, text.into(), None).await?;
+            queue.manager.send_internal(&queue.room_id, BATCH, text.into()).await?;
         }
         Ok(())
     }

@@ -71,7 +71,7 @@ impl Watched {
         let players = self.room.players();
         let seat = |player: &Player| player.team().map(|_| (player.id().clone(), player.seat_id()));
         let seats: Vec<_> = players.iter().filter_map(seat).collect();
-        // A client can give its own room a label, but no seats of a match: strangers must not be sent there.
+        // Nobody is sent to a match that none of its players has come to.
         let is_open = !seats.is_empty() && !self.room.is_locked();
         let max_players = usize::try_from(self.room.max_players()).unwrap_or(usize::MAX);
         let free_seats = if is_open { max_players.saturating_sub(players.len()) } else { 0 };

@@ -8,7 +8,7 @@ use super::matches::Seat;
 use crate::{
     adapter::{AdapterResult, Consistency},
     matchmaking::queues::DefinedQueue,
-    model::{MATCH_LABEL, PlayerId, RoomQuery, RoomRegistration},
+    model::{PlayerId, RoomQuery, RoomRegistration},
 };
 
 /// How many rooms are read at the same time.
@@ -17,10 +17,7 @@ const READS_MAX: usize = 64;
 pub(super) async fn held_seats(queue: &DefinedQueue) -> AdapterResult<Vec<(PlayerId, Seat)>> {
     let query = RoomQuery { room_type: queue.match_type.private(), ..RoomQuery::default() };
     let mut rooms = queue.manager.adapter().rooms(&query, Consistency::Linearizable).await?;
-    rooms.retain(|room| {
-        let label = room.metadata.value(MATCH_LABEL);
-        room.seat_count > room.player_count && label.is_some_and(|label| label["queue"] == queue.name)
-    });
+    rooms.retain(|room| room.seat_count > room.player_count && room.metadata.queue() == Some(&queue.name));
     let mut held = Vec::new();
     for rooms in rooms.chunks(READS_MAX) {
         held.extend(try_join_all(rooms.iter().map(|room| held_in(queue, room))).await?.into_iter().flatten());

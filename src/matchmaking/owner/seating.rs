@@ -10,7 +10,7 @@ use crate::{
         ticket::key,
         wire::{MatchLabel, TicketId},
     },
-    model::{MATCH_LABEL, Place, PlayerId, Preferences, RoomId, RoomRegistration, SeatId, ServerId},
+    model::{Place, PlayerId, Preferences, RoomId, RoomRegistration, SeatId, ServerId},
     room::{JoinError, NewMatch},
 };
 
@@ -64,11 +64,10 @@ impl Seating {
             members.map(|member| &member.id.player_id).collect()
         };
         let teams: Vec<_> = (0..queue.options.teams.count).map(team).collect();
-        let metadata = all.attributes().entries().clone().into_iter().chain([(MATCH_LABEL.to_owned(), json!(label))]);
         NewMatch {
             room_type: queue.match_type.clone(),
             options: json!({ "queue": queue.name, "teams": teams }),
-            metadata: metadata.collect(),
+            metadata: all.attributes().with_match_label(Some(json!(label))),
             preferences: self.members.iter().map(Member::preferences).collect(),
         }
     }

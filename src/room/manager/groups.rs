@@ -22,7 +22,7 @@ use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, ServerList},
     clock::millis,
     model::{
-        Metadata, NewRoom, PlayerId, Preferences, RoomId, RoomQuery, RoomRegistration, RoomType, RoomTypeSpec,
+        Metadata, NewRoom, PlayerId, Preferences, Public, RoomId, RoomQuery, RoomRegistration, RoomType, RoomTypeSpec,
         RoutingRequest, SeatId, SeatRelease, SeatRequest, SeatTarget, ServerEpoch, ServerId,
     },
     registry::Rejection,
@@ -60,7 +60,7 @@ impl DistributedRoomManager {
         request: GroupRequest,
         preferences: Vec<Preferences>,
     ) -> Result<GroupSeats, JoinError> {
-        let inner = Arc::clone(&self.inner);
+        let (inner, request) = (Arc::clone(&self.inner), Public::parse(request)?);
         let seats = self.inner.tasks.spawn(async move { inner.reserve_group_once(request, &preferences).await });
         seats.await.unwrap_or_else(|error| Err(JoinError::Internal(format!("the task of the group failed: {error}"))))
     }
@@ -230,6 +230,9 @@ impl Inner {
         metadata: &Metadata,
         is_private: bool,
     ) -> Result<RoomRegistration, JoinError> {
+        if metadata.queue().is_none() {
+            self.check_open(room_type)?;
+        }
         let too_long = || JoinError::Invalid(format!("room type {room_type} has too long a name for private rooms"));
         let registered = if is_private { room_type.private().ok_or_else(too_long)? } else { room_type.clone() };
         let request = RoutingRequest {

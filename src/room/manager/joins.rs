@@ -33,7 +33,7 @@ impl DistributedRoomManager {
     /// # Errors
     /// [`JoinError`]; a seat that was already taken is freed.
     pub async fn join(&self, request: JoinRequest) -> Result<JoinOutcome, JoinError> {
-        self.enter_to_the_end(EntryRequest::join(Join::new(request))).await
+        self.enter_to_the_end(EntryRequest::join(Join::parse(request)?)).await
     }
 
     /// The redirect, without a reservation, to a room that another server runs.
@@ -128,6 +128,12 @@ impl DistributedRoomManager {
             Found::Elsewhere(redirect) => return Ok(Attempt::Entered(Entered::Redirected(redirect))),
             Found::Here(grant) => grant,
         };
+        if grant.seat.seat_id.team().is_none()
+            && let Err(error) = inner.check_open(&grant.room.room_type)
+        {
+            inner.give_back(grant.room.room_id, grant.seat.seat_id);
+            return Err(error);
+        }
         // A seat that was held for the player keeps its id and the id of its player.
         let (player_id, token) = (grant.seat.player_id.clone(), token.on_seat(grant.seat.seat_id));
         if player_id != seat.player_id && inner.services.sessions.room(&player_id).is_some() {
@@ -191,7 +197,7 @@ impl DistributedRoomManager {
 impl Inner {
     /// Another room for a player who wants any one of a type and was refused: an open one, or else a new one.
     pub(super) async fn other_room(&self, join: &mut Join, refused_by: &RoomId) -> Option<RoomId> {
-        let Some(JoinTarget::Type { room_type, options, metadata }) = &join.wanted else { return None };
+        let Some(JoinTarget::Type { room_type, options, metadata }) = join.wanted.as_deref() else { return None };
         join.refused_by.push(refused_by.clone());
         if join.refused_by.len() > REFUSALS_MAX || join.has_made_room {
             return None;

@@ -14,8 +14,8 @@ use crate::{
     adapter::AdapterError,
     clock::millis,
     model::{
-        Epoch, MATCH_LABEL, Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatConfirmation,
-        SeatId, SeatRequest, SeatState, SeatTarget, ServerRegistration,
+        Epoch, Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatConfirmation, SeatId,
+        SeatRequest, SeatState, SeatTarget, ServerRegistration,
     },
     registry::Rejection,
     room::{JoinError, RoomHandle, token::SessionToken},
@@ -110,6 +110,11 @@ impl DistributedRoomManager {
         matches
     }
 
+    /// From now on, only queues create rooms of this type and give seats in them.
+    pub(crate) fn keep_for_queues(&self, room_type: RoomType) {
+        self.inner.queue_types.write().insert(room_type);
+    }
+
     /// The `max_players` of a room type that this server defines.
     pub(crate) fn seats_of(&self, room_type: &RoomType) -> Option<u32> {
         Some(self.inner.definition(room_type)?.config.max_players)
@@ -123,7 +128,7 @@ impl DistributedRoomManager {
 
 impl Inner {
     pub(super) fn announce_if_match(&self, record: &RoomRegistration, room: &RoomHandle) {
-        if let Some(queue) = record.metadata.value(MATCH_LABEL).and_then(|label| label["queue"].as_str())
+        if let Some(queue) = record.metadata.queue()
             && let Some(watcher) = self.match_watchers.lock().get(queue)
         {
             // Nobody listens once the server has stopped.

@@ -72,6 +72,7 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 #[cfg(feature = "gateway")]
 pub(crate) use matches::NewMatch;
+pub(super) use operators::ORDER;
 pub use operators::{OrderError, RoomOrder};
 pub use options::ManagerOptions;
 use repeated_groups::RecentGroups;
@@ -141,6 +142,8 @@ struct Inner {
     seat_search: Mutex<stale_seats::SeatSearch>,
     types: RwLock<BTreeMap<RoomType, Definition>>,
     types_changed: AtomicBool,
+    /// The types that are open to queues alone.
+    queue_types: RwLock<BTreeSet<RoomType>>,
     phase: watch::Sender<Phase>,
     /// The current registration; `None` while this server is not registered.
     server: watch::Sender<Option<ServerEpoch>>,
@@ -202,6 +205,7 @@ impl DistributedRoomManager {
             seat_search: Mutex::default(),
             types: RwLock::default(),
             types_changed: AtomicBool::new(false),
+            queue_types: RwLock::default(),
             phase: watch::Sender::new(Phase::New),
             server,
             release_writer: Mutex::new(Some(release_writer)),
@@ -349,6 +353,11 @@ impl DistributedRoomManager {
     ) -> AdapterResult<()> {
         check_message_type(message_type)?;
         single::send_to_room(self.inner.adapter.as_ref(), room_id, message_type, data, player_id).await
+    }
+
+    /// The same for this crate's own messages, whose types and rooms are refused there.
+    pub(crate) async fn send_internal(&self, room_id: &RoomId, message_type: &str, data: Value) -> AdapterResult<()> {
+        single::deliver(self.inner.adapter.as_ref(), room_id, message_type, data, None).await
     }
 }
 

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The type of a message to a room that carries a [`RoomOrder`].
-pub(super) const ORDER: &str = "$order";
+pub(in crate::room) const ORDER: &str = "$order";
 /// The kind of the event that asks the server of a player to remove it.
 pub(super) const KICK: &str = "roomraft:kick";
 /// How long to wait until an order is carried out.

@@ -61,6 +61,17 @@ impl Inner {
         })
     }
 
+    /// Refuses a type that is open to queues alone.
+    pub(super) fn check_open(&self, room_type: &RoomType) -> Result<(), JoinError> {
+        let room_type = room_type.defined();
+        if self.queue_types.read().contains(&room_type) {
+            return Err(JoinError::Invalid(format!(
+                "only a queue gives seats in rooms of type {room_type}: use FindMatch"
+            )));
+        }
+        Ok(())
+    }
+
     pub(super) async fn server_list(&self, freshness: Freshness) -> Result<ServerList, JoinError> {
         server_list(self.adapter.as_ref(), freshness).await.map_err(|error| refusal(&error))
     }

@@ -67,7 +67,7 @@ impl DistributedRoomManager {
 
     /// Sends something to a room that has moved; `false` if that fails. The room drops it if the player has come back.
     pub(crate) async fn forward(&self, room_id: &RoomId, item: Forwarded) -> bool {
-        let sent = self.send_to_remote_room(room_id, FORWARDED, json!(item), None).await;
+        let sent = self.send_internal(room_id, FORWARDED, json!(item)).await;
         sent.inspect_err(|error| tracing::debug!(room = %room_id, %error, "a message could not be forwarded")).is_ok()
     }
 }

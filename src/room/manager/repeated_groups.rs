@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use super::{Inner, refusal::refusal};
 use crate::{
     adapter::Consistency,
-    model::{PlayerId, Preferences, RoomId},
+    model::{PlayerId, Preferences, Public, RoomId},
     room::{GroupRequest, GroupSeats, JoinError},
 };
 
@@ -31,9 +31,10 @@ impl Inner {
     /// Takes seats for a group, or returns those of an equal request whose hold time still runs.
     pub(super) async fn reserve_group_once(
         self: &Arc<Self>,
-        mut request: GroupRequest,
+        request: Public<GroupRequest>,
         preferences: &[Preferences],
     ) -> Result<GroupSeats, JoinError> {
+        let mut request = request.into_inner();
         request.players.sort();
         let key: [u8; 32] = Sha256::digest(json!(request).to_string()).into();
         let entry = Arc::clone(self.recent_groups.lock().entry(key).or_default());

@@ -92,10 +92,11 @@ impl Inner {
         room_type: RoomType,
         join: &mut Join,
     ) -> Result<Found, JoinError> {
-        // Nobody gets into just any private room, whatever it asks for.
+        // Who was on its way to a private room gets into no other.
         if room_type.is_private() {
             return Err(JoinError::NotFound("the private room is full, locked or gone".to_owned()));
         }
+        self.check_open(&room_type)?;
         let grant = if let Err(exhausted) = join.budget.check() {
             // Without candidate servers the registry finds an open room, but creates none.
             self.reserve(seat.clone()).await.map_err(|error| match error {

@@ -60,7 +60,7 @@ impl Inner {
     /// The open room on another server in which the registry would most likely seat this player.
     async fn guess(&self, target: &JoinTarget, player_id: &PlayerId, preferences: &Preferences) -> Option<Redirect> {
         let JoinTarget::Type { room_type, metadata, .. } = target else { return None };
-        if room_type.is_private() || !self.is_worth_a_guess() {
+        if !self.is_worth_a_guess() {
             return None;
         }
         // The usual path refuses a player who is in a room here, or is joining one.

@@ -23,7 +23,7 @@ use crate::{
     model::{DistributedEvent, EventKind, EventPayload, RoomId, ServerId},
     protocol::RequestError,
     registry::Rejection,
-    room::single,
+    room::{manager::ORDER, migration::FORWARDED, single},
 };
 
 /// The type of the room message that carries a request. Games cannot send it themselves.
@@ -258,10 +258,10 @@ fn slowdown(unanswered: usize) -> u32 {
     u32::try_from(unanswered.div_ceil(UNANSWERED_STEP)).unwrap_or(u32::MAX).clamp(1, SLOWDOWN_MAX)
 }
 
-/// Refuses the type of requests for a message: a game may pass on types that players have chosen.
+/// Refuses the types of internal messages: a game may pass on types that players have chosen.
 pub(in crate::room) fn check_message_type(message_type: &str) -> AdapterResult<()> {
-    if message_type == REMOTE_REQUEST {
-        return Err(Rejection::Invalid(format!("the message type {REMOTE_REQUEST} is reserved for requests")).into());
+    if [REMOTE_REQUEST, ORDER, FORWARDED].contains(&message_type) {
+        return Err(Rejection::Invalid(format!("the message type {message_type} is reserved")).into());
     }
     Ok(())
 }

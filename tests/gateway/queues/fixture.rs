@@ -30,8 +30,10 @@ struct Arena(Value);
 #[async_trait]
 impl RoomHooks for Arena {
     async fn on_create(&mut self, ctx: &mut RoomContext, options: Value) -> Result<(), RoomError> {
-        self.0 = json!({ "options": options, "map": ctx.metadata().value("map") });
-        ctx.set_metadata([("round", 1)].into_iter().collect());
+        let map = ctx.metadata().value("map").cloned();
+        // As a game that shows its options in lists.
+        ctx.set_metadata(options.as_object().cloned().into_iter().flatten().collect());
+        self.0 = json!({ "options": options, "map": map, "queue": ctx.queue() });
         Ok(())
     }
 

@@ -2,6 +2,7 @@
 
 mod fixture;
 mod groups;
+mod impostors;
 mod matcher;
 mod matches;
 mod tickets;
