@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::wire::TicketId;
 
 /// How long a token is accepted. Clients get a new one every few seconds, and try to reconnect for a minute.
-const VALID_MS: u64 = 120_000;
+pub(super) const VALID_MS: u64 = 120_000;
 
 /// The only saved state of a queue. Servers get it from the owner, since they may share no other secret.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
 
-use super::{Party, resume::ResumeKey};
+use super::{Party, resume::ResumeKey, ticket::key};
 use crate::{
     model::{EventKind, Metadata, PlayerId, RoomId, RoundTrips, SeatId, ServerId},
     protocol::json_bytes,
@@ -127,6 +127,14 @@ pub(super) struct MatchLabel {
     pub(super) skill: f64,
     pub(super) region: Option<String>,
     pub(super) attributes: Metadata,
+    /// The [`member_key`] of each player who began it as a member of a party.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) party_members: Vec<u32>,
+}
+
+/// Stands for a player as a member of the party with this key.
+pub(super) fn member_key(party: u32, player_id: &PlayerId) -> u32 {
+    u32::try_from(key(&format!("{party}.{player_id}")) >> 32).unwrap_or(0)
 }
 
 /// The kind of the events that carry the [`Reply`]s of a queue.

@@ -7,13 +7,16 @@ use tokio::time::Instant;
 use crate::{
     matchmaking::{
         RunningMatch, Teams,
-        wire::{HEARTBEAT, MatchReport, TicketId},
+        resume::VALID_MS,
+        wire::{HEARTBEAT, MatchReport, TicketId, member_key},
     },
     model::{PlayerId, RoomId, SeatId, ServerId},
 };
 
 /// How long the players of a match count as seated after its server's session has ended. It may be reported again.
 const LOST_MAX: Duration = Duration::from_secs(5);
+/// How long a matched player may come back with its ticket.
+const RESUME_MAX: Duration = Duration::from_millis(VALID_MS);
 
 pub(super) struct Matches {
     rooms: HashMap<RoomId, Known>,
@@ -28,6 +31,8 @@ struct Known {
     server_id: ServerId,
     report: Option<MatchReport>,
     held: Vec<Held>,
+    /// The members of parties who were given a seat, by [`member_key`], and until when they may follow their party.
+    party_members: HashMap<u32, Instant>,
     since: Instant,
     /// It is not filled before this time.
     open_at: Instant,
@@ -89,6 +94,9 @@ impl Matches {
         let other = self.seat(&ticket.player_id);
         self.seats.insert(ticket.player_id.clone(), (room_id.clone(), seat_id));
         let known = self.rooms.entry(room_id).or_insert_with(|| Known::new(server_id, now, now));
+        known
+            .party_members
+            .extend(seat_id.party().map(|party| (member_key(party, &ticket.player_id), now + self.hold + RESUME_MAX)));
         known.held.push(Held { ticket, gateway, seat_id, until: now + self.hold });
         other
     }
@@ -100,6 +108,11 @@ impl Matches {
         let known =
             self.rooms.entry(room_id.clone()).or_insert_with(|| Known::new(server_id.clone(), now, now + self.hold));
         (known.server_id, known.lost_at) = (server_id.clone(), None);
+        if known.report.is_none() {
+            known
+                .party_members
+                .extend(report.label.party_members.iter().map(|member| (*member, now + self.hold + RESUME_MAX)));
+        }
         let seats = report.seats.clone();
         let before = known.report.replace(report).map(|report| report.seats).unwrap_or_default();
         known.held.retain(|held| seats.iter().all(|(_, seat_id)| *seat_id != held.seat_id));
@@ -141,6 +154,7 @@ impl Matches {
             for held in known.held.extract_if(.., |held| held.until <= now) {
                 unseat(&mut self.seats, &held.ticket.player_id, held.seat_id);
             }
+            known.party_members.retain(|_, until| *until > now);
             let is_unknown = known.report.is_none() || known.lost_at.is_some_and(|at| now - at > LOST_MAX);
             let is_over = is_unknown && known.held.is_empty() && !known.is_being_filled;
             if is_over {
@@ -178,6 +192,11 @@ impl Matches {
         self.rooms.get(room_id)?.view(self.teams, now)
     }
 
+    /// Whether a player was put into a match as a member of this party. Anybody can name a party's code.
+    pub(super) fn was_matched_with(&self, room_id: &RoomId, party: u32, player_id: &PlayerId) -> bool {
+        self.rooms.get(room_id).is_some_and(|known| known.party_members.contains_key(&member_key(party, player_id)))
+    }
+
     /// A seat of each party that is in a match, by the party's key.
     pub(super) fn parties(&self) -> HashMap<u32, (RoomId, SeatId)> {
         self.seats.values().filter_map(|seat| Some((seat.1.party()?, seat.clone()))).collect()
@@ -186,7 +205,8 @@ impl Matches {
 
 impl Known {
     fn new(server_id: ServerId, since: Instant, open_at: Instant) -> Self {
-        Self { server_id, report: None, held: Vec::new(), since, open_at, is_being_filled: false, lost_at: None }
+        let (held, party_members) = Default::default();
+        Self { server_id, report: None, held, party_members, since, open_at, is_being_filled: false, lost_at: None }
     }
 
     fn free_seats(&self, report: &MatchReport, teams: Teams) -> usize {

@@ -8,7 +8,7 @@ use crate::{
         Party, Ticket,
         queues::DefinedQueue,
         ticket::key,
-        wire::{MatchLabel, TicketId},
+        wire::{MatchLabel, TicketId, member_key},
     },
     model::{Place, PlayerId, Preferences, RoomId, RoomRegistration, SeatId, ServerId},
     room::{JoinError, NewMatch},
@@ -58,7 +58,9 @@ impl Seating {
     fn new_match(&self, queue: &DefinedQueue) -> NewMatch {
         let all = Ticket::merged(&self.members.iter().map(|member| &member.ticket).collect::<Vec<_>>());
         let (region, attributes) = (all.region().map(str::to_owned), all.attributes().clone());
-        let label = MatchLabel { queue: queue.name.clone(), skill: all.skill(), region, attributes };
+        let in_party = |member: &Member| Some(member_key(member.seat_id.party()?, &member.id.player_id));
+        let party_members = self.members.iter().filter_map(in_party).collect();
+        let label = MatchLabel { queue: queue.name.clone(), skill: all.skill(), region, attributes, party_members };
         let team = |team| -> Vec<&PlayerId> {
             let members = self.members.iter().filter(|member| member.seat_id.team() == Some(team));
             members.map(|member| &member.id.player_id).collect()

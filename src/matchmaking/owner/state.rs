@@ -156,10 +156,14 @@ impl State {
     pub(super) fn reunite_parties(&mut self, now: Instant) -> Vec<Seating> {
         let is_left_behind = |members: &Vec<&Waiting>| members.iter().all(|it| it.is_repeated && self.is_free(it));
         let (mut seated, mut seatings, mut too_late) = (None, Vec::<Seating>::new(), Vec::new());
-        for members in self.waiting.incomplete_parties().filter(is_left_behind) {
+        for mut members in self.waiting.incomplete_parties().filter(is_left_behind) {
             let seated = seated.get_or_insert_with(|| self.matches.parties());
-            let party = members.first().and_then(|member| member.party.as_ref());
-            let Some((room_id, seat_id)) = party.and_then(|party| seated.get(&party_key(party))) else { continue };
+            let Some(party) = members.first().and_then(|member| member.party.as_ref()).map(party_key) else { continue };
+            let Some((room_id, seat_id)) = seated.get(&party) else { continue };
+            members.retain(|member| self.matches.was_matched_with(room_id, party, &member.id.player_id));
+            if members.is_empty() {
+                continue;
+            }
             let (Some(running), Some(team)) = (self.matches.view(room_id, now), seat_id.team()) else { continue };
             let team_size = running.team_sizes.get(team).map_or(usize::MAX, |size| size + members.len());
             if members.len() > running.free_seats || team_size > self.teams.players_max {

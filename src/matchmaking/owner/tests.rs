@@ -9,7 +9,7 @@ use crate::{
     matchmaking::{
         Party, Queue,
         resume::ResumeKey,
-        wire::{Batch, MatchLabel, MatchReport, Order, PlayerTicket, Refusal, TicketId, Update},
+        wire::{Batch, MatchLabel, MatchReport, Order, PlayerTicket, Refusal, TicketId, Update, member_key},
     },
     model::{Metadata, RoomRegistration, RoundTrips, SeatId},
     room::JoinError,
@@ -85,11 +85,20 @@ fn entered(name: &str, party: Option<&Party>) -> Update {
     }))
 }
 
+/// The match began with `ben` in the party of each of these seats.
 fn running(room: &str, seats: &[(&str, SeatId)], free_seats: usize) -> Update {
+    let party_members =
+        seats.iter().filter_map(|(_, seat)| Some(member_key(seat.party()?, &id("ben").player_id))).collect();
     Update::Running(Box::new(MatchReport {
         room_id: room.parse().unwrap(),
         server_address: String::new(),
-        label: MatchLabel { queue: "q".to_owned(), skill: 0.0, region: None, attributes: Metadata::default() },
+        label: MatchLabel {
+            queue: "q".to_owned(),
+            skill: 0.0,
+            region: None,
+            attributes: Metadata::default(),
+            party_members,
+        },
         seats: seats.iter().map(|(name, seat_id)| (name.parse().unwrap(), *seat_id)).collect(),
         free_seats,
     }))
@@ -102,6 +111,14 @@ fn matched(orders: &[Order]) -> BTreeMap<&str, (&str, Option<usize>)> {
         _ => None,
     });
     seats.collect()
+}
+
+fn seat_of(name: &str, orders: &[Order]) -> SeatId {
+    let seat = orders.iter().find_map(|order| match order {
+        Order::Matched(ticket, _, seat_id) if *ticket == id(name) => Some(*seat_id),
+        _ => None,
+    });
+    seat.unwrap()
 }
 
 #[test]
@@ -199,6 +216,27 @@ fn a_member_who_was_left_behind_follows_its_party_before_strangers_get_its_seat(
     let mut rig = Rig::new(true);
     rig.send("a", vec![entered("ben", Some(&party)), running("old", &seats, 0)]);
     assert_eq!(rig.run(12), [Order::Refused(id("ben"), Refusal::PartyHasStarted)]);
+}
+
+#[test]
+fn a_partys_code_leads_nobody_else_into_its_match() {
+    let party = Party::new("friends", 2);
+    let seats = [("ada", SeatId::in_match(1, Some(party_key(&party)))), ("cy", SeatId::in_match(0, None))];
+    let mut rig = Rig::new(true);
+    rig.send("a", vec![entered("expert", Some(&party)), running("old", &seats, 2)]);
+    assert_eq!(rig.run(12), []);
+}
+
+#[test]
+fn a_member_follows_its_party_into_a_match_that_they_were_to_fill() {
+    let (mut rig, party) = (Rig::new(false), Party::new("friends", 2));
+    let cy = ("cy", SeatId::in_match(0, None));
+    rig.send("a", vec![running("old", &[cy], 3), entered("ada", Some(&party)), entered("dan", Some(&party))]);
+    let orders = rig.run(12);
+    rig.send("a", vec![running("old", &[cy, ("ada", seat_of("ada", &orders))], 2)]);
+    rig.run(12);
+    rig.send("a", vec![entered("dan", Some(&party))]);
+    assert_eq!(matched(&rig.run(1)), [("dan", ("old", Some(1)))].into());
 }
 
 #[test]

@@ -121,6 +121,31 @@ async fn a_new_owner_withdraws_a_held_seat_before_it_matches_that_login_again(ad
 }
 
 #[tokio::test]
+async fn after_a_move_of_the_queue_a_member_follows_its_party_and_a_stranger_with_its_code_does_not() {
+    let matcher = SkillMatcher::new().fill_wait(Duration::ZERO).skill_range_max(100.0);
+    let queue = Queue::new(ARENA).players(2..=4).matcher(matcher).seat_hold(Duration::from_secs(3));
+    let fixture = Fixture::start(memory(), queue).await;
+    let party = |code: &str| json!({ "party": { "code": code, "size": 2 } });
+    let mut eve = fixture.guest(0, party("another")).await;
+    let stolen = json!({ "resume": eve.among(1).await["resume"], "party": party("friends")["party"] });
+    let (_, owner) = fixture.room("$queue:ranked").await;
+    let other = 1 - owner;
+    let mut ben = fixture.guest(other, party("friends")).await;
+    ben.progress(|progress| progress["resume"].is_string()).await;
+    let (_ada, place) = fixture.guest(other, party("friends")).await.play().await;
+    let expired = async || (fixture.record(&place.room_id).await.seat_count == 1).then_some(()).ok_or(());
+    until("the held seat to expire", expired).await;
+    fixture.servers[owner].drain().await;
+
+    let mut eve = fixture.guest(other, stolen).await;
+    // Longer than a new owner leaves old matches alone.
+    let waited = eve.progress(|_| true).await["waitedMs"].as_u64().expect("a number");
+    eve.progress(|progress| progress["waitedMs"].as_u64() > Some(waited + 5500)).await;
+    eve.player.call("LeaveQueue", json!({})).await.expect("she leaves");
+    assert_eq!(ben.resume(&address(&fixture.servers[other])).await.matched().await["roomId"], place.room_id);
+}
+
+#[tokio::test]
 async fn free_seats_are_filled_until_the_room_locks() {
     let queue = Queue::new(ARENA).players(2..=8).matcher(SkillMatcher::new().fill_wait(Duration::ZERO));
     let fixture = Fixture::start(memory(), queue).await;
