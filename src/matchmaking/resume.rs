@@ -7,6 +7,7 @@ use ring::hmac;
 use serde::{Deserialize, Serialize};
 
 use super::wire::TicketId;
+use crate::model::PlayerId;
 
 /// How long a token is accepted. Clients get a new one every few seconds, and try to reconnect for a minute.
 pub(super) const VALID_MS: u64 = 120_000;
@@ -20,25 +21,37 @@ impl ResumeKey {
         Self(rand::random())
     }
 
-    pub(super) fn sign(&self, id: &TicketId, now_ms: u64) -> String {
+    pub(super) fn sign(&self, id: &TicketId, has_login: bool, now_ms: u64) -> String {
         let claims = format!("{now_ms}.{}.{}", id.entered_us, id.player_id);
-        let signature = hmac::sign(&self.for_hmac(), claims.as_bytes());
+        let signature = hmac::sign(&self.for_hmac(), &signed_text(&claims, has_login));
         format!("{}.{claims}", URL_SAFE_NO_PAD.encode(signature))
     }
 
-    /// The ticket that a token names; `None` if it is forged or too old.
-    pub(super) fn verify(&self, token: &str, now_ms: u64) -> Option<TicketId> {
+    /// The ticket that a token names; `None` if it is forged, too old, or that of another login than the caller's.
+    pub(super) fn verify(&self, token: &str, login: Option<&PlayerId>, now_ms: u64) -> Option<TicketId> {
         let (signature, claims) = token.split_once('.')?;
-        hmac::verify(&self.for_hmac(), claims.as_bytes(), &URL_SAFE_NO_PAD.decode(signature).ok()?).ok()?;
+        let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
+        let is_signed = |has_login| hmac::verify(&self.for_hmac(), &signed_text(claims, has_login), &signature).is_ok();
         let (signed_ms, id) = claims.split_once('.')?;
         let (entered_us, player_id) = id.split_once('.')?;
         let id = TicketId { player_id: player_id.parse().ok()?, entered_us: entered_us.parse().ok()? };
-        (now_ms.saturating_sub(signed_ms.parse().ok()?) <= VALID_MS).then_some(id)
+        let is_callers = match login {
+            // Earlier releases sign all tokens alike.
+            Some(login) => *login == id.player_id && (is_signed(true) || is_signed(false)),
+            // Only the token says who a guest is.
+            None => is_signed(false),
+        };
+        (is_callers && now_ms.saturating_sub(signed_ms.parse().ok()?) <= VALID_MS).then_some(id)
     }
 
     fn for_hmac(&self) -> hmac::Key {
         hmac::Key::new(hmac::HMAC_SHA256, &self.0)
     }
+}
+
+/// The claims begin with a digit, so those of a guest cannot be taken for those of a login.
+fn signed_text(claims: &str, has_login: bool) -> Vec<u8> {
+    [if has_login { "login." } else { "" }, claims].concat().into_bytes()
 }
 
 impl fmt::Debug for ResumeKey {
@@ -54,10 +67,20 @@ mod tests {
     #[test]
     fn a_token_counts_only_unchanged_with_its_key_and_for_two_minutes() {
         let (key, id) = (ResumeKey::random(), TicketId { player_id: "a.b".parse().unwrap(), entered_us: 777 });
-        let token = key.sign(&id, 1_000);
-        assert_eq!(key.verify(&token, 1_000 + VALID_MS), Some(id));
-        assert_eq!(key.verify(&token, 1_001 + VALID_MS), None);
-        assert_eq!(key.verify(&token.replace(".777.", ".7."), 1_000), None);
-        assert_eq!(ResumeKey::random().verify(&token, 1_000), None);
+        let token = key.sign(&id, false, 1_000);
+        assert_eq!(key.verify(&token, None, 1_000 + VALID_MS), Some(id));
+        assert_eq!(key.verify(&token, None, 1_001 + VALID_MS), None);
+        assert_eq!(key.verify(&token.replace(".777.", ".7."), None, 1_000), None);
+        assert_eq!(ResumeKey::random().verify(&token, None, 1_000), None);
+    }
+
+    #[test]
+    fn the_token_of_a_login_counts_only_for_that_login() {
+        let (key, id) = (ResumeKey::random(), TicketId { player_id: "ada".parse().unwrap(), entered_us: 777 });
+        let token = key.sign(&id, true, 1_000);
+        for (login, counts) in [(Some("ada"), true), (Some("eve"), false), (None, false)] {
+            let login = login.map(|name| name.parse().unwrap());
+            assert_eq!(key.verify(&token, login.as_ref(), 1_000).is_some(), counts, "{login:?}");
+        }
     }
 }

@@ -73,6 +73,8 @@ pub(super) enum Order {
     Refused(TicketId, Refusal),
     /// Frees a seat in one of the server's matches, whether its player has come or not.
     Withdraw(RoomId, SeatId),
+    /// The ticket has had its match. Its player is to wait with a new one.
+    Restart(TicketId),
 }
 
 /// Why a ticket has left the queue without a match.
@@ -101,6 +103,9 @@ pub(super) struct PlayerTicket {
     pub(super) waited_ms: u64,
     /// Whether an owner may have had it before.
     pub(super) is_repeated: bool,
+    /// Whether it comes from a resume token. Only gateways that know [`Order::Restart`] say so.
+    #[serde(default)]
+    pub(super) is_resumed: bool,
     pub(super) skill: f64,
     pub(super) region: Option<String>,
     pub(super) round_trips: RoundTrips,

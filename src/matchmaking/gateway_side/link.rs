@@ -171,6 +171,10 @@ impl Link {
             match order {
                 Order::Matched(id, room_id, seat_id) => tickets.matched(&id, &room_id, seat_id),
                 Order::Refused(id, refusal) => tickets.refused(&id, &refusal),
+                Order::Restart(id) => {
+                    tickets.restart(&id, Instant::now());
+                    self.client.wake.notify_one();
+                }
                 Order::Withdraw(room_id, seat_id) => {
                     if let Some(report) = self.reports.departure(&room_id, seat_id) {
                         session.unsent.push(report);

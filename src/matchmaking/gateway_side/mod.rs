@@ -44,7 +44,10 @@ pub(crate) struct QueueClient {
 }
 
 /// A player that may enter.
-pub(crate) struct Admitted(PlayerTicket);
+pub(crate) struct Admitted {
+    ticket: PlayerTicket,
+    has_login: bool,
+}
 
 /// Takes a player out of the queue when it is dropped.
 pub(crate) struct TicketGuard {
@@ -67,28 +70,28 @@ impl QueueClient {
         entrant.validate(self.queue.options.teams).map_err(|problem| (ErrorCode::InvalidRequest, problem))?;
         let now_ms = self.queue.manager.options().clock.wall_ms();
         let resumed = match resume {
-            Some(token) => self.key().await?.verify(token, now_ms),
+            Some(token) => self.key().await?.verify(token, has_login.then_some(&player_id), now_ms),
             None => None,
         };
-        // Without a login, only the token says who the player is.
-        let resumed = resumed.filter(|id| !has_login || id.player_id == player_id);
         let Entrant { skill, region, round_trips, attributes, party, .. } = entrant;
-        Ok(Admitted(PlayerTicket {
+        let ticket = PlayerTicket {
             waited_ms: resumed.as_ref().map_or(0, |id| now_ms.saturating_sub(id.entered_us / 1000)),
             is_repeated: resumed.is_some(),
+            is_resumed: resumed.is_some(),
             id: resumed.unwrap_or_else(|| TicketId { player_id, entered_us: self.tickets.lock().next_entry_us() }),
             skill,
             region,
             round_trips,
             attributes,
             party: party.filter(|party| party.size > 1),
-        }))
+        };
+        Ok(Admitted { ticket, has_login })
     }
 
     /// Enters a player. Its connection gets `$waiting`, and at last `$match` or `$unmatched`.
-    pub(crate) fn enter(self: Arc<Self>, Admitted(ticket): Admitted, connection: &Connection) -> TicketGuard {
-        let player_id = ticket.id.player_id.clone();
-        self.tickets.lock().enter(ticket, connection.clone(), Instant::now());
+    pub(crate) fn enter(self: Arc<Self>, admitted: Admitted, connection: &Connection) -> TicketGuard {
+        let player_id = admitted.ticket.id.player_id.clone();
+        self.tickets.lock().enter(admitted, connection.clone(), Instant::now());
         self.wake.notify_one();
         TicketGuard { client: self, player_id, connection: connection.id() }
     }

@@ -8,6 +8,7 @@ use std::{
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use super::Admitted;
 use crate::{
     clock::{Clock, millis},
     matchmaking::wire::{PlayerTicket, Refusal, Status, TicketId, Update},
@@ -31,6 +32,7 @@ pub(super) struct Tickets {
 
 struct Waiting {
     ticket: PlayerTicket,
+    has_login: bool,
     connection: Connection,
     /// The ticket's `waited_ms` counts up to this time.
     entered: Instant,
@@ -52,8 +54,9 @@ impl Tickets {
         self.last_entry_us
     }
 
-    pub(super) fn enter(&mut self, ticket: PlayerTicket, connection: Connection, now: Instant) {
-        let mut new = Waiting { ticket, connection, entered: now, progress_due: now };
+    pub(super) fn enter(&mut self, admitted: Admitted, connection: Connection, now: Instant) {
+        let Admitted { ticket, has_login } = admitted;
+        let mut new = Waiting { ticket, has_login, connection, entered: now, progress_due: now };
         match self.waiting.get(&new.ticket.id.player_id) {
             Some(other) if new.ticket.is_repeated && other.ticket.id.entered_us > new.ticket.id.entered_us => {
                 return new.refuse(&Refusal::Replaced);
@@ -90,6 +93,18 @@ impl Tickets {
         if let Some(refused) = self.remove_if(&id.player_id, |waiting| waiting.ticket.id == *id) {
             refused.refuse(refusal);
         }
+    }
+
+    /// Lets the player of a used ticket wait as if it had come without a token.
+    pub(super) fn restart(&mut self, id: &TicketId, now: Instant) {
+        let Some(Waiting { ticket, has_login, connection, .. }) =
+            self.remove_if(&id.player_id, |waiting| waiting.ticket.id == *id)
+        else {
+            return;
+        };
+        let id = TicketId { entered_us: self.next_entry_us(), ..id.clone() };
+        let ticket = PlayerTicket { id, waited_ms: 0, is_repeated: false, is_resumed: false, ..ticket };
+        self.enter(Admitted { ticket, has_login }, connection, now);
     }
 
     /// Notes a reply of the owner. After the first one of a session, all tickets are handed in.
@@ -149,7 +164,7 @@ impl Waiting {
         if let Some(status) = status {
             // The owner may not have counted this player yet.
             progress["players"] = status.players.max(1).into();
-            progress["resume"] = status.key.sign(&self.ticket.id, clock.wall_ms()).into();
+            progress["resume"] = status.key.sign(&self.ticket.id, self.has_login, clock.wall_ms()).into();
             if let Some(expected_ms) = status.expected_ms {
                 progress["expectedMs"] = expected_ms.into();
             }

@@ -22,6 +22,8 @@ pub(super) struct Matches {
     rooms: HashMap<RoomId, Known>,
     /// Each player's one seat, held or taken.
     seats: HashMap<PlayerId, (RoomId, SeatId)>,
+    /// When the newest ticket entered whose seat a player has taken, and until when a resume token can name it.
+    used: HashMap<PlayerId, (u64, Instant)>,
     teams: Teams,
     /// How long until a held seat has either expired, or been reported as taken.
     hold: Duration,
@@ -59,7 +61,13 @@ pub(super) struct Seat {
 
 impl Matches {
     pub(super) fn new(teams: Teams, seat_hold: Duration) -> Self {
-        Self { rooms: HashMap::new(), seats: HashMap::new(), teams, hold: seat_hold + 2 * HEARTBEAT }
+        Self {
+            rooms: HashMap::new(),
+            seats: HashMap::new(),
+            used: HashMap::new(),
+            teams,
+            hold: seat_hold + 2 * HEARTBEAT,
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -115,7 +123,10 @@ impl Matches {
         }
         let seats = report.seats.clone();
         let before = known.report.replace(report).map(|report| report.seats).unwrap_or_default();
-        known.held.retain(|held| seats.iter().all(|(_, seat_id)| *seat_id != held.seat_id));
+        for taken in known.held.extract_if(.., |held| seats.iter().any(|(_, seat_id)| *seat_id == held.seat_id)) {
+            let (entered_us, until) = self.used.entry(taken.ticket.player_id).or_insert((0, now));
+            (*entered_us, *until) = (taken.ticket.entered_us.max(*entered_us), now + RESUME_MAX);
+        }
         for (player_id, seat_id) in before.iter().filter(|seat| !seats.contains(seat)) {
             unseat(&mut self.seats, player_id, *seat_id);
         }
@@ -125,6 +136,18 @@ impl Matches {
             self.seats.insert(player_id, (room_id.clone(), seat_id));
         }
         others
+    }
+
+    /// Whether the player has taken a seat with this ticket, or with a later one.
+    pub(super) fn is_used(&mut self, ticket: &TicketId, now: Instant) -> bool {
+        let used = self.used.get_mut(&ticket.player_id).filter(|(entered_us, _)| ticket.entered_us <= *entered_us);
+        // Its gateway has just signed a new token for it.
+        used.map(|(_, until)| *until = now + RESUME_MAX).is_some()
+    }
+
+    /// Forgets the used tickets whose tokens have expired.
+    pub(super) fn forget_used(&mut self, now: Instant) {
+        self.used.retain(|_, (_, until)| *until > now);
     }
 
     pub(super) fn on_freed(&mut self, room_id: &RoomId, seat_id: SeatId) {

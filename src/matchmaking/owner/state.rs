@@ -119,6 +119,7 @@ impl State {
         self.matches.expire(now);
         if now >= self.sweep_at {
             self.sweep_at = now + SWEEP_INTERVAL;
+            self.matches.forget_used(now);
             for player_id in self.waiting.abandoned(now) {
                 self.refuse(&player_id, Refusal::PartyIncomplete, now);
             }
@@ -234,6 +235,9 @@ impl State {
             }
             None => (self.players() >= self.capacity).then_some(Refusal::Full),
         };
+        if refusal.is_none() && ticket.is_resumed && self.matches.is_used(&id, now) {
+            return self.sessions.order(gateway, Order::Restart(id));
+        }
         match refusal.map_or_else(|| self.waiting.insert(Waiting::new(ticket, gateway.clone(), now), now), Err) {
             Ok(()) => self.withdraw(self.matches.seat(&id.player_id)),
             Err(refusal) => self.sessions.order(gateway, Order::Refused(id, refusal)),

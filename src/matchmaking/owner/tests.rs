@@ -77,6 +77,7 @@ fn entered(name: &str, party: Option<&Party>) -> Update {
         id: id(name),
         waited_ms: 6_000,
         is_repeated: true,
+        is_resumed: true,
         skill: 0.0,
         region: None,
         round_trips: RoundTrips::default(),
@@ -129,6 +130,21 @@ fn a_player_who_has_not_heard_of_its_match_gets_the_same_seat_again() {
     rig.send("b", vec![entered("ada", None)]);
     let again = rig.run(1);
     assert!(again.len() == 1 && lost.contains(&again[0]), "{lost:?} {again:?}");
+}
+
+#[test]
+fn a_ticket_is_used_up_by_taking_its_seat_for_as_long_as_tokens_name_it() {
+    let mut rig = Rig::new(false);
+    rig.send("source", vec![entered("ada", None), entered("ben", None)]);
+    let seat = seat_of("ada", &rig.run(1));
+    rig.send("source", vec![running("new", &[("ada", seat)], 0), Update::Ended("new".parse().unwrap())]);
+    for _ in 0..2 {
+        rig.run(100);
+        rig.send("source", vec![entered("ada", None)]);
+        assert_eq!(rig.run(1), [Order::Restart(id("ada"))]);
+    }
+    rig.send("source", vec![entered("ben", None)]);
+    assert_eq!((rig.run(1), rig.state.players()), (Vec::new(), 1), "he has not come, and keeps his ticket");
 }
 
 #[test]

@@ -78,15 +78,39 @@ async fn only_a_players_own_unchanged_token_keeps_its_waiting_time() {
     let token = progress["resume"].as_str().expect("a token");
     let mut parts: Vec<&str> = token.split('.').collect();
     parts[2] = "1";
-    for (login, resume, is_kept) in [("ben", token, false), ("ada", &parts.join("."), false), ("ada", "", false)] {
-        let progress = fixture.enter(1, login, json!({ "resume": resume })).await.progress(|_| true).await;
-        assert_eq!(progress["waitedMs"].as_u64() > Some(2000), is_kept, "{login} {resume}");
+    for (login, resume, is_kept) in [
+        (None, token, false),
+        (Some("ada"), token, true),
+        (Some("ben"), token, false),
+        (Some("ada"), &parts.join("."), false),
+        (Some("ada"), "", false),
+    ] {
+        let mut seeker = fixture.try_enter(1, login, json!({ "resume": resume })).await.expect("a ticket");
+        let progress = seeker.progress(|_| true).await;
+        assert_eq!(progress["waitedMs"].as_u64() > Some(2000), is_kept, "{login:?} {resume}");
     }
     let mut guest = fixture.guest(0, json!({})).await;
     guest.progress(|progress| progress["waitedMs"].as_u64() > Some(2000)).await;
     let mut resumed = guest.resume(&address(&fixture.servers[1])).await;
     assert!(resumed.progress(|_| true).await["waitedMs"].as_u64() > Some(2000));
     assert_eq!(guest.unmatched().await["reason"], "replaced");
+}
+
+#[tokio::test]
+async fn a_token_ends_with_its_match() {
+    let matcher = SkillMatcher::new().fill_wait(std::time::Duration::ZERO);
+    let fixture = Fixture::start(memory(), Queue::new(ARENA).players(2..=3).matcher(matcher)).await;
+    let mut ada = fixture.guest(0, json!({})).await;
+    let before = ada.progress(|progress| progress["waitedMs"].as_u64() > Some(2000)).await;
+    let _ben = fixture.guest(0, json!({})).await;
+    let (_ada, place) = ada.play().await;
+    // A match is filled only after its server has reported a player.
+    assert_eq!(fixture.guest(0, json!({})).await.matched().await["roomId"], place.room_id);
+
+    let mut again = fixture.guest(0, json!({ "resume": before["resume"], "attributes": { "map": "other" } })).await;
+    again.progress(|progress| progress["waitedMs"].as_u64() < before["waitedMs"].as_u64()).await;
+    let mut rival = fixture.guest(1, json!({ "attributes": { "map": "other" } })).await;
+    assert_eq!(again.matched().await["roomId"], rival.matched().await["roomId"]);
 }
 
 #[tokio::test]
