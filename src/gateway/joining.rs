@@ -35,7 +35,7 @@ const MISSES_MAX: u32 = 5;
 const MISS_PAUSE: Duration = Duration::from_secs(1);
 
 impl Caller {
-    pub(super) async fn join(&mut self, id: CallId, input: JoinRoomInput) {
+    pub(super) async fn join(&mut self, id: CallId, mut input: JoinRoomInput) {
         let began = Instant::now();
         self.registered = self.registration();
         if let Err(problem) = check_size(&input, self.shared.config.player_data_bytes_max) {
@@ -74,10 +74,16 @@ impl Caller {
         let admission =
             if may_create { Some(self.shared.room_quota.admit(self.visitor.remote.ip()).await) } else { None };
         let budget = admission.as_ref().map_or(RoomBudget::Unlimited, |admission| admission.budget.clone());
-        let outcome = match self.join_request(id.clone(), input, budget) {
+        let reserved_in = input.room_id.clone().filter(|_| input.reservation.is_some());
+        self.drop_risky_reservation(&mut input, &budget).await;
+        let outcome = match self.join_request(id.clone(), input, budget.clone()) {
             Ok(request) => Route::new(self, Some(&id)).enter(request).await,
             Err(error) => Err(error),
         };
+        if let Some(found) = self.room_of(&outcome).filter(|found| reserved_in.is_some_and(|asked| asked != **found)) {
+            // The server of the reserved room may have created this one.
+            budget.record(found);
+        }
         drop(admission);
         match &outcome {
             Ok(_) => {
@@ -116,6 +122,26 @@ impl Caller {
         self.settle_seats(before).await;
         if is_seated {
             self.turn_out_if_banned().await;
+        }
+    }
+
+    /// If a reservation has expired, its room's server finds or creates another room, and knows of no limit. So an address
+    /// that may create none asks another server for the named room alone.
+    async fn drop_risky_reservation(&self, input: &mut JoinRoomInput, budget: &RoomBudget) {
+        if let (Some(room_id), Some(seat_id)) = (&input.room_id, input.reservation)
+            && budget.check().is_err()
+            && seat_id.team().is_none()
+            && self.shared.manager.redirect_to_owner(room_id).await.is_some()
+        {
+            input.reservation = None;
+        }
+    }
+
+    /// The room that a join has led to.
+    fn room_of<'a>(&'a self, outcome: &'a Result<Option<Redirect>, JoinError>) -> Option<&'a RoomId> {
+        match outcome.as_ref().ok()? {
+            Some(redirect) => Some(&redirect.room_id),
+            None => Some(&self.seat.as_ref()?.joined.room_id),
         }
     }
 

@@ -117,7 +117,9 @@ impl BoundGateway {
         let Self { listener, certificate, address, config, relay, routes, rooms_per_address, queues } = self;
         // Enough for each connection to have its own room while its previous one is still ending.
         let rooms_per_address = rooms_per_address.unwrap_or(config.connections_per_address.saturating_mul(2));
-        let room_quota = RoomQuota::new(rooms_per_address, manager.clone());
+        let room_quota = Arc::new(RoomQuota::new(rooms_per_address, manager.clone()));
+        let charged = Arc::clone(&room_quota);
+        queues.charge_matches(move |account, room_id| charged.charge(account, room_id));
         let permits = Arc::new(Semaphore::new(connections_within_limit(config.connections_max)));
         let address_limit = Arc::new(AddressLimit::new(config.connections_per_address));
         let (open, tasks, bound_here) = (Mutex::default(), TaskTracker::new(), TaskTracker::new());

@@ -43,7 +43,9 @@ impl Caller {
             attributes: input.attributes.unwrap_or_default(),
             party: input.party.map(|party| Party::new(party.code, party.size)),
         };
-        let admitted = queue.admit(entrant, input.resume.as_deref()).await?;
+        let deposit = self.shared.room_quota.admit_ticket(self.visitor.remote.ip(), queue.players_min()).await;
+        let deposit = deposit.map_err(|problem| (ErrorCode::InvalidRequest, problem))?;
+        let admitted = queue.admit(entrant, input.resume.as_deref(), deposit).await?;
         self.respond(id.clone(), &json!({}));
         self.ticket = Some(queue.enter(admitted, &self.connection));
         Ok(())

@@ -80,7 +80,7 @@ pub(super) struct Shared {
     pub(super) hooks: Hooks,
     pub(super) permits: Arc<Semaphore>,
     pub(super) address_limit: Arc<AddressLimit>,
-    pub(super) room_quota: RoomQuota,
+    pub(super) room_quota: Arc<RoomQuota>,
     pub(super) open: Mutex<HashMap<ConnectionId, Connection>>,
     pub(super) tasks: TaskTracker,
     /// One for each connection that ends.

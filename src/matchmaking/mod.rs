@@ -11,6 +11,7 @@
 //! The owner keeps nothing that the other servers cannot send again. After a lost message, a move or a failover, each
 //! starts a new session and sends all its tickets and matches. Only rooms and seats are written to the registry.
 
+mod deposit;
 mod gateway_side;
 mod matcher;
 mod owner;
@@ -22,6 +23,7 @@ mod skill_matcher;
 mod ticket;
 mod wire;
 
+pub(crate) use deposit::Deposit;
 pub(crate) use gateway_side::{QueueClient, TicketGuard};
 pub use matcher::{Match, Matcher, Pool, RunningMatch, Teams};
 #[cfg(feature = "cli")]

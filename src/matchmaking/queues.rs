@@ -6,7 +6,7 @@ use parking_lot::RwLock;
 use tokio::{runtime::Handle, sync::mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::{InvalidQueue, Queue, QueueClient, owner, queue_room::QueueRoom};
+use super::{InvalidQueue, Queue, QueueClient, deposit::Charge, owner, queue_room::QueueRoom};
 use crate::{
     model::{RoomId, RoomType},
     room::{DistributedRoomManager, RoomConfig},
@@ -30,6 +30,7 @@ pub(super) struct DefinedQueue {
 #[derive(Clone)]
 pub(crate) struct Queues {
     clients: Arc<RwLock<BTreeMap<String, Arc<QueueClient>>>>,
+    charge: Charge,
     runtime: Handle,
     stopping: CancellationToken,
 }
@@ -37,7 +38,12 @@ pub(crate) struct Queues {
 impl Queues {
     /// Their tasks will run on the caller's runtime.
     pub(crate) fn new() -> Self {
-        Self { clients: Arc::default(), runtime: Handle::current(), stopping: CancellationToken::new() }
+        Self {
+            clients: Arc::default(),
+            charge: Arc::default(),
+            runtime: Handle::current(),
+            stopping: CancellationToken::new(),
+        }
     }
 
     pub(crate) fn define(
@@ -56,6 +62,11 @@ impl Queues {
             let name: String = name.chars().take(NAME_BYTES_MAX).collect();
             format!("there is no queue {name:?}; this server has {:?}", clients.keys())
         })
+    }
+
+    /// Sets the [`Charge`]. Only the first call counts.
+    pub(crate) fn charge_matches(&self, charge: impl Fn(u64, RoomId) + Send + Sync + 'static) {
+        self.charge.get_or_init(|| Box::new(charge));
     }
 
     pub(crate) fn stop(&self) {
@@ -84,7 +95,7 @@ impl Queues {
         }
         let queue = DefinedQueue { name: name.to_owned(), options, room_id, match_type, manager: manager.clone() };
         let queue = Arc::new(queue);
-        let (client, link) = QueueClient::new(Arc::clone(&queue));
+        let (client, link) = QueueClient::new(Arc::clone(&queue), Arc::clone(&self.charge));
         self.runtime.spawn(self.stopping.clone().run_until_cancelled_owned(link.run()));
         self.runtime.spawn(self.stopping.clone().run_until_cancelled_owned(owner::run(queue, inbox)));
         clients.insert(name.to_owned(), client);

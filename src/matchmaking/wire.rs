@@ -75,6 +75,8 @@ pub(super) enum Order {
     Withdraw(RoomId, SeatId),
     /// The ticket has had its match. Its player is to wait with a new one.
     Restart(TicketId),
+    /// This room was made for a ticket with this account, whether the ticket still waits or not.
+    Charge(u64, RoomId),
 }
 
 /// Why a ticket has left the queue without a match.
@@ -106,6 +108,8 @@ pub(super) struct PlayerTicket {
     /// Whether it comes from a resume token. Only gateways that know [`Order::Restart`] say so.
     #[serde(default)]
     pub(super) is_resumed: bool,
+    /// What its gateway charges its match to. Only gateways that know [`Order::Charge`] name one.
+    pub(super) account: Option<u64>,
     pub(super) skill: f64,
     pub(super) region: Option<String>,
     pub(super) round_trips: RoundTrips,

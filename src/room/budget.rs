@@ -23,7 +23,7 @@ impl RoomBudget {
         let Self::Exhausted(limit) = self else { return Ok(()) };
         // Not `Unavailable`, which clients retry.
         Err(JoinError::Invalid(format!(
-            "your network address has created {limit} rooms that still exist, which is the limit (--rooms-per-address): \
+            "your network address has {limit} rooms, with its matches and tickets, which is the limit (--rooms-per-address): \
              join an existing room, or wait until one ends"
         )))
     }

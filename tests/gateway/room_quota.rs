@@ -1,11 +1,17 @@
 //! The limit on rooms that one address creates.
 
 use futures_util::future::join_all;
-use roomraft::{adapter::MemoryAdapter, gateway::GatewayConfig, server::Server};
+use roomraft::{
+    adapter::MemoryAdapter,
+    gateway::GatewayConfig,
+    matchmaking::Queue,
+    room::{RelayRoom, RoomConfig},
+    server::Server,
+};
 use serde_json::{Value, json};
 
 use super::{
-    cluster::{FLEETING, RELAY, builder, relay, run},
+    cluster::{DUEL, FLEETING, RELAY, builder, built, relay},
     raw::{Raw, code},
     support::wait::until,
 };
@@ -17,7 +23,16 @@ async fn servers() -> [Server; 2] {
     let memory = MemoryAdapter::default();
     let config =
         GatewayConfig { trusted_proxies: vec!["127.0.0.1".parse().expect("a range")], ..GatewayConfig::default() };
-    let start = |name| run(builder(memory.sibling(), name).gateway(config.clone()).relay(relay()).rooms_per_address(2));
+    let start = async |name| {
+        let server =
+            built(builder(memory.sibling(), name).gateway(config.clone()).relay(relay()).rooms_per_address(2)).await;
+        server.queue("duels", Queue::new(DUEL)).expect("a valid queue");
+        if name == "b" {
+            server.define("solo", RoomConfig::new().max_players(1), RelayRoom::default).expect("a valid type");
+        }
+        server.start().await.expect("the backend is there");
+        server
+    };
     [start("a").await, start("b").await]
 }
 
@@ -25,6 +40,21 @@ async fn join(server: &Server, address: &str, input: Value) -> (Raw, Value) {
     let mut raw = Raw::with(server, &[("x-forwarded-for", address)]).await.expect("connected");
     let response = raw.call("JoinRoom", input).await;
     (raw, response)
+}
+
+/// Enters the queue for a map; the error is the refusal.
+async fn enter(server: &Server, address: &str, map: usize) -> Result<Raw, Value> {
+    let mut raw = Raw::with(server, &[("x-forwarded-for", address)]).await.expect("connected");
+    let response = raw.call("FindMatch", json!({ "queue": "duels", "attributes": { "map": map } })).await;
+    if response[0] == 1 { Ok(raw) } else { Err(response) }
+}
+
+/// Two players of one address get a match, and do not come.
+async fn abandon_match(server: &Server, address: &str) {
+    let pair = [enter(server, address, 0).await, enter(server, address, 0).await];
+    for mut raw in pair.map(|raw| raw.expect("a ticket")) {
+        while raw.packet().await[1] != "$match" {}
+    }
 }
 
 fn table(number: usize) -> Value {
@@ -71,4 +101,38 @@ async fn a_room_that_has_ended_on_another_server_no_longer_counts() {
         (_, refusal) => Err(refusal),
     })
     .await;
+}
+
+#[tokio::test]
+async fn matches_count_as_rooms_of_their_players_addresses() {
+    let [a, _b] = servers().await;
+    abandon_match(&a, SCHOOL).await;
+    abandon_match(&a, SCHOOL).await;
+    let refusal = enter(&a, SCHOOL, 0).await.err().expect("no ticket");
+    assert!(code(&refusal) == "INVALID_REQUEST" && refusal.to_string().contains("--rooms-per-address"), "{refusal}");
+    assert_eq!(code(&join(&a, SCHOOL, table(1)).await.1), "INVALID_REQUEST");
+    abandon_match(&a, "192.0.2.2").await;
+}
+
+#[tokio::test]
+async fn an_address_has_as_many_tickets_as_fill_its_rooms() {
+    let [a, _b] = servers().await;
+    let tickets = join_all((0..9).map(|map| enter(&a, SCHOOL, map))).await;
+    let mut waiting: Vec<Raw> = tickets.into_iter().flatten().collect();
+    assert_eq!(waiting.len(), 4, "two duels");
+    waiting.pop();
+    until("a ticket's part to be free again", async || enter(&a, SCHOOL, 9).await).await;
+}
+
+#[tokio::test]
+async fn a_made_up_reservation_gets_no_further_rooms_from_another_server() {
+    let [a, _b] = servers().await;
+    let (_, full) = join(&a, "192.0.2.2", json!({ "roomType": "solo" })).await;
+    let mut seated = Vec::new();
+    for _ in 0..4 {
+        let (_, response) =
+            join(&a, SCHOOL, json!({ "roomId": full[2]["roomId"], "reservation": "0".repeat(32) })).await;
+        seated.push(response[0] == 1);
+    }
+    assert_eq!(seated, [true, true, false, false]);
 }

@@ -171,6 +171,11 @@ impl Link {
             match order {
                 Order::Matched(id, room_id, seat_id) => tickets.matched(&id, &room_id, seat_id),
                 Order::Refused(id, refusal) => tickets.refused(&id, &refusal),
+                Order::Charge(account, room_id) => {
+                    if let Some(charge) = self.client.charge.get() {
+                        charge(account, room_id);
+                    }
+                }
                 Order::Restart(id) => {
                     tickets.restart(&id, Instant::now());
                     self.client.wake.notify_one();

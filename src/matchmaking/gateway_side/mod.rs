@@ -17,7 +17,8 @@ use link::Link;
 use tickets::Tickets;
 
 use super::{
-    Entrant,
+    Deposit, Entrant,
+    deposit::Charge,
     queues::DefinedQueue,
     resume::ResumeKey,
     wire::{PlayerTicket, TicketId},
@@ -37,6 +38,7 @@ const KEY_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct QueueClient {
     queue: Arc<DefinedQueue>,
     tickets: Mutex<Tickets>,
+    charge: Charge,
     /// Tells the link that there is something to send.
     wake: Notify,
     /// Known once the owner has replied.
@@ -47,6 +49,7 @@ pub(crate) struct QueueClient {
 pub(crate) struct Admitted {
     ticket: PlayerTicket,
     has_login: bool,
+    deposit: Option<Deposit>,
 }
 
 /// Takes a player out of the queue when it is dropped.
@@ -57,14 +60,24 @@ pub(crate) struct TicketGuard {
 }
 
 impl QueueClient {
-    pub(super) fn new(queue: Arc<DefinedQueue>) -> (Arc<Self>, Link) {
+    pub(super) fn new(queue: Arc<DefinedQueue>, charge: Charge) -> (Arc<Self>, Link) {
         let tickets = Mutex::new(Tickets::new(queue.options.capacity, queue.manager.options().clock.clone()));
-        let client = Arc::new(Self { queue, tickets, wake: Notify::new(), key: watch::Sender::new(None) });
+        let client = Arc::new(Self { queue, tickets, charge, wake: Notify::new(), key: watch::Sender::new(None) });
         (Arc::clone(&client), Link::new(client))
     }
 
+    /// The players of the queue's smallest match; at least 1.
+    pub(crate) fn players_min(&self) -> usize {
+        self.queue.options.teams.count * self.queue.options.teams.players_min
+    }
+
     /// Runs the game's check, and finds out how long the player has waited before.
-    pub(crate) async fn admit(&self, entrant: Entrant, resume: Option<&str>) -> Result<Admitted, (ErrorCode, String)> {
+    pub(crate) async fn admit(
+        &self,
+        entrant: Entrant,
+        resume: Option<&str>,
+        deposit: Option<Deposit>,
+    ) -> Result<Admitted, (ErrorCode, String)> {
         let (player_id, has_login) = (entrant.player_id.clone(), entrant.profile.is_some());
         let entrant = self.check(entrant).await?;
         entrant.validate(self.queue.options.teams).map_err(|problem| (ErrorCode::InvalidRequest, problem))?;
@@ -79,13 +92,14 @@ impl QueueClient {
             is_repeated: resumed.is_some(),
             is_resumed: resumed.is_some(),
             id: resumed.unwrap_or_else(|| TicketId { player_id, entered_us: self.tickets.lock().next_entry_us() }),
+            account: deposit.as_ref().map(|deposit| deposit.account),
             skill,
             region,
             round_trips,
             attributes,
             party: party.filter(|party| party.size > 1),
         };
-        Ok(Admitted { ticket, has_login })
+        Ok(Admitted { ticket, has_login, deposit })
     }
 
     /// Enters a player. Its connection gets `$waiting`, and at last `$match` or `$unmatched`.

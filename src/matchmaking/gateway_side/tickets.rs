@@ -11,7 +11,10 @@ use tokio::time::Instant;
 use super::Admitted;
 use crate::{
     clock::{Clock, millis},
-    matchmaking::wire::{PlayerTicket, Refusal, Status, TicketId, Update},
+    matchmaking::{
+        Deposit,
+        wire::{PlayerTicket, Refusal, Status, TicketId, Update},
+    },
     model::{PlayerId, RoomId, SeatId},
     protocol::{ErrorCode, Packet, message},
     room::{Connection, ConnectionId, Outgoing},
@@ -33,6 +36,7 @@ pub(super) struct Tickets {
 struct Waiting {
     ticket: PlayerTicket,
     has_login: bool,
+    deposit: Option<Deposit>,
     connection: Connection,
     /// The ticket's `waited_ms` counts up to this time.
     entered: Instant,
@@ -55,8 +59,8 @@ impl Tickets {
     }
 
     pub(super) fn enter(&mut self, admitted: Admitted, connection: Connection, now: Instant) {
-        let Admitted { ticket, has_login } = admitted;
-        let mut new = Waiting { ticket, has_login, connection, entered: now, progress_due: now };
+        let Admitted { ticket, has_login, deposit } = admitted;
+        let mut new = Waiting { ticket, has_login, deposit, connection, entered: now, progress_due: now };
         match self.waiting.get(&new.ticket.id.player_id) {
             Some(other) if new.ticket.is_repeated && other.ticket.id.entered_us > new.ticket.id.entered_us => {
                 return new.refuse(&Refusal::Replaced);
@@ -97,14 +101,14 @@ impl Tickets {
 
     /// Lets the player of a used ticket wait as if it had come without a token.
     pub(super) fn restart(&mut self, id: &TicketId, now: Instant) {
-        let Some(Waiting { ticket, has_login, connection, .. }) =
+        let Some(Waiting { ticket, has_login, deposit, connection, .. }) =
             self.remove_if(&id.player_id, |waiting| waiting.ticket.id == *id)
         else {
             return;
         };
         let id = TicketId { entered_us: self.next_entry_us(), ..id.clone() };
         let ticket = PlayerTicket { id, waited_ms: 0, is_repeated: false, is_resumed: false, ..ticket };
-        self.enter(Admitted { ticket, has_login }, connection, now);
+        self.enter(Admitted { ticket, has_login, deposit }, connection, now);
     }
 
     /// Notes a reply of the owner. After the first one of a session, all tickets are handed in.

@@ -25,13 +25,20 @@ pub(super) struct Member {
     pub(super) id: TicketId,
     pub(super) seat_id: SeatId,
     ticket: Ticket,
-    gateway: ServerId,
+    pub(super) gateway: ServerId,
+    pub(super) account: Option<u64>,
 }
 
 impl Member {
     pub(super) fn new(waiting: &Waiting, team: usize) -> Self {
         let seat_id = SeatId::in_match(team, waiting.party.as_ref().map(party_key));
-        Self { id: waiting.id.clone(), seat_id, ticket: waiting.ticket.clone(), gateway: waiting.gateway.clone() }
+        Self {
+            id: waiting.id.clone(),
+            seat_id,
+            ticket: waiting.ticket.clone(),
+            gateway: waiting.gateway.clone(),
+            account: waiting.account,
+        }
     }
 
     /// Among equally near servers, the player's own saves a relay or a redirect.

@@ -185,7 +185,10 @@ impl State {
         self.end(seating, now);
         let Some(server_id) = &room.server_id else { return Vec::new() };
         let mut waits = Vec::new();
-        for Member { id, seat_id, .. } in &seating.members {
+        for Member { id, seat_id, gateway, account, .. } in &seating.members {
+            if let (Some(account), None) = (account, &seating.room_id) {
+                self.sessions.order(gateway, Order::Charge(*account, room.room_id.clone()));
+            }
             let seat = Seat { server_id: server_id.clone(), room_id: room.room_id.clone(), seat_id: *seat_id };
             let is_waiting = self.waiting.player(&id.player_id).is_some_and(|waiting| waiting.id == *id);
             let matched = is_waiting.then(|| self.waiting.remove(&id.player_id, now)).flatten();

@@ -78,6 +78,7 @@ fn entered(name: &str, party: Option<&Party>) -> Update {
         waited_ms: 6_000,
         is_repeated: true,
         is_resumed: true,
+        account: None,
         skill: 0.0,
         region: None,
         round_trips: RoundTrips::default(),
@@ -145,6 +146,19 @@ fn a_ticket_is_used_up_by_taking_its_seat_for_as_long_as_tokens_name_it() {
     }
     rig.send("source", vec![entered("ben", None)]);
     assert_eq!((rig.run(1), rig.state.players()), (Vec::new(), 1), "he has not come, and keeps his ticket");
+}
+
+#[test]
+fn a_room_is_charged_to_a_ticket_that_leaves_while_it_is_made() {
+    let mut rig = Rig::new(false);
+    let Update::Entered(mut eve) = entered("eve", None) else { unreachable!() };
+    eve.account = Some(7);
+    rig.send("a", vec![Update::Entered(eve), entered("ben", None)]);
+    let (pool, _) = rig.state.pool(rig.now).unwrap();
+    let seating = rig.state.begin_seating(&pool, &rig.queue.matcher.find_matches(&pool)[0], None);
+    rig.send("a", vec![Update::Left(id("eve"))]);
+    rig.state.on_seats_taken(&seating, &RoomRegistration::sample("new", 1), rig.now);
+    assert!(rig.run(0).contains(&Order::Charge(7, "new".parse().unwrap())));
 }
 
 #[test]

@@ -24,6 +24,7 @@ pub(super) struct WaitingList {
 pub(super) struct Waiting {
     pub(super) id: TicketId,
     pub(super) gateway: ServerId,
+    pub(super) account: Option<u64>,
     /// Its waiting time counts up to `received`.
     pub(super) ticket: Ticket,
     pub(super) party: Option<Party>,
@@ -46,7 +47,15 @@ impl Waiting {
             .with_round_trips(sent.round_trips)
             .with_attributes(sent.attributes)
             .with_waited(Duration::from_millis(sent.waited_ms));
-        Self { id: sent.id, gateway, ticket, party: sent.party, is_repeated: sent.is_repeated, received: now }
+        Self {
+            id: sent.id,
+            gateway,
+            account: sent.account,
+            ticket,
+            party: sent.party,
+            is_repeated: sent.is_repeated,
+            received: now,
+        }
     }
 
     pub(super) fn waited(&self, now: Instant) -> Duration {
