@@ -5,10 +5,14 @@ use std::sync::{Arc, atomic::AtomicBool};
 use metrics::counter;
 use serde::Serialize;
 use serde_json::json;
-use tokio::{sync::OwnedSemaphorePermit, time::timeout};
+use tokio::{
+    sync::OwnedSemaphorePermit,
+    time::{Instant, timeout},
+};
 
 use super::{
     auth::{AuthError, User},
+    call_budget::{list_price, price},
     config::DuplicateJoinPolicy,
     connection_state::{ConnectionState, send, send_with_reason},
     listing::list,
@@ -64,6 +68,12 @@ impl Caller {
             // The player is gone: do not take a seat for it, and make no answers that nobody reads.
             return;
         }
+        if let Some((id, points)) = price(&call) {
+            if let Err(problem) = self.shared.call_budget.check(self.visitor.remote.ip(), Instant::now()) {
+                return self.fail(id.clone(), ErrorCode::RateLimited, &problem);
+            }
+            self.charge(points);
+        }
         match call {
             Call::Join { id, input, .. } => {
                 let mut input = input.into_inner();
@@ -78,7 +88,10 @@ impl Caller {
             Call::Reconnect { id, input, .. } => self.reconnect(id, input).await,
             Call::Leave { id } => self.leave_room(id).await,
             Call::List { id, input } => match list(&self.shared.manager, input.into_inner()).await {
-                Ok(page) => self.respond(id, &page),
+                Ok(page) => {
+                    self.charge(list_price(page.len()));
+                    self.respond(id, &page);
+                }
                 Err(failure) => self.fail_adapter(id, &failure),
             },
             Call::WatchRooms { id, input, .. } => self.watch_rooms(id, input.into_inner()).await,
@@ -91,6 +104,11 @@ impl Caller {
             Call::Authenticate { id, input } => self.authenticate(id, &input).await,
             Call::RoomMessage(message) => self.forward_to_room(message, memory).await,
         }
+    }
+
+    /// Takes points from the budget of the player's address.
+    pub(super) fn charge(&self, points: u32) {
+        self.shared.call_budget.charge(self.visitor.remote.ip(), points, Instant::now());
     }
 
     /// Tells the player's room that the connection has ended.
@@ -169,9 +187,14 @@ impl Caller {
             }
         }
         self.list_watch = None;
-        self.respond(id, &json!({}));
         let query = RoomQuery { limit: None, offset: None, ..RoomQuery::from(input) };
-        self.list_watch = Some(self.shared.room_lists.watch(manager, query, self.connection.clone()));
+        match self.shared.room_lists.subscribe(manager, query, self.visitor.remote.ip()) {
+            Ok(subscription) => {
+                self.respond(id, &json!({}));
+                self.list_watch = Some(subscription.send_to(self.connection.clone()));
+            }
+            Err(problem) => self.fail(id, ErrorCode::InvalidRequest, &problem),
+        }
     }
 
     async fn info(&mut self, id: CallId, room_id: &RoomId) {

@@ -7,6 +7,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::{
+    call_budget::MISS_PRICE,
     calls::Caller,
     config::DuplicateJoinPolicy,
     packets::{JoinCheck, check_join},
@@ -117,6 +118,9 @@ impl Caller {
         let before = self.set_seat_aside(request.room_id().as_ref());
         self.registered = self.registration();
         let outcome = Route::new(self, Some(&id)).enter(request).await;
+        if matches!(outcome, Err(JoinError::NotFound(_))) {
+            self.charge(MISS_PRICE);
+        }
         let is_seated = matches!(outcome, Ok(None));
         self.answer(id, outcome, RefusalReason::Unknown);
         self.settle_seats(before).await;
@@ -235,6 +239,7 @@ impl Caller {
 
     /// The player has named a room that is not there.
     pub(super) async fn missed(&mut self) {
+        self.charge(MISS_PRICE);
         self.misses += 1;
         if self.misses > MISSES_MAX {
             sleep(MISS_PAUSE).await;

@@ -15,6 +15,7 @@ use super::{
     Authenticator, DuplicateJoinPolicy, GatewayConfig, Hooks, RedirectPolicy,
     accept::accept_all,
     address_limit::AddressLimit,
+    call_budget::CallBudget,
     certificate::Certificate,
     other_servers::OtherServers,
     room_lists::RoomLists,
@@ -122,6 +123,8 @@ impl BoundGateway {
         queues.charge_matches(move |account, room_id| charged.charge(account, room_id));
         let permits = Arc::new(Semaphore::new(connections_within_limit(config.connections_max)));
         let address_limit = Arc::new(AddressLimit::new(config.connections_per_address));
+        let call_budget = CallBudget::new(config.connections_per_address);
+        let room_lists = RoomLists::new(config.connections_per_address);
         let (open, tasks, bound_here) = (Mutex::default(), TaskTracker::new(), TaskTracker::new());
         let endings = Semaphore::new(ENDINGS_MAX);
         let (stopping, other_servers) = (CancellationToken::new(), OtherServers::default());
@@ -137,13 +140,14 @@ impl BoundGateway {
             permits,
             address_limit,
             room_quota,
+            call_budget,
             open,
             tasks,
             endings,
             bound_here,
             relay,
             other_servers,
-            room_lists: RoomLists::default(),
+            room_lists,
             queues,
             messages: counter!("roomraft_gateway_messages_total"),
             routes,

@@ -23,6 +23,12 @@ pub(super) struct Page {
     next_offset: Option<usize>,
 }
 
+impl Page {
+    pub(super) fn len(&self) -> usize {
+        self.rooms.len()
+    }
+}
+
 pub(super) async fn list(manager: &DistributedRoomManager, input: ListRoomsInput) -> AdapterResult<Page> {
     // One room beyond the limit shows that the list is cut.
     let limit = Some(input.limit.unwrap_or(usize::MAX).min(ROOMS_MAX + 1));
@@ -35,7 +41,7 @@ pub(super) async fn list(manager: &DistributedRoomManager, input: ListRoomsInput
 }
 
 /// The first rooms that take no more than `bytes_max` as JSON.
-pub(super) fn fitting(rooms: impl Iterator<Item = RoomInfo>, bytes_max: usize) -> Vec<RoomInfo> {
+fn fitting(rooms: impl Iterator<Item = RoomInfo>, bytes_max: usize) -> Vec<RoomInfo> {
     let mut left = bytes_max;
     let fits = |room: &RoomInfo| {
         // With the comma after it.

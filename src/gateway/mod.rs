@@ -23,6 +23,7 @@ mod address;
 mod address_limit;
 mod auth;
 mod byte_rate;
+mod call_budget;
 mod calls;
 mod certificate;
 mod close_reason;

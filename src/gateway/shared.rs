@@ -11,6 +11,7 @@ use tokio_util::task::TaskTracker;
 use super::{
     address_limit::AddressLimit,
     auth::{AuthError, Authenticator},
+    call_budget::CallBudget,
     config::GatewayConfig,
     other_servers::OtherServers,
     room_lists::RoomLists,
@@ -81,6 +82,7 @@ pub(super) struct Shared {
     pub(super) permits: Arc<Semaphore>,
     pub(super) address_limit: Arc<AddressLimit>,
     pub(super) room_quota: Arc<RoomQuota>,
+    pub(super) call_budget: CallBudget,
     pub(super) open: Mutex<HashMap<ConnectionId, Connection>>,
     pub(super) tasks: TaskTracker,
     /// One for each connection that ends.

@@ -1,6 +1,7 @@
 //! The gateway and whole servers, on real sockets: several servers on one memory backend are a cluster.
 #![expect(clippy::expect_used, reason = "a helper of a test that cannot go on fails it")]
 
+mod address_budgets;
 mod authentication;
 mod backends;
 mod calls;

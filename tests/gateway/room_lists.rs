@@ -78,7 +78,7 @@ async fn each_filter_follows_the_rooms_of_another_server([first, second]: [Arc<d
 on_every_backend!(each_filter_follows_the_rooms_of_another_server);
 
 #[tokio::test]
-async fn further_watchers_of_a_list_cost_no_read() {
+async fn further_watchers_and_filters_cost_no_read() {
     let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
     // The test has one thread, so this counts for the whole server.
     let _recording = metrics::set_default_local_recorder(&recorder);
@@ -93,6 +93,9 @@ async fn further_watchers_of_a_list_cost_no_read() {
     let (_ada, room) = join(&server, json!({ "roomType": RELAY })).await;
     for watcher in &mut watchers {
         watcher.sees(&[(&room, 1)]).await;
+    }
+    for number in 0..50 {
+        watchers[0].0.call("WatchRooms", json!({ "type": RELAY, "metadata": { "n": number } })).await.expect("a list");
     }
     let page = recorder.handle().render();
     let reads = page.lines().find_map(|line| line.strip_prefix("roomraft_gateway_list_reads_total "));

@@ -5,9 +5,8 @@ use std::collections::{HashMap, HashSet};
 use serde_json::{Value, json};
 
 use crate::{
-    gateway::listing::fitting,
     model::{RoomQuery, RoomRegistration},
-    protocol::{MESSAGE_BYTES_MAX, Packet, RoomInfo, message},
+    protocol::{MESSAGE_BYTES_MAX, Packet, RoomInfo, json_bytes, message},
     room::Outgoing,
 };
 
@@ -30,7 +29,7 @@ impl Version {
     /// The version after `last`, given the registry's rooms, oldest first; `None` if nothing has changed.
     pub(super) fn after(last: Option<&Self>, query: &RoomQuery, records: &[RoomRegistration]) -> Option<Self> {
         let matching = records.iter().filter(|record| query.matches(record)).take(ROOMS_MAX);
-        let rooms = fitting(matching.cloned().map(RoomInfo::from), BYTES_MAX);
+        let rooms = without_largest(matching.cloned().map(RoomInfo::from).collect());
         if last.is_some_and(|last| last.rooms == rooms) {
             return None;
         }
@@ -49,6 +48,20 @@ impl Version {
 /// Tells a client that this server cannot keep its list current.
 pub(super) fn stale_message() -> Outgoing {
     rooms_message(json!({ "stale": true }))
+}
+
+/// Leaves out the largest rooms until the rest fits, so that whoever fills a list with metadata hides only its own rooms.
+fn without_largest(rooms: Vec<RoomInfo>) -> Vec<RoomInfo> {
+    // With the comma after it.
+    let size = |room| json_bytes(room).map_or(BYTES_MAX, |bytes| bytes + 1);
+    let mut sizes: Vec<(usize, usize)> = rooms.iter().map(size).zip(0..).collect();
+    sizes.sort_unstable();
+    let (mut is_kept, mut total) = (vec![false; rooms.len()], 0);
+    for (bytes, position) in sizes {
+        total += bytes;
+        is_kept[position] = total <= BYTES_MAX;
+    }
+    rooms.into_iter().zip(is_kept).filter_map(|(room, is_kept)| is_kept.then_some(room)).collect()
 }
 
 fn changes(before: &[RoomInfo], now: &[RoomInfo]) -> Value {
@@ -90,6 +103,17 @@ mod tests {
         for known in [None, Some(0)] {
             assert_eq!(data(&third, known), json!({ "whole": true, "rooms": [] }));
         }
+    }
+
+    #[test]
+    fn large_rooms_crowd_out_no_small_one() {
+        let metadata: crate::model::Metadata = [("filler", "x".repeat(16_000))].into_iter().collect();
+        let large = |number| RoomRegistration { metadata: metadata.clone(), ..room(&format!("r{number}"), 1) };
+        let records: Vec<_> = (10..70).map(large).chain([room("small", 1)]).collect();
+        let version = Version::after(None, &RoomQuery::default(), &records).unwrap();
+        let names: Vec<_> = version.rooms.iter().map(|room| room.room_id.as_str()).collect();
+        assert_eq!((names[0], names[names.len() - 1]), ("r10", "small"));
+        assert!((BYTES_MAX - 17_000..=BYTES_MAX).contains(&json_bytes(&version.rooms).unwrap()));
     }
 
     #[test]

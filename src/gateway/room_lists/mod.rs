@@ -5,17 +5,13 @@
 
 mod list;
 
-use std::{
-    collections::{HashMap, hash_map::Entry},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::HashMap, net::IpAddr, sync::Arc, time::Duration};
 
 use metrics::counter;
 use parking_lot::Mutex;
 use tokio::{
-    sync::{Notify, watch},
-    time::{Instant, sleep, timeout},
+    sync::watch,
+    time::{Instant, sleep},
 };
 use tokio_util::task::AbortOnDropHandle;
 
@@ -23,9 +19,10 @@ use self::list::{ROOMS_MAX, Version, stale_message};
 use crate::{
     model::{RoomQuery, RoomType},
     room::{Connection, DistributedRoomManager},
+    util::customer_address::customer_address,
 };
 
-/// The time between two reads, unless a new list waits for one.
+/// The shortest time between two reads. A new list waits for the next one, or a client could cause any number.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The pause after a read is at least this many times as long as the read, which limits the load on the backend.
 const PAUSE_FACTOR: u32 = 9;
@@ -35,63 +32,93 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 const OUTAGE_MAX: Duration = Duration::from_secs(3);
 /// A watcher with more unwritten bytes skips versions.
 const UNWRITTEN_BYTES_MAX: usize = 16 * 1024;
+/// An address may begin one list for this many of its connections, and at least [`PER_ADDRESS_MIN`].
+const CONNECTIONS_PER_LIST: usize = 8;
+const PER_ADDRESS_MIN: usize = 16;
 
 type Versions = watch::Sender<Option<Arc<Version>>>;
 
-/// The lists that the players of one gateway watch, by room type. Cheap to clone.
-#[derive(Clone, Default)]
-pub(super) struct RoomLists(Arc<Mutex<HashMap<Option<RoomType>, ListsOfType>>>);
-
-#[derive(Default)]
-struct ListsOfType {
-    /// By the JSON text of the query.
-    lists: HashMap<String, (Arc<RoomQuery>, Versions)>,
-    added: Arc<Notify>,
+/// The lists that the players of one gateway watch. Cheap to clone.
+#[derive(Clone)]
+pub(super) struct RoomLists {
+    /// By room type, and then by the JSON text of the query.
+    types: Arc<Mutex<HashMap<Option<RoomType>, ListsOfType>>>,
+    /// How many lists one address may begin. Each takes memory, and time of every update of its type.
+    per_address: usize,
 }
+
+type ListsOfType = HashMap<String, List>;
+
+#[derive(Clone)]
+struct List {
+    query: Arc<RoomQuery>,
+    versions: Versions,
+    begun_by: IpAddr,
+}
+
+/// A list that is kept current for one player.
+pub(super) struct Subscription(watch::Receiver<Option<Arc<Version>>>);
 
 /// Sends a list to one player until it is dropped.
 pub(super) type ListWatch = AbortOnDropHandle<()>;
 
 impl RoomLists {
-    pub(super) fn watch(&self, manager: &DistributedRoomManager, query: RoomQuery, to: Connection) -> ListWatch {
-        let mut types = self.0.lock();
-        let of_type = match types.entry(query.room_type.clone()) {
-            Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => {
-                let lists = ListsOfType::default();
-                tokio::spawn(self.clone().poll(manager.clone(), entry.key().clone(), Arc::clone(&lists.added)));
-                entry.insert(lists)
-            }
-        };
-        let (_, versions) = of_type.lists.entry(serde_json::json!(query).to_string()).or_insert_with(|| {
-            of_type.added.notify_one();
-            (Arc::new(query), Versions::new(None))
+    pub(super) fn new(connections_per_address: usize) -> Self {
+        let per_address = (connections_per_address / CONNECTIONS_PER_LIST).max(PER_ADDRESS_MIN);
+        Self { types: Arc::default(), per_address }
+    }
+
+    /// # Errors
+    /// For the player, if nobody watches this list yet and its address has begun too many.
+    pub(super) fn subscribe(
+        &self,
+        manager: &DistributedRoomManager,
+        query: RoomQuery,
+        address: IpAddr,
+    ) -> Result<Subscription, String> {
+        let (mut types, key) = (self.types.lock(), serde_json::json!(query).to_string());
+        let known = types.get(&query.room_type).and_then(|lists| lists.get(&key));
+        if let Some(list) = known.filter(|list| !list.versions.is_closed()) {
+            return Ok(Subscription(list.versions.subscribe()));
+        }
+        let begun_by = customer_address(address);
+        let is_own = |list: &&List| list.begun_by == begun_by && !list.versions.is_closed();
+        if !begun_by.is_loopback()
+            && types.values().flat_map(HashMap::values).filter(is_own).count() >= self.per_address
+        {
+            let most = self.per_address;
+            return Err(format!("your network address watches {most} different lists, which is the most: stop one"));
+        }
+        let lists = types.entry(query.room_type.clone()).or_insert_with_key(|room_type| {
+            tokio::spawn(self.clone().poll(manager.clone(), room_type.clone()));
+            ListsOfType::new()
         });
-        AbortOnDropHandle::new(tokio::spawn(forward(versions.subscribe(), to)))
+        let (versions, receiver) = watch::channel(None);
+        lists.insert(key, List { query: Arc::new(query), versions, begun_by });
+        Ok(Subscription(receiver))
     }
 
     /// Keeps the lists of a type current while any is watched.
-    async fn poll(self, manager: DistributedRoomManager, room_type: Option<RoomType>, added: Arc<Notify>) {
+    async fn poll(self, manager: DistributedRoomManager, room_type: Option<RoomType>) {
         let mut failing_since = None;
-        loop {
-            let _ = timeout(POLL_INTERVAL, added.notified()).await;
-            let Some(lists) = self.watched(room_type.as_ref()) else { return };
+        while let Some(lists) = self.watched(room_type.as_ref()) {
             let began = Instant::now();
-            if manager.is_serving() && update(&manager, &lists).await {
+            if manager.is_serving() && update(&manager, lists).await {
                 failing_since = None;
                 sleep((began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX)).await;
             } else if failing_since.get_or_insert(began).elapsed() > OUTAGE_MAX {
-                self.0.lock().remove(&room_type);
+                self.types.lock().remove(&room_type);
                 return;
             }
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Forgets the lists that nobody watches, and returns the others; `None` if the type has none left.
-    fn watched(&self, room_type: Option<&RoomType>) -> Option<Vec<(Arc<RoomQuery>, Versions)>> {
-        let (mut types, key) = (self.0.lock(), room_type.cloned());
-        let lists = &mut types.get_mut(&key)?.lists;
-        lists.retain(|_, (_, versions)| !versions.is_closed());
+    fn watched(&self, room_type: Option<&RoomType>) -> Option<Vec<List>> {
+        let (mut types, key) = (self.types.lock(), room_type.cloned());
+        let lists = types.get_mut(&key)?;
+        lists.retain(|_, list| !list.versions.is_closed());
         if lists.is_empty() {
             types.remove(&key);
             return None;
@@ -100,18 +127,24 @@ impl RoomLists {
     }
 }
 
+impl Subscription {
+    pub(super) fn send_to(self, connection: Connection) -> ListWatch {
+        AbortOnDropHandle::new(tokio::spawn(forward(self.0, connection)))
+    }
+}
+
 /// Updates lists of one type with one read; `false` if that has failed.
-async fn update(manager: &DistributedRoomManager, lists: &[(Arc<RoomQuery>, Versions)]) -> bool {
-    let query = match lists {
+async fn update(manager: &DistributedRoomManager, lists: Vec<List>) -> bool {
+    let query = match &lists[..] {
         [] => return true,
-        [(only, _)] => RoomQuery { limit: Some(ROOMS_MAX), ..RoomQuery::clone(only) },
-        [(first, _), ..] => RoomQuery { room_type: first.room_type.clone(), ..RoomQuery::default() },
+        [only] => RoomQuery { limit: Some(ROOMS_MAX), ..RoomQuery::clone(&only.query) },
+        [first, ..] => RoomQuery { room_type: first.query.room_type.clone(), ..RoomQuery::default() },
     };
     counter!("roomraft_gateway_list_reads_total").increment(1);
     let Ok(records) = manager.query_distributed_rooms(&query).await else { return false };
-    for (query, versions) in lists {
+    for List { query, versions, .. } in lists {
         let last = versions.borrow().clone();
-        if let Some(next) = Version::after(last.as_deref(), query, &records) {
+        if let Some(next) = Version::after(last.as_deref(), &query, &records) {
             versions.send_replace(Some(Arc::new(next)));
         }
         // There may be thousands of lists, and rooms run on this thread too.
