@@ -54,6 +54,12 @@ pub enum CodecError {
 #[doc(hidden)]
 pub type Decoder = fn(&[u8]) -> Option<Vec<u8>>;
 
+/// The [`Decoder`] of what servers send each other as JSON.
+#[cfg(all(feature = "internals", feature = "cli"))]
+pub(crate) fn json_decoder<T: Serialize + serde::de::DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {
+    serde_json::to_vec(&serde_json::from_slice::<T>(bytes).ok()?).ok()
+}
+
 fn config() -> impl bincode::config::Config {
     bincode::config::standard().with_limit::<DECODE_BYTES_MAX>()
 }

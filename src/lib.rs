@@ -139,6 +139,8 @@ pub fn decoders() -> impl Iterator<Item = (&'static str, codec::Decoder)> {
         .iter()
         .chain(gateway::decoders::DECODERS)
         .chain(relay::DECODERS)
+        .chain(room::decoders::DECODERS)
+        .chain(matchmaking::DECODERS)
         .chain(partners::COPY_DECODERS)
         .chain(partners::WITNESS_DECODERS)
         .copied()

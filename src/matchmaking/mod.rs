@@ -32,3 +32,5 @@ pub use queue::{Entrant, InvalidQueue, Party, Queue, TeamSize};
 pub(crate) use queues::Queues;
 pub use skill_matcher::SkillMatcher;
 pub use ticket::Ticket;
+#[cfg(all(feature = "internals", feature = "cli"))]
+pub(crate) use wire::DECODERS;

@@ -186,6 +186,17 @@ fn read_item<T: DeserializeOwned>(item: &RawValue) -> Option<T> {
     read.inspect_err(|error| log_limited!(warn, %error, "an item of a queue's message is left out")).ok()
 }
 
+/// What reads these messages, for tests that feed it with bytes of any kind.
+#[cfg(all(feature = "internals", feature = "cli"))]
+pub(crate) const DECODERS: &[(&str, crate::codec::Decoder)] = {
+    use crate::codec::json_decoder;
+    &[
+        ("queue-batch", json_decoder::<Batch>),
+        ("queue-reply", json_decoder::<Reply>),
+        ("match-label", json_decoder::<MatchLabel>),
+    ]
+};
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -98,7 +98,7 @@ pub(crate) struct RelayHost {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Attribute {
+pub(super) struct Attribute {
     address: String,
     version: u32,
     /// Whether its operator has set the address that players are redirected to.

@@ -120,8 +120,12 @@ pub(super) async fn read<T: DeserializeOwned>(stream: &mut RecvStream) -> Result
 }
 
 /// What reads frames, for tests that feed it with bytes of any kind.
-#[cfg(feature = "internals")]
+#[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) const DECODERS: &[(&str, codec::Decoder)] = &[
+    ("relay-opening", |bytes| codec::encode(&codec::decode::<Opening>(bytes).ok()?).ok()),
+    ("relay-call", codec::json_decoder::<crate::protocol::CallId>),
+    ("relay-message", codec::json_decoder::<crate::protocol::RoomMessage>),
+    ("relay-attribute", codec::json_decoder::<super::endpoint::Attribute>),
     ("relay-to-host", |bytes| codec::encode(&codec::decode::<ToHost>(bytes).ok()?).ok()),
     ("relay-to-gateway", |bytes| codec::encode(&codec::decode::<ToGateway>(bytes).ok()?).ok()),
 ];

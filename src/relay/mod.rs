@@ -34,6 +34,6 @@ mod timing;
 
 pub(crate) use endpoint::RelayHost;
 pub use endpoint::{Relay, RelayError, RelayOptions};
-#[cfg(feature = "internals")]
+#[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) use frame::DECODERS;
 pub(crate) use frame::Entry;

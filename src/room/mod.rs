@@ -21,6 +21,8 @@ mod config;
 mod connection;
 mod context;
 mod core;
+#[cfg(all(feature = "internals", feature = "cli"))]
+pub(crate) mod decoders;
 mod effect;
 #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways relay players"))]
 mod entry_request;

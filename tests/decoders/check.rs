@@ -2,6 +2,8 @@
 
 use roomraft::{
     codec::{self, Decoder},
+    model::{DistributedEvent, PlayerSnapshot},
+    partners::Attribute,
     quic::Hello,
     registry::{Command, Record, Registry},
 };
@@ -14,8 +16,14 @@ const MEMORY_PER_BYTE: u64 = 500;
 
 /// All decoders of bytes from outside, by name.
 pub(crate) fn decoders() -> Vec<(&'static str, Decoder)> {
-    let public: [(&str, Decoder); 3] =
-        [("hello", value::<Hello>), ("registry-image", image), ("registry-commands", commands)];
+    let public: [(&str, Decoder); 6] = [
+        ("hello", value::<Hello>),
+        ("registry-image", image),
+        ("registry-commands", commands),
+        ("event", event),
+        ("partner-attribute", json::<Attribute>),
+        ("copy-content", json::<(serde_json::Value, Vec<PlayerSnapshot>, bool)>),
+    ];
     roomraft::decoders().chain(public).collect()
 }
 
@@ -37,6 +45,16 @@ pub(crate) fn check(name: &str, decode: Decoder, bytes: &[u8]) {
 
 fn value<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {
     codec::encode(&codec::decode::<T>(bytes).ok()?).ok()
+}
+
+fn json<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {
+    serde_json::to_vec(&serde_json::from_slice::<T>(bytes).ok()?).ok()
+}
+
+/// As on Redis. It carries the messages of managers, such as kicks.
+fn event(bytes: &[u8]) -> Option<Vec<u8>> {
+    let event = DistributedEvent::from_json(&serde_json::from_slice(bytes).ok()?).ok()?;
+    Some(event.to_json().to_string().into_bytes())
 }
 
 fn image(bytes: &[u8]) -> Option<Vec<u8>> {

@@ -98,6 +98,14 @@ fn every_kept_input_is_harmless() {
     }
 }
 
+/// Else the changes would start from inputs that are refused anyway.
+#[test]
+fn every_decoder_accepts_one_of_its_kept_inputs() {
+    let encode_nothing = ["address-range", "configuration", "proxy-header", "registry-commands", "web-origin"];
+    let refusing = KEPT.iter().filter(|(_, (decode, inputs))| inputs.iter().all(|input| decode(input).is_none()));
+    assert_eq!(refusing.map(|(name, _)| *name).collect::<Vec<_>>(), encode_nothing);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 20_000, ..ProptestConfig::default() })]
     #[test]

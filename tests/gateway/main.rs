@@ -16,6 +16,7 @@ mod limits;
 mod named_limits;
 mod other_servers;
 mod parting;
+mod passing_on;
 mod private_rooms;
 mod proxies;
 mod queues;

@@ -1,0 +1,21 @@
+//! What rooms and managers of different servers send each other, for tests that feed it with bytes of any kind.
+
+use super::{
+    Forwarded, RoomOrder,
+    requests::{Receipt, RemoteAnswer, RemoteRequest},
+    token::SessionToken,
+};
+use crate::codec::{Decoder, json_decoder};
+
+/// The names and the functions.
+pub(crate) const DECODERS: &[(&str, Decoder)] = &[
+    ("room-request", json_decoder::<RemoteRequest>),
+    ("room-answer", json_decoder::<RemoteAnswer>),
+    ("room-receipt", json_decoder::<Receipt>),
+    ("room-order", json_decoder::<RoomOrder>),
+    ("room-forwarded", json_decoder::<Forwarded>),
+    ("session-token", |bytes| {
+        let (room_id, token) = SessionToken::parse(str::from_utf8(bytes).ok()?)?;
+        Some(token.text(&room_id).into_bytes())
+    }),
+];
