@@ -10,7 +10,7 @@ use roomraft::{
 };
 
 use crate::{
-    rules::timelines::{Moment, Restore},
+    rules::{moments::Moment, timelines::Restore},
     server::Server,
 };
 
@@ -29,12 +29,7 @@ impl Hall {
     /// The server on which it runs and the epoch of its ownership; the room is acting now.
     fn act(&self, context: &RoomContext, hook: &str) -> Option<(Arc<Server>, u64)> {
         let server = self.server.upgrade()?;
-        let epoch = server.manager.room(context.id())?.epoch().0;
-        server.world.check(|rules, now_ms| {
-            let acts = rules.rooms.acts(context.id().as_str(), epoch, server.node);
-            let acts = acts.map_err(|problem| format!("in {hook}: {problem}"));
-            if rules.witnesses.may_overlap(server.node, now_ms) { Ok(()) } else { acts }
-        });
+        let epoch = server.room_acts(context.id(), hook)?;
         Some((server, epoch))
     }
 }

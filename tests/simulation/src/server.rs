@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use roomraft::{
     adapter::{AdapterError, DistributedAdapter, EventFilter, EventItem},
     clock::Clock,
-    model::{DistributedEvent, EventKind, EventPayload, Metadata, NodeId, ServerId},
+    model::{DistributedEvent, EventKind, EventPayload, Metadata, NodeId, RoomId, ServerId},
     partners::{Attribute, Partners},
     quic::{ClusterSecurity, Endpoint, Identity},
     raft::{RaftAdapter, RaftConfig, RaftOptions, SnapshotLimits},
@@ -146,6 +146,17 @@ impl Server {
     /// Whether it has registered.
     pub(crate) fn is_registered(&self) -> bool {
         self.manager.server_epoch().is_some()
+    }
+
+    /// Tells the rules that a hook of one of its rooms runs. Returns the epoch of the room's ownership.
+    pub(crate) fn room_acts(&self, room: &RoomId, hook: &str) -> Option<u64> {
+        let epoch = self.manager.room(room)?.epoch().0;
+        self.world.check(|rules, now_ms| {
+            let acts = rules.rooms.acts(room.as_str(), epoch, self.node);
+            let acts = acts.map_err(|problem| format!("in {hook}: {problem}"));
+            if rules.witnesses.may_overlap(self.node, now_ms) { Ok(()) } else { acts }
+        });
+        Some(epoch)
     }
 
     /// When it last got a lock.

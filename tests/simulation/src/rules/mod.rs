@@ -4,6 +4,7 @@
 
 pub(crate) mod leases;
 pub(crate) mod locks;
+pub(crate) mod moments;
 pub(crate) mod registries;
 pub(crate) mod rooms;
 pub(crate) mod timelines;

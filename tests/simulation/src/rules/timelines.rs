@@ -1,17 +1,13 @@
 //! Where a room may go on: never behind a stored snapshot, a confirmed save, or a live standby's copy at its first
 //! takeover, and never in a state that a panic has rolled back.
-//!
-//! Each change of a room leads to a new *moment*, which its state names. The moments form a tree: after a takeover,
-//! the former owner's last moments are on a branch of their own, however many they are.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The number of a moment. It is greater than that of the moment before; every room begins at 0.
-pub(crate) type Moment = u64;
+use super::moments::{Moment, Moments};
 
 #[derive(Debug, Default)]
 pub(crate) struct Timelines {
-    tree: Tree,
+    tree: Moments,
     rooms: BTreeMap<String, Timeline>,
     rolled_back: BTreeSet<Moment>,
     /// The copies that the next takeovers must find.
@@ -19,10 +15,6 @@ pub(crate) struct Timelines {
     /// The nodes that act like the last release: they have no partners and no copies.
     pub(crate) older: BTreeSet<usize>,
 }
-
-/// The moment before each one.
-#[derive(Debug, Default)]
-struct Tree(BTreeMap<Moment, Moment>);
 
 #[derive(Debug, Default)]
 struct Timeline {
@@ -43,28 +35,10 @@ pub(crate) struct Restore {
     pub(crate) stored: Option<Moment>,
 }
 
-impl Tree {
-    fn back_from(&self, moment: Moment) -> impl Iterator<Item = Moment> {
-        std::iter::successors(Some(moment), |moment| self.0.get(moment).copied())
-    }
-
-    fn leads_to(&self, earlier: Moment, later: Moment) -> bool {
-        self.back_from(later).any(|moment| moment == earlier)
-    }
-
-    fn check(&self, room: &str, what: &str, earlier: Moment, restored: Moment) -> Result<(), String> {
-        if self.leads_to(earlier, restored) {
-            return Ok(());
-        }
-        Err(format!("room {room} goes on from moment {restored}, which lacks moment {earlier} of {what}"))
-    }
-}
-
 impl Timelines {
     /// A room changes. Returns its new moment.
     pub(crate) fn step(&mut self, room: &str, epoch: u64, before: Moment) -> Moment {
-        let moment = self.tree.0.len() as u64 + 1;
-        self.tree.0.insert(moment, before);
+        let moment = self.tree.after(before);
         let timeline = self.rooms.entry(room.to_owned()).or_default();
         timeline.head = timeline.head.max((epoch, moment));
         moment
