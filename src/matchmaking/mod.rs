@@ -13,6 +13,9 @@
 
 mod deposit;
 mod gateway_side;
+#[cfg(feature = "internals")]
+#[doc(hidden)]
+pub mod internals;
 mod matcher;
 mod owner;
 mod queue;

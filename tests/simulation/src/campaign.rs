@@ -7,9 +7,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use clap::ValueEnum;
 use parking_lot::Mutex;
 
-use crate::cluster::Outcome;
+use crate::{cluster::Outcome, games::Game};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -19,6 +20,9 @@ pub(crate) struct Options {
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     from: u64,
+    /// Plays them with this game instead of halls and locks.
+    #[arg(long)]
+    game: Option<Game>,
     /// Begins no further seed after this time.
     #[arg(long)]
     minutes: Option<u64>,
@@ -45,7 +49,7 @@ pub(crate) fn report(seed: u64, outcome: &Outcome) {
 
 /// Plays many seeds; true if all rules held in all of them.
 pub(crate) fn play(options: &Options) -> bool {
-    let begun = Instant::now();
+    let (begun, game) = (Instant::now(), options.game);
     let limit = options.minutes.map(|minutes| Duration::from_secs(minutes * 60));
     let tally = Mutex::new(Tally::default());
     let next = AtomicU64::new(options.from);
@@ -58,7 +62,7 @@ pub(crate) fn play(options: &Options) -> bool {
                     if late || seed - options.from >= options.seeds {
                         return;
                     }
-                    let played = if options.once { play_one(seed, None) } else { play_twice(seed) };
+                    let played = if options.once { play_one(seed, game, None) } else { play_twice(seed, game) };
                     tally.lock().note(seed, &played, if options.once { 1 } else { 2 });
                 }
             });
@@ -73,7 +77,7 @@ pub(crate) fn play(options: &Options) -> bool {
         failed.len()
     );
     for seed in &failed {
-        println!("to replay: {} run {seed} --log info", program().display());
+        println!("to replay: {} {} --log info", program().display(), arguments(*seed, game, None).join(" "));
     }
     failed.is_empty()
 }
@@ -106,19 +110,16 @@ impl Tally {
 }
 
 /// Two runs of a seed: the report that both gave. Otherwise what was wrong.
-fn play_twice(seed: u64) -> Result<String, String> {
-    let [first, second] = [(); 2].map(|()| play_one(seed, None));
+fn play_twice(seed: u64, game: Option<Game>) -> Result<String, String> {
+    let [first, second] = [(); 2].map(|()| play_one(seed, game, None));
     let (first, second) = (first?, second?);
     if first == second { Ok(first) } else { Err(format!("seed {seed} gives different runs:\n{first}{second}")) }
 }
 
 /// One run in a process of its own: its report, as an error if it failed.
-fn play_one(seed: u64, only: Option<&[usize]>) -> Result<String, String> {
+fn play_one(seed: u64, game: Option<Game>, only: Option<&[usize]>) -> Result<String, String> {
     let mut command = Command::new(program());
-    command.args(["run", &seed.to_string()]).stdin(Stdio::null());
-    if let Some(only) = only {
-        command.args(chosen(only));
-    }
+    command.args(arguments(seed, game, only)).stdin(Stdio::null());
     let Output { status, stdout, stderr } = command.output().map_err(|error| error.to_string())?;
     let report = String::from_utf8_lossy(&stdout).into_owned();
     if status.success() {
@@ -140,6 +141,12 @@ fn number(report: &str, word: &str) -> u64 {
     number.unwrap_or_default()
 }
 
+/// The arguments of one run.
+fn arguments(seed: u64, game: Option<Game>, only: Option<&[usize]>) -> Vec<String> {
+    let game = game.and_then(|game| game.to_possible_value()).map(|game| format!("--game={}", game.get_name()));
+    ["run".to_owned(), seed.to_string()].into_iter().chain(game).chain(only.into_iter().flat_map(chosen)).collect()
+}
+
 /// The arguments that choose some of a seed's faults.
 fn chosen(faults: &[usize]) -> Vec<String> {
     let numbers: Vec<String> = faults.iter().map(ToString::to_string).collect();
@@ -148,8 +155,8 @@ fn chosen(faults: &[usize]) -> Vec<String> {
 
 /// Leaves out the faults of a failing seed one after the other, as long as it still fails, until all that are left are
 /// needed.
-pub(crate) fn shrink(seed: u64) -> bool {
-    let Err(mut report) = play_one(seed, None) else {
+pub(crate) fn shrink(seed: u64, game: Option<Game>) -> bool {
+    let Err(mut report) = play_one(seed, game, None) else {
         println!("seed {seed} does not fail");
         return false;
     };
@@ -160,7 +167,7 @@ pub(crate) fn shrink(seed: u64) -> bool {
         // The last ones first: what comes after the failure is never needed.
         for fault in left.clone().into_iter().rev() {
             let fewer: Vec<usize> = left.iter().copied().filter(|other| *other != fault).collect();
-            if let Err(smaller) = play_one(seed, Some(&fewer)) {
+            if let Err(smaller) = play_one(seed, game, Some(&fewer)) {
                 (left, report) = (fewer, smaller);
             }
         }
@@ -168,6 +175,10 @@ pub(crate) fn shrink(seed: u64) -> bool {
             break;
         }
     }
-    println!("{report}\nto replay: {} run {seed} {} --log info", program().display(), chosen(&left).join(" "));
+    println!(
+        "{report}\nto replay: {} {} --log info",
+        program().display(),
+        arguments(seed, game, Some(&left)).join(" ")
+    );
     true
 }

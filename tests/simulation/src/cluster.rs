@@ -12,6 +12,7 @@ use roomraft::{
 use crate::{
     chance::dice,
     copies,
+    games::{Game, Session},
     layouts::set_distance,
     network::Network,
     node::{Common, Node},
@@ -52,11 +53,13 @@ pub(crate) struct Cluster {
     pub(crate) tcp: Arc<Tcp>,
     pub(crate) nodes: Vec<Node>,
     pub(crate) players: Vec<Player>,
+    /// The players of a game, who take the place of the others.
+    session: Option<Session>,
     _folder: tempfile::TempDir,
 }
 
 /// Plays one seed. Of its faults only those pass that `chosen` accepts by their number.
-pub(crate) fn run(seed: u64, round_trip_ms: u64, chosen: impl Fn(usize) -> bool) -> Outcome {
+pub(crate) fn run(seed: u64, game: Option<Game>, round_trip_ms: u64, chosen: impl Fn(usize) -> bool) -> Outcome {
     let mut draws = dice(seed, "plan");
     let nodes = if draws.random_bool(0.2) { 5 } else { 3 };
     let (mut faults, mut further) = (plan::draw(&mut draws, nodes), dice(seed, "witnesses"));
@@ -64,7 +67,9 @@ pub(crate) fn run(seed: u64, round_trip_ms: u64, chosen: impl Fn(usize) -> bool)
     let mut for_copies = dice(seed, "copies");
     faults.extend(copies::draw(&mut for_copies, &faults, nodes));
     let faults: Vec<_> = faults.into_iter().enumerate().filter(|(number, _)| chosen(*number)).collect();
-    let mut cluster = Cluster::new(seed, nodes, draws.random_range(2..12));
+    let players = if game.is_some() { 0 } else { draws.random_range(2..12) };
+    let mut cluster = Cluster::with_game(seed, nodes, players, game);
+    cluster.session = game.map(|game| Session::new(game, seed, &cluster, &faults));
     copies::choose_older(&cluster, &mut for_copies);
     witnesses::choose_watched(&mut cluster, &mut further);
     set_distance(&cluster, &(0..nodes).collect::<Vec<_>>(), round_trip_ms);
@@ -79,6 +84,10 @@ fn folder() -> std::io::Result<tempfile::TempDir> {
 
 impl Cluster {
     pub(crate) fn new(seed: u64, nodes: usize, players: usize) -> Self {
+        Self::with_game(seed, nodes, players, None)
+    }
+
+    fn with_game(seed: u64, nodes: usize, players: usize, game: Option<Game>) -> Self {
         let folder = folder().expect("a folder for the nodes' data");
         let world = Arc::new(World::new(nodes));
         let network = Arc::new(Network::new(Arc::clone(&world), dice(seed, "network")));
@@ -90,11 +99,12 @@ impl Cluster {
             secret: ClusterSecret::parse("the secret of simulated nodes").expect("long enough"),
             nodes,
             folder: folder.path().to_owned(),
+            game,
         };
         let node = |number| Node::new(number, common.clone(), dice(seed, &format!("node {number}")));
         let player = |number| Player::new(number, Arc::clone(&world), dice(seed, &format!("player {number}")));
         let (nodes, players) = ((0..nodes).map(node).collect(), (0..players).map(player).collect());
-        Self { world, network, tcp, nodes, players, _folder: folder }
+        Self { world, network, tcp, nodes, players, session: None, _folder: folder }
     }
 
     pub(crate) fn outcome(&self, faults: Vec<(usize, Fault)>) -> Outcome {
@@ -147,6 +157,9 @@ impl Cluster {
         for player in &mut self.players {
             player.pass(now_ms, &self.nodes);
         }
+        if let Some(session) = &mut self.session {
+            session.pass(now_ms, &self.nodes);
+        }
         witnesses::observe(self, now_ms);
         let situation = self.situation();
         self.world.check(|rules, now_ms| {
@@ -197,13 +210,16 @@ impl Cluster {
             if !server.manager.is_serving() {
                 return Some(format!("s{name} takes no players"));
             }
-            if server.locked_ms() <= calm_ms {
+            if self.session.is_none() && server.locked_ms() <= calm_ms {
                 return Some(format!("s{name} has got no lock"));
             }
             let registry = node.registry()?;
             if let Some(problem) = self.missing(&registry) {
                 return Some(format!("s{name} knows that {problem}"));
             }
+        }
+        if let Some(session) = &self.session {
+            return session.unfinished();
         }
         let waits = self.players.iter().position(|player| player.played_ms() <= calm_ms);
         waits.map(|player| format!("p{player} is in no room"))

@@ -3,6 +3,7 @@
 //! ```text
 //! simulation play --seeds 100       plays seeds, each twice; prints those that break a rule
 //! simulation run 17                 plays one seed; with --log debug it shows what the nodes log
+//! simulation run 17 --game bank     plays its faults with a game; `play` and `shrink` take that too
 //! simulation shrink 17              finds the faults of a failing seed that are needed
 //! ```
 //!
@@ -17,6 +18,7 @@
 //! | a run from its beginning to its end | `cluster` |
 //! | how a node runs, is paused and crashes | `node`, `machine`, `network` |
 //! | what players and servers do meanwhile | `player`, `hall`, `lock_user`, `server` |
+//! | the bank, the chests and the queue | `games` |
 //! | why a seed always gives the same run | `chance` |
 //!
 //! **Real** are the adapter, openraft, QUIC with its encryption, the log with its files, sled, leases, room manager and
@@ -28,6 +30,7 @@ mod chance;
 mod cluster;
 mod copies;
 mod deaths;
+mod games;
 mod hall;
 mod layouts;
 mod lock_user;
@@ -66,6 +69,9 @@ enum Command {
     Shrink {
         /// The seed.
         seed: u64,
+        /// The game with which it fails.
+        #[arg(long)]
+        game: Option<games::Game>,
     },
 }
 
@@ -76,6 +82,9 @@ struct Run {
     /// Only these of its faults, by their numbers from 0. Without a number it has none.
     #[arg(long, num_args = 0..=1, value_delimiter = ',')]
     only: Option<Vec<usize>>,
+    /// Plays the random faults with this game instead of halls and locks.
+    #[arg(long, conflicts_with_all = ["layout", "death", "bad_links", "redials"])]
+    game: Option<games::Game>,
     /// Plays this wide-area layout instead of random faults.
     #[arg(long, conflicts_with = "only")]
     layout: Option<layouts::Layout>,
@@ -100,14 +109,14 @@ fn main() -> ExitCode {
     let succeeded = match Arguments::parse().command {
         Command::Play(options) => campaign::play(&options),
         Command::Run(options) => run(options),
-        Command::Shrink { seed } => campaign::shrink(seed),
+        Command::Shrink { seed, game } => campaign::shrink(seed, game),
     };
     if succeeded { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Plays one seed on a new thread, which has taken no randomness yet.
 fn run(options: Run) -> bool {
-    let Run { seed, only, layout, death, bad_links, redials, round_trip_ms, log } = options;
+    let Run { seed, only, game, layout, death, bad_links, redials, round_trip_ms, log } = options;
     if let Some(level) = log {
         log::show(level);
     }
@@ -125,7 +134,9 @@ fn run(options: Run) -> bool {
             (_, Some(scenario), ..) => deaths::run(seed, scenario),
             (.., Some(seconds), _) => deaths::run_bad_links(seed, seconds),
             (.., Some(cuts)) => redials::run(seed, round_trip_ms, cuts),
-            _ => cluster::run(seed, round_trip_ms, |number| only.as_ref().is_none_or(|only| only.contains(&number))),
+            _ => cluster::run(seed, game, round_trip_ms, |number| {
+                only.as_ref().is_none_or(|only| only.contains(&number))
+            }),
         }
     });
     if log::wait_for(&played).is_err() {

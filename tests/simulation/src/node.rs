@@ -13,6 +13,7 @@ use tokio::{
 };
 
 use crate::{
+    games::Game,
     log,
     machine::{Condition, HEALTHY, Machine},
     network::Network,
@@ -38,6 +39,8 @@ pub(crate) struct Common {
     pub(crate) secret: ClusterSecret,
     pub(crate) nodes: usize,
     pub(crate) folder: PathBuf,
+    /// What the servers run instead of halls and locks.
+    pub(crate) game: Option<Game>,
 }
 
 #[derive(Debug)]
@@ -79,7 +82,9 @@ struct Process {
 
 impl Node {
     pub(crate) fn new(number: usize, common: Common, mut dice: StdRng) -> Self {
-        let clock = Clock::manual(dice.random_range(1_000_000..1_000_000_000));
+        // The deadlines of saved requests and of tickets are times of the wall clock, so games need clocks that were set.
+        let latest_ms = if common.game.is_some() { 1_002_000 } else { 1_000_000_000 };
+        let clock = Clock::manual(dice.random_range(1_000_000..latest_ms));
         let drift = dice.random_range(-DRIFT_MAX..=DRIFT_MAX);
         let start_at_ms = dice.random_range(0..300);
         let data = common.folder.join(format!("s{number}-0"));

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use roomraft::{
     adapter::{AdapterError, DistributedAdapter, EventFilter, EventItem},
     clock::Clock,
+    matchmaking::internals::QueueEntrance,
     model::{DistributedEvent, EventKind, EventPayload, Metadata, NodeId, RoomId, ServerId},
     partners::{Attribute, Partners},
     quic::{ClusterSecurity, Endpoint, Identity},
@@ -23,6 +24,7 @@ use tokio::sync::Notify;
 
 use crate::{
     chance,
+    games::Game,
     hall::Hall,
     lock_user,
     machine::Machine,
@@ -55,7 +57,9 @@ pub(crate) struct Server {
     pub(crate) manager: DistributedRoomManager,
     /// None if it acts like the last release.
     pub(crate) partners: Option<Partners>,
+    pub(crate) queue: Option<QueueEntrance>,
     pub(crate) seed: u64,
+    game: Option<Game>,
     stopping: Notify,
     ended: Mutex<Option<String>>,
     /// When it last got a lock, by the true time.
@@ -102,11 +106,15 @@ impl Server {
             endpoint.serve(Arc::new(partners.clone()));
         }
         Arc::new_cyclic(|server| {
-            for room_type in TYPES {
-                define(&manager, room_type, server);
+            let (world, game) = (common.world, common.game);
+            let queue = game.and_then(|game| game.define(&manager, server, &world));
+            if game.is_none() {
+                for room_type in TYPES {
+                    define(&manager, room_type, server);
+                }
             }
             let (stopping, ended, locked_ms) = (Notify::new(), Mutex::new(None), AtomicU64::new(0));
-            Self { node, world: common.world, adapter, manager, partners, seed, stopping, ended, locked_ms }
+            Self { node, world, adapter, manager, partners, queue, seed, game, stopping, ended, locked_ms }
         })
     }
 
@@ -134,7 +142,9 @@ impl Server {
             }
         }
         tokio::spawn(Arc::clone(self).follow_events());
-        tokio::spawn(lock_user::run(Arc::clone(self), chance::dice(self.seed, "locks")));
+        if self.game.is_none() {
+            tokio::spawn(lock_user::run(Arc::clone(self), chance::dice(self.seed, "locks")));
+        }
         self.adapter.failed().await
     }
 

@@ -3,7 +3,9 @@
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::rules::{
-    leases::Leases, locks::Locks, registries::Registries, rooms::Rooms, timelines::Timelines, witnesses::Witnesses,
+    leases::Leases, locks::Locks, matches::Matches, moments::Moments, outputs::Outputs, prizes::Prizes,
+    registries::Registries, requests::Requests, rooms::Rooms, service::Service, timelines::Timelines,
+    witnesses::Witnesses,
 };
 
 /// Shared by all parts of a run.
@@ -30,6 +32,18 @@ pub(crate) struct Rules {
     pub(crate) timelines: Timelines,
     pub(crate) registries: Registries,
     pub(crate) witnesses: Witnesses,
+    pub(crate) games: GameRules,
+}
+
+/// The rules that only runs with a game have.
+#[derive(Debug, Default)]
+pub(crate) struct GameRules {
+    pub(crate) moments: Moments,
+    pub(crate) outputs: Outputs,
+    pub(crate) requests: Requests,
+    pub(crate) prizes: Prizes,
+    pub(crate) matches: Matches,
+    pub(crate) service: Service,
 }
 
 impl World {
@@ -41,6 +55,7 @@ impl World {
             timelines: Timelines::default(),
             registries: Registries::default(),
             witnesses: Witnesses::default(),
+            games: GameRules::default(),
         };
         let state = State { now_ms: 0, trace: 0xcbf2_9ce4_8422_2325, events: 0, broken: None, rules };
         Self { state: Mutex::new(state) }

@@ -1,0 +1,169 @@
+//! What a game's client does: it follows redirects, takes its seat up again, and repeats a request until it is answered.
+
+use std::{ops::Range, sync::Arc, time::Duration};
+
+use rand::{Rng, rngs::StdRng};
+use roomraft::{
+    model::{Metadata, PlayerId, RoomId, SeatId},
+    room::{Connection, JoinError, JoinOutcome, JoinRequest, JoinTarget, Redirect, RequestError},
+};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::{Shared, socket::Socket};
+use crate::{chance::dice, rules::outputs::Output, server::Server};
+
+/// An order of the bank takes about this long, with all its saves.
+const BEFORE_FAULT_MS: Range<u64> = 1..30;
+
+pub(super) struct Client {
+    pub(super) id: PlayerId,
+    pub(super) dice: StdRng,
+    pub(super) shared: Arc<Shared>,
+    last_request: u64,
+}
+
+/// A player's place in a room. If it is dropped, the connection ends, and the room keeps the seat for a while.
+pub(super) struct Seat {
+    pub(super) room: RoomId,
+    token: String,
+    socket: Socket,
+}
+
+/// How a player asks for a seat.
+#[derive(Clone)]
+enum Entry {
+    Join(JoinTarget, Option<SeatId>),
+    Reconnect(String),
+}
+
+impl Client {
+    pub(super) fn new(number: usize, shared: &Arc<Shared>) -> Self {
+        let id = PlayerId::new(format!("p{number}")).expect("a valid id");
+        shared.world.rules(|rules| rules.games.service.expect(id.as_str()));
+        Self { dice: dice(shared.seed, id.as_str()), id, shared: Arc::clone(shared), last_request: 0 }
+    }
+
+    /// Whether the game goes on.
+    pub(super) fn plays(&self) -> bool {
+        self.shared.waiting().is_some()
+    }
+
+    /// It has got what it came for.
+    pub(super) fn served(&self) {
+        let now_ms = self.shared.world.now_ms();
+        self.shared.world.rules(|rules| rules.games.service.served(self.id.as_str(), now_ms));
+    }
+
+    /// Waits for a while. It stops just before the next fault, so that the fault finds something half done.
+    pub(super) async fn pause(&mut self, ms: Range<u64>) {
+        let soon_ms = self.shared.world.now_ms() + self.dice.random_range(BEFORE_FAULT_MS);
+        let until_faults = self.shared.faults.iter().filter_map(|fault| fault.from_ms.checked_sub(soon_ms));
+        sleep(Duration::from_millis(until_faults.fold(self.dice.random_range(ms), u64::min))).await;
+    }
+
+    /// Connects to any server.
+    pub(super) fn connect(&mut self) -> Socket {
+        Socket::connect(&self.shared, self.dice.random_range(0..self.shared.nodes))
+    }
+
+    /// Tries once to join.
+    pub(super) async fn join(&mut self, target: JoinTarget, reservation: Option<SeatId>) -> Option<Seat> {
+        self.enter(Entry::Join(target, reservation)).await.ok()
+    }
+
+    /// Makes a request. `None` if the seat is lost before the answer comes.
+    pub(super) async fn request(
+        &mut self,
+        seat: &mut Seat,
+        request_type: &str,
+        data: Value,
+    ) -> Option<Result<Value, RequestError>> {
+        self.last_request += 1;
+        let id = self.last_request;
+        let request = json!({ "client": "game", "id": id, "oldest": id, "type": request_type, "data": data });
+        loop {
+            if let Some(mut response) = self.ask(seat, request.clone()).await {
+                let error = serde_json::from_value(response["error"].take()).ok();
+                return Some(error.map_or_else(|| Ok(response["data"].take()), Err));
+            }
+            *seat = self.reconnect(&seat.token.clone()).await?;
+        }
+    }
+
+    pub(super) async fn leave(&self, mut seat: Seat) {
+        let id = self.id.clone();
+        seat.socket.call(|server, _| async move { server.manager.leave(&id, "enough").await }).await;
+    }
+
+    /// Sends a request once, and reads up to its response. `None` if the connection is lost or the room has left it.
+    async fn ask(&self, seat: &mut Seat, request: Value) -> Option<Value> {
+        let (player, id) = (self.id.clone(), request["id"].clone());
+        let send =
+            |server: Arc<Server>, _| async move { server.manager.handle_message(&player, "$request", request).await };
+        seat.socket.call(send).await?.ok()?;
+        loop {
+            let (message_type, data) = seat.socket.receive().await?;
+            if let Some(moment) = data["moment"].as_u64().or(data["data"]["moment"].as_u64()) {
+                let output =
+                    Output { what: format!("a {message_type} for {}", self.id), room: seat.room.to_string(), moment };
+                self.shared.world.rules(|rules| rules.games.outputs.arrived(output));
+            }
+            match message_type.as_str() {
+                "$response" if data["id"] == id => return Some(data),
+                "$left" => return None,
+                _ => {}
+            }
+        }
+    }
+
+    /// `None` if the session is over.
+    async fn reconnect(&mut self, token: &str) -> Option<Seat> {
+        loop {
+            self.pause(20..300).await;
+            match self.enter(Entry::Reconnect(token.to_owned())).await {
+                Ok(seat) => return Some(seat),
+                Err(JoinError::NotFound(_)) => return None,
+                Err(_) => {}
+            }
+        }
+    }
+
+    async fn enter(&mut self, mut entry: Entry) -> Result<Seat, JoinError> {
+        let mut socket = self.connect();
+        loop {
+            let (id, asked) = (self.id.clone(), entry.clone());
+            let outcome = socket.call(|server, connection| asked.at(server, id, connection)).await;
+            match outcome.ok_or_else(|| JoinError::Unavailable("the connection is lost".to_owned()))?? {
+                JoinOutcome::Joined(joined) => {
+                    self.shared.world.trace(&format!("{} is in {}", self.id, joined.room_id), &[]);
+                    return Ok(Seat { room: joined.room_id, token: joined.session_token, socket });
+                }
+                JoinOutcome::Redirect(Redirect { server_id, room_id, reservation, session_token, .. }) => {
+                    let node = server_id.and_then(|server| server.as_str()[1..].parse().ok());
+                    socket = Socket::connect(&self.shared, node.expect("the name of a node"));
+                    entry = session_token.map_or(Entry::Join(JoinTarget::Room(room_id), reservation), Entry::Reconnect);
+                }
+            }
+        }
+    }
+}
+
+impl Entry {
+    async fn at(self, server: Arc<Server>, id: PlayerId, connection: Connection) -> Result<JoinOutcome, JoinError> {
+        match self {
+            Self::Join(target, reservation) => {
+                // As a gateway does: a login is in one room of a server.
+                server.manager.leave(&id, "joined another room").await;
+                server.manager.join(JoinRequest { reservation, ..JoinRequest::new(target, id, connection) }).await
+            }
+            Self::Reconnect(token) => server.manager.reconnect(&token, connection, Box::new(|_| None)).await,
+        }
+    }
+}
+
+/// Any open room of a type, a new one, or the single room of that name.
+pub(super) fn any(room_type: &str) -> JoinTarget {
+    let room_type = room_type.parse().expect("a valid type");
+    JoinTarget::Type { room_type, options: Value::Null, metadata: Metadata::default() }
+}

@@ -1,0 +1,142 @@
+//! Games made of `game::Room`s, and their players. A run with a game has the same faults as one without.
+//!
+//! | to understand | read |
+//! |---|---|
+//! | the rooms of a game, and what its players do | `bank`, `chests`, `queue` |
+//! | how hooks tell the rules what they do | `observer` |
+//! | how players join, repeat requests and come back | `client`, `socket` |
+//! | what the registry has stored | `records` |
+
+mod bank;
+mod chests;
+mod client;
+mod observer;
+mod queue;
+mod records;
+mod socket;
+
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use roomraft::{matchmaking::internals::QueueEntrance, room::DistributedRoomManager};
+use tokio::{
+    runtime::{Builder, Runtime},
+    sync::mpsc,
+    time::{Instant, sleep_until},
+};
+
+use self::{observer::Observer, records::Records, socket::Incoming};
+use crate::{cluster::Cluster, node::Node, plan::Fault, rules::matches::TWO_SEATS_MS, server::Server, world::World};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Game {
+    /// Accounts, one of them a single room, pay each other by requests when players order it.
+    Bank,
+    /// Rooms that have one prize each, and end themselves.
+    Chests,
+    /// Parties and single players wait in a queue for matches of two teams.
+    Queue,
+}
+
+impl Game {
+    /// Defines its rooms on a server, and its queue if it has one.
+    pub(crate) fn define(
+        self,
+        manager: &DistributedRoomManager,
+        server: &Weak<Server>,
+        world: &Arc<World>,
+    ) -> Option<QueueEntrance> {
+        manager.share(Observer::new(Weak::clone(server), Arc::clone(world)));
+        match self {
+            Self::Bank => bank::define(manager),
+            Self::Chests => chests::define(manager),
+            Self::Queue => return Some(queue::define(manager)),
+        }
+        None
+    }
+}
+
+/// The players of a game. They have a runtime of their own, so they outlive the nodes' processes.
+pub(crate) struct Session {
+    game: Game,
+    shared: Arc<Shared>,
+    incoming: mpsc::UnboundedReceiver<Incoming>,
+    runtime: Runtime,
+    origin: Instant,
+}
+
+/// What all players know.
+struct Shared {
+    seed: u64,
+    world: Arc<World>,
+    nodes: usize,
+    faults: Vec<Fault>,
+    /// Each player must be served after this time. They play until all are.
+    last_ms: u64,
+    records: Mutex<Records>,
+    connections: mpsc::UnboundedSender<Incoming>,
+}
+
+impl Session {
+    pub(crate) fn new(game: Game, seed: u64, cluster: &Cluster, faults: &[(usize, Fault)]) -> Self {
+        let faults: Vec<Fault> = faults.iter().map(|(_, fault)| fault.clone()).collect();
+        let calm_ms = faults.iter().map(|fault| fault.to_ms).max().unwrap_or_default();
+        let (connections, incoming) = mpsc::unbounded_channel();
+        let shared = Arc::new(Shared {
+            seed,
+            world: Arc::clone(&cluster.world),
+            nodes: cluster.nodes.len(),
+            faults,
+            last_ms: calm_ms + if game == Game::Queue { TWO_SEATS_MS } else { 0 },
+            records: Mutex::default(),
+            connections,
+        });
+        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
+        let runtime = runtime.expect("a runtime without threads and files");
+        let origin = runtime.block_on(async {
+            match game {
+                Game::Bank => bank::start(&shared),
+                Game::Chests => chests::start(&shared),
+                Game::Queue => queue::start(&shared),
+            }
+            Instant::now()
+        });
+        Self { game, shared, incoming, runtime, origin }
+    }
+
+    /// Lets the players act until `now_ms`, and checks what they and the rooms have got meanwhile.
+    pub(crate) fn pass(&mut self, now_ms: u64, nodes: &[Node]) {
+        let until = self.origin + Duration::from_millis(now_ms);
+        self.runtime.block_on(async { sleep_until(until).await });
+        while let Ok(incoming) = self.incoming.try_recv() {
+            incoming.accept(nodes);
+        }
+        let Shared { world, records, .. } = &*self.shared;
+        let mut records = records.lock();
+        records.read(nodes, world);
+        world.check(|rules, _| rules.games.outputs.check(|room| records.has(room)));
+        if self.game == Game::Queue {
+            queue::check_seats(&self.shared, nodes);
+        }
+    }
+
+    /// What must still happen.
+    pub(crate) fn unfinished(&self) -> Option<String> {
+        let waiting = self.shared.waiting();
+        match self.game {
+            Game::Bank => waiting.map(|it| format!("{it} gets no answer")).or_else(|| bank::unfinished(&self.shared)),
+            Game::Chests => waiting.map(|it| format!("{it} wins nothing")).or_else(|| chests::unfinished(&self.shared)),
+            Game::Queue => waiting.map(|it| format!("{it} gets no match")),
+        }
+    }
+}
+
+impl Shared {
+    /// A player who has not been served since the faults.
+    fn waiting(&self) -> Option<String> {
+        self.world.rules(|rules| rules.games.service.waiting(self.last_ms))
+    }
+}

@@ -1,0 +1,32 @@
+//! A party plays in one team of one match, and a player has one seat in the queue's matches.
+
+use std::collections::BTreeMap;
+
+/// How long after a fault a player may have two seats: until the servers are back, and both matches are reported.
+pub(crate) const TWO_SEATS_MS: u64 = 8_000;
+
+/// The room and the team of each party, by its code.
+#[derive(Debug, Default)]
+pub(crate) struct Matches(BTreeMap<String, (String, usize)>);
+
+impl Matches {
+    /// A member of a party has taken its seat.
+    pub(crate) fn joined(&mut self, party: &str, room: &str, team: usize) -> Result<(), String> {
+        let (first_room, first_team) = self.0.entry(party.to_owned()).or_insert_with(|| (room.to_owned(), team));
+        if first_room == room && *first_team == team {
+            return Ok(());
+        }
+        Err(format!("{party} is split: team {first_team} of room {first_room}, and team {team} of room {room}"))
+    }
+}
+
+/// Looks at the players of all matches, each with its room, while no fault is recent.
+pub(crate) fn one_seat_each(seats: impl IntoIterator<Item = (String, String)>) -> Result<(), String> {
+    let mut rooms = BTreeMap::new();
+    for (player, room) in seats {
+        if let Some(other) = rooms.insert(player.clone(), room.clone()) {
+            return Err(format!("{player} has two seats: in rooms {other} and {room}"));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,52 @@
+//! Nothing of a change that asks for a save leaves its room before the registry has stored it, and what is stored stays.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::moments::{Moment, Moments};
+
+#[derive(Debug, Default)]
+pub(crate) struct Outputs {
+    /// The moments that a snapshot includes.
+    stored: BTreeSet<Moment>,
+    /// The moment of each room's last snapshot.
+    newest: BTreeMap<String, Moment>,
+    /// What has left the rooms since the registry was last read.
+    unchecked: Vec<Output>,
+}
+
+/// Something that has reached a player or another room.
+#[derive(Debug)]
+pub(crate) struct Output {
+    pub(crate) what: String,
+    pub(crate) room: String,
+    pub(crate) moment: Moment,
+}
+
+impl Outputs {
+    /// The registry has a new snapshot of a room.
+    pub(crate) fn stored(&mut self, room: &str, moment: Moment, moments: &Moments) -> Result<(), String> {
+        let before = self.newest.insert(room.to_owned(), moment).unwrap_or_default();
+        moments.check(room, "its snapshot before", before, moment)?;
+        self.stored.extend(moments.back_from(moment).take_while(|moment| *moment > before));
+        Ok(())
+    }
+
+    pub(crate) fn is_stored(&self, moment: Moment) -> bool {
+        moment == 0 || self.stored.contains(&moment)
+    }
+
+    pub(crate) fn arrived(&mut self, output: Output) {
+        self.unchecked.push(output);
+    }
+
+    /// Call when the registry has been read. A room that is gone from there cannot go back any more.
+    pub(crate) fn check(&mut self, exists: impl Fn(&str) -> bool) -> Result<(), String> {
+        let arrived = std::mem::take(&mut self.unchecked);
+        match arrived.iter().find(|output| !self.is_stored(output.moment) && exists(&output.room)) {
+            Some(Output { what, room, moment }) => {
+                Err(format!("{what} has left room {room} before its moment {moment} was saved"))
+            }
+            None => Ok(()),
+        }
+    }
+}

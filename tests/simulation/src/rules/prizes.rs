@@ -1,0 +1,23 @@
+//! A chest pays its prize once, and is gone afterwards.
+
+use std::collections::BTreeMap;
+
+/// The winner of each chest.
+#[derive(Debug, Default)]
+pub(crate) struct Prizes(BTreeMap<String, String>);
+
+impl Prizes {
+    /// A player has heard that it gets the prize.
+    pub(crate) fn won(&mut self, chest: &str, player: &str) -> Result<(), String> {
+        match self.0.insert(chest.to_owned(), player.to_owned()) {
+            Some(first) => Err(format!("room {chest} has paid its prize twice: to {first} and to {player}")),
+            None => Ok(()),
+        }
+    }
+
+    /// What has not happened yet.
+    pub(crate) fn unfinished(&self, exists: impl Fn(&str) -> bool) -> Option<String> {
+        let chest = self.0.keys().find(|chest| exists(chest))?;
+        Some(format!("room {chest} still exists, although it has ended itself"))
+    }
+}

@@ -1,0 +1,22 @@
+//! Once the faults are over, every player of a game gets what it has come for: an answer, a prize or a match.
+
+use std::collections::BTreeMap;
+
+/// When each player was last served.
+#[derive(Debug, Default)]
+pub(crate) struct Service(BTreeMap<String, u64>);
+
+impl Service {
+    pub(crate) fn expect(&mut self, player: &str) {
+        self.served(player, 0);
+    }
+
+    pub(crate) fn served(&mut self, player: &str, now_ms: u64) {
+        self.0.insert(player.to_owned(), now_ms);
+    }
+
+    /// A player who has not been served since then.
+    pub(crate) fn waiting(&self, since_ms: u64) -> Option<String> {
+        self.0.iter().find(|(_, served_ms)| **served_ms <= since_ms).map(|(player, _)| player.clone())
+    }
+}
