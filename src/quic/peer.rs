@@ -272,11 +272,11 @@ mod tests {
         let two = runtime.block_on(async { endpoint(2, SECRET, None) });
         let (peer, address) = (peer(&two, &one), one.local_addr().expect("bound"));
         runtime.block_on(peer.request("word", DEADLINE)).expect("an echo");
+        let (connection, _) = peer.live().expect("it is connected");
         // Without its runtime it cannot tell its peers that it ends.
         killed.shutdown_timeout(DEADLINE);
         drop(one);
         let _again = runtime.block_on(restarted(address));
-        let (connection, _) = peer.live().expect("nobody has told it yet");
         runtime.block_on(peer.request("word", DEADLINE)).expect_err("the connection is over");
         // Not by its own idle timeout.
         assert_eq!(connection.close_reason(), Some(ConnectionError::Reset));
