@@ -23,8 +23,10 @@ const PLAYER_BYTES_MIN: usize = 320;
 const SHARED_BYTES_MAX: usize = 64 * 1024;
 /// The most for the ids of one player, room or program.
 const SENDER_BYTES_MAX: usize = 16 * 1024;
-/// How long a player's client is kept at least after its last request.
+/// How long a player's earlier client is kept after its last request, while there is place.
 const CLIENT_KEEP: Duration = Duration::from_mins(10);
+/// So many are kept for that time in any case. Further ones give way, or others could keep a player from reloading.
+const CLIENTS_KEPT: usize = 4;
 /// How long an id is kept beyond its last sending: for delays on the way, and for the clocks of the sender's servers.
 pub(super) const KEEP_MARGIN: Duration = Duration::from_secs(30);
 /// The most senders that are rooms or programs.
@@ -113,9 +115,9 @@ impl HandledRequests {
             Some(address)
         })??;
         while self.answer_bytes > ANSWERS_BYTES_MAX
-            && let Some((largest, _)) = self.senders.iter().max_by_key(|(_, history)| history.answer_bytes())
+            && let Some(largest) = self.with_most_answers()
         {
-            self.change(&largest.clone(), History::forget_oldest_answer);
+            self.change(&largest, History::forget_oldest_answer);
         }
         Some(address)
     }
@@ -175,7 +177,7 @@ impl HandledRequests {
 
     fn add_sender(&mut self, sender: &Sender, now: Duration) -> Result<(), Admission> {
         if let Some(player) = &sender.0 {
-            self.remove_silent_clients(player, now);
+            self.remove_old_clients(sender, player, now);
             if !self.has_place(sender) {
                 return Err(Admission::Postpone);
             }
@@ -190,15 +192,23 @@ impl HandledRequests {
     }
 
     /// Makes place for a new client of a player. The one before it always stays.
-    fn remove_silent_clients(&mut self, player: &PlayerId, now: Duration) {
+    fn remove_old_clients(&mut self, new: &Sender, player: &PlayerId, now: Duration) {
         let mut clients: Vec<_> = self.clients_of(player).map(|(it, history)| (history.expires, it.clone())).collect();
         clients.sort_unstable();
-        clients.pop();
-        for (last_request, sender) in clients {
-            if last_request + CLIENT_KEEP <= now && self.player_bytes(player) >= PLAYER_BYTES_MIN {
+        for (newer, (last_request, sender)) in (1..clients.len()).rev().zip(clients) {
+            let is_silent = last_request + CLIENT_KEEP <= now && self.player_bytes(player) >= PLAYER_BYTES_MIN;
+            if is_silent || (newer >= CLIENTS_KEPT && !self.has_place(new)) {
                 self.remove(&sender);
             }
         }
+    }
+
+    /// The sender whose answers take the most. A player's clients count together.
+    fn with_most_answers(&self) -> Option<Sender> {
+        let senders: Vec<_> = self.senders.iter().map(|(sender, history)| (sender, history.answer_bytes())).collect();
+        let owners = senders.chunk_by(|(one, _), (next, _)| one.0.is_some() && one.0 == next.0);
+        let clients = owners.max_by_key(|clients| clients.iter().map(|(_, bytes)| bytes).sum::<usize>())?;
+        clients.iter().max_by_key(|(_, bytes)| *bytes).map(|(sender, _)| (*sender).clone())
     }
 
     /// Whether more may be kept of a sender's ids.

@@ -121,6 +121,8 @@ fn a_thousand_greedy_players_neither_fill_a_snapshot_nor_keep_another_from_askin
         let bytes = serde_json::to_vec(&handled).unwrap().len();
         assert!(bytes < 750_000, "{bytes}");
         (1..=10).for_each(|id| assert_eq!(handled.admit(&from_player("ada", "a", id, 1), START), Admission::Handle));
+        (10..40).for_each(|page| handle(&mut handled, &from_player("ben", &format!("{page:012}"), 1, 1), "1"));
+        assert_eq!(handled.admit(&from_player("ben", &format!("{:012}", 35), 1, 1), START), repeat("1"));
     }
 }
 
@@ -164,7 +166,7 @@ fn ids_are_read_as_servers_without_ranges_write_them_and_the_other_way_round() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(32))]
+    #![proptest_config(ProptestConfig::with_cases(48))]
 
     /// A room asks this one and others. Its sendings are lost or overtake each other, and one request stays open throughout.
     #[test]
@@ -191,9 +193,7 @@ proptest! {
             handle(&mut handled, &sending(request), "1");
         }
     }
-}
 
-proptest! {
     #[test]
     fn no_request_is_handled_twice_or_gets_another_answer(
         steps in prop::collection::vec((0..3_u8, 0..600_u64, 0..400_u64, 0..40_000_usize, 0..100_u8), 0..800)
