@@ -21,7 +21,7 @@ const SPARE_BYTES: u64 = 34 * MB;
 struct Rooms {
     folder: tempfile::TempDir,
     storage: Storage,
-    rooms: Vec<RoomEpoch>,
+    epochs: Vec<RoomEpoch>,
     room_bytes: usize,
 }
 
@@ -29,15 +29,15 @@ impl Rooms {
     async fn new(count: usize, room_bytes: usize) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let storage = open(folder.path()).await.expect("opened");
-        let mut this = Self { folder, storage, rooms: Vec::new(), room_bytes };
+        let mut this = Self { folder, storage, epochs: Vec::new(), room_bytes };
         let Operation::RegisterServer(server) = command(1).operation else { panic!("a server comes first") };
         let owner = ServerEpoch { server_id: server.server_id.clone(), epoch: Epoch(1) };
         this.apply([Operation::RegisterServer(NewServer { capacity: 100_000, ..server })]).await;
         let ids = (0..count).map(|number| RoomId::new(format!("arena-{number}")).expect("an id"));
-        this.rooms = ids.zip(2..).map(|(room_id, epoch)| RoomEpoch { room_id, epoch: Epoch(epoch) }).collect();
+        this.epochs = ids.zip(2..).map(|(room_id, epoch)| RoomEpoch { room_id, epoch: Epoch(epoch) }).collect();
         let spec = RoomTypeSpec { max_players: 8, ..RoomTypeSpec::default() };
         let new = NewRoom { state: RoomState::Live, ..NewRoom::new(RoomType::new("arena").expect("a type"), spec) };
-        this.apply(this.rooms.iter().map(|room| Operation::RegisterRoom {
+        this.apply(this.epochs.iter().map(|room| Operation::RegisterRoom {
             server: owner.clone(),
             room: NewRoom { room_id: Some(room.room_id.clone()), ..new.clone() },
         }))
@@ -66,11 +66,11 @@ impl Rooms {
             bytes: bytes.clone(),
             ttl_ms: 0,
         };
-        self.apply(self.rooms.iter().map(save)).await;
+        self.apply(self.epochs.iter().map(save)).await;
     }
 
     async fn end(&mut self, which: Range<usize>) {
-        let ended: Vec<_> = self.rooms.drain(which).collect();
+        let ended: Vec<_> = self.epochs.drain(which).collect();
         self.apply(ended.into_iter().map(|room| Operation::UnregisterRoom { room, reason: String::new() })).await;
     }
 
@@ -84,7 +84,7 @@ impl Rooms {
     }
 
     async fn assert_saved(&self, version: u8) {
-        for room in &self.rooms {
+        for room in &self.epochs {
             let (_, bytes) = self.storage.registry().load_snapshot(&room.room_id).await.expect("read").expect("saved");
             assert!(bytes == self.state(version), "{} has another state", room.room_id);
         }
