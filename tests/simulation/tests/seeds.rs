@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-/// Enough to notice what breaks often; many more are played by `tests/simulation/run`.
-const SEEDS: &str = "8";
+/// For each of two tests. Enough to notice what breaks often; many more are played by `tests/simulation/run`.
+const SEEDS: &str = "4";
 
 /// Seeds that have found faults which the first ones do not show:
 /// a server on a slow disk was taken for dead after a change of leader (13).
@@ -11,9 +11,12 @@ const FOUND: [&str; 1] = ["13"];
 
 #[test]
 fn whatever_fails_for_a_while_no_rule_is_broken() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_simulation"));
-    let played = command.args(["play", "--seeds", SEEDS, "--jobs", "1", "--once"]).status().expect("it was built");
-    assert!(played.success(), "a rule was broken: see above");
+    play_seeds_from("1");
+}
+
+#[test]
+fn whatever_else_fails_for_a_while_no_rule_is_broken() {
+    play_seeds_from("5");
 }
 
 #[test]
@@ -54,6 +57,12 @@ fn a_distant_node_is_connected_again_well_within_its_lease_although_packets_are_
     let arguments = ["run", "1", "--redials", "200", "--round-trip-ms", "300"];
     let played = Command::new(env!("CARGO_BIN_EXE_simulation")).args(arguments).status();
     assert!(played.is_ok_and(|status| status.success()), "a rule was broken: see above");
+}
+
+fn play_seeds_from(first: &str) {
+    let arguments = ["play", "--from", first, "--seeds", SEEDS, "--jobs", "1", "--once"];
+    let played = Command::new(env!("CARGO_BIN_EXE_simulation")).args(arguments).status().expect("it was built");
+    assert!(played.success(), "a rule was broken: see above");
 }
 
 fn play_layout(layout: &str) {
