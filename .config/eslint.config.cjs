@@ -20,7 +20,11 @@ module.exports = [
       "prefer-const": "error",
     },
   },
-  { files: ["src/gateway/web/src/*.js"], languageOptions: { globals: globals["shared-node-browser"] } },
+  {
+    files: ["src/gateway/web/src/*.js"],
+    // All that every runtime has. Anything else is optional, and read from `globalThis`.
+    languageOptions: { globals: { setTimeout: false, clearTimeout: false, setInterval: false, clearInterval: false } },
+  },
   { files: ["examples/tag/*.js"], languageOptions: { globals: globals.browser } },
   { files: ["**/*.mjs"], languageOptions: { globals: globals.nodeBuiltin } },
 ]

@@ -24,6 +24,12 @@ fn addresses_are_resolved_and_blocked_ones_skipped() {
 
 #[test]
 #[ignore = "needs node"]
+fn it_needs_only_a_websocket_class_and_timers() {
+    run(&["client/runtimes.mjs"]);
+}
+
+#[test]
+#[ignore = "needs node"]
 fn it_connects_on_slow_networks_and_times_out_on_dead_ones() {
     run(&["client/connecting.mjs"]);
 }

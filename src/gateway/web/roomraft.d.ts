@@ -1,4 +1,4 @@
-/** The roomraft client for browsers, workers, and Node 20 or later. */
+/** The roomraft client for browsers, workers, Node 20 or later, and other runtimes with a WebSocket class and timers. */
 
 /**
  * Finds and joins rooms in one cluster. Each room has its own connection.
@@ -91,7 +91,7 @@ export interface MatchOptions {
   playerData?: unknown
   /** Called at once, and then about every 3 s. */
   onWait?: (status: QueueStatus) => void
-  /** Leaves the queue; `findMatch` then rejects with the signal's reason. */
+  /** Leaves the queue; `findMatch` then rejects with the signal's reason, or an error named `AbortError` if it has none. */
   signal?: AbortSignal
 }
 

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
 import { Client } from "../../../src/gateway/web/roomraft.js"
+import { resolveAddress } from "../../../src/gateway/web/src/address.js"
 import { Network, onRequest } from "./network.mjs"
 
 const PAGE = "https://site/play/index.html"
@@ -27,6 +28,31 @@ for (const [page, address, expected, baseURI] of [
     assert.equal((await network.join(address)).address, expected)
   })
 }
+
+/** Every way to take one text of each list. @param {string[][]} lists */
+const combined = (...lists) => lists.reduce((starts, ends) => starts.flatMap((start) => ends.map((end) => start + end)))
+
+/** The result, or the name of the error. @param {() => string} read */
+function outcome(read) {
+  try {
+    return read()
+  } catch ({ name }) {
+    return name
+  }
+}
+
+test("addresses are read as the URL standard reads them", () => {
+  const page = "https://site:8443/play/now/index.html?old#top"
+  const tails = combined(["", "/", "/a/b", "/a/./b/..", "/../a//../.", "/é 😀/%20@:"], ["", "?", "?t=a b/../é?@"], ["", "#x?y"])
+  const hosts = ["Host", "host\n", "a-b_c.example.", "10.0.0.1", "[::1]", "ada:secret@host", "a b", "[::1", "a|b"]
+  const absolute = combined(["ws://", "WSS://", "https://"], hosts, ["", ":", ":80", ":0443", ":65535", ":65536", ":x"], tails)
+  const relative = combined(["/x", "./", "../", "../../../x", "?q"], tails)
+  new Network({}, { location: new URL(page) })
+  for (const address of [...absolute, ...relative, "ws+unix:///run/game.sock:/play"]) {
+    const standard = () => new URL(address, page).href.replace(/^http/, "ws").split("#")[0]
+    assert.equal(outcome(() => resolveAddress(address)), outcome(standard), address)
+  }
+})
 
 test("an invalid address is named", () => {
   new Network({})

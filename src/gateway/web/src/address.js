@@ -1,4 +1,5 @@
 // Turns the addresses that pages and servers give into WebSocket URLs.
+import { formatUrl, joinUrl, parseUrl } from "./url.js"
 
 const HAS_SCHEME = /^[a-z][a-z\d+.-]*:\/\//i
 const IS_RELATIVE = /^(\/(?!\/)|\.\.?(\/|$)|\?)/
@@ -13,8 +14,8 @@ export function resolveAddress(address) {
   const [page, base] = candidates.filter((url) => /^https?:/.test(url))
   const text = address.trim()
   try {
-    const absolute = IS_RELATIVE.test(text) ? new URL(text, base ?? page).href : text
-    return socketUrl(absolute, page?.startsWith("https:") ? "wss:" : "ws:").href
+    const absolute = IS_RELATIVE.test(text) ? joinUrl(text, base ?? page) : text
+    return formatUrl(socketUrl(absolute, page?.startsWith("https:") ? "wss" : "ws"))
   } catch {
     throw new TypeError(`invalid address "${withoutQuery(text)}": use a URL, host:port, or a path on an http(s) page`)
   }
@@ -26,10 +27,9 @@ export function resolveAddress(address) {
  * @param {string} from The URL of the server that redirects.
  */
 export function resolveRedirect(address, from) {
-  const { protocol, search } = new URL(from)
-  const url = socketUrl(address, protocol)
-  url.search ||= search
-  return url.href
+  const { scheme, query } = parseUrl(from)
+  const url = socketUrl(address.trim(), scheme)
+  return formatUrl({ ...url, query: url.query || query })
 }
 
 /**
@@ -50,8 +50,5 @@ export function shuffled(urls) {
 
 /** @param {string} address @param {string} defaultScheme */
 function socketUrl(address, defaultScheme) {
-  const url = new URL(HAS_SCHEME.test(address) ? address.replace(/^http/i, "ws") : `${defaultScheme}//${address}`)
-  // WebSocket constructors reject fragments.
-  url.hash = ""
-  return url
+  return parseUrl(HAS_SCHEME.test(address) ? address.replace(/^http/i, "ws") : `${defaultScheme}://${address.replace(/^\/+/, "")}`)
 }

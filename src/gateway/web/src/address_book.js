@@ -1,4 +1,5 @@
 import { resolveRedirect, shuffled } from "./address.js"
+import { parseUrl } from "./url.js"
 
 /** The newest announcement, and a few from earlier ones: it may have been made while a server was restarting. */
 const LEARNED_MAX = 5
@@ -57,7 +58,7 @@ export class AddressBook {
       const url = resolveRedirect(address, from)
       // Session and login tokens must not leave an encrypted connection for a plain one.
       const isDowngrade = from.startsWith("wss:") && !url.startsWith("wss:")
-      return isDowngrade || this.#given.some((given) => new URL(given).host === new URL(url).host) ? [] : [url]
+      return isDowngrade || this.#given.some((given) => parseUrl(given).host === parseUrl(url).host) ? [] : [url]
     } catch {
       return []
     }

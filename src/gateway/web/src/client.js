@@ -12,6 +12,7 @@ import { AddressBook } from "./address_book.js"
 import { Probe } from "./probe.js"
 import { CAPABILITIES, Room } from "./room.js"
 import { RoomList } from "./room_list.js"
+import { warn } from "./runtime.js"
 import { Search } from "./search.js"
 import { Ticket } from "./ticket.js"
 
@@ -128,7 +129,7 @@ export class Client {
     for (const [key, value] of Object.entries(metadata ?? {})) {
       if (value !== undefined || this.#warnedFilters.has(key)) continue
       this.#warnedFilters.add(key)
-      console.warn(`roomraft: the filter metadata.${key} is undefined, so it matches every room`)
+      warn(`the filter metadata.${key} is undefined, so it matches every room`)
     }
   }
 }

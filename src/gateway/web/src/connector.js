@@ -7,6 +7,7 @@ import { withoutQuery } from "./address.js"
 import { countdown } from "./countdown.js"
 import { RoomraftError } from "./error.js"
 import { Link } from "./link.js"
+import { parseUrl } from "./url.js"
 
 /** @typedef {import("./client.js").Config} Config */
 
@@ -107,7 +108,7 @@ export class Connector {
     // Firefox has one queue for all ports of a host.
     const part = this.#config.isFirefox ? "hostname" : "host"
     for (const link of this.#live()) {
-      if (link.hasOpened || new URL(link.url)[part] !== new URL(url)[part]) continue
+      if (link.hasOpened || parseUrl(link.url)[part] !== parseUrl(url)[part]) continue
       this.#attempts.delete(link)
       this.#replacedCount++
       link.close()

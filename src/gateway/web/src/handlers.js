@@ -1,3 +1,5 @@
+import { defer } from "./runtime.js"
+
 /**
  * Adds a handler and returns the function that removes it.
  * @template T
@@ -19,7 +21,7 @@ export function notify(handlers = [], ...values) {
     try {
       handler(...values)
     } catch (error) {
-      queueMicrotask(() => {
+      defer(() => {
         throw error
       })
     }

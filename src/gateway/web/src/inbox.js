@@ -1,4 +1,5 @@
 import { notify, subscribe } from "./handlers.js"
+import { defer, warn } from "./runtime.js"
 
 /** How many messages are kept until the first handler is added. */
 const EARLY_MAX = 1_000
@@ -16,14 +17,14 @@ export class Inbox {
     let handlers = this.#handlers.get(type)
     if (!handlers) this.#handlers.set(type, (handlers = new Set()))
     // Deferred: the page may be about to add more handlers.
-    if (this.#early) queueMicrotask(() => this.#flush())
+    if (this.#early) defer(() => this.#flush())
     return subscribe(handlers, handler)
   }
 
   /** @param {string | symbol} type @param {any} data */
   deliver(type, data) {
     const handlers = this.#handlers.get(type)
-    if (type === "$error" && !handlers?.size) console.warn("roomraft:", data?.message)
+    if (type === "$error" && !handlers?.size) warn(data?.message)
     if (!this.#early) return notify(handlers, data)
     if (this.#early.push([type, data]) <= EARLY_MAX) return
     this.#early.shift()

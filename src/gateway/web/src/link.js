@@ -2,6 +2,7 @@ import { withoutQuery } from "./address.js"
 import { countdown } from "./countdown.js"
 import { BlockedAddressError, RoomraftError } from "./error.js"
 import { Heartbeat } from "./heartbeat.js"
+import { preciseNow } from "./runtime.js"
 
 /** @typedef {import("./client.js").Config} Config */
 /** @typedef {{ resolve: (response?: any) => void, reject: (error: Error) => void, sentCount: number }} Pending */
@@ -53,6 +54,8 @@ export class Link {
     const socket = (this.#socket = openSocket(Socket, url))
     socket.binaryType = "arraybuffer"
     socket.onopen = () => {
+      // WeChat, and React Native on Android, ignore `close` during the handshake.
+      if (this.error) return socket.close()
       this.hasOpened = true
       this.#requests.get(HANDSHAKE)?.resolve(this)
       this.#startTicker()
@@ -146,7 +149,7 @@ export class Link {
     if (typeof packet !== "string") return this.#pass(BINARY, packet)
     const [kind, id, data, message, detail] = JSON.parse(packet)
     if (kind === PACKET.message) return this.#pass(id, data)
-    if (kind === PACKET.heartbeat) return this.#confirm(this.heartbeat.onReply(performance.now()))
+    if (kind === PACKET.heartbeat) return this.#confirm(this.heartbeat.onReply(preciseNow()))
     const request = (kind === PACKET.response || kind === PACKET.error) && this.#requests.get(id)
     if (!request) return
     this.#backlog = []
@@ -186,7 +189,7 @@ export class Link {
   }
 
   #sendHeartbeat() {
-    this.heartbeat.onSent(performance.now(), this.#sentCount, totalLength(this.unconfirmed))
+    this.heartbeat.onSent(preciseNow(), this.#sentCount, totalLength(this.unconfirmed))
     this.#socket.send(`[${PACKET.heartbeat}]`)
   }
 }
@@ -204,6 +207,6 @@ function openSocket(Socket, url) {
     const { name, message } = /** @type {Error} */ (error)
     const hint = name === "SecurityError" && url.startsWith("ws:") ? " (an https: page needs wss:)" : ""
     const text = `cannot connect to ${url}${hint}: ${message}`
-    throw new BlockedAddressError("INVALID_REQUEST", text.replaceAll(url, withoutQuery(url)))
+    throw new BlockedAddressError("INVALID_REQUEST", text.split(url).join(withoutQuery(url)))
   }
 }

@@ -1,4 +1,5 @@
 import { PACKET, totalLength } from "./link.js"
+import { utf8Length } from "./utf8.js"
 
 /** @typedef {import("../roomraft.js").Message} Message */
 /** @typedef {import("./link.js").Link} Link */
@@ -64,8 +65,8 @@ export class Outbox {
 
 /** @param {string} packet @param {Link} link */
 export function fits(packet, { messageBytesMax }) {
-  // A UTF-16 unit takes at most three bytes, so most packets need no encoding here.
-  return packet.length * 3 <= messageBytesMax || new TextEncoder().encode(packet).length <= messageBytesMax
+  // A UTF-16 unit takes at most three bytes, so most packets need no counting here.
+  return packet.length * 3 <= messageBytesMax || utf8Length(packet) <= messageBytesMax
 }
 
 /**

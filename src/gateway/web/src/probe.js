@@ -40,10 +40,10 @@ export class Probe {
 /** @param {string} url @returns {Promise<boolean | undefined>} `undefined` after a timeout. */
 async function answersHttp(url) {
   const script = withoutQuery(url).replace(/^ws/, "http").replace(/\/?$/, "/roomraft.js")
-  const abort = new AbortController()
+  const abort = new globalThis.AbortController()
   const timer = setTimeout(() => abort.abort(), PROBE_TIMEOUT_MS)
   try {
-    return (await fetch(script, { method: "HEAD", cache: "no-store", signal: abort.signal })).ok
+    return (await globalThis.fetch(script, { method: "HEAD", cache: "no-store", signal: abort.signal })).ok
   } catch {
     return abort.signal.aborted ? undefined : false
   } finally {

@@ -8,6 +8,7 @@ import { Moments } from "./moments.js"
 import { Outbox, toMessages, withoutRequests } from "./outbox.js"
 import { Requests } from "./requests.js"
 import { Rollbacks } from "./rollbacks.js"
+import { defer } from "./runtime.js"
 import { Search } from "./search.js"
 import { Reader, updated } from "./state.js"
 
@@ -124,7 +125,7 @@ export class Room {
 
   /** @type {PublicRoom["onState"]} */
   onState(handler) {
-    if (this.state !== undefined) queueMicrotask(() => notify([handler], this.state, this.state))
+    if (this.state !== undefined) defer(() => notify([handler], this.state, this.state))
     return subscribe(this.#stateHandlers, handler)
   }
 

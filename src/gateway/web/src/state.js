@@ -1,4 +1,5 @@
 // Applies the server's state messages: the compact binary form, and JSON patches.
+import { decodeUtf8 } from "./utf8.js"
 
 const STEP = { descend: 2, numbers: 3, remove: 4, insert: 5, repeat: 6 }
 /** @type {WeakMap<object, string[]>} The keys of each object in a state, in the order of the server. */
@@ -112,7 +113,7 @@ export class Reader {
 
   /** @param {number} length */
   #text(length) {
-    return new TextDecoder("utf-8", { ignoreBOM: true }).decode(this.#bytes.subarray(this.#at, (this.#at += length)))
+    return decodeUtf8(this.#bytes, this.#at, (this.#at += length))
   }
 
   /** @param {number} kind @param {boolean} [signed] */
@@ -132,7 +133,7 @@ export class Reader {
  * @param {any} key
  */
 function own(target, key) {
-  if (key === "__proto__" && !Object.hasOwn(target, key))
+  if (key === "__proto__" && !Object.prototype.hasOwnProperty.call(target, key))
     Object.defineProperty(target, key, { writable: true, enumerable: true, configurable: true })
   return key
 }

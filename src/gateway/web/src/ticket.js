@@ -37,19 +37,27 @@ export class Ticket {
     this.#signal?.addEventListener("abort", stop)
     try {
       for (let timeoutMs = this.#config.timeoutMs; ; timeoutMs = REQUEUE_TIMEOUT_MS) {
-        this.#signal?.throwIfAborted()
+        this.#throwIfAborted()
         const search = (this.#search = new Search(this.#config))
         const seat = await this.#wait(search, timeoutMs)
         const room = seat && (await this.#join(seat))
         if (room) return room
-        this.#signal?.throwIfAborted()
+        this.#throwIfAborted()
         await search.backOff(seat ? SEAT_LOST_OUTAGE_MS : 0)
       }
     } catch (error) {
-      throw this.#signal?.aborted ? this.#signal.reason : error
+      this.#throwIfAborted()
+      throw error
     } finally {
       this.#signal?.removeEventListener("abort", stop)
     }
+  }
+
+  /** React Native's signals have neither this method nor a reason. */
+  #throwIfAborted() {
+    if (!this.#signal?.aborted) return
+    const { reason = Object.assign(new Error("the search was aborted"), { name: "AbortError" }) } = this.#signal
+    throw reason
   }
 
   /**
