@@ -5,6 +5,8 @@ const requireFromEslint = require("node:module").createRequire(require.main.file
 const { recommended } = requireFromEslint("@eslint/js").configs
 const globals = requireFromEslint("globals")
 
+const ARRAYS_ONLY = "Cocos builds with Babel's loose mode, where this works only for arrays. Use Array.from."
+
 module.exports = [
   { ignores: ["src/gateway/web/roomraft.js"] },
   recommended,
@@ -24,6 +26,13 @@ module.exports = [
     files: ["src/gateway/web/src/*.js"],
     // All that every runtime has. Anything else is optional, and read from `globalThis`.
     languageOptions: { globals: { setTimeout: false, clearTimeout: false, setInterval: false, clearInterval: false } },
+    rules: {
+      "no-restricted-syntax": [
+        "error",
+        { selector: "ArrayExpression > SpreadElement", message: ARRAYS_ONLY },
+        { selector: "[id.type='ArrayPattern'][init.callee.property.name=/^(keys|values|entries)$/]", message: ARRAYS_ONLY },
+      ],
+    },
   },
   { files: ["examples/tag/*.js"], languageOptions: { globals: globals.browser } },
   { files: ["**/*.mjs"], languageOptions: { globals: globals.nodeBuiltin } },

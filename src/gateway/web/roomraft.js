@@ -87,14 +87,14 @@ class AddressBook {
   }
 
   ordered() {
-    const all = [...shuffled(this.#given), ...this.#learned]
-    const failed = [...this.#failedAt.keys()].filter((url) => this.hasFailed(url) && all.includes(url))
-    return [...all.filter((url) => !failed.includes(url)), ...failed]
+    const all = shuffled(this.#given).concat(this.#learned)
+    const failed = Array.from(this.#failedAt.keys()).filter((url) => this.hasFailed(url) && all.includes(url))
+    return all.filter((url) => !failed.includes(url)).concat(failed)
   }
 
   learn(addresses, from) {
     const urls = addresses.flatMap((address) => this.#usable(address, from))
-    this.#learned = [...new Set([...urls, ...this.#learned])].slice(0, LEARNED_MAX)
+    this.#learned = Array.from(new Set(urls.concat(this.#learned))).slice(0, LEARNED_MAX)
   }
 
   isLearned(url) {
@@ -219,7 +219,7 @@ function subscribe(handlers, handler) {
 }
 
 function notify(handlers = [], ...values) {
-  for (const handler of [...handlers]) {
+  for (const handler of Array.from(handlers)) {
     try {
       handler(...values)
     } catch (error) {
@@ -660,7 +660,7 @@ class Requests {
   #send(id) {
     const [request, link] = [this.#pending.get(id), this.#link()]
     if (!request || !link || link.error) return
-    const [oldest] = this.#pending.keys()
+    const oldest = this.#pending.keys().next().value
     const content = `{"client":"${this.#client}","id":${id},"oldest":${oldest},${request.content.slice(1)}`
     const packet = `[${PACKET.message},"RoomMessage",{"type":"${REQUEST}","data":${content}}]`
     if (!fits(packet, link)) {
@@ -790,7 +790,7 @@ class Connector {
   }
 
   #live() {
-    return [...this.#attempts].filter((link) => !link.error)
+    return Array.from(this.#attempts).filter((link) => !link.error)
   }
 }
 
@@ -856,7 +856,7 @@ class Search {
     while (!this.#stopReason) {
       for (const url of usable) {
         try {
-          return await this.#attempt(url, [...usable], call)
+          return await this.#attempt(url, Array.from(usable), call)
         } catch (error) {
           this.#link?.close()
           if (error instanceof BlockedAddressError) usable.delete(url)
@@ -976,7 +976,7 @@ class Reader {
       const step = steps.#number(0, false)
       const action = step % 8
       at += (step - action) / 8
-      if (!action) return keys || length === target.length ? changes : [...target]
+      if (!action) return keys || length === target.length ? changes : target.slice()
       const packed = [STEP.numbers, STEP.remove, STEP.repeat].includes(action) ? steps.#bytes[steps.#at++] : 8
       for (let count = packed >> 3; count--; ) {
         if (action === STEP.insert) keys ? keys.splice(at, 0, this.#key()) : target.splice(at, 0, null)
@@ -1004,7 +1004,7 @@ class Reader {
   #writable(value) {
     if (!this.#isImmutable) return value
     const keys = KEYS.get(value)
-    if (!keys) return [...value]
+    if (!keys) return value.slice()
     const copy = { ...value }
     KEYS.set(copy, keys)
     return copy
@@ -1278,7 +1278,7 @@ class Room {
     if (isSilent) this.#tolerance = Math.min(this.#tolerance * 2, 4)
     const { addresses } = this.#config
     if (hasClosed) addresses.onFailed(url)
-    const urls = [...new Set([...(target ? [target] : []), ...(hasClosed ? [] : [url]), ...addresses.ordered(), url])]
+    const urls = Array.from(new Set([target ?? [], hasClosed ? [] : url, addresses.ordered(), url].flat()))
     const wasShortLived = !target && Date.now() - this.#connectedAt < SHORT_LIVED_MS
     this.#shortLivedCount = wasShortLived ? this.#shortLivedCount + 1 : 0
     this.#setStatus("reconnecting", error, this.#disconnect())
@@ -1381,7 +1381,7 @@ class RoomList {
     if (whole) this.#rooms.clear()
     for (const roomId of removed) this.#rooms.delete(roomId)
     for (const room of rooms) this.#rooms.set(room.roomId, room)
-    notify([this.#handler], [...this.#rooms.values()])
+    notify([this.#handler], Array.from(this.#rooms.values()))
   }
 }
 
@@ -1512,7 +1512,7 @@ export class Client {
     for (let page = query; ; ) {
       const { rooms, nextOffset } = await this.#request("ListRooms", page)
       for (const room of rooms) found.set(room.roomId, room)
-      if (!nextOffset || found.size >= limit) return [...found.values()]
+      if (!nextOffset || found.size >= limit) return Array.from(found.values())
       page = { ...query, offset: nextOffset, limit: query?.limit && limit - found.size }
     }
   }

@@ -20,15 +20,15 @@ export class AddressBook {
 
   /** All addresses in the order to try them: given ones, learned ones, then those that have failed. */
   ordered() {
-    const all = [...shuffled(this.#given), ...this.#learned]
-    const failed = [...this.#failedAt.keys()].filter((url) => this.hasFailed(url) && all.includes(url))
-    return [...all.filter((url) => !failed.includes(url)), ...failed]
+    const all = shuffled(this.#given).concat(this.#learned)
+    const failed = Array.from(this.#failedAt.keys()).filter((url) => this.hasFailed(url) && all.includes(url))
+    return all.filter((url) => !failed.includes(url)).concat(failed)
   }
 
   /** @param {string[]} addresses @param {string} from The URL of the server that announces them. */
   learn(addresses, from) {
     const urls = addresses.flatMap((address) => this.#usable(address, from))
-    this.#learned = [...new Set([...urls, ...this.#learned])].slice(0, LEARNED_MAX)
+    this.#learned = Array.from(new Set(urls.concat(this.#learned))).slice(0, LEARNED_MAX)
   }
 
   /** @param {string} url */

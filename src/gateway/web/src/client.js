@@ -91,7 +91,7 @@ export class Client {
     for (let page = query; ; ) {
       const { rooms, nextOffset } = await this.#request("ListRooms", page)
       for (const room of rooms) found.set(room.roomId, room)
-      if (!nextOffset || found.size >= limit) return [...found.values()]
+      if (!nextOffset || found.size >= limit) return Array.from(found.values())
       page = { ...query, offset: nextOffset, limit: query?.limit && limit - found.size }
     }
   }

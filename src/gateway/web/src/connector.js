@@ -116,6 +116,6 @@ export class Connector {
   }
 
   #live() {
-    return [...this.#attempts].filter((link) => !link.error)
+    return Array.from(this.#attempts).filter((link) => !link.error)
   }
 }

@@ -17,7 +17,7 @@ export function subscribe(handlers, handler) {
  * @param {any[]} values
  */
 export function notify(handlers = [], ...values) {
-  for (const handler of [...handlers]) {
+  for (const handler of Array.from(handlers)) {
     try {
       handler(...values)
     } catch (error) {

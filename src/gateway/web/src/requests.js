@@ -70,7 +70,7 @@ export class Requests {
   #send(id) {
     const [request, link] = [this.#pending.get(id), this.#link()]
     if (!request || !link || link.error) return
-    const [oldest] = this.#pending.keys()
+    const oldest = this.#pending.keys().next().value
     const content = `{"client":"${this.#client}","id":${id},"oldest":${oldest},${request.content.slice(1)}`
     const packet = `[${PACKET.message},"RoomMessage",{"type":"${REQUEST}","data":${content}}]`
     if (!fits(packet, link)) {

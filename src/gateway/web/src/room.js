@@ -271,7 +271,7 @@ export class Room {
     const { addresses } = this.#config
     if (hasClosed) addresses.onFailed(url)
     // A server that has lost the connection may be dead. If it is not, the others redirect the player back to it.
-    const urls = [...new Set([...(target ? [target] : []), ...(hasClosed ? [] : [url]), ...addresses.ordered(), url])]
+    const urls = Array.from(new Set([target ?? [], hasClosed ? [] : url, addresses.ordered(), url].flat()))
     const wasShortLived = !target && Date.now() - this.#connectedAt < SHORT_LIVED_MS
     this.#shortLivedCount = wasShortLived ? this.#shortLivedCount + 1 : 0
     this.#setStatus("reconnecting", error, this.#disconnect())

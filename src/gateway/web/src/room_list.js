@@ -75,6 +75,6 @@ export class RoomList {
     if (whole) this.#rooms.clear()
     for (const roomId of removed) this.#rooms.delete(roomId)
     for (const room of rooms) this.#rooms.set(room.roomId, room)
-    notify([this.#handler], [...this.#rooms.values()])
+    notify([this.#handler], Array.from(this.#rooms.values()))
   }
 }

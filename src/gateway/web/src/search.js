@@ -83,7 +83,7 @@ export class Search {
     while (!this.#stopReason) {
       for (const url of usable) {
         try {
-          return await this.#attempt(url, [...usable], call)
+          return await this.#attempt(url, Array.from(usable), call)
         } catch (error) {
           this.#link?.close()
           if (error instanceof BlockedAddressError) usable.delete(url)

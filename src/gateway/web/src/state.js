@@ -55,7 +55,7 @@ export class Reader {
       const action = step % 8
       at += (step - action) / 8
       // Indexes mean nothing once the items of an array have moved.
-      if (!action) return keys || length === target.length ? changes : [...target]
+      if (!action) return keys || length === target.length ? changes : target.slice()
       const packed = [STEP.numbers, STEP.remove, STEP.repeat].includes(action) ? steps.#bytes[steps.#at++] : 8
       for (let count = packed >> 3; count--; ) {
         if (action === STEP.insert) keys ? keys.splice(at, 0, this.#key()) : target.splice(at, 0, null)
@@ -84,7 +84,7 @@ export class Reader {
   #writable(value) {
     if (!this.#isImmutable) return value
     const keys = KEYS.get(value)
-    if (!keys) return [...value]
+    if (!keys) return value.slice()
     const copy = { ...value }
     KEYS.set(copy, keys)
     return copy
