@@ -36,6 +36,12 @@ fn it_connects_on_slow_networks_and_times_out_on_dead_ones() {
 
 #[test]
 #[ignore = "needs node"]
+fn timeouts_keep_their_time_on_a_hidden_page() {
+    run(&["client/hidden_pages.mjs"]);
+}
+
+#[test]
+#[ignore = "needs node"]
 fn it_learns_addresses_avoids_dead_servers_and_reports_rollbacks() {
     run(&["client/failover.mjs"]);
 }

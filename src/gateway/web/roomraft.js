@@ -168,16 +168,28 @@ async function answersHttp(url) {
 
 // src/countdown.js
 const STEP_MS = 1_000
+const THROTTLED_MS_MAX = 120_000
 
 function countdown(remainingMs, expire, isPaused) {
   const schedule = () => setTimeout(step, Math.min(remainingMs, STEP_MS))
+  const lap = stopwatch()
   const step = () => {
-    if (!isPaused?.()) remainingMs -= STEP_MS
+    const passedMs = lap()
+    if (!isPaused?.()) remainingMs -= passedMs
     if (remainingMs > 0) timer = schedule()
     else expire()
   }
   let timer = schedule()
   return () => clearTimeout(timer)
+}
+
+function stopwatch() {
+  let lastAt = Date.now()
+  return () => {
+    const passedMs = Date.now() - lastAt
+    lastAt += passedMs
+    return globalThis.document?.hidden && passedMs <= THROTTLED_MS_MAX ? Math.max(passedMs, STEP_MS) : STEP_MS
+  }
 }
 
 // src/error.js
@@ -285,12 +297,12 @@ class Heartbeat {
     return this.#downloadSeconds > 0 || this.#pending[0]?.uploadSeconds > this.age
   }
 
-  tick(hasUnconfirmed) {
+  tick(hasUnconfirmed, seconds) {
     if (this.#downloadSeconds > 0) {
-      this.#downloadSeconds--
+      this.#downloadSeconds -= seconds
       return "send"
     }
-    this.age++
+    this.age += seconds
     if (this.#pending.length) {
       if (this.age < SILENT_SECONDS * this.tolerance + this.#pending[0].uploadSeconds) return
       if (!this.#hasReceived) return "silent"
@@ -349,6 +361,7 @@ class Link {
   #lastId = HANDSHAKE
   #requests = new Map()
   #ticker
+  #lap = stopwatch()
   #backlog = []
   #onMessage
   #onClose
@@ -451,11 +464,16 @@ class Link {
   }
 
   #pass(name, data) {
-    if (name === "$busy") this.heartbeat.onBusy(data)
+    if (name === "$busy") this.#onBusy(data)
     else if (name === "$limits") this.messageBytesMax = data.messageBytes
     else if (name === "$addresses") this.#addresses.learn(data.addresses, this.url)
     else if (this.#onMessage) this.#onMessage(name, data)
     else this.#backlog.push([name, data])
+  }
+
+  #onBusy(notice) {
+    this.#lap = stopwatch()
+    this.heartbeat.onBusy(notice)
   }
 
   #confirm(count) {
@@ -464,11 +482,12 @@ class Link {
 
   #startTicker() {
     clearInterval(this.#ticker)
+    this.#lap = stopwatch()
     this.#ticker = setInterval(() => this.#tick(), 1_000)
   }
 
   #tick() {
-    const action = this.heartbeat.tick(this.unconfirmed.length > 0)
+    const action = this.heartbeat.tick(this.unconfirmed.length > 0, Math.floor(this.#lap() / 1_000))
     if (action === "send") this.#sendHeartbeat()
     if (action !== "silent") return
     this.isSilent = true

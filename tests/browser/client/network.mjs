@@ -51,6 +51,8 @@ export class Network {
   sockets = []
   /** @type {string[]} */
   warnings = []
+  /** When a timer runs, which may be later than it should. */
+  dueAt = ({ at }) => at
   #timers = new Set()
 
   /** @param {Record<string, Server>} servers By host. @param {object} [globals] */
@@ -58,7 +60,7 @@ export class Network {
     this.servers = servers
     const { sockets } = this
     const replaced = {
-      setTimeout: (run, ms = 0) => this.#schedule({ run, at: this.now + ms }),
+      setTimeout: (run, ms = 0) => this.#schedule({ run, at: this.now + ms, isEvent: !ms }),
       setInterval: (run, every) => this.#schedule({ run, every, at: this.now + every }),
       clearTimeout: (timer) => void this.#timers.delete(timer),
       clearInterval: (timer) => void this.#timers.delete(timer),
@@ -110,16 +112,16 @@ export class Network {
   /** @param {() => boolean} holds */
   async until(holds) {
     for (await setImmediate(); !holds(); await setImmediate()) {
-      const [timer] = [...this.#timers].sort((a, b) => a.at - b.at)
+      const [timer] = [...this.#timers].sort((a, b) => this.dueAt(a) - this.dueAt(b))
       if (!timer || timer.at > 300_000) throw new Error(`never true: ${holds}`)
-      this.now = timer.at
-      if (timer.every) timer.at += timer.every
+      this.now = this.dueAt(timer)
+      if (timer.every) timer.at = this.now + timer.every
       else this.#timers.delete(timer)
       timer.run()
     }
   }
 
-  /** @param {{ run: () => void, at: number, every?: number }} timer */
+  /** @param {{ run: () => void, at: number, every?: number, isEvent?: boolean }} timer */
   #schedule(timer) {
     this.#timers.add(timer)
     return timer

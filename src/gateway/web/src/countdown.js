@@ -1,4 +1,6 @@
 const STEP_MS = 1_000
+/** Chrome runs a hidden page's timers once a minute. After a much longer gap, the page was suspended. */
+const THROTTLED_MS_MAX = 120_000
 
 /**
  * A timeout that counts in steps, so that a suspended machine or a blocked page does not use it up.
@@ -9,11 +11,26 @@ const STEP_MS = 1_000
  */
 export function countdown(remainingMs, expire, isPaused) {
   const schedule = () => setTimeout(step, Math.min(remainingMs, STEP_MS))
+  const lap = stopwatch()
   const step = () => {
-    if (!isPaused?.()) remainingMs -= STEP_MS
+    const passedMs = lap()
+    if (!isPaused?.()) remainingMs -= passedMs
     if (remainingMs > 0) timer = schedule()
     else expire()
   }
   let timer = schedule()
   return () => clearTimeout(timer)
+}
+
+/**
+ * For a timer of one second. If it is late on a hidden page, the delay counts: messages have arrived meanwhile.
+ * @returns {() => number} How many milliseconds count since its last call.
+ */
+export function stopwatch() {
+  let lastAt = Date.now()
+  return () => {
+    const passedMs = Date.now() - lastAt
+    lastAt += passedMs
+    return globalThis.document?.hidden && passedMs <= THROTTLED_MS_MAX ? Math.max(passedMs, STEP_MS) : STEP_MS
+  }
 }

@@ -31,15 +31,16 @@ export class Heartbeat {
   /**
    * Call once a second.
    * @param {boolean} hasUnconfirmed Whether messages wait for the confirmation that a heartbeat's reply gives.
+   * @param {number} seconds Since the last call or `$busy`: more than one on a hidden page.
    * @returns {"send" | "silent" | undefined}
    */
-  tick(hasUnconfirmed) {
+  tick(hasUnconfirmed, seconds) {
     if (this.#downloadSeconds > 0) {
-      this.#downloadSeconds--
+      this.#downloadSeconds -= seconds
       // The server's pings queue behind the message too, so it gets no pongs.
       return "send"
     }
-    this.age++
+    this.age += seconds
     if (this.#pending.length) {
       if (this.age < SILENT_SECONDS * this.tolerance + this.#pending[0].uploadSeconds) return
       if (!this.#hasReceived) return "silent"

@@ -1,5 +1,5 @@
 import { withoutQuery } from "./address.js"
-import { countdown } from "./countdown.js"
+import { countdown, stopwatch } from "./countdown.js"
 import { BlockedAddressError, RoomraftError } from "./error.js"
 import { Heartbeat } from "./heartbeat.js"
 import { preciseNow } from "./runtime.js"
@@ -38,6 +38,7 @@ export class Link {
   #requests = new Map()
   /** @type {number | undefined} */
   #ticker
+  #lap = stopwatch()
   /** @type {[string | symbol, any][]} Messages since the last response, until there is a listener. */
   #backlog = []
   /** @type {((name: string | symbol, data: any) => void) | undefined} */
@@ -160,11 +161,17 @@ export class Link {
 
   /** @param {string | symbol} name @param {any} data */
   #pass(name, data) {
-    if (name === "$busy") this.heartbeat.onBusy(data)
+    if (name === "$busy") this.#onBusy(data)
     else if (name === "$limits") this.messageBytesMax = data.messageBytes
     else if (name === "$addresses") this.#addresses.learn(data.addresses, this.url)
     else if (this.#onMessage) this.#onMessage(name, data)
     else this.#backlog.push([name, data])
+  }
+
+  /** @param {{ bytes?: number, receiving?: boolean }} notice */
+  #onBusy(notice) {
+    this.#lap = stopwatch()
+    this.heartbeat.onBusy(notice)
   }
 
   /**
@@ -177,11 +184,12 @@ export class Link {
 
   #startTicker() {
     clearInterval(this.#ticker)
+    this.#lap = stopwatch()
     this.#ticker = setInterval(() => this.#tick(), 1_000)
   }
 
   #tick() {
-    const action = this.heartbeat.tick(this.unconfirmed.length > 0)
+    const action = this.heartbeat.tick(this.unconfirmed.length > 0, Math.floor(this.#lap() / 1_000))
     if (action === "send") this.#sendHeartbeat()
     if (action !== "silent") return
     this.isSilent = true
