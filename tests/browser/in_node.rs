@@ -54,6 +54,12 @@ fn a_slow_transfer_is_not_a_dead_connection() {
 
 #[test]
 #[ignore = "needs node"]
+fn one_handler_can_receive_every_message() {
+    run(&["client/messages.mjs"]);
+}
+
+#[test]
+#[ignore = "needs node"]
 fn every_limit_is_reported_by_name() {
     run(&["client/limits.mjs"]);
 }

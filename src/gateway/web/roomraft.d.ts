@@ -137,6 +137,11 @@ export interface Room {
   request<T = any>(type: string, data?: unknown, options?: RequestOptions): Promise<T>
 
   /**
+   * Calls `handler` for every message, after the handlers of its type. That includes types that begin with `$`, but not
+   * binary messages or the answers to requests.
+   */
+  onMessage<T = any>(type: "*", handler: (data: T, type: string) => void): () => void
+  /**
    * Calls `handler` for each message of this type. The latest 1,000 messages are kept until the first handler is added.
    *
    * The type `$error`, with `{ message }`, reports a rejected message or an exceeded limit. Without a handler, it is logged

@@ -244,6 +244,7 @@ function notify(handlers = [], ...values) {
 
 // src/inbox.js
 const EARLY_MAX = 1_000
+const ANY_TYPE = "*"
 
 class Inbox {
   #handlers = new Map()
@@ -258,9 +259,8 @@ class Inbox {
   }
 
   deliver(type, data) {
-    const handlers = this.#handlers.get(type)
-    if (type === "$error" && !handlers?.size) warn(data?.message)
-    if (!this.#early) return notify(handlers, data)
+    if (type === "$error" && !this.#handlers.get(type)?.size) warn(data?.message)
+    if (!this.#early) return this.#notify(type, data)
     if (this.#early.push([type, data]) <= EARLY_MAX) return
     this.#early.shift()
     this.#droppedCount++
@@ -270,11 +270,16 @@ class Inbox {
     setTimeout(() => this.deliver("$error", { message }))
   }
 
+  #notify(type, data) {
+    if (type !== ANY_TYPE) notify(this.#handlers.get(type), data)
+    if (typeof type === "string") notify(this.#handlers.get(ANY_TYPE), data, type)
+  }
+
   #flush() {
     const early = this.#early
     if (!early) return
     this.#early = undefined
-    for (const [type, data] of early) notify(this.#handlers.get(type), data)
+    for (const [type, data] of early) this.#notify(type, data)
     if (!this.#droppedCount) return
     this.reportLimit(`dropped the oldest ${this.#droppedCount} messages: only ${EARLY_MAX} are kept until a handler is added`)
   }

@@ -108,7 +108,7 @@ export class Room {
     return this.#requests.request(type, data, timeoutMs)
   }
 
-  /** @type {PublicRoom["onMessage"]} */
+  /** @param {string} type @param {(data: any, type: string) => void} handler */
   onMessage(type, handler) {
     return this.#inbox.on(type, handler)
   }
