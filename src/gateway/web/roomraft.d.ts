@@ -180,7 +180,11 @@ export interface Room {
    */
   onRollback(handler: () => void): () => void
 
-  /** Leaves the room. Never rejects: without a connection, the server frees the seat after the room's grace period. */
+  /**
+   * Leaves the room once each open {@link request} is answered or has timed out, and reconnects for them if necessary. New
+   * requests reject with `UNAVAILABLE`. Never rejects: without a connection, the server frees the seat after the room's
+   * grace period.
+   */
   leave(): Promise<void>
 }
 

@@ -646,9 +646,18 @@ class Requests {
   #lastId = 0
   #pending = new Map()
   #link
+  #onIdle = () => {}
 
   constructor(link) {
     this.#link = link
+  }
+
+  get isIdle() {
+    return !this.#pending.size
+  }
+
+  untilIdle() {
+    return new Promise((resolve) => (this.#onIdle = resolve))
   }
 
   async request(type, data, timeoutMs) {
@@ -712,6 +721,7 @@ class Requests {
     const request = this.#pending.get(id)
     this.#pending.delete(id)
     clearTimeout(request?.timer)
+    if (this.isIdle) this.#onIdle()
     return request
   }
 }
@@ -1158,7 +1168,9 @@ class Room {
   }
 
   async request(type, data, { timeoutMs = this.#config.timeoutMs } = {}) {
-    if (this.#status === "left") throw new RoomraftError("UNAVAILABLE", `"${type}" was not sent: the player has left the room`)
+    if (this.#leaving || this.#status === "left") {
+      throw new RoomraftError("UNAVAILABLE", `"${type}" was not sent: the player has left the room`)
+    }
     if (!this.token) throw new RoomraftError("INVALID_REQUEST", `"${type}" was not sent: spectators cannot make requests`)
     return this.#requests.request(type, data, timeoutMs)
   }
@@ -1190,6 +1202,7 @@ class Room {
   }
 
   async #leave() {
+    if (!this.#requests.isIdle) await this.#requests.untilIdle()
     for (let remainingMs = LEAVE_TIMEOUT_MS; this.#link && remainingMs > 0; remainingMs -= LEAVE_RETRY_MS) {
       const outcome = await this.#link.request("LeaveRoom", {}, remainingMs).catch((error) => error)
       if (outcome?.code !== "RATE_LIMITED") break
@@ -1296,7 +1309,7 @@ class Room {
   }
 
   async #reconnect(error, target) {
-    if (this.#leaving) return this.#finish()
+    if (this.#leaving && this.#requests.isIdle) return this.#finish()
     if (!this.#link) return
     const { url, isSilent, error: hasClosed } = this.#link
     if (isSilent) this.#tolerance = Math.min(this.#tolerance * 2, 4)

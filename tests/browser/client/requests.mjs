@@ -5,6 +5,7 @@ import { accept, Network, onRequest } from "./network.mjs"
 /** The requests that a socket has sent. */
 const requestsOf = (socket) => socket.sent.filter((packet) => packet[2]?.type === "$request").map((packet) => packet[2].data)
 const respond = (socket, { client, id }, outcome) => socket.receive(3, "RoomMessage", { type: "$response", data: { client, id, ...outcome } })
+const hasLeft = (socket) => socket.sent.some((packet) => packet[2] === "LeaveRoom")
 
 test("a request resolves with its own answer, or rejects with the room's text", async () => {
   const network = new Network({ a: {} })
@@ -55,10 +56,57 @@ test("only a request that was sent ends as TIMEOUT, and one that has ended is ne
   network.servers.a = {}
   await network.until(() => room.status === "playing")
   assert.deepEqual(requestsOf(network.last), [])
-  const open = assert.rejects(room.request("buy"), { code: "TIMEOUT", message: /has left/ })
-  await network.run(Promise.all([room.leave(), open]))
+  await network.run(room.leave())
   await assert.rejects(room.request("buy"), { code: "UNAVAILABLE" })
 })
+
+test("a leave waits for the answers to earlier requests, and later ones are refused", async () => {
+  const network = new Network({ a: {} })
+  const room = await network.join()
+  const outcomes = Promise.all([room.request("save"), room.request("steal").catch(({ code }) => code), room.leave()])
+  await assert.rejects(network.run(room.request("late")), { code: "UNAVAILABLE", message: /was not sent/ })
+  const [save, steal, late] = requestsOf(network.last)
+  respond(network.last, steal, { error: { code: "REFUSED", message: "no" } })
+  await network.advance(1_000)
+  assert.deepEqual([room.status, hasLeft(network.last), late], ["playing", false, undefined])
+  respond(network.last, save, { data: "saved" })
+  assert.deepEqual(await network.run(outcomes), ["saved", "REFUSED", undefined])
+  assert.deepEqual([room.status, hasLeft(network.last), network.now], ["left", true, 1_000])
+})
+
+test("without open requests a leave is sent at once, as a page that closes needs it", async () => {
+  const network = new Network({ a: {} })
+  const room = await network.join()
+  room.leave()
+  assert.ok(hasLeft(network.last))
+})
+
+const answering = (packet, socket) => (packet[0] === 3 ? respond(socket, packet[2].data, { data: "saved" }) : accept(packet, socket))
+const KICKED = { type: "$left", data: { reason: "kicked", canReconnect: false } }
+
+for (const [event, server, happen, expected] of [
+  ["nothing", {}, () => {}, ["TIMEOUT", 10_000, true]],
+  ["a lost connection", { respond: answering }, (socket) => socket.onerror({}), ["saved", 0, true]],
+  ["a move", { respond: answering }, (socket) => socket.receive(3, "$redirect", { address: "a" }), ["saved", 0, true]],
+  ["an outage", { isDown: true }, (socket) => socket.onerror({}), ["TIMEOUT", 10_000, false]],
+  ["a removal", {}, (socket) => socket.receive(3, "RoomMessage", KICKED), ["TIMEOUT", 0, false]],
+]) {
+  for (const when of ["before", "after"]) {
+    test(`a leave with an open request ends in order if ${event} comes ${when} it`, async () => {
+      const network = new Network({ a: {} })
+      const room = await network.join()
+      const outcome = room.request("save").catch(({ code }) => code)
+      network.servers.a = server
+      if (when === "after") room.leave()
+      happen(network.last)
+      await network.run(room.leave())
+      assert.deepEqual([await outcome, network.now, network.sockets.some(hasLeft)], expected)
+      const count = network.sockets.length
+      await network.advance(10_000)
+      assert.deepEqual([room.status, network.sockets.length], ["left", count])
+    })
+  }
+}
 
 test("a request beyond a limit is rejected at once, with the limit", async () => {
   const limited = (packet, socket) => {

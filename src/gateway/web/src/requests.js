@@ -27,10 +27,23 @@ export class Requests {
   /** @type {Map<number, PendingRequest>} */
   #pending = new Map()
   #link
+  #onIdle = () => {}
 
   /** @param {() => Link | undefined} link Returns the connection that has the seat. */
   constructor(link) {
     this.#link = link
+  }
+
+  get isIdle() {
+    return !this.#pending.size
+  }
+
+  /**
+   * For one caller, while some are pending.
+   * @returns {Promise<void>} Resolves when each has its outcome.
+   */
+  untilIdle() {
+    return new Promise((resolve) => (this.#onIdle = resolve))
   }
 
   /** @param {string} type @param {unknown} data @param {number} timeoutMs @returns {Promise<any>} */
@@ -101,6 +114,7 @@ export class Requests {
     const request = this.#pending.get(id)
     this.#pending.delete(id)
     clearTimeout(request?.timer)
+    if (this.isIdle) this.#onIdle()
     return request
   }
 }

@@ -103,7 +103,9 @@ export class Room {
 
   /** @type {PublicRoom["request"]} */
   async request(type, data, { timeoutMs = this.#config.timeoutMs } = {}) {
-    if (this.#status === "left") throw new RoomraftError("UNAVAILABLE", `"${type}" was not sent: the player has left the room`)
+    if (this.#leaving || this.#status === "left") {
+      throw new RoomraftError("UNAVAILABLE", `"${type}" was not sent: the player has left the room`)
+    }
     if (!this.token) throw new RoomraftError("INVALID_REQUEST", `"${type}" was not sent: spectators cannot make requests`)
     return this.#requests.request(type, data, timeoutMs)
   }
@@ -141,6 +143,8 @@ export class Room {
   }
 
   async #leave() {
+    // Otherwise nothing is awaited: a page that closes runs no further task.
+    if (!this.#requests.isIdle) await this.#requests.untilIdle()
     // If this fails, the server frees the seat after the room's grace period.
     for (let remainingMs = LEAVE_TIMEOUT_MS; this.#link && remainingMs > 0; remainingMs -= LEAVE_RETRY_MS) {
       const outcome = await this.#link.request("LeaveRoom", {}, remainingMs).catch((error) => error)
@@ -264,7 +268,7 @@ export class Room {
 
   /** @param {RoomraftError} error @param {string} [target] Where the room has moved to. */
   async #reconnect(error, target) {
-    if (this.#leaving) return this.#finish()
+    if (this.#leaving && this.#requests.isIdle) return this.#finish()
     if (!this.#link) return
     const { url, isSilent, error: hasClosed } = this.#link
     if (isSilent) this.#tolerance = Math.min(this.#tolerance * 2, 4)
