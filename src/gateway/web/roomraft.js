@@ -549,6 +549,9 @@ class Moments {
 const CHUNK_LENGTH = 4_096
 
 function decodeUtf8(bytes, start, end) {
+  if (end - start > CHUNK_LENGTH && globalThis.TextDecoder) {
+    return new globalThis.TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes.subarray(start, end))
+  }
   let text = ""
   for (let at = start; at < end; ) {
     const points = []

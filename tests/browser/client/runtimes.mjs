@@ -7,10 +7,10 @@ import { Network, onRequest } from "./network.mjs"
 
 const SOURCE = readFileSync(new URL("../../../src/gateway/web/roomraft.js", import.meta.url), "utf8")
 
-/** A network, and a client of its first server in such a runtime. @param {object} servers */
-function bare(servers) {
+/** A network, and a client of its first server in such a runtime. @param {object} servers @param {object} [more] Further globals. */
+function bare(servers, more) {
   const network = new Network(servers)
-  const globals = { setTimeout, clearTimeout, setInterval, clearInterval, console: undefined }
+  const globals = { setTimeout, clearTimeout, setInterval, clearInterval, console: undefined, ...more }
   const Client = runInNewContext(`${SOURCE.replace(/^export /gm, "")}; Client`, globals)
   return { network, client: new Client(`wss://${Object.keys(servers)[0]}?token=t`, { WebSocket: globalThis.WebSocket }) }
 }
@@ -36,13 +36,21 @@ test("a player follows a redirect, and returns through a learned address", async
   assert.equal(room.address, "wss://c/?token=t")
 })
 
-test("texts of any length and script arrive in states and messages", async () => {
+test("a state's texts of any length and script are the same with and without a TextDecoder", async () => {
+  const edges = "\ufeff\0\x7f\x80\u07ff\u0800\ud7ff\ue000\uffff\u{10000}\u{10ffff}"
+  for (const more of [{}, { TextDecoder }]) {
+    const { network, client } = bare({ a: {} }, more)
+    const room = await network.run(client.join("room"))
+    for (const text of ["", edges, edges.repeat(20_000)]) {
+      network.last.onmessage({ data: textState(text) })
+      assert.ok(room.state === text, `${text.length} units`)
+    }
+  }
+})
+
+test("handlers get the state and the messages from before they were added", async () => {
   const { network, client } = bare({ a: {} })
   const [room, heard] = [await network.run(client.join("room")), []]
-  for (const text of ["", "\ufeff\0\x7f\x80\u07ff\u0800\ud7ff\ue000\uffff\u{10000}\u{10ffff}", "aß€😀".repeat(50_000)]) {
-    network.last.onmessage({ data: textState(text) })
-    assert.ok(room.state === text, text.slice(0, 20))
-  }
   network.last.onmessage({ data: textState("玩家") })
   network.last.receive(3, "RoomMessage", { type: "chat", data: "你好" })
   room.onState((state) => heard.push(state))

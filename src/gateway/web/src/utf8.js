@@ -8,6 +8,10 @@ const CHUNK_LENGTH = 4_096
  * @param {Uint8Array} bytes @param {number} start @param {number} end
  */
 export function decodeUtf8(bytes, start, end) {
+  // Much faster for long texts.
+  if (end - start > CHUNK_LENGTH && globalThis.TextDecoder) {
+    return new globalThis.TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes.subarray(start, end))
+  }
   let text = ""
   for (let at = start; at < end; ) {
     const points = []
