@@ -7,19 +7,20 @@ use std::{
 };
 
 use bytes::Bytes;
+use codeq::Encode;
 use openraft::{
     RaftLogReader,
     storage::{IOFlushed, RaftLogStorage},
     type_config::TypeConfigExt,
     vote::leader_id_adv::LeaderId,
 };
-use raft_log::api::raft_log_writer::RaftLogWriter;
+use raft_log::{RaftLogAction, api::raft_log_writer::RaftLogWriter};
 
 use super::{
     FILE_BYTES, LogStore,
     codec::{StoredLogId, StoredPayload, StoredVote},
     flush::LogTypes,
-    torn_tail::prepare,
+    torn_tail::{Record, prepare},
 };
 use crate::{
     model::{Epoch, RoomEpoch, RoomId},
@@ -122,6 +123,28 @@ async fn a_garbled_byte_anywhere_is_an_error_that_names_the_file() {
             }
             other => panic!("byte {position} of {} garbled: {other:?}", whole.len()),
         }
+    }
+}
+
+#[tokio::test]
+async fn a_garbled_last_entry_is_an_error_also_if_its_checksum_ends_in_a_zero() {
+    let record = |Entry { log_id, payload }| {
+        let payload = StoredPayload::new(payload).expect("plain data");
+        Record::Action(RaftLogAction::Append(StoredLogId(log_id), payload)).encode_to_vec().expect("plain data")
+    };
+    let of_term = |term| Entry { log_id: LogId { leader_id: LeaderId { term, ..LEADER }, index: 3 }, ..entry(3) };
+    let last = (1..).map(of_term).map(record).find(|record| record.ends_with(&[0])).expect("one in 256");
+    let folder = tempfile::tempdir().expect("a folder");
+    let name = write_log(folder.path(), 2).await;
+    let before = fs::read(&name).expect("read");
+    let whole = [&before[..], &last].concat();
+    assert_eq!(open_copy(&name, &whole).await.expect("whole").len(), 4);
+    // Zeros in place of the checksum's last bytes cannot be told from a power cut.
+    for position in before.len()..whole.len() - 4 {
+        let mut garbled = whole.clone();
+        garbled[position] ^= 1 << (position % 8);
+        let opened = open_copy(&name, &garbled).await;
+        assert!(matches!(opened, Err(StorageError::Damaged { .. })), "byte {position}: {opened:?}");
     }
 }
 

@@ -220,12 +220,22 @@ fn has_lost_bytes(bytes: &[u8], start: usize, read_to: usize) -> bool {
         // The sector in which this flush began has kept its older content. Every record begins with three zeros.
         let to_next_sector = SECTOR - start % SECTOR;
         let lost_sector = from == start && zeros >= to_next_sector && to_next_sector > 3;
-        if zeros >= LOST_ZEROS_MIN || lost_sector || (zeros > 0 && from + zeros == bytes.len()) {
+        let lost_end = zeros > 0 && from + zeros == bytes.len() && !contradicts_checksum(&bytes[start..]);
+        if zeros >= LOST_ZEROS_MIN || lost_sector || lost_end {
             return true;
         }
         from += zeros + 1;
     }
     false
+}
+
+/// Whether a record has all its content, which does not fit its checksum even without the zeros at the end of that. One
+/// checksum in 256 ends in a zero.
+fn contradicts_checksum(record: &[u8]) -> bool {
+    let Some((content, stored)) = record.split_last_chunk::<8>() else { return false };
+    let computed = u64::from(crc32fast::hash(content)).to_be_bytes();
+    let written = stored.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+    stored[..written] != computed[..written] && Record::decode(&[content, &computed].concat()[..]).is_ok()
 }
 
 fn has_mark_after(bytes: &[u8]) -> bool {
