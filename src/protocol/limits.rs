@@ -3,12 +3,13 @@
 //! Parsed JSON can take a hundred times the memory of its text, and a value that is nested too deep cannot be read back
 //! once it is stored inside others. So the text is checked before it is parsed.
 
-use std::io;
-
 use serde::Serialize;
 use serde_json::Value;
 
-use super::readable::{Shape, is_reserved};
+use super::{
+    json_bytes,
+    readable::{Shape, is_reserved},
+};
 
 /// How deep the lists and objects of a message may be nested. JSON readers stop at 128 levels, and snapshots and
 /// messages to other players nest some levels deeper what a player has sent.
@@ -51,34 +52,12 @@ pub(crate) fn check_kept(what: &str, value: &impl Serialize, bytes_max: usize) -
     Ok(())
 }
 
-/// The size of a value as JSON.
-pub(crate) fn json_bytes(value: &impl Serialize) -> serde_json::Result<usize> {
-    let mut counter = Counter::default();
-    serde_json::to_writer(&mut counter, value)?;
-    Ok(counter.0)
-}
-
 /// How many values a value holds, itself included.
 pub(crate) fn values(value: &Value) -> usize {
     1 + match value {
         Value::Array(members) => members.iter().map(values).sum(),
         Value::Object(members) => members.values().map(values).sum(),
         _ => 0,
-    }
-}
-
-/// Counts what is written.
-#[derive(Default)]
-struct Counter(usize);
-
-impl io::Write for Counter {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0 += bytes.len();
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
     }
 }
 

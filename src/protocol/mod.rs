@@ -13,6 +13,7 @@ mod error_code;
 mod fields;
 #[cfg(feature = "gateway")]
 mod find_match;
+mod json_bytes;
 pub(crate) mod lenient;
 #[cfg(feature = "gateway")]
 mod limits;
@@ -35,8 +36,9 @@ pub use error_code::ErrorCode;
 pub(crate) use fields::settle_names;
 #[cfg(feature = "gateway")]
 pub(crate) use find_match::FindMatchInput;
+pub(crate) use json_bytes::json_bytes;
 #[cfg(feature = "gateway")]
-pub(crate) use limits::{check_kept, check_message, json_bytes, values};
+pub(crate) use limits::{check_kept, check_message, values};
 #[cfg(feature = "client")]
 pub(crate) use packet::refusal_reason;
 pub use packet::{Packet, PacketError};

@@ -10,10 +10,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
     Outcome, ReturnAddress,
-    history::{Entry, History, json_bytes},
+    history::{Entry, History},
     receipts::Receipt,
 };
-use crate::model::PlayerId;
+use crate::{model::PlayerId, protocol::json_bytes};
 
 /// The most that all answers take. Beyond it, the sender whose answers take the most loses its oldest.
 const ANSWERS_BYTES_MAX: usize = 128 * 1024;
@@ -226,7 +226,9 @@ impl HandledRequests {
     }
 
     fn player_bytes(&self, player: &PlayerId) -> usize {
-        self.clients_of(player).map(|(Sender(_, client), history)| json_bytes(client) + history.id_bytes()).sum()
+        self.clients_of(player)
+            .map(|(Sender(_, client), history)| json_bytes(client).unwrap_or(0) + history.id_bytes())
+            .sum()
     }
 
     fn insert(&mut self, sender: Sender, history: History) {

@@ -4,6 +4,8 @@ use std::{borrow::Cow, collections::BTreeMap, ops::Range, time::Duration};
 
 use serde::{Deserialize, Serialize, Serializer};
 
+use crate::protocol::json_bytes;
+
 use super::{Outcome, ReturnAddress, id_set::IdSet, outcome_bytes};
 
 /// The most answers that are kept for one sender.
@@ -182,13 +184,8 @@ impl From<Saved<'_>> for History {
     }
 }
 
-/// The length of a value's JSON text.
-pub(super) fn json_bytes(value: &impl Serialize) -> usize {
-    serde_json::to_vec(value).map_or(0, |text| text.len())
-}
-
 fn answer_bytes(id: u64, outcome: &Outcome) -> usize {
-    r#""":{"answered":},"#.len() + digits(id) + json_bytes(outcome)
+    r#""":{"answered":},"#.len() + digits(id) + json_bytes(outcome).unwrap_or(0)
 }
 
 fn digits(id: u64) -> usize {
