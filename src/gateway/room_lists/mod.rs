@@ -103,9 +103,9 @@ impl RoomLists {
         let mut failing_since = None;
         while let Some(lists) = self.watched(room_type.as_ref()) {
             let began = Instant::now();
-            if manager.is_serving() && update(&manager, lists).await {
+            if let Some(busy) = update(&manager, lists).await {
                 failing_since = None;
-                sleep((began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX)).await;
+                sleep((busy * PAUSE_FACTOR).min(PAUSE_MAX)).await;
             } else if failing_since.get_or_insert(began).elapsed() > OUTAGE_MAX {
                 self.types.lock().remove(&room_type);
                 return;
@@ -133,24 +133,30 @@ impl Subscription {
     }
 }
 
-/// Updates lists of one type with one read; `false` if that has failed.
-async fn update(manager: &DistributedRoomManager, lists: Vec<List>) -> bool {
+/// Updates lists of one type with one read; `None` if that has failed. Returns how long it took, without the turns of
+/// other tasks in between: on a busy server those take far longer.
+async fn update(manager: &DistributedRoomManager, lists: Vec<List>) -> Option<Duration> {
     let query = match &lists[..] {
-        [] => return true,
+        _ if !manager.is_serving() => return None,
+        [] => return Some(Duration::ZERO),
         [only] => RoomQuery { limit: Some(ROOMS_MAX), ..RoomQuery::clone(&only.query) },
         [first, ..] => RoomQuery { room_type: first.query.room_type.clone(), ..RoomQuery::default() },
     };
     counter!("roomraft_gateway_list_reads_total").increment(1);
-    let Ok(records) = manager.query_distributed_rooms(&query).await else { return false };
+    let began = Instant::now();
+    let records = manager.query_distributed_rooms(&query).await.ok()?;
+    let mut busy = began.elapsed();
     for List { query, versions, .. } in lists {
+        let began = Instant::now();
         let last = versions.borrow().clone();
         if let Some(next) = Version::after(last.as_deref(), &query, &records) {
             versions.send_replace(Some(Arc::new(next)));
         }
+        busy += began.elapsed();
         // There may be thousands of lists, and rooms run on this thread too.
         tokio::task::yield_now().await;
     }
-    true
+    Some(busy)
 }
 
 async fn forward(mut versions: watch::Receiver<Option<Arc<Version>>>, to: Connection) {
