@@ -12,12 +12,13 @@ use super::{
 type MakeTicket = fn(&mut Chance, usize) -> Ticket;
 
 pub fn measure(tickets: usize, turns: usize) -> Vec<Figure> {
-    let cases: [(&str, Teams, MakeTicket, usize); 5] = [
+    let cases: [(&str, Teams, MakeTicket, usize); 6] = [
         ("duels", Teams::new(2, 1), single, 0),
         ("5 v 5, parties, modes, round trips", Teams::new(2, 5), mixed, 0),
         ("the same, 5,000 matches to fill", Teams::new(2, 5), mixed, 5_000),
         ("25 teams of 4", Teams::new(25, 4), mixed, 0),
         ("5 v 5, no two can meet", Teams::new(2, 5), isolated, 0),
+        ("5 v 5, only parties of 4", Teams::new(2, 5), |chance, number| of_size(chance, number, 4), 0),
     ];
     let mut figures = Vec::new();
     for (name, teams, make, running) in cases {

@@ -64,7 +64,9 @@ pub(super) struct Caller {
 impl Caller {
     /// `memory`: what the call takes of its connection's memory, until it is carried out and its room has handled it.
     pub(super) async fn carry_out(&mut self, call: Call, memory: OwnedSemaphorePermit) {
-        if self.connection.is_closed() && !matches!(call, Call::Leave { .. } | Call::RoomMessage(_)) {
+        if self.connection.is_closed()
+            && !matches!(call, Call::Leave { .. } | Call::LeaveQueue { .. } | Call::RoomMessage(_))
+        {
             // The player is gone: do not take a seat for it, and make no answers that nobody reads.
             return;
         }

@@ -71,11 +71,16 @@ impl ConnectionState {
         let mut answered = pin!(self.answered.notified());
         answered.as_mut().enable();
         self.asks.fetch_add(1, Ordering::AcqRel);
-        self.asked.notify_one();
+        self.ask();
         tokio::select! {
             () = answered => {}
             () = self.goes_on_talking() => {}
         }
+    }
+
+    /// Has a ping sent.
+    pub(super) fn ask(&self) {
+        self.asked.notify_one();
     }
 
     /// Returns once something was heard at several looks. Once is no sign of life: a network that is whole again delivers, all

@@ -1,12 +1,20 @@
 //! `FindMatch` and `LeaveQueue`: a connection has at most one ticket, which ends with it.
 
-use serde_json::json;
+use std::{sync::Arc, time::Duration};
 
-use super::calls::Caller;
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::{calls::Caller, connection_state::ConnectionState};
 use crate::{
-    matchmaking::{Entrant, Party},
+    matchmaking::{Entrant, Party, Presence},
     protocol::{CallId, ErrorCode, FindMatchInput, LeaveRoomOutput, RefusalReason},
 };
+
+struct Pings {
+    state: Arc<ConnectionState>,
+    interval: Duration,
+}
 
 impl Caller {
     pub(super) async fn find_match(&mut self, id: CallId, input: FindMatchInput) {
@@ -19,7 +27,9 @@ impl Caller {
     }
 
     pub(super) fn leave_queue(&mut self, id: CallId) {
-        self.ticket = None;
+        if let Some(ticket) = self.ticket.take() {
+            ticket.cancel();
+        }
         self.respond(id, &LeaveRoomOutput { success: true });
     }
 
@@ -45,9 +55,25 @@ impl Caller {
         };
         let deposit = self.shared.room_quota.admit_ticket(self.visitor.remote.ip(), queue.players_min()).await;
         let deposit = deposit.map_err(|problem| (ErrorCode::InvalidRequest, problem))?;
-        let admitted = queue.admit(entrant, input.resume.as_deref(), deposit).await?;
+        let former_rooms = input.former_rooms.unwrap_or_default();
+        let admitted = queue.admit(entrant, input.resume.as_deref(), &former_rooms, deposit).await?;
         self.respond(id.clone(), &json!({}));
-        self.ticket = Some(queue.enter(admitted, &self.connection));
+        let pings = Pings { state: Arc::clone(&self.state), interval: self.shared.config.ping_interval };
+        self.ticket = Some(queue.enter(admitted, &self.connection, Arc::new(pings)));
         Ok(())
+    }
+}
+
+impl Presence for Pings {
+    fn ping(&self) {
+        self.state.ask();
+    }
+
+    fn was_heard_since(&self, time: Instant) -> bool {
+        self.state.heard().is_none_or(|heard| heard >= time)
+    }
+
+    fn patience(&self) -> Duration {
+        self.interval / 2
     }
 }

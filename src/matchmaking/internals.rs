@@ -1,10 +1,18 @@
 //! A queue without the gateway's WebSockets, for the simulation. It may change with any release.
 
-use std::fmt;
+use std::{
+    fmt,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use serde_json::json;
+use tokio::time::Instant;
 
-use super::{Entrant, InvalidQueue, Party, Queue, Queues};
+use super::{Entrant, InvalidQueue, Party, Presence, Queue, Queues, TicketGuard};
 use crate::{
     model::{Metadata, PlayerId, RoundTrips},
     room::{Connection, DistributedRoomManager},
@@ -15,6 +23,41 @@ const NAME: &str = "simulated";
 /// One server's part of a queue.
 pub struct QueueEntrance(Queues);
 
+/// A player's ticket. To drop it is to lose the connection.
+pub struct Search {
+    ticket: TicketGuard,
+    line: Arc<Line>,
+}
+
+#[derive(Default)]
+struct Line {
+    is_silent: AtomicBool,
+}
+
+impl Search {
+    /// Does what `LeaveQueue` does.
+    pub fn cancel(self) {
+        self.ticket.cancel();
+    }
+
+    /// Has the player answer no pings, or answer them again.
+    pub fn set_silent(&self, is_silent: bool) {
+        self.line.is_silent.store(is_silent, Ordering::Relaxed);
+    }
+}
+
+impl Presence for Line {
+    fn ping(&self) {}
+
+    fn was_heard_since(&self, _: Instant) -> bool {
+        !self.is_silent.load(Ordering::Relaxed)
+    }
+
+    fn patience(&self) -> Duration {
+        Duration::from_secs(5)
+    }
+}
+
 impl QueueEntrance {
     /// Defines the queue. Its tasks run on the caller's runtime.
     pub fn new(manager: &DistributedRoomManager, queue: Queue) -> Result<Self, InvalidQueue> {
@@ -23,19 +66,26 @@ impl QueueEntrance {
         Ok(Self(queues))
     }
 
-    /// Does what `FindMatch` does for a player with a login. The ticket ends when the result is dropped.
+    /// Does what `FindMatch` does for a player with a login.
     pub async fn enter(
         &self,
         player_id: PlayerId,
         party: Option<Party>,
         resume: Option<&str>,
         connection: &Connection,
-    ) -> Result<impl Send + use<>, String> {
+    ) -> Result<Search, String> {
         let (profile, round_trips, attributes) = (Some(json!({})), RoundTrips::default(), Metadata::default());
         let entrant = Entrant { player_id, profile, skill: 0.0, region: None, round_trips, attributes, party };
         let queue = self.0.client(NAME)?;
-        let admitted = queue.admit(entrant, resume, None).await.map_err(|(_, problem)| problem)?;
-        Ok(queue.enter(admitted, connection))
+        let admitted = queue.admit(entrant, resume, &[], None).await.map_err(|(_, problem)| problem)?;
+        let line = Arc::new(Line::default());
+        Ok(Search { ticket: queue.enter(admitted, connection, Arc::clone(&line) as _), line })
+    }
+}
+
+impl fmt::Debug for Search {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Search").finish_non_exhaustive()
     }
 }
 

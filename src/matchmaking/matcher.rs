@@ -1,7 +1,7 @@
 //! The interface of a matcher, and the rules that its matches must follow.
 
 use super::Ticket;
-use crate::model::{Metadata, ServerId};
+use crate::model::{Metadata, PlayerId, ServerId};
 
 /// Decides who plays with whom. Any `Fn(&Pool) -> Vec<Match>` is a matcher.
 ///
@@ -41,6 +41,8 @@ pub struct Teams {
     pub players_min: usize,
     /// The most players in a team.
     pub players_max: usize,
+    /// By how many players the largest team may exceed the smallest.
+    pub difference_max: usize,
 }
 
 /// A match that can take more players.
@@ -61,6 +63,10 @@ pub struct RunningMatch {
     pub server_id: ServerId,
     /// That server's address for players.
     pub server_address: String,
+    /// Those who have left it, or whom it has kicked or refused: see [`has_had`](Self::has_had).
+    pub former_players: Vec<PlayerId>,
+    /// Stands for the room's id.
+    pub(super) room_key: Option<u64>,
 }
 
 /// Tickets that are to play together.
@@ -89,12 +95,24 @@ impl Teams {
     /// `count` teams of a size such as `4` or `1..=4`.
     pub fn new(count: usize, size: impl Into<super::TeamSize>) -> Self {
         let size = size.into();
-        Self { count, players_min: size.min, players_max: size.max }
+        Self { count, players_min: size.min, players_max: size.max, difference_max: usize::MAX }
     }
 
     /// The players of a full match.
     pub fn seats(&self) -> usize {
         self.count.saturating_mul(self.players_max)
+    }
+
+    /// Whether a new match may have teams of these sizes.
+    pub(super) fn may_start(&self, sizes: impl Iterator<Item = usize> + Clone) -> bool {
+        sizes.clone().all(|size| (self.players_min..=self.players_max).contains(&size))
+            && difference(sizes) <= self.difference_max
+    }
+
+    /// Whether the teams of a running match may grow so. Players who leave can put them further apart than is allowed.
+    pub(super) fn may_grow(&self, before: &[usize], after: &[usize]) -> bool {
+        before.iter().zip(after).all(|(before, after)| before == after || *after <= self.players_max)
+            && difference(after.iter().copied()) <= self.difference_max.max(difference(before.iter().copied()))
     }
 }
 
@@ -102,7 +120,15 @@ impl RunningMatch {
     /// A match without region and attributes, for tests of a matcher.
     pub fn new(server_id: ServerId, team_sizes: Vec<usize>, free_seats: usize, skill: f64) -> Self {
         let (server_address, attributes) = (String::new(), Metadata::default());
-        Self { team_sizes, free_seats, skill, region: None, attributes, server_id, server_address }
+        let (region, former_players, room_key) = (None, Vec::new(), None);
+        Self { team_sizes, free_seats, skill, region, attributes, server_id, server_address, former_players, room_key }
+    }
+
+    /// Whether a player of this ticket was in the match before, so that it should not be sent there again. That also finds
+    /// a player without a login, who has a new id in each search: its client names its last matches.
+    pub fn has_had(&self, ticket: &Ticket) -> bool {
+        ticket.players().iter().any(|player_id| self.former_players.contains(player_id))
+            || self.room_key.is_some_and(|room_key| ticket.former_rooms().contains(&room_key))
     }
 }
 
@@ -112,8 +138,8 @@ impl Pool {
         Self { teams, tickets, running: Vec::new() }
     }
 
-    /// Checks each match: it has the queue's number of teams, their sizes are in range, its indexes exist, and no
-    /// ticket or running match is used twice. An error names the broken rule.
+    /// Checks each match: it has the queue's number of teams, their sizes and their difference are in range, its indexes
+    /// exist, and no ticket or running match is used twice. An error names the broken rule.
     pub fn check(&self, matches: &[Match]) -> Vec<Result<(), &'static str>> {
         let (mut tickets, mut running) = (vec![false; self.tickets.len()], vec![false; self.running.len()]);
         let check = |found: &Match| {
@@ -129,21 +155,24 @@ impl Pool {
     }
 
     fn check_sizes(&self, found: &Match) -> Result<(), &'static str> {
-        let Teams { count, players_min, players_max } = self.teams;
-        if found.teams.len() != count {
+        if found.teams.len() != self.teams.count {
             return Err("the number of teams is not that of the queue");
         }
         let size = |team: &Vec<usize>| team.iter().map(|index| self.tickets[*index].players().len()).sum::<usize>();
         let sizes = || found.teams.iter().map(size);
         let fits = match found.running.map(|index| &self.running[index]) {
-            None => sizes().all(|size| (players_min..=players_max).contains(&size)),
+            None => self.teams.may_start(sizes()),
             Some(running) => {
-                (1..=running.free_seats).contains(&sizes().sum())
-                    && sizes().zip(&running.team_sizes).all(|(more, size)| more == 0 || size + more <= players_max)
+                let after: Vec<_> = sizes().zip(&running.team_sizes).map(|(more, size)| size + more).collect();
+                (1..=running.free_seats).contains(&sizes().sum()) && self.teams.may_grow(&running.team_sizes, &after)
             }
         };
         if fits { Ok(()) } else { Err("a team has too few or too many players") }
     }
+}
+
+fn difference(sizes: impl Iterator<Item = usize> + Clone) -> usize {
+    sizes.clone().max().unwrap_or(0) - sizes.min().unwrap_or(0)
 }
 
 /// Marks an index as used; `false` if it was already, or does not exist.

@@ -8,6 +8,16 @@
 //!          queue_room: a single room ─► owner: all tickets ─► matcher ─► seats in a private room
 //! ```
 //!
+//! A ticket's states, as the owner has them:
+//!
+//! ```text
+//!          ┌──────── no room, seats refused ─────────┐
+//!          ▼                                         │
+//! enter ─► waiting ─ matcher, or its party's match ─► being seated ─► held ─ join ─► seated ─ leave, kick ─► former
+//!          │                                                          │ └─────── refused by the room ─────────┘
+//!          └─ cancel, connection gone or silent, replaced ─► ended ◄──┘ cancel, seat_hold, a new ticket
+//! ```
+//!
 //! The owner keeps nothing that the other servers cannot send again. After a lost message, a move or a failover, each
 //! starts a new session and sends all its tickets and matches. Only rooms and seats are written to the registry.
 
@@ -27,7 +37,7 @@ mod ticket;
 mod wire;
 
 pub(crate) use deposit::Deposit;
-pub(crate) use gateway_side::{QueueClient, TicketGuard};
+pub(crate) use gateway_side::{Presence, QueueClient, TicketGuard};
 pub use matcher::{Match, Matcher, Pool, RunningMatch, Teams};
 #[cfg(feature = "cli")]
 pub(crate) use queue::SEATS_MAX;

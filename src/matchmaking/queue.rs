@@ -20,6 +20,8 @@ const PARTY_CODE_BYTES_MAX: usize = 128;
 /// Far below the numbers whose sums overflow.
 const SKILL_MAX: f64 = 1e9;
 const SEAT_HOLDS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_mins(10);
+/// Below the life of a resume token, which keeps the waiting time.
+const FILL_TIMEOUTS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_mins(1);
 
 type Check = Arc<dyn Fn(Entrant) -> BoxFuture<'static, Result<Entrant, String>> + Send + Sync>;
 
@@ -33,6 +35,7 @@ pub struct Queue {
     pub(super) check: Option<Check>,
     pub(super) capacity: usize,
     pub(super) seat_hold: Duration,
+    pub(super) fill_timeout: Option<Duration>,
     pub(super) is_exclusive: bool,
 }
 
@@ -91,6 +94,7 @@ impl Queue {
             check: None,
             capacity: 100_000,
             seat_hold: Duration::from_secs(10),
+            fill_timeout: None,
             is_exclusive: false,
         }
     }
@@ -102,7 +106,12 @@ impl Queue {
 
     /// Matches of `count` teams, each of `4` or `1..=4` players. A match has at most 100 players.
     pub fn teams(self, count: usize, size: impl Into<TeamSize>) -> Self {
-        Self { teams: Teams::new(count, size), ..self }
+        Self { teams: Teams { difference_max: self.teams.difference_max, ..Teams::new(count, size) }, ..self }
+    }
+
+    /// By how many players the largest team of a match may exceed the smallest. Default: by any number.
+    pub fn team_difference_max(self, players: usize) -> Self {
+        Self { teams: Teams { difference_max: players, ..self.teams }, ..self }
     }
 
     /// Replaces the default [`SkillMatcher`].
@@ -129,6 +138,12 @@ impl Queue {
         Self { seat_hold: hold, ..self }
     }
 
+    /// Ends a new match that after this time has neither locked itself nor had the fewest players of each team, so that
+    /// its players can look for another with their waiting time; 1 s to 1 minute. By default they stay.
+    pub fn fill_timeout(self, timeout: Duration) -> Self {
+        Self { fill_timeout: Some(timeout), ..self }
+    }
+
     /// Opens the room type to queues alone: no client and no reservation creates such a room, and nobody gets a seat in
     /// a match by its id. Players still reconnect, and watch. By default a type can be joined like any other.
     pub fn exclusive(self) -> Self {
@@ -137,7 +152,7 @@ impl Queue {
 
     /// `room_seats`: those of the room type; `None` if this server does not define it.
     pub(super) fn validate(&self, room_seats: Option<u32>) -> Result<(), String> {
-        let (Teams { count, players_min, players_max }, seats) = (self.teams, self.teams.seats());
+        let (Teams { count, players_min, players_max, .. }, seats) = (self.teams, self.teams.seats());
         let room_type = &self.room_type;
         let room_seats = room_seats.ok_or_else(|| format!("room type {room_type:?} is not defined on this server"))?;
         if count == 0 || players_min == 0 || players_min > players_max {
@@ -150,6 +165,8 @@ impl Queue {
             Err(format!("a capacity of {} is less than a match of {seats} players", self.capacity))
         } else if !SEAT_HOLDS.contains(&self.seat_hold) {
             Err(format!("seat_hold is {:?}, it must be 1 s to 10 minutes", self.seat_hold))
+        } else if let Some(timeout) = self.fill_timeout.filter(|timeout| !FILL_TIMEOUTS.contains(timeout)) {
+            Err(format!("fill_timeout is {timeout:?}, it must be 1 s to 1 minute"))
         } else {
             Ok(())
         }

@@ -25,6 +25,8 @@ struct Fixed {
     round_trips_by_key: Vec<(u64, f64)>,
     attributes: Metadata,
     attributes_key: u64,
+    /// The keys of the matches that its players' clients have been in.
+    former_rooms: Vec<u64>,
 }
 
 impl Ticket {
@@ -109,6 +111,16 @@ impl Ticket {
             .with_region(region.map(str::to_owned))
             .with_round_trips(measured().take(1).flat_map(|all| all.keys()).filter_map(longest).collect())
             .with_attributes(members.first().map(|member| member.attributes().clone()).unwrap_or_default())
+            .with_former_rooms(members.iter().flat_map(|member| member.former_rooms()).copied().collect())
+    }
+
+    pub(super) fn with_former_rooms(mut self, keys: Vec<u64>) -> Self {
+        Arc::make_mut(&mut self.fixed).former_rooms = keys;
+        self
+    }
+
+    pub(super) fn former_rooms(&self) -> &[u64] {
+        &self.fixed.former_rooms
     }
 
     pub(super) fn region_key(&self) -> Option<u64> {

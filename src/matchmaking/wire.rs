@@ -20,6 +20,8 @@ use crate::{
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(500);
 /// The type of the room message that carries a [`Batch`].
 pub(super) const BATCH: &str = "$tickets";
+/// What a server understands. Version 0 reads no message that has an item of a later version.
+pub(super) const VERSION: u32 = 1;
 /// A message is full with this many bytes; an event may have 1 MiB.
 const MESSAGE_BYTES: usize = 128 * 1024;
 
@@ -27,6 +29,8 @@ const MESSAGE_BYTES: usize = 128 * 1024;
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Batch {
     pub(super) server_id: ServerId,
+    #[serde(default)]
+    pub(super) version: u32,
     pub(super) session: u64,
     /// 0 starts the session.
     pub(super) serial: u64,
@@ -37,7 +41,10 @@ pub(super) struct Batch {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum Update {
     Entered(Box<PlayerTicket>),
+    /// The player's connection is gone or silent.
     Left(TicketId),
+    /// The player wants neither its ticket nor a seat that is held for it. Since version 1.
+    Cancelled(TicketId),
     /// A match on this server is new or has changed.
     Running(Box<MatchReport>),
     /// A match no longer runs on this server.
@@ -62,6 +69,8 @@ pub(super) struct Reply {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Status {
+    #[serde(default)]
+    pub(super) version: u32,
     pub(super) key: ResumeKey,
     pub(super) players: usize,
     pub(super) expected_ms: Option<u64>,
@@ -77,6 +86,17 @@ pub(super) enum Order {
     Restart(TicketId),
     /// This room was made for a ticket with this account, whether the ticket still waits or not.
     Charge(u64, RoomId),
+    /// Frees a seat in one of the server's matches, unless its player has come. Since version 1.
+    Free(RoomId, SeatId),
+    /// How many members of the ticket's party wait. Since version 1.
+    PartyWaits(TicketId, usize),
+}
+
+impl Order {
+    /// The version that a server needs to get this.
+    pub(super) fn version(&self) -> u32 {
+        u32::from(matches!(self, Self::Free(..) | Self::PartyWaits(..)))
+    }
 }
 
 /// Why a ticket has left the queue without a match.
@@ -115,6 +135,9 @@ pub(super) struct PlayerTicket {
     pub(super) round_trips: RoundTrips,
     pub(super) attributes: Metadata,
     pub(super) party: Option<Party>,
+    /// The keys of the matches that its client has been in.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) former_rooms: Vec<u64>,
 }
 
 /// A match as its server sees it.
@@ -127,6 +150,12 @@ pub(super) struct MatchReport {
     pub(super) seats: Vec<(PlayerId, SeatId)>,
     /// Seats without a player; 0 while the room is locked. Some of them may be held.
     pub(super) free_seats: usize,
+    /// The last of those who came through the queue and have left, or were kicked or refused.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) former: Vec<(PlayerId, SeatId)>,
+    /// Whether it still ends if its players do not come.
+    #[serde(default)]
+    pub(super) is_filling: bool,
 }
 
 /// Kept in the metadata of a match's room, so that any later owner of the queue can fill it.

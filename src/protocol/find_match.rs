@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use crate::model::{Metadata, RoundTrips};
+use crate::model::{Metadata, RoomId, RoundTrips};
 
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -15,6 +15,8 @@ pub(crate) struct FindMatchInput {
     pub(crate) party: Option<PartyInput>,
     /// From an earlier `$waiting`.
     pub(crate) resume: Option<String>,
+    /// The matches that the client has been in, the newest last.
+    pub(crate) former_rooms: Option<Vec<RoomId>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Deserialize)]

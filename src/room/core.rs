@@ -1,7 +1,7 @@
 //! The state that a room's task, hooks and handles share.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     fmt,
     sync::{
         Arc, OnceLock,
@@ -23,6 +23,9 @@ use crate::{
     clock::Clock,
     model::{Epoch, Metadata, PlayerId, RoomEpoch, RoomId, RoomRegistration, RoomType, RoomUpdate, SeatId},
 };
+
+/// How many of a match's former players are known.
+pub(crate) const FORMER_PLAYERS_MAX: usize = 128;
 
 /// The shared state of one room on this server.
 #[derive(Debug)]
@@ -60,6 +63,8 @@ struct State {
     players: BTreeMap<PlayerId, Player>,
     /// Those who only watch. They have no seats, and only this server knows of them.
     watchers: BTreeMap<ConnectionId, Player>,
+    /// The last players who had a seat from a queue and are gone, the newest last.
+    former: VecDeque<(PlayerId, SeatId)>,
     /// Whether it has ever had a player, also on other servers.
     was_joined: bool,
     max_players: u32,
@@ -122,6 +127,7 @@ impl RoomCore {
         let state = State {
             players: BTreeMap::new(),
             watchers: BTreeMap::new(),
+            former: VecDeque::new(),
             was_joined: false,
             max_players: record.max_players,
             is_locked: record.is_locked,
@@ -210,8 +216,27 @@ impl RoomCore {
     }
 
     pub(crate) fn remove(&self, player_id: &PlayerId) -> Option<Player> {
-        let removed = self.state.lock().players.remove(player_id);
-        removed.inspect(Player::set_left)
+        let mut state = self.state.lock();
+        let removed = state.players.remove(player_id)?;
+        if removed.team().is_some() {
+            if state.former.len() == FORMER_PLAYERS_MAX {
+                state.former.pop_front();
+            }
+            state.former.push_back((player_id.clone(), removed.seat_id()));
+        }
+        drop(state);
+        removed.set_left();
+        Some(removed)
+    }
+
+    #[cfg(feature = "gateway")]
+    pub(crate) fn former_players(&self) -> Vec<(PlayerId, SeatId)> {
+        self.state.lock().former.iter().cloned().collect()
+    }
+
+    #[cfg(feature = "gateway")]
+    pub(crate) fn last_former_seat(&self) -> Option<SeatId> {
+        self.state.lock().former.back().map(|(_, seat_id)| *seat_id)
     }
 
     pub(crate) fn watchers(&self) -> Vec<Player> {

@@ -79,8 +79,6 @@ pub use handle::RoomHandle;
 pub use handlers::MessageHandlers;
 pub use hooks::RoomHooks;
 pub(crate) use hooks::StateCheck;
-#[cfg(feature = "gateway")]
-pub(crate) use manager::NewMatch;
 pub use manager::{DistributedRoomManager, ManagerOptions, OrderError, RoomOrder};
 #[cfg(feature = "gateway")]
 pub(crate) use message::joined_response;
@@ -101,3 +99,8 @@ pub(crate) use session::{SeatEnd, Session};
 pub(crate) use shared_values::SharedValues;
 pub(crate) use stage::{Stage, connect};
 pub(crate) use standby::{NewCopy, SnapshotId, Standby, write_json};
+#[cfg(feature = "gateway")]
+pub(crate) use {
+    self::core::FORMER_PLAYERS_MAX,
+    manager::{NewMatch, StartedMatch},
+};

@@ -11,9 +11,9 @@ use tokio::{
 use super::{QueueClient, reports::Reports};
 use crate::{
     adapter::{AdapterResult, EventFilter, EventItem},
-    matchmaking::wire::{BATCH, Batch, HEARTBEAT, Order, Reply, Update, in_messages, reply_kind},
+    matchmaking::wire::{BATCH, Batch, HEARTBEAT, Order, Reply, Update, VERSION, in_messages, reply_kind},
     model::{EventPayload, RoomId, SeatId},
-    room::{DistributedRoomManager, RoomHandle},
+    room::StartedMatch,
     util::log_limit::log_limited,
 };
 
@@ -26,7 +26,7 @@ const IDLE_MAX: Duration = Duration::from_secs(5);
 
 pub(in crate::matchmaking) struct Link {
     client: Arc<QueueClient>,
-    new_matches: mpsc::UnboundedReceiver<RoomHandle>,
+    new_matches: mpsc::UnboundedReceiver<StartedMatch>,
     reports: Reports,
     withdrawals: FuturesUnordered<BoxFuture<'static, Option<Update>>>,
 }
@@ -50,7 +50,7 @@ impl Link {
     pub(super) fn new(client: Arc<QueueClient>) -> Self {
         let manager = &client.queue.manager;
         let (new_matches, reports) =
-            (manager.watch_matches(&client.queue.name), Reports::new(manager.player_address()));
+            (manager.watch_matches(&client.queue.name), Reports::new(manager.player_address(), &client.queue.options));
         Self { client, new_matches, reports, withdrawals: FuturesUnordered::new() }
     }
 
@@ -123,7 +123,7 @@ impl Link {
                     if is_heartbeat {
                         heartbeat_at = now + HEARTBEAT;
                         client.tickets.lock().send_progress(now);
-                        session.unsent.extend(self.reports.changes());
+                        session.unsent.extend(self.reports.changes(now));
                     }
                     self.send(&mut session, is_heartbeat).await?;
                     send_at = heartbeat_at;
@@ -146,7 +146,7 @@ impl Link {
         let queue = &self.client.queue;
         for updates in in_messages(updates) {
             let server_id = queue.manager.options().server_id.clone();
-            let batch = Batch { server_id, session: session.id, serial: session.batches, updates };
+            let batch = Batch { server_id, version: VERSION, session: session.id, serial: session.batches, updates };
             session.batches += 1;
             let text = serde_json::to_string(&batch).unwrap_or_default();
             queue.manager.send_internal(&queue.room_id, BATCH, text.into()).await?;
@@ -171,6 +171,8 @@ impl Link {
             match order {
                 Order::Matched(id, room_id, seat_id) => tickets.matched(&id, &room_id, seat_id),
                 Order::Refused(id, refusal) => tickets.refused(&id, &refusal),
+                Order::PartyWaits(id, members) => tickets.party_waits(&id, members, Instant::now()),
+                Order::Free(room_id, seat_id) => self.free(room_id, seat_id),
                 Order::Charge(account, room_id) => {
                     if let Some(charge) = self.client.charge.get() {
                         charge(account, room_id);
@@ -184,18 +186,20 @@ impl Link {
                     if let Some(report) = self.reports.departure(&room_id, seat_id) {
                         session.unsent.push(report);
                         self.client.wake.notify_one();
-                    } else {
-                        self.withdrawals.push(withdraw(self.client.queue.manager.clone(), room_id, seat_id));
+                    } else if !self.client.queue.manager.kick_from_seat(&room_id, seat_id) {
+                        self.free(room_id, seat_id);
                     }
                 }
             }
         }
         None
     }
-}
 
-/// In a task of its own, so that it does not stop halfway while the link sends or sleeps.
-fn withdraw(manager: DistributedRoomManager, room_id: RoomId, seat_id: SeatId) -> BoxFuture<'static, Option<Update>> {
-    let task = async move { manager.withdraw_seat(&room_id, seat_id).await.then_some(Update::Freed(room_id, seat_id)) };
-    tokio::spawn(task).map(|update| update.ok().flatten()).boxed()
+    /// In a task of its own, so that it does not stop halfway while the link sends or sleeps.
+    fn free(&self, room_id: RoomId, seat_id: SeatId) {
+        let manager = self.client.queue.manager.clone();
+        let task =
+            async move { manager.free_held_seat(&room_id, seat_id).await.then_some(Update::Freed(room_id, seat_id)) };
+        self.withdrawals.push(tokio::spawn(task).map(|update| update.ok().flatten()).boxed());
+    }
 }

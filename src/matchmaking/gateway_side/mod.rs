@@ -4,7 +4,11 @@ mod link;
 mod reports;
 mod tickets;
 
-use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
+use std::{
+    panic::AssertUnwindSafe,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use futures_util::FutureExt;
 use parking_lot::Mutex;
@@ -14,17 +18,18 @@ use tokio::{
 };
 
 use link::Link;
-use tickets::Tickets;
+use tickets::{Seeker, Tickets};
 
 use super::{
     Deposit, Entrant,
     deposit::Charge,
     queues::DefinedQueue,
     resume::ResumeKey,
+    ticket::key,
     wire::{PlayerTicket, TicketId},
 };
 use crate::{
-    model::PlayerId,
+    model::{PlayerId, RoomId},
     protocol::ErrorCode,
     room::{Connection, ConnectionId},
 };
@@ -33,6 +38,8 @@ use crate::{
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a client with a resume token waits for a server that has not heard from the owner yet.
 const KEY_TIMEOUT: Duration = Duration::from_secs(3);
+/// How many of its last matches a client may name.
+const FORMER_ROOMS_MAX: usize = 8;
 
 /// A gateway's access to one queue.
 pub(crate) struct QueueClient {
@@ -52,11 +59,24 @@ pub(crate) struct Admitted {
     deposit: Option<Deposit>,
 }
 
+/// Shows whether a player is still at the other end of its connection.
+pub(crate) trait Presence: Send + Sync {
+    /// Asks for a sign of life.
+    fn ping(&self);
+
+    fn was_heard_since(&self, time: Instant) -> bool;
+
+    /// How long the answer to a ping may take.
+    fn patience(&self) -> Duration;
+}
+
 /// Takes a player out of the queue when it is dropped.
 pub(crate) struct TicketGuard {
     client: Arc<QueueClient>,
     player_id: PlayerId,
     connection: ConnectionId,
+    /// Set once the player was told of a match.
+    matched: Arc<OnceLock<TicketId>>,
 }
 
 impl QueueClient {
@@ -71,11 +91,12 @@ impl QueueClient {
         self.queue.options.teams.count * self.queue.options.teams.players_min
     }
 
-    /// Runs the game's check, and finds out how long the player has waited before.
+    /// Runs the game's check, and finds out how long the player has waited before. `former_rooms`: its last matches.
     pub(crate) async fn admit(
         &self,
         entrant: Entrant,
         resume: Option<&str>,
+        former_rooms: &[RoomId],
         deposit: Option<Deposit>,
     ) -> Result<Admitted, (ErrorCode, String)> {
         let (player_id, has_login) = (entrant.player_id.clone(), entrant.profile.is_some());
@@ -98,16 +119,29 @@ impl QueueClient {
             round_trips,
             attributes,
             party: party.filter(|party| party.size > 1),
+            former_rooms: former_rooms
+                .iter()
+                .rev()
+                .take(FORMER_ROOMS_MAX)
+                .map(|room_id| key(room_id.as_str()))
+                .collect(),
         };
         Ok(Admitted { ticket, has_login, deposit })
     }
 
     /// Enters a player. Its connection gets `$waiting`, and at last `$match` or `$unmatched`.
-    pub(crate) fn enter(self: Arc<Self>, admitted: Admitted, connection: &Connection) -> TicketGuard {
+    pub(crate) fn enter(
+        self: Arc<Self>,
+        admitted: Admitted,
+        connection: &Connection,
+        presence: Arc<dyn Presence>,
+    ) -> TicketGuard {
         let player_id = admitted.ticket.id.player_id.clone();
-        self.tickets.lock().enter(admitted, connection.clone(), Instant::now());
+        let matched = Arc::default();
+        let seeker = Seeker { connection: connection.clone(), presence, matched: Arc::clone(&matched) };
+        self.tickets.lock().enter(admitted, seeker, Instant::now());
         self.wake.notify_one();
-        TicketGuard { client: self, player_id, connection: connection.id() }
+        TicketGuard { client: self, player_id, connection: connection.id(), matched }
     }
 
     async fn check(&self, entrant: Entrant) -> Result<Entrant, (ErrorCode, String)> {
@@ -124,6 +158,14 @@ impl QueueClient {
         self.wake.notify_one();
         let known = timeout(KEY_TIMEOUT, key.wait_for(Option::is_some)).await.ok().and_then(|key| *key.ok()?);
         known.ok_or_else(|| (ErrorCode::Unavailable, "the queue's server does not answer: try again".to_owned()))
+    }
+}
+
+impl TicketGuard {
+    /// Also gives up the seat of a match that the player was told of, unless it has taken it.
+    pub(crate) fn cancel(self) {
+        self.client.tickets.lock().cancel(&self.player_id, self.connection, &self.matched);
+        self.client.wake.notify_one();
     }
 }
 

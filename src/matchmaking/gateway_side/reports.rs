@@ -1,16 +1,26 @@
-//! Finds out what has changed in the matches that run on this server.
+//! Finds out what has changed in the matches that run on this server, and ends those that do not fill.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Duration};
+
+use tokio::time::Instant;
 
 use crate::{
-    matchmaking::wire::{MatchLabel, MatchReport, Update},
+    matchmaking::{
+        Queue, Teams,
+        wire::{MatchLabel, MatchReport, Update},
+    },
     model::{MATCH_LABEL, RoomId, SeatId},
-    room::{Player, RoomHandle},
+    room::{Player, RoomHandle, StartedMatch},
 };
+
+/// Clients compare this reason.
+const UNFILLED: &str = "the match has not filled";
 
 pub(super) struct Reports {
     matches: HashMap<RoomId, Watched>,
     server_address: String,
+    teams: Teams,
+    fill_timeout: Option<Duration>,
 }
 
 struct Watched {
@@ -18,21 +28,24 @@ struct Watched {
     label: MatchLabel,
     /// What the owner was sent in this session.
     reported: Option<MatchReport>,
+    /// When it ends unless it has filled. A restored match has none: it may have filled before.
+    fill_by: Option<Instant>,
 }
 
 impl Reports {
-    pub(super) fn new(server_address: String) -> Self {
-        Self { matches: HashMap::new(), server_address }
+    pub(super) fn new(server_address: String, queue: &Queue) -> Self {
+        Self { matches: HashMap::new(), server_address, teams: queue.teams, fill_timeout: queue.fill_timeout }
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.matches.is_empty()
     }
 
-    pub(super) fn watch(&mut self, room: RoomHandle) {
+    pub(super) fn watch(&mut self, StartedMatch { room, is_new }: StartedMatch) {
         let label = room.metadata().value(MATCH_LABEL).and_then(|label| serde_json::from_value(label.clone()).ok());
         if let Some(label) = label {
-            self.matches.insert(room.id().clone(), Watched { room, label, reported: None });
+            let fill_by = self.fill_timeout.filter(|_| is_new).map(|timeout| Instant::now() + timeout);
+            self.matches.insert(room.id().clone(), Watched { room, label, reported: None, fill_by });
         }
     }
 
@@ -45,19 +58,19 @@ impl Reports {
     /// A match's report, ahead of the others, if the player of this seat has left since the last one.
     pub(super) fn departure(&mut self, room_id: &RoomId, seat_id: SeatId) -> Option<Update> {
         let watched = self.matches.get_mut(room_id)?;
-        let was_seated = watched.reported.as_ref()?.seats.iter().any(|(_, seat)| *seat == seat_id);
-        let has_left = was_seated && watched.room.core().player_on_seat(seat_id).is_none();
+        let has_left = watched.room.core().former_players().iter().any(|(_, seat)| *seat == seat_id);
         has_left.then(|| watched.change(&self.server_address)).flatten().map(|report| Update::Running(Box::new(report)))
     }
 
     /// The changes since the last call.
-    pub(super) fn changes(&mut self) -> Vec<Update> {
+    pub(super) fn changes(&mut self, now: Instant) -> Vec<Update> {
         let mut updates = Vec::new();
         self.matches.retain(|room_id, watched| {
             let has_ended = watched.room.has_ended();
             if has_ended {
                 updates.push(Update::Ended(room_id.clone()));
             } else {
+                watched.end_if_unfilled(self.teams, now);
                 updates.extend(watched.change(&self.server_address).map(|report| Update::Running(Box::new(report))));
             }
             !has_ended
@@ -67,6 +80,18 @@ impl Reports {
 }
 
 impl Watched {
+    fn end_if_unfilled(&mut self, teams: Teams, now: Instant) {
+        let Some(fill_by) = self.fill_by else { return };
+        let players = self.room.players();
+        let has_filled =
+            |team| players.iter().filter(|player| player.team() == Some(team)).count() >= teams.players_min;
+        if self.room.is_locked() || (0..teams.count).all(has_filled) {
+            self.fill_by = None;
+        } else if now >= fill_by {
+            self.room.dispose(UNFILLED);
+        }
+    }
+
     fn change(&mut self, server_address: &str) -> Option<MatchReport> {
         let players = self.room.players();
         let seat = |player: &Player| player.team().map(|_| (player.id().clone(), player.seat_id()));
@@ -75,12 +100,16 @@ impl Watched {
         let is_open = !seats.is_empty() && !self.room.is_locked();
         let max_players = usize::try_from(self.room.max_players()).unwrap_or(usize::MAX);
         let free_seats = if is_open { max_players.saturating_sub(players.len()) } else { 0 };
-        let known = self.reported.as_ref().map_or((&[][..], 0), |report| (&report.seats, report.free_seats));
-        if known == (&seats, free_seats) {
+        let (core, is_filling) = (self.room.core(), self.fill_by.is_some());
+        let known = self.reported.as_ref().map_or((&[][..], 0, None, is_filling), |report| {
+            (&report.seats, report.free_seats, report.former.last().map(|(_, seat_id)| *seat_id), report.is_filling)
+        });
+        if known == (&seats, free_seats, core.last_former_seat(), is_filling) {
             return None;
         }
         let (room_id, label) = (self.room.id().clone(), self.label.clone());
-        let report = MatchReport { room_id, server_address: server_address.to_owned(), label, seats, free_seats };
+        let (server_address, former) = (server_address.to_owned(), core.former_players());
+        let report = MatchReport { room_id, server_address, label, seats, free_seats, former, is_filling };
         Some(self.reported.insert(report).clone())
     }
 }

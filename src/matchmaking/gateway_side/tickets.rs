@@ -2,13 +2,14 @@
 
 use std::{
     collections::{HashMap, hash_map::Entry},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::Admitted;
+use super::{Admitted, Presence};
 use crate::{
     clock::{Clock, millis},
     matchmaking::{
@@ -20,36 +21,52 @@ use crate::{
     room::{Connection, ConnectionId, Outgoing},
 };
 
-/// Time between two `$waiting` for a player.
+/// Time between two `$waiting` for a player, and between two pings.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(super) struct Tickets {
     waiting: HashMap<PlayerId, Waiting>,
     /// The changes that the owner has not been sent; `None` without a session.
     unsent: Option<Vec<Update>>,
+    /// Kept between sessions: nothing else would tell the owner.
+    cancelled: Vec<TicketId>,
     status: Option<Status>,
     capacity: usize,
     clock: Clock,
     last_entry_us: u64,
 }
 
+/// The connection of a ticket.
+pub(super) struct Seeker {
+    pub(super) connection: Connection,
+    pub(super) presence: Arc<dyn Presence>,
+    pub(super) matched: Arc<OnceLock<TicketId>>,
+}
+
 struct Waiting {
     ticket: PlayerTicket,
     has_login: bool,
     deposit: Option<Deposit>,
-    connection: Connection,
+    seeker: Seeker,
     /// The ticket's `waited_ms` counts up to this time.
     entered: Instant,
     progress_due: Instant,
+    /// When the oldest unanswered ping was sent.
+    pinged: Option<Instant>,
+    /// Whether the owner is not to have the ticket, until the player is heard again.
+    is_silent: bool,
+    /// How many members of its party wait, if the owner has said so.
+    party_waits: Option<usize>,
 }
 
 impl Tickets {
     pub(super) fn new(capacity: usize, clock: Clock) -> Self {
-        Self { waiting: HashMap::new(), unsent: None, status: None, capacity, clock, last_entry_us: 0 }
+        let (waiting, cancelled) = Default::default();
+        Self { waiting, unsent: None, cancelled, status: None, capacity, clock, last_entry_us: 0 }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
+        self.waiting.is_empty() && self.cancelled.is_empty()
     }
 
     /// The time for a new [`TicketId`]; never the same twice.
@@ -58,9 +75,19 @@ impl Tickets {
         self.last_entry_us
     }
 
-    pub(super) fn enter(&mut self, admitted: Admitted, connection: Connection, now: Instant) {
+    pub(super) fn enter(&mut self, admitted: Admitted, seeker: Seeker, now: Instant) {
         let Admitted { ticket, has_login, deposit } = admitted;
-        let mut new = Waiting { ticket, has_login, deposit, connection, entered: now, progress_due: now };
+        let mut new = Waiting {
+            ticket,
+            has_login,
+            deposit,
+            seeker,
+            entered: now,
+            progress_due: now,
+            pinged: None,
+            is_silent: false,
+            party_waits: None,
+        };
         match self.waiting.get(&new.ticket.id.player_id) {
             Some(other) if new.ticket.is_repeated && other.ticket.id.entered_us > new.ticket.id.entered_us => {
                 return new.refuse(&Refusal::Replaced);
@@ -78,7 +105,7 @@ impl Tickets {
 
     /// Returns whether the connection still had a ticket.
     pub(super) fn leave(&mut self, player_id: &PlayerId, connection: ConnectionId) -> bool {
-        let Some(left) = self.remove_if(player_id, |waiting| waiting.connection.id() == connection) else {
+        let Some(left) = self.remove_if(player_id, |waiting| waiting.seeker.connection.id() == connection) else {
             return false;
         };
         if let Some(unsent) = &mut self.unsent {
@@ -87,8 +114,30 @@ impl Tickets {
         true
     }
 
+    /// `matched` is read here, under the lock: a match may be just arriving.
+    pub(super) fn cancel(&mut self, player_id: &PlayerId, connection: ConnectionId, matched: &OnceLock<TicketId>) {
+        // For an older owner, the ticket ends as with its connection.
+        if self.status.as_ref().is_some_and(|status| status.version > 0) {
+            let waiting = self.remove_if(player_id, |waiting| waiting.seeker.connection.id() == connection);
+            let id = waiting.map(|waiting| waiting.ticket.id).or_else(|| matched.get().cloned());
+            match &mut self.unsent {
+                Some(unsent) => unsent.extend(id.map(Update::Cancelled)),
+                None => self.cancelled.extend(id.filter(|_| matched.get().is_some())),
+            }
+        }
+    }
+
+    pub(super) fn party_waits(&mut self, id: &TicketId, members: usize, now: Instant) {
+        if let Some(waiting) = self.waiting.get_mut(&id.player_id).filter(|waiting| waiting.ticket.id == *id)
+            && waiting.party_waits.replace(members) != Some(members)
+        {
+            waiting.send_progress(self.status.as_ref(), &self.clock, now);
+        }
+    }
+
     pub(super) fn matched(&mut self, id: &TicketId, room_id: &RoomId, seat_id: SeatId) {
         if let Some(matched) = self.remove_if(&id.player_id, |waiting| waiting.ticket.id == *id) {
+            matched.seeker.matched.get_or_init(|| id.clone());
             matched.send(message::MATCH, json!({ "roomId": room_id, "reservation": seat_id, "team": seat_id.team() }));
         }
     }
@@ -101,23 +150,24 @@ impl Tickets {
 
     /// Lets the player of a used ticket wait as if it had come without a token.
     pub(super) fn restart(&mut self, id: &TicketId, now: Instant) {
-        let Some(Waiting { ticket, has_login, deposit, connection, .. }) =
+        let Some(Waiting { ticket, has_login, deposit, seeker, .. }) =
             self.remove_if(&id.player_id, |waiting| waiting.ticket.id == *id)
         else {
             return;
         };
         let id = TicketId { entered_us: self.next_entry_us(), ..id.clone() };
         let ticket = PlayerTicket { id, waited_ms: 0, is_repeated: false, is_resumed: false, ..ticket };
-        self.enter(Admitted { ticket, has_login, deposit }, connection, now);
+        self.enter(Admitted { ticket, has_login, deposit }, seeker, now);
     }
 
     /// Notes a reply of the owner. After the first one of a session, all tickets are handed in.
     pub(super) fn on_status(&mut self, status: Status, now: Instant) {
         if self.unsent.is_none() {
             // Of two tickets that conflict, the owner keeps the first.
-            let mut oldest_first: Vec<_> = self.waiting.values_mut().collect();
+            let mut oldest_first: Vec<_> = self.waiting.values_mut().filter(|waiting| !waiting.is_silent).collect();
             oldest_first.sort_unstable_by_key(|waiting| waiting.ticket.id.entered_us);
-            self.unsent = Some(oldest_first.into_iter().map(|waiting| waiting.hand_in(now)).collect());
+            let cancelled = self.cancelled.drain(..).filter(|_| status.version > 0).map(Update::Cancelled);
+            self.unsent = Some(cancelled.chain(oldest_first.into_iter().map(|waiting| waiting.hand_in(now))).collect());
         }
         let has_new_key = self.status.as_ref().is_none_or(|old| old.key != status.key);
         self.status = Some(status);
@@ -136,10 +186,15 @@ impl Tickets {
         self.unsent.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    /// Sends `$waiting` to those for whom it is due.
+    /// Sends `$waiting` and a ping to those for whom it is due. The owner learns who is silent, and who no longer is.
     pub(super) fn send_progress(&mut self, now: Instant) {
-        for waiting in self.waiting.values_mut().filter(|waiting| waiting.progress_due <= now) {
-            waiting.send_progress(self.status.as_ref(), &self.clock, now);
+        for waiting in self.waiting.values_mut() {
+            if let (Some(update), Some(unsent)) = (waiting.check_presence(now), &mut self.unsent) {
+                unsent.push(update);
+            }
+            if waiting.progress_due <= now {
+                waiting.send_progress(self.status.as_ref(), &self.clock, now);
+            }
         }
     }
 
@@ -162,9 +217,26 @@ impl Waiting {
         Update::Entered(Box::new(ticket))
     }
 
+    /// What the owner must be told, if the player has fallen silent or is back.
+    fn check_presence(&mut self, now: Instant) -> Option<Update> {
+        self.pinged.take_if(|pinged| self.seeker.presence.was_heard_since(*pinged));
+        let is_silent = self.pinged.is_some_and(|pinged| now - pinged >= self.seeker.presence.patience());
+        if self.pinged.is_none() && self.progress_due <= now {
+            self.pinged = Some(now);
+            self.seeker.presence.ping();
+        }
+        (std::mem::replace(&mut self.is_silent, is_silent) != is_silent)
+            .then(|| if is_silent { Update::Left(self.ticket.id.clone()) } else { self.hand_in(now) })
+    }
+
     fn send_progress(&mut self, status: Option<&Status>, clock: &Clock, now: Instant) {
-        self.progress_due = now + PROGRESS_INTERVAL;
+        if self.progress_due <= now {
+            self.progress_due = now + PROGRESS_INTERVAL;
+        }
         let mut progress = json!({ "waitedMs": self.waited_ms(now) });
+        if let (Some(party), Some(waiting)) = (&self.ticket.party, self.party_waits) {
+            progress["party"] = json!({ "waiting": waiting, "size": party.size });
+        }
         if let Some(status) = status {
             // The owner may not have counted this player yet.
             progress["players"] = status.players.max(1).into();
@@ -198,6 +270,6 @@ impl Waiting {
     }
 
     fn send(&self, name: &str, data: Value) {
-        self.connection.send(Outgoing::Text(Packet::Message { name: name.to_owned(), data }.encode().into()));
+        self.seeker.connection.send(Outgoing::Text(Packet::Message { name: name.to_owned(), data }.encode().into()));
     }
 }

@@ -8,9 +8,11 @@ use crate::{
     matchmaking::{
         RunningMatch, Teams,
         resume::VALID_MS,
+        ticket::key,
         wire::{HEARTBEAT, MatchReport, TicketId, member_key},
     },
     model::{PlayerId, RoomId, SeatId, ServerId},
+    room::FORMER_PLAYERS_MAX,
 };
 
 /// How long the players of a match count as seated after its server's session has ended. It may be reported again.
@@ -30,10 +32,16 @@ pub(super) struct Matches {
 }
 
 struct Known {
+    room_key: u64,
     server_id: ServerId,
     report: Option<MatchReport>,
     held: Vec<Held>,
-    /// The members of parties who were given a seat, by [`member_key`], and until when they may follow their party.
+    /// The tickets whose players have come. They count again if the match ends before it has filled.
+    arrived: Vec<TicketId>,
+    /// Also those from before a move of the match, which its server no longer reports.
+    former: Vec<PlayerId>,
+    /// The members of parties who were given a seat and have not come, by [`member_key`], and until when they may follow
+    /// their party.
     party_members: HashMap<u32, Instant>,
     since: Instant,
     /// It is not filled before this time.
@@ -101,10 +109,9 @@ impl Matches {
         let Seat { server_id, room_id, seat_id } = seat;
         let other = self.seat(&ticket.player_id);
         self.seats.insert(ticket.player_id.clone(), (room_id.clone(), seat_id));
-        let known = self.rooms.entry(room_id).or_insert_with(|| Known::new(server_id, now, now));
-        known
-            .party_members
-            .extend(seat_id.party().map(|party| (member_key(party, &ticket.player_id), now + self.hold + RESUME_MAX)));
+        let member = seat_id.party().map(|party| member_key(party, &ticket.player_id));
+        let known = self.rooms.entry(room_id).or_insert_with_key(|id| Known::new(id, server_id, now, now));
+        known.party_members.extend(member.map(|member| (member, now + self.hold + RESUME_MAX)));
         known.held.push(Held { ticket, gateway, seat_id, until: now + self.hold });
         other
     }
@@ -113,20 +120,23 @@ impl Matches {
     pub(super) fn on_report(&mut self, server_id: &ServerId, report: MatchReport, now: Instant) -> Vec<Seat> {
         let room_id = report.room_id.clone();
         // An earlier owner may have handed out seats in a room that is new to this one.
-        let known =
-            self.rooms.entry(room_id.clone()).or_insert_with(|| Known::new(server_id.clone(), now, now + self.hold));
+        let new = |id: &RoomId| Known::new(id, server_id.clone(), now, now + self.hold);
+        let known = self.rooms.entry(room_id.clone()).or_insert_with_key(new);
         (known.server_id, known.lost_at) = (server_id.clone(), None);
         if known.report.is_none() {
             known
                 .party_members
                 .extend(report.label.party_members.iter().map(|member| (*member, now + self.hold + RESUME_MAX)));
         }
+        for (player_id, seat_id) in known.note_arrivals(&report) {
+            unseat(&mut self.seats, &player_id, seat_id);
+        }
+        for ticket in known.arrived.extract_if(.., |_| !report.is_filling) {
+            let (entered_us, until) = self.used.entry(ticket.player_id).or_insert((0, now));
+            (*entered_us, *until) = (ticket.entered_us.max(*entered_us), now + RESUME_MAX);
+        }
         let seats = report.seats.clone();
         let before = known.report.replace(report).map(|report| report.seats).unwrap_or_default();
-        for taken in known.held.extract_if(.., |held| seats.iter().any(|(_, seat_id)| *seat_id == held.seat_id)) {
-            let (entered_us, until) = self.used.entry(taken.ticket.player_id).or_insert((0, now));
-            (*entered_us, *until) = (taken.ticket.entered_us.max(*entered_us), now + RESUME_MAX);
-        }
         for (player_id, seat_id) in before.iter().filter(|seat| !seats.contains(seat)) {
             unseat(&mut self.seats, player_id, *seat_id);
         }
@@ -215,21 +225,66 @@ impl Matches {
         self.rooms.get(room_id)?.view(self.teams, now)
     }
 
-    /// Whether a player was put into a match as a member of this party. Anybody can name a party's code.
-    pub(super) fn was_matched_with(&self, room_id: &RoomId, party: u32, player_id: &PlayerId) -> bool {
-        self.rooms.get(room_id).is_some_and(|known| known.party_members.contains_key(&member_key(party, player_id)))
+    /// The matches that members of parties have not come to, by [`member_key`]: anybody can name a party's code.
+    pub(super) fn awaited(&self) -> HashMap<u32, &RoomId> {
+        let mut awaited = Vec::new();
+        for (room_id, known) in &self.rooms {
+            awaited.extend(known.party_members.iter().map(|(member, until)| (*until, *member, room_id)));
+        }
+        // Of several matches, the newest counts.
+        awaited.sort_unstable();
+        awaited.into_iter().map(|(_, member, room_id)| (member, room_id)).collect()
     }
 
-    /// A seat of each party that is in a match, by the party's key.
-    pub(super) fn parties(&self) -> HashMap<u32, (RoomId, SeatId)> {
-        self.seats.values().filter_map(|seat| Some((seat.1.party()?, seat.clone()))).collect()
+    /// The team of a party in a match; `None` if none of its members has a seat there.
+    pub(super) fn team_of(&self, room_id: &RoomId, party: u32) -> Option<usize> {
+        self.rooms.get(room_id)?.seat_ids().find(|seat_id| seat_id.party() == Some(party))?.team()
     }
 }
 
 impl Known {
-    fn new(server_id: ServerId, since: Instant, open_at: Instant) -> Self {
-        let (held, party_members) = Default::default();
-        Self { server_id, report: None, held, party_members, since, open_at, is_being_filled: false, lost_at: None }
+    fn new(room_id: &RoomId, server_id: ServerId, since: Instant, open_at: Instant) -> Self {
+        Self {
+            room_key: key(room_id.as_str()),
+            server_id,
+            report: None,
+            held: Vec::new(),
+            arrived: Vec::new(),
+            former: Vec::new(),
+            party_members: HashMap::new(),
+            since,
+            open_at,
+            is_being_filled: false,
+            lost_at: None,
+        }
+    }
+
+    /// Notes who has come, and who has gone. Returns the held seats whose players have done both since the last report.
+    fn note_arrivals(&mut self, report: &MatchReport) -> Vec<(PlayerId, SeatId)> {
+        let all = || report.seats.iter().chain(&report.former);
+        if !self.party_members.is_empty() {
+            for member in all().filter_map(|(player_id, seat_id)| Some(member_key(seat_id.party()?, player_id))) {
+                self.party_members.remove(&member);
+            }
+        }
+        for (player_id, _) in &report.former {
+            if !self.former.contains(player_id) {
+                self.former.push(player_id.clone());
+            }
+        }
+        self.former.drain(..self.former.len().saturating_sub(FORMER_PLAYERS_MAX));
+        let mut gone = Vec::new();
+        for held in self.held.extract_if(.., |held| all().any(|(_, seat_id)| *seat_id == held.seat_id)) {
+            gone.extend(report.former.iter().find(|(_, seat_id)| *seat_id == held.seat_id).cloned());
+            self.arrived.push(held.ticket);
+        }
+        gone
+    }
+
+    /// The seats that are taken or held.
+    fn seat_ids(&self) -> impl Iterator<Item = SeatId> {
+        let taken = self.report.iter().flat_map(|report| &report.seats).map(|(_, seat_id)| *seat_id);
+        taken.chain(self.held.iter().map(|held| held.seat_id))
     }
 
     fn free_seats(&self, report: &MatchReport, teams: Teams) -> usize {
@@ -242,17 +297,18 @@ impl Known {
 
     fn view(&self, teams: Teams, now: Instant) -> Option<RunningMatch> {
         let is_certain = self.open_at <= now && !self.is_being_filled && self.lost_at.is_none();
-        let report = self.report.as_ref().filter(|_| is_certain)?;
-        let seats =
-            || report.seats.iter().map(|(_, seat_id)| *seat_id).chain(self.held.iter().map(|held| held.seat_id));
+        let report = self.report.as_ref().filter(|report| is_certain && !report.seats.is_empty())?;
+        let team_size = |team| self.seat_ids().filter(|seat_id| seat_id.team() == Some(team)).count();
         Some(RunningMatch {
-            team_sizes: (0..teams.count).map(|team| seats().filter(|seat| seat.team() == Some(team)).count()).collect(),
+            team_sizes: (0..teams.count).map(team_size).collect(),
             free_seats: self.free_seats(report, teams),
             skill: report.label.skill,
             region: report.label.region.clone(),
             attributes: report.label.attributes.clone(),
             server_id: self.server_id.clone(),
             server_address: report.server_address.clone(),
+            former_players: self.former.clone(),
+            room_key: Some(self.room_key),
         })
     }
 

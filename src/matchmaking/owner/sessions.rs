@@ -23,6 +23,7 @@ pub(super) struct Sessions {
 
 struct Session {
     id: u64,
+    version: u32,
     batches: u64,
     replies: u64,
     heard: Instant,
@@ -50,9 +51,8 @@ impl Sessions {
                 Arrival::Next
             }
             _ if batch.serial == 0 => {
-                let orders = Vec::new();
-                let session =
-                    Session { id: batch.session, batches: 1, replies: 0, heard: now, owes_reply: true, orders };
+                let (id, version, orders) = (batch.session, batch.version, Vec::new());
+                let session = Session { id, version, batches: 1, replies: 0, heard: now, owes_reply: true, orders };
                 self.open.insert(batch.server_id.clone(), session);
                 Arrival::First
             }
@@ -63,9 +63,9 @@ impl Sessions {
         }
     }
 
-    /// Dropped if the server has no session.
+    /// Dropped if the server has no session, or is too old for it.
     pub(super) fn order(&mut self, server_id: &ServerId, order: Order) {
-        if let Some(session) = self.open.get_mut(server_id) {
+        if let Some(session) = self.open.get_mut(server_id).filter(|session| session.version >= order.version()) {
             session.orders.push(order);
         }
     }

@@ -3,7 +3,7 @@
 //! A player is in at most one match of the queue: a ticket is not matched while its player has a seat. That seat is
 //! withdrawn first, as a join makes a player leave its room.
 
-use std::{collections::HashSet, time::Duration};
+use std::{collections::HashMap, time::Duration};
 
 use tokio::time::Instant;
 
@@ -18,7 +18,7 @@ use crate::{
     matchmaking::{
         Match, Pool, Queue, Teams,
         resume::ResumeKey,
-        wire::{Batch, HEARTBEAT, Order, PlayerTicket, Refusal, Reply, Status, TicketId, Update},
+        wire::{Batch, HEARTBEAT, Order, PlayerTicket, Refusal, Reply, Status, TicketId, Update, VERSION, member_key},
     },
     model::{PlayerId, RoomId, RoomRegistration, ServerId},
     room::JoinError,
@@ -35,8 +35,8 @@ pub(super) struct State {
     sessions: Sessions,
     waiting: WaitingList,
     matches: Matches,
-    /// The players for whom seats are being taken.
-    being_seated: HashSet<PlayerId>,
+    /// The players for whom seats are being taken, and whether they have cancelled meanwhile.
+    being_seated: HashMap<PlayerId, bool>,
     teams: Teams,
     capacity: usize,
     key: ResumeKey,
@@ -52,7 +52,7 @@ impl State {
             sessions: Sessions::default(),
             waiting: WaitingList::default(),
             matches: Matches::new(queue.teams, queue.seat_hold),
-            being_seated: HashSet::new(),
+            being_seated: HashMap::new(),
             teams: queue.teams,
             capacity: queue.capacity,
             key,
@@ -83,7 +83,11 @@ impl State {
     }
 
     pub(super) fn take_replies(&mut self) -> Vec<(ServerId, Vec<Reply>)> {
-        let status = Status { key: self.key, players: self.players(), expected_ms: self.expected_wait.map(millis) };
+        for (gateway, id, members) in self.waiting.take_party_changes() {
+            self.sessions.order(&gateway, Order::PartyWaits(id, members));
+        }
+        let expected_ms = self.expected_wait.map(millis);
+        let status = Status { version: VERSION, key: self.key, players: self.players(), expected_ms };
         self.sessions.take_replies(&status)
     }
 
@@ -98,6 +102,7 @@ impl State {
             match update {
                 Update::Entered(ticket) => self.enter(*ticket, server_id, now),
                 Update::Left(id) => self.leave(&id, server_id, now),
+                Update::Cancelled(id) => self.cancel(&id, server_id, now),
                 Update::Running(report) => {
                     let others = self.matches.on_report(server_id, *report, now);
                     self.withdraw(others);
@@ -120,8 +125,8 @@ impl State {
         if now >= self.sweep_at {
             self.sweep_at = now + SWEEP_INTERVAL;
             self.matches.forget_used(now);
-            for player_id in self.waiting.abandoned(now) {
-                self.refuse(&player_id, Refusal::PartyIncomplete, now);
+            for (player_id, refusal) in self.waiting.overdue(now) {
+                self.refuse(&player_id, refusal, now);
             }
             // The first order may have been lost, or the seat was reported after the ticket.
             let seats = self.waiting.players().filter_map(|waiting| self.matches.seat(&waiting.id.player_id));
@@ -153,19 +158,19 @@ impl State {
         self.begin(Seating { room_id, members })
     }
 
-    /// A server may have died when only some members of a party had heard of their match. The others follow them.
+    /// A member of a party may reload or lose its server just when its match is announced. It follows the others.
     pub(super) fn reunite_parties(&mut self, now: Instant) -> Vec<Seating> {
-        let is_left_behind = |members: &Vec<&Waiting>| members.iter().all(|it| it.is_repeated && self.is_free(it));
-        let (mut seated, mut seatings, mut too_late) = (None, Vec::<Seating>::new(), Vec::new());
-        for mut members in self.waiting.incomplete_parties().filter(is_left_behind) {
-            let seated = seated.get_or_insert_with(|| self.matches.parties());
+        let (awaited, mut seatings, mut too_late) = (self.matches.awaited(), Vec::<Seating>::new(), Vec::new());
+        let is_free = |members: &Vec<&Waiting>| !awaited.is_empty() && members.iter().all(|it| self.is_free(it));
+        for mut members in self.waiting.incomplete_parties().filter(is_free) {
             let Some(party) = members.first().and_then(|member| member.party.as_ref()).map(party_key) else { continue };
-            let Some((room_id, seat_id)) = seated.get(&party) else { continue };
-            members.retain(|member| self.matches.was_matched_with(room_id, party, &member.id.player_id));
-            if members.is_empty() {
+            let room_of = |member: &Waiting| awaited.get(&member_key(party, &member.id.player_id)).copied();
+            let Some(room_id) = members.iter().find_map(|member| room_of(member)) else { continue };
+            members.retain(|member| room_of(member) == Some(room_id));
+            let (Some(running), Some(team)) = (self.matches.view(room_id, now), self.matches.team_of(room_id, party))
+            else {
                 continue;
-            }
-            let (Some(running), Some(team)) = (self.matches.view(room_id, now), seat_id.team()) else { continue };
+            };
             let team_size = running.team_sizes.get(team).map_or(usize::MAX, |size| size + members.len());
             if members.len() > running.free_seats || team_size > self.teams.players_max {
                 too_late.extend(members.iter().map(|member| member.id.player_id.clone()));
@@ -182,7 +187,7 @@ impl State {
 
     /// Tells the players of their seats, and returns how long each has waited.
     pub(super) fn on_seats_taken(&mut self, seating: &Seating, room: &RoomRegistration, now: Instant) -> Vec<Duration> {
-        self.end(seating, now);
+        let cancelled = self.end(seating, now);
         let Some(server_id) = &room.server_id else { return Vec::new() };
         let mut waits = Vec::new();
         for Member { id, seat_id, gateway, account, .. } in &seating.members {
@@ -192,12 +197,11 @@ impl State {
             let seat = Seat { server_id: server_id.clone(), room_id: room.room_id.clone(), seat_id: *seat_id };
             let is_waiting = self.waiting.player(&id.player_id).is_some_and(|waiting| waiting.id == *id);
             let matched = is_waiting.then(|| self.waiting.remove(&id.player_id, now)).flatten();
-            let other = self.matches.hold(seat.clone(), id.clone(), matched.as_ref().map(|it| it.gateway.clone()), now);
-            self.withdraw(other);
-            let Some(matched) = matched else {
-                self.withdraw([seat]);
-                continue;
-            };
+            let is_kept = seat_id.party().is_some() && !cancelled.contains(&id.player_id);
+            let told = matched.as_ref().map(|matched| &matched.gateway).or(is_kept.then_some(gateway)).cloned();
+            let other = self.matches.hold(seat.clone(), id.clone(), told.clone(), now);
+            self.withdraw(other.into_iter().chain(told.is_none().then(|| seat.clone())));
+            let Some(matched) = matched else { continue };
             self.sessions.order(&matched.gateway, Order::Matched(id.clone(), seat.room_id, seat.seat_id));
             let waited = matched.waited(now);
             let blend = |old: Duration| old.mul_f64(1.0 - NEWEST_WEIGHT) + waited.mul_f64(NEWEST_WEIGHT);
@@ -247,13 +251,31 @@ impl State {
         }
     }
 
+    /// Takes a ticket out of the waiting list; `false` if it is not there.
+    fn stop_waiting(&mut self, id: &TicketId, gateway: &ServerId, now: Instant) -> bool {
+        let is_meant = |waiting: &Waiting| waiting.id == *id && waiting.gateway == *gateway;
+        self.waiting.player(&id.player_id).is_some_and(is_meant) && self.waiting.remove(&id.player_id, now).is_some()
+    }
+
+    /// The seat of a party's member stays held, or a stranger would get it during a reload.
     fn leave(&mut self, id: &TicketId, gateway: &ServerId, now: Instant) {
-        if self.waiting.player(&id.player_id).is_some_and(|waiting| waiting.id == *id && waiting.gateway == *gateway) {
-            self.waiting.remove(&id.player_id, now);
-        } else if let Some((seat, held)) = self.matches.held_for(id)
+        if !self.stop_waiting(id, gateway, now)
+            && let Some((seat, held)) = self.matches.held_for(id)
+            && seat.seat_id.party().is_none()
             && held.gateway.take_if(|told| told == gateway).is_some()
         {
             self.withdraw([seat]);
+        }
+    }
+
+    fn cancel(&mut self, id: &TicketId, gateway: &ServerId, now: Instant) {
+        if self.stop_waiting(id, gateway, now) {
+            self.being_seated.entry(id.player_id.clone()).and_modify(|has_cancelled| *has_cancelled = true);
+        } else if let Some((Seat { server_id, room_id, seat_id }, held)) = self.matches.held_for(id)
+            && held.gateway.take_if(|told| told == gateway).is_some()
+        {
+            // The player may have heard of its match, and have come by another connection.
+            self.sessions.order(&server_id, Order::Free(room_id, seat_id));
         }
     }
 
@@ -275,23 +297,23 @@ impl State {
     }
 
     fn is_free(&self, waiting: &Waiting) -> bool {
-        !self.being_seated.contains(&waiting.id.player_id) && !self.matches.is_seated(&waiting.id.player_id)
+        !self.being_seated.contains_key(&waiting.id.player_id) && !self.matches.is_seated(&waiting.id.player_id)
     }
 
     fn begin(&mut self, seating: Seating) -> Seating {
-        self.being_seated.extend(seating.members.iter().map(|member| member.id.player_id.clone()));
+        self.being_seated.extend(seating.members.iter().map(|member| (member.id.player_id.clone(), false)));
         if let Some(room_id) = &seating.room_id {
             self.matches.begin_filling(room_id);
         }
         seating
     }
 
-    fn end(&mut self, seating: &Seating, open_at: Instant) {
-        for member in &seating.members {
-            self.being_seated.remove(&member.id.player_id);
-        }
+    /// Returns the members who have cancelled meanwhile.
+    fn end(&mut self, seating: &Seating, open_at: Instant) -> Vec<PlayerId> {
         if let Some(room_id) = &seating.room_id {
             self.matches.end_filling(room_id, open_at);
         }
+        let ended = seating.members.iter().filter_map(|member| self.being_seated.remove_entry(&member.id.player_id));
+        ended.filter_map(|(player_id, has_cancelled)| has_cancelled.then_some(player_id)).collect()
     }
 }

@@ -9,7 +9,7 @@ use crate::{
     matchmaking::{
         Party, Queue,
         resume::ResumeKey,
-        wire::{Batch, MatchLabel, MatchReport, Order, PlayerTicket, Refusal, TicketId, Update, member_key},
+        wire::{Batch, MatchLabel, MatchReport, Order, PlayerTicket, Refusal, TicketId, Update, VERSION, member_key},
     },
     model::{Metadata, RoomRegistration, RoundTrips, SeatId},
     room::JoinError,
@@ -22,18 +22,22 @@ struct Rig {
     now: Instant,
     serials: BTreeMap<&'static str, u64>,
     refuses_seats: bool,
+    version: u32,
 }
 
 impl Rig {
     fn new(is_restored: bool) -> Self {
         let (queue, now) = (Queue::new("arena").teams(2, 1..=2), Instant::now());
         let state = State::new(&queue, ResumeKey::random(), is_restored, now);
-        Self { state, queue, now, serials: BTreeMap::new(), refuses_seats: false }
+        Self { state, queue, now, serials: BTreeMap::new(), refuses_seats: false, version: VERSION }
     }
 
     fn send(&mut self, server: &'static str, updates: Vec<Update>) {
         let serial = *self.serials.entry(server).and_modify(|serial| *serial += 1).or_default();
-        self.state.on_batch(Batch { server_id: server.parse().unwrap(), session: 1, serial, updates }, self.now);
+        self.state.on_batch(
+            Batch { server_id: server.parse().unwrap(), version: self.version, session: 1, serial, updates },
+            self.now,
+        );
     }
 
     /// Lets time pass, with heartbeats of all living servers, and returns the orders.
@@ -45,7 +49,11 @@ impl Rig {
             }
             self.tick();
         }
-        self.state.take_replies().into_iter().flat_map(|(_, replies)| replies).flat_map(|reply| reply.orders).collect()
+        self.orders().filter(|order| !matches!(order, Order::PartyWaits(..))).collect()
+    }
+
+    fn orders(&mut self) -> impl Iterator<Item = Order> {
+        self.state.take_replies().into_iter().flat_map(|(_, replies)| replies).flat_map(|reply| reply.orders)
     }
 
     fn tick(&mut self) {
@@ -84,6 +92,7 @@ fn entered(name: &str, party: Option<&Party>) -> Update {
         round_trips: RoundTrips::default(),
         attributes: Metadata::default(),
         party: party.cloned(),
+        former_rooms: Vec::new(),
     }))
 }
 
@@ -103,6 +112,8 @@ fn running(room: &str, seats: &[(&str, SeatId)], free_seats: usize) -> Update {
         },
         seats: seats.iter().map(|(name, seat_id)| (name.parse().unwrap(), *seat_id)).collect(),
         free_seats,
+        former: Vec::new(),
+        is_filling: false,
     }))
 }
 
@@ -146,6 +157,19 @@ fn a_ticket_is_used_up_by_taking_its_seat_for_as_long_as_tokens_name_it() {
     }
     rig.send("source", vec![entered("ben", None)]);
     assert_eq!((rig.run(1), rig.state.players()), (Vec::new(), 1), "he has not come, and keeps his ticket");
+}
+
+#[test]
+fn a_server_of_the_first_version_gets_no_order_that_it_cannot_read() {
+    for (version, expected) in [(0, 0), (VERSION, 3)] {
+        let (mut rig, party) = (Rig { version, ..Rig::new(false) }, Party::new("friends", 2));
+        rig.send("source", vec![entered("ada", Some(&party)), entered("ben", Some(&party)), entered("cy", None)]);
+        let mut orders: Vec<_> = rig.orders().collect();
+        rig.run(1);
+        rig.send("source", vec![Update::Cancelled(id("cy"))]);
+        orders.extend(rig.orders());
+        assert_eq!(orders.len(), expected, "{orders:?}");
+    }
 }
 
 #[test]

@@ -1,12 +1,16 @@
 //! The waiting players of all servers, and their parties.
 
-use std::{collections::HashMap, time::Duration};
+use std::{
+    collections::{BTreeSet, HashMap},
+    time::Duration,
+};
 
 use tokio::time::Instant;
 
 use crate::{
     matchmaking::{
         Party, Ticket,
+        queue::SEATS_MAX,
         wire::{PlayerTicket, Refusal, TicketId},
     },
     model::{PlayerId, ServerId},
@@ -14,11 +18,17 @@ use crate::{
 
 /// How long a party may wait for its next member.
 const INCOMPLETE_MAX: Duration = Duration::from_mins(2);
+/// How long the members of a party may disagree. They change its size or attributes one after the other.
+const DISAGREEMENT_MAX: Duration = Duration::from_secs(3);
+/// How many players may name one party's code: its members, and as many who disagree.
+const ENTRIES_MAX: usize = 2 * SEATS_MAX;
 
 #[derive(Default)]
 pub(super) struct WaitingList {
     players: HashMap<PlayerId, Waiting>,
     parties: HashMap<String, WaitingParty>,
+    /// The codes of the parties whose players may have to be told of a change.
+    changed: BTreeSet<String>,
 }
 
 pub(super) struct Waiting {
@@ -28,12 +38,16 @@ pub(super) struct Waiting {
     /// Its waiting time counts up to `received`.
     pub(super) ticket: Ticket,
     pub(super) party: Option<Party>,
-    pub(super) is_repeated: bool,
+    /// How many waiting members of its party it was told of.
+    told: usize,
     received: Instant,
 }
 
-/// The members of a party who wait.
+/// The players who wait with one code.
 struct WaitingParty {
+    /// In the order of their arrival.
+    entries: Vec<PlayerId>,
+    /// The first of those, and all who agree with it as far as its size allows.
     members: Vec<PlayerId>,
     /// `None` while members are missing.
     ticket: Option<Ticket>,
@@ -46,16 +60,9 @@ impl Waiting {
             .with_region(sent.region)
             .with_round_trips(sent.round_trips)
             .with_attributes(sent.attributes)
+            .with_former_rooms(sent.former_rooms)
             .with_waited(Duration::from_millis(sent.waited_ms));
-        Self {
-            id: sent.id,
-            gateway,
-            account: sent.account,
-            ticket,
-            party: sent.party,
-            is_repeated: sent.is_repeated,
-            received: now,
-        }
+        Self { id: sent.id, gateway, account: sent.account, ticket, party: sent.party, told: 0, received: now }
     }
 
     pub(super) fn waited(&self, now: Instant) -> Duration {
@@ -79,35 +86,25 @@ impl WaitingList {
     /// Adds a player who is not in the list.
     pub(super) fn insert(&mut self, new: Waiting, now: Instant) -> Result<(), Refusal> {
         let (player_id, party) = (new.id.player_id.clone(), new.party.clone());
-        if let Some(group) = party.as_ref().and_then(|party| self.parties.get(&party.code)) {
-            let agrees = |member: &Waiting| {
-                member.party == new.party && member.ticket.attributes_key() == new.ticket.attributes_key()
-            };
-            if group.ticket.is_some() || !self.members(group).all(agrees) {
-                return Err(Refusal::PartyDisagrees);
-            }
+        let group = party.as_ref().and_then(|party| self.parties.get(&party.code));
+        let mut entries = group.map(|group| group.entries.clone()).unwrap_or_default();
+        if entries.len() >= ENTRIES_MAX {
+            return Err(Refusal::PartyDisagrees);
         }
         self.players.insert(player_id.clone(), new);
-        if let Some(Party { code, size }) = party {
-            let mut members = self.parties.remove(&code).map(|group| group.members).unwrap_or_default();
-            members.push(player_id);
-            let tickets: Vec<_> = members.iter().filter_map(|member| Some(&self.players.get(member)?.ticket)).collect();
-            let ticket = (members.len() == size).then(|| Ticket::merged(&tickets));
-            self.parties.insert(code, WaitingParty { members, ticket, changed: now });
+        if let Some(Party { code, .. }) = party {
+            entries.push(player_id);
+            self.regroup(code, entries, now);
         }
         Ok(())
     }
 
     pub(super) fn remove(&mut self, player_id: &PlayerId, now: Instant) -> Option<Waiting> {
         let removed = self.players.remove(player_id)?;
-        if let Some(Party { code, .. }) = &removed.party
-            && let Some(group) = self.parties.get_mut(code)
+        if let Some((code, mut group)) = removed.party.as_ref().and_then(|party| self.parties.remove_entry(&party.code))
         {
-            group.members.retain(|member| member != player_id);
-            (group.ticket, group.changed) = (None, now);
-            if group.members.is_empty() {
-                self.parties.remove(code);
-            }
+            group.entries.retain(|entry| entry != player_id);
+            self.regroup(code, group.entries, now);
         }
         Some(removed)
     }
@@ -136,10 +133,48 @@ impl WaitingList {
         incomplete.map(|group| self.members(group).collect())
     }
 
-    /// The players who have waited too long for the rest of their party.
-    pub(super) fn abandoned(&self, now: Instant) -> Vec<PlayerId> {
-        let is_abandoned = |party: &&WaitingParty| party.ticket.is_none() && now - party.changed > INCOMPLETE_MAX;
-        self.parties.values().filter(is_abandoned).flat_map(|party| party.members.iter().cloned()).collect()
+    /// The players who have disagreed with their party for too long, or have waited too long for the rest of it.
+    pub(super) fn overdue(&self, now: Instant) -> Vec<(PlayerId, Refusal)> {
+        let mut overdue = Vec::new();
+        for WaitingParty { entries, members, ticket, changed } in self.parties.values() {
+            if entries.len() > members.len() && now - *changed > DISAGREEMENT_MAX {
+                let others = entries.iter().filter(|entry| !members.contains(entry));
+                overdue.extend(others.map(|other| (other.clone(), Refusal::PartyDisagrees)));
+            } else if ticket.is_none() && now - *changed > INCOMPLETE_MAX {
+                overdue.extend(members.iter().map(|member| (member.clone(), Refusal::PartyIncomplete)));
+            }
+        }
+        overdue
+    }
+
+    /// The players whose parties have gained or lost members since the last call, with the number that waits.
+    pub(super) fn take_party_changes(&mut self) -> Vec<(ServerId, TicketId, usize)> {
+        let mut changes = Vec::new();
+        for group in std::mem::take(&mut self.changed).iter().filter_map(|code| self.parties.get(code)) {
+            for player_id in &group.entries {
+                let count = if group.members.contains(player_id) { group.members.len() } else { 1 };
+                if let Some(waiting) = self.players.get_mut(player_id).filter(|waiting| waiting.told != count) {
+                    waiting.told = count;
+                    changes.push((waiting.gateway.clone(), waiting.id.clone(), count));
+                }
+            }
+        }
+        changes
+    }
+
+    fn regroup(&mut self, code: String, entries: Vec<PlayerId>, now: Instant) {
+        let all = || entries.iter().filter_map(|entry| self.players.get(entry));
+        let Some((first, size)) = all().next().and_then(|first| Some((first, first.party.as_ref()?.size))) else {
+            return;
+        };
+        let agrees = |other: &&Waiting| {
+            other.party == first.party && other.ticket.attributes_key() == first.ticket.attributes_key()
+        };
+        let (members, tickets): (Vec<_>, Vec<_>) =
+            all().filter(agrees).take(size).map(|member| (member.id.player_id.clone(), &member.ticket)).unzip();
+        let ticket = (members.len() == size).then(|| Ticket::merged(&tickets));
+        self.changed.insert(code.clone());
+        self.parties.insert(code, WaitingParty { entries, members, ticket, changed: now });
     }
 
     fn members(&self, group: &WaitingParty) -> impl Iterator<Item = &Waiting> {

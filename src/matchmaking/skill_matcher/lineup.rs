@@ -37,6 +37,17 @@ impl Lineup {
         self.players == self.teams.seats()
     }
 
+    /// How many tickets it has.
+    pub(super) fn len(&self) -> usize {
+        self.members.len()
+    }
+
+    /// Replaces the members with these tickets, each with its team.
+    pub(super) fn replace(&mut self, sorted: &SortedTickets, members: Vec<(usize, usize)>) {
+        self.players = members.iter().map(|(at, _)| sorted[*at].size).sum();
+        self.members = members;
+    }
+
     /// Whether a party was left out only because no team had enough seats.
     pub(super) fn has_skipped_party(&self) -> bool {
         self.has_skipped_party
@@ -66,13 +77,12 @@ impl Lineup {
         }
     }
 
-    /// The members in teams of similar size and skill; `None` if a team would be too small.
+    /// The members in teams of similar size and skill; `None` if a team would be too small, also beside another.
     pub(super) fn balanced(&self, sorted: &SortedTickets) -> Option<Vec<Vec<usize>>> {
         if self.players < self.teams.count * self.teams.players_min {
             return None;
         }
-        let sizes = self.teams.players_min..=self.teams.players_max;
-        let is_valid = |teams: &Vec<Team>| teams.iter().all(|team| sizes.contains(&team.players));
+        let is_valid = |teams: &Vec<Team>| self.teams.may_start(teams.iter().map(|team| team.players));
         let mut teams =
             Some(self.dealt(sorted)).filter(is_valid).or_else(|| Some(self.packed(sorted)).filter(is_valid))?;
         for _ in 0..SWAPS_MAX {

@@ -1,10 +1,12 @@
 //! The default matcher. Pure: no clock, no randomness, no I/O.
 
+mod backtracking;
 mod lineup;
 mod sorted_tickets;
 
 use std::{cmp::Reverse, time::Duration};
 
+use backtracking::Backtracking;
 use lineup::Lineup;
 use sorted_tickets::SortedTickets;
 
@@ -15,9 +17,9 @@ use super::{
 
 /// The default [`Matcher`]: similar skills and a nearby server at first, anybody after a long wait.
 ///
-/// It fills running matches first. Then each ticket in turn, the oldest first, gathers the tickets that are nearest to
-/// it in skill. Only tickets with equal attributes meet. The teams get equal sizes and mean skills, as far as the
-/// parties allow.
+/// It fills running matches first, but not with their former players. Then each ticket in turn, the oldest first, gathers
+/// the tickets that are nearest to it in skill, or others if those make no match. Only tickets with equal attributes meet.
+/// The teams get equal sizes and mean skills, as far as the parties allow.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct SkillMatcher {
     skill_range: f64,
@@ -25,6 +27,14 @@ pub struct SkillMatcher {
     skill_range_max: f64,
     region_wait: Duration,
     fill_wait: Duration,
+}
+
+/// What the searches of one run share.
+struct Searches {
+    teams: Teams,
+    near: Vec<usize>,
+    lineup: Lineup,
+    backtracking: Backtracking,
 }
 
 impl Default for SkillMatcher {
@@ -80,7 +90,7 @@ impl SkillMatcher {
     }
 
     /// Gives the free seats of a running match to the oldest tickets that accept it, the smallest team first.
-    fn fill(&self, sorted: &mut SortedTickets, running: &RunningMatch, teams: Teams) -> Option<Vec<Vec<usize>>> {
+    fn fill(&self, sorted: &mut SortedTickets, running: &RunningMatch, pool: &Pool) -> Option<Vec<Vec<usize>>> {
         let mut near = Vec::new();
         sorted.nearest(attributes_key(&running.attributes), running.skill, f64::INFINITY, &mut near);
         near.retain(|at| (sorted[*at].skill - running.skill).abs() <= self.range_after(sorted[*at].waited));
@@ -91,43 +101,49 @@ impl SkillMatcher {
         let names = [Some(running.server_id.as_str()), Some(&running.server_address), running.region.as_deref()];
         let places: Vec<u64> = names.into_iter().flatten().map(address_key).collect();
         let (mut sizes, mut free) = (running.team_sizes.clone(), running.free_seats);
-        let mut added = vec![Vec::new(); sizes.len()];
+        let (mut chosen, mut allowed) = (Vec::new(), 0);
         for at in near {
             let (accepted, size) = (sorted.places(at), sorted[at].size);
             let is_near = accepted.is_empty()
                 || (running.region.is_none() && !sorted[at].has_round_trips)
                 || accepted.iter().any(|place| places.contains(place));
             let team = (0..sizes.len()).min_by_key(|team| sizes[*team])?;
-            if is_near && size <= free && sizes[team] + size <= teams.players_max {
+            let fits = size <= free && sizes[team] + size <= pool.teams.players_max;
+            if is_near && fits && !running.has_had(&pool.tickets[sorted[at].ticket]) {
                 sizes[team] += size;
                 free -= size;
-                added[team].push(sorted.take(at));
+                chosen.push((at, team));
+                if pool.teams.may_grow(&running.team_sizes, &sizes) {
+                    allowed = chosen.len();
+                }
             }
         }
-        (free < running.free_seats).then_some(added)
+        let mut added = vec![Vec::new(); sizes.len()];
+        for (at, team) in &chosen[..allowed] {
+            added[*team].push(sorted.take(*at));
+        }
+        (allowed > 0).then_some(added)
     }
 
-    /// Starts a match around one ticket. `near` and `lineup` are reused buffers.
-    fn start(
-        &self,
-        sorted: &mut SortedTickets,
-        first: usize,
-        near: &mut Vec<usize>,
-        lineup: &mut Lineup,
-    ) -> Option<Match> {
+    /// Starts a match around one ticket.
+    fn start(&self, sorted: &mut SortedTickets, first: usize, searches: &mut Searches) -> Option<Match> {
+        let Searches { teams: Teams { players_min, players_max, .. }, near, lineup, backtracking } = searches;
         let waited = sorted[first].waited;
-        let range = self.range_after(waited);
-        sorted.neighbours(first, range, near);
+        let (range, accepts_small) = (self.range_after(waited), waited >= self.fill_wait);
+        sorted.neighbours(first, range, sorted.search_max, near);
         lineup.gather(sorted, first, near, range);
-        if !lineup.is_full() && lineup.has_skipped_party() {
-            // A single player may have taken the seat that a party needs.
-            near.sort_by_key(|at| Reverse(sorted[*at].size));
-            lineup.gather(sorted, first, near, range);
+        let mut teams = (lineup.is_full() || accepts_small).then(|| lineup.balanced(sorted)).flatten();
+        let smallest = if accepts_small && teams.is_none() { *players_min } else { *players_max };
+        let has_all = lineup.len() > near.len() && near.len() < sorted.search_max;
+        let may_improve = !lineup.is_full() && (!has_all || smallest < *players_max);
+        if may_improve
+            && (backtracking.has_shared_steps() || lineup.has_skipped_party())
+            && let Some(members) = backtracking.find(sorted, first, range, smallest, near)
+        {
+            lineup.replace(sorted, members);
+            teams = lineup.balanced(sorted);
         }
-        if !lineup.is_full() && waited < self.fill_wait {
-            return None;
-        }
-        let teams = lineup.balanced(sorted)?;
+        let teams = teams?;
         Some(Match::new(teams.into_iter().map(|team| team.into_iter().map(|at| sorted.take(at)).collect()).collect()))
     }
 }
@@ -137,12 +153,14 @@ impl Matcher for SkillMatcher {
         let mut sorted = SortedTickets::new(pool, self.region_wait);
         let mut matches = Vec::new();
         for (index, running) in pool.running.iter().enumerate() {
-            matches.extend(self.fill(&mut sorted, running, pool.teams).map(|teams| Match::filling(index, teams)));
+            matches.extend(self.fill(&mut sorted, running, pool).map(|teams| Match::filling(index, teams)));
         }
-        let (mut near, mut lineup) = (Vec::new(), Lineup::new(pool.teams));
+        let teams = pool.teams;
+        let mut searches =
+            Searches { teams, near: Vec::new(), lineup: Lineup::new(teams), backtracking: Backtracking::new(teams) };
         for first in sorted.oldest_first() {
             if sorted.is_free(first) {
-                matches.extend(self.start(&mut sorted, first, &mut near, &mut lineup));
+                matches.extend(self.start(&mut sorted, first, &mut searches));
             }
         }
         matches

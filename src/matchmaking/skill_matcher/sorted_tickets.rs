@@ -24,7 +24,8 @@ pub(super) struct Entry {
     pub(super) waited: Duration,
     pub(super) has_round_trips: bool,
     places: Range<usize>,
-    ticket: usize,
+    /// Its index in the pool.
+    pub(super) ticket: usize,
 }
 
 /// Indexed by position. Positions start at 1, so that both ends have a sentinel.
@@ -34,7 +35,8 @@ pub(super) struct SortedTickets {
     /// A free position points to itself, a taken one towards the next free one below.
     below: Vec<usize>,
     above: Vec<usize>,
-    search_max: usize,
+    /// How many tickets an ordinary search finds at most.
+    pub(super) search_max: usize,
 }
 
 impl SortedTickets {
@@ -96,15 +98,16 @@ impl SortedTickets {
     /// Finds the free tickets with these attributes within `range` of a skill, the nearest first.
     pub(super) fn nearest(&mut self, attributes: u64, skill: f64, range: f64, found: &mut Vec<usize>) {
         let lower = self.entries.partition_point(|entry| (entry.attributes, entry.skill) < (attributes, skill));
-        self.search((lower, lower + 1), attributes, skill, range, found);
+        self.search((lower, lower + 1), (attributes, skill), range, self.search_max, found);
     }
 
-    /// The same around a ticket.
-    pub(super) fn neighbours(&mut self, at: usize, range: f64, found: &mut Vec<usize>) {
-        self.search((at - 1, at + 1), self[at].attributes, self[at].skill, range, found);
+    /// The same around a ticket, for at most `most` others.
+    pub(super) fn neighbours(&mut self, at: usize, range: f64, most: usize, found: &mut Vec<usize>) {
+        self.search((at - 1, at + 1), (self[at].attributes, self[at].skill), range, most, found);
     }
 
-    fn search(&mut self, from: (usize, usize), attributes: u64, skill: f64, range: f64, found: &mut Vec<usize>) {
+    fn search(&mut self, from: (usize, usize), around: (u64, f64), range: f64, most: usize, found: &mut Vec<usize>) {
+        let (attributes, skill) = around;
         let step = |links: &mut [usize], from: usize| {
             let at = next_free(links, from);
             let entry = self.entries.get(at.checked_sub(1)?).filter(|entry| entry.attributes == attributes)?;
@@ -112,7 +115,7 @@ impl SortedTickets {
         };
         let (mut lower, mut upper) = (step(&mut self.below, from.0), step(&mut self.above, from.1));
         found.clear();
-        while found.len() < self.search_max {
+        while found.len() < most {
             match (lower, upper) {
                 (Some((at, distance)), _) if upper.is_none_or(|(_, other)| distance <= other) => {
                     found.push(at);

@@ -14,15 +14,22 @@ use crate::{
     adapter::AdapterError,
     clock::millis,
     model::{
-        Epoch, Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatConfirmation, SeatId,
-        SeatRequest, SeatState, SeatTarget, ServerRegistration,
+        Epoch, Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomState, RoomType, SeatConfirmation,
+        SeatId, SeatRequest, SeatState, SeatTarget, ServerRegistration,
     },
     registry::Rejection,
     room::{JoinError, RoomHandle, token::SessionToken},
 };
 
 /// For each queue, who is told of its matches that start on this server.
-pub(super) type MatchWatchers = Mutex<HashMap<String, mpsc::UnboundedSender<RoomHandle>>>;
+pub(super) type MatchWatchers = Mutex<HashMap<String, mpsc::UnboundedSender<StartedMatch>>>;
+
+/// A match that has started on this server.
+pub(crate) struct StartedMatch {
+    pub(crate) room: RoomHandle,
+    /// `false` if it was restored.
+    pub(crate) is_new: bool,
+}
 
 /// The room of a new match.
 pub(crate) struct NewMatch {
@@ -83,14 +90,16 @@ impl DistributedRoomManager {
         Err(error)
     }
 
-    /// Removes the player of a seat from a match on this server, or frees the seat if it is only held. Returns whether
-    /// the seat is free now.
-    pub(crate) async fn withdraw_seat(&self, room_id: &RoomId, seat_id: SeatId) -> bool {
+    /// Removes the player of a seat from a match on this server; `false` if the seat has none.
+    pub(crate) fn kick_from_seat(&self, room_id: &RoomId, seat_id: SeatId) -> bool {
         let Some(room) = self.room(room_id) else { return false };
-        if let Some(player) = room.core().player_on_seat(seat_id) {
-            room.kick(player.id(), "this player has entered the queue again");
-            return false;
-        }
+        let player = room.core().player_on_seat(seat_id);
+        player.inspect(|player| room.kick(player.id(), "this player has entered the queue again")).is_some()
+    }
+
+    /// Frees a seat of a match on this server if it is only held. Returns whether the seat is free now.
+    pub(crate) async fn free_held_seat(&self, room_id: &RoomId, seat_id: SeatId) -> bool {
+        let Some(room) = self.room(room_id) else { return false };
         // With a random token, only a held seat can be confirmed.
         let token = SessionToken::random(seat_id).hash();
         match self.adapter().confirm_seat(SeatConfirmation { room: room.core().room_epoch(), seat_id, token }).await {
@@ -104,7 +113,7 @@ impl DistributedRoomManager {
     }
 
     /// The matches of a queue that start on this server from now on, new or restored.
-    pub(crate) fn watch_matches(&self, queue: &str) -> mpsc::UnboundedReceiver<RoomHandle> {
+    pub(crate) fn watch_matches(&self, queue: &str) -> mpsc::UnboundedReceiver<StartedMatch> {
         let (sender, matches) = mpsc::unbounded_channel();
         self.inner.match_watchers.lock().insert(queue.to_owned(), sender);
         matches
@@ -132,7 +141,7 @@ impl Inner {
             && let Some(watcher) = self.match_watchers.lock().get(queue)
         {
             // Nobody listens once the server has stopped.
-            let _ = watcher.send(room.clone());
+            let _ = watcher.send(StartedMatch { room: room.clone(), is_new: record.state == RoomState::Creating });
         }
     }
 }

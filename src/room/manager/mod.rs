@@ -71,7 +71,7 @@ use tokio::sync::{Notify, broadcast, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 #[cfg(feature = "gateway")]
-pub(crate) use matches::NewMatch;
+pub(crate) use matches::{NewMatch, StartedMatch};
 pub(super) use operators::ORDER;
 pub use operators::{OrderError, RoomOrder};
 pub use options::ManagerOptions;

@@ -1,11 +1,11 @@
 //! Two servers in the regions `eu` and `us`, with an optional login and one queue.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use roomraft::{
     adapter::{Consistency, DistributedAdapter, MemoryAdapter},
-    gateway::{AuthError, Authenticator, User},
+    gateway::{AuthError, Authenticator, GatewayConfig, User},
     matchmaking::Queue,
     model::{RoomId, RoomRegistration},
     room::{ManagerOptions, Player, RoomConfig, RoomContext, RoomError, RoomHandle, RoomHooks},
@@ -74,7 +74,12 @@ pub(super) fn memory() -> Adapters {
 }
 
 impl Fixture {
-    pub(super) async fn start([first, second]: Adapters, queue: Queue) -> Self {
+    /// Players answer pings only while a test reads their messages, so none is taken for silent.
+    pub(super) async fn start(adapters: Adapters, queue: Queue) -> Self {
+        Self::pinging(adapters, queue, Duration::from_mins(10)).await
+    }
+
+    pub(super) async fn pinging([first, second]: Adapters, queue: Queue, ping_interval: Duration) -> Self {
         let start = async |adapter, name: &str, region: &str| {
             let options = ManagerOptions {
                 server_id: name.parse().expect("a valid name"),
@@ -82,6 +87,7 @@ impl Fixture {
                 ..ManagerOptions::default()
             };
             let builder = builder(MemoryAdapter::default(), name).adapter(adapter).distributed(options);
+            let builder = builder.gateway(GatewayConfig { ping_interval, ..GatewayConfig::default() });
             let server = builder.authentication(Ratings).build().await.expect("a free port");
             server.define(ARENA, RoomConfig::new().max_players(8), Arena::default).expect("a valid type");
             server.queue("ranked", queue.clone()).expect("a valid queue");

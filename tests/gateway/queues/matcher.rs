@@ -81,6 +81,83 @@ fn running_matches_are_filled_first_in_their_smallest_team() {
     assert_eq!(SkillMatcher::new().find_matches(&pool), [Match::filling(0, vec![vec![], vec![1]])]);
 }
 
+#[test]
+fn parties_that_fit_no_match_keep_no_others_from_theirs() {
+    let sizes = |sizes: &[usize]| sizes.iter().map(|size| ticket(*size, 0.0, 0)).collect();
+    assert_eq!(found(Teams::new(2, 4), sizes(&[2, 2, 3, 2, 2])).concat().concat().len(), 4);
+    let crowd: Vec<_> = (0..=300).map(|place| if place % 100 == 0 { 2 } else { 3 }).collect();
+    assert_eq!(found(Teams::new(2, 4), sizes(&crowd)).concat().concat().len(), 4);
+}
+
+#[test]
+fn a_running_match_gets_neither_its_former_players_nor_unequal_teams() {
+    let mut pool = Pool::new(Teams::new(2, 1..=4), vec![ticket(3, 0.0, 0)]);
+    pool.running = vec![running(vec![1, 1], 6, 0.0)];
+    let filling = SkillMatcher::new().find_matches(&pool);
+    assert_eq!(filling, [Match::filling(0, vec![vec![0], vec![]])]);
+
+    let mut returning = pool.clone();
+    returning.running[0].former_players = vec![pool.tickets[0].players()[0].clone()];
+    assert_eq!(SkillMatcher::new().find_matches(&returning), []);
+    pool.teams.difference_max = 1;
+    assert!(SkillMatcher::new().find_matches(&pool).is_empty() && pool.check(&filling)[0].is_err());
+    pool.tickets.push(ticket(2, 0.0, 0));
+    assert_eq!(SkillMatcher::new().find_matches(&pool)[0].teams.concat().len(), 2);
+}
+
+/// Whether some of `rest` complete a match with those that are in the teams, by the manual's rules. It tries everything.
+fn allow_match<'a>(teams: Teams, chosen: &mut Vec<(&'a Ticket, usize)>, rest: &[&'a Ticket]) -> bool {
+    let size = |team| chosen.iter().filter(|it| it.1 == team).map(|it| it.0.players().len()).sum::<usize>();
+    let sizes: Vec<_> = (0..teams.count).map(size).collect();
+    let (least, most) = (*sizes.iter().min().expect("a team"), *sizes.iter().max().expect("a team"));
+    let Some((next, rest)) = rest.split_first().filter(|_| most <= teams.players_max) else {
+        let tickets = || chosen.iter().map(|(ticket, _)| ticket);
+        let waited = tickets().map(|it| it.waited().as_secs_f64()).fold(0.0, f64::max);
+        let regions: Vec<_> = tickets().filter(|it| it.waited().as_secs() < 10).filter_map(|it| it.region()).collect();
+        return most <= teams.players_max
+            && least >= if waited < 5.0 { teams.players_max } else { teams.players_min }
+            && most - least <= teams.difference_max
+            && tickets().all(|a| tickets().all(|b| a.skill() - b.skill() <= 100.0 + 25.0 * waited))
+            && regions.windows(2).all(|pair| pair[0] == pair[1]);
+    };
+    allow_match(teams, chosen, rest)
+        || (0..teams.count).any(|team| {
+            chosen.push((next, team));
+            let is_allowed = allow_match(teams, chosen, rest);
+            chosen.pop();
+            is_allowed
+        })
+}
+
+fn small_pool() -> impl Strategy<Value = Pool> {
+    (1..4_usize, 1..5_usize, 0..3_usize, 0..4_usize).prop_flat_map(|(count, min, more, difference_max)| {
+        let mut teams = Teams::new(count, min..=min + more);
+        teams.difference_max = difference_max;
+        let region = prop::option::of(prop::sample::select(vec!["eu".to_owned(), "us".to_owned()]));
+        let one = (1..=min + more, 0.0..400.0, 0..12_u64, region)
+            .prop_map(|(size, skill, waited, region)| ticket(size, skill, waited).with_region(region));
+        prop::collection::vec(one, 2..9).prop_map(move |tickets| Pool::new(teams, tickets))
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 1000, rng_seed: RngSeed::Fixed(32), failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn the_tickets_that_are_left_allow_no_match(pool in small_pool()) {
+        let matches = SkillMatcher::new().find_matches(&pool);
+        prop_assert!(pool.check(&matches).iter().all(Result::is_ok), "{:?}", pool.check(&matches));
+        for found in &matches {
+            let members = found.teams.iter().enumerate().flat_map(|(team, all)| all.iter().map(move |index| (*index, team)));
+            let mut chosen = members.map(|(index, team)| (&pool.tickets[index], team)).collect();
+            prop_assert!(allow_match(pool.teams, &mut chosen, &[]), "{found:?}");
+        }
+        let matched: Vec<usize> = matches.iter().flat_map(|found| found.teams.concat()).collect();
+        let left: Vec<_> = (0..pool.tickets.len()).filter(|index| !matched.contains(index)).map(|index| &pool.tickets[index]).collect();
+        prop_assert!(!allow_match(pool.teams, &mut Vec::new(), &left));
+    }
+}
+
 fn any_pool() -> impl Strategy<Value = Pool> {
     (1..4_usize, 1..4_usize, 0..3_usize).prop_flat_map(|(count, min, more)| {
         let teams = Teams::new(count, min..=min + more);

@@ -62,6 +62,47 @@ async fn a_player_who_does_not_come_is_replaced(adapters: Adapters) {
     substitute.player.join_with(join_input(&seat)).await.expect("its seat");
 }
 
+on_every_backend!(a_seat_is_free_after_a_cancel_unless_its_player_has_come);
+async fn a_seat_is_free_after_a_cancel_unless_its_player_has_come(adapters: Adapters) {
+    let fixture = Fixture::start(adapters, Queue::new(ARENA).teams(2, 1).seat_hold(Duration::from_mins(5))).await;
+    let (mut ada, mut ben) = (fixture.guest(0, json!({})).await, fixture.guest(1, json!({})).await);
+    let (seat, lost) = tokio::join!(ada.matched(), ben.matched());
+    let other = Player::connect(&address(&fixture.servers[0])).await.expect("connected");
+    let _playing = other.join_with(join_input(&seat)).await.expect("her seat");
+    for seeker in [&mut ada, &mut ben] {
+        seeker.player.call("LeaveQueue", json!({})).await.expect("it cancels");
+    }
+    let next = fixture.guest(0, json!({})).await.matched().await;
+    assert_eq!((&next["roomId"], &next["team"]), (&lost["roomId"], &lost["team"]));
+}
+
+on_every_backend!(nobody_is_sent_back_to_its_match);
+async fn nobody_is_sent_back_to_its_match(adapters: Adapters) {
+    let fixture = Fixture::start(adapters, Queue::new(ARENA)).await;
+    let (ada, ben) = (fixture.enter(0, "ada", json!({})).await, fixture.enter(1, "ben", json!({})).await);
+    let ((mut ada, place), _ben) = tokio::join!(ada.play(), ben.play());
+    ada.call("LeaveRoom", json!({})).await.expect("she leaves");
+    let mut again = fixture.enter(0, "ada", json!({})).await;
+    again.progress(|progress| progress["waitedMs"].as_u64() > Some(1000)).await;
+    let mut guest = fixture.guest(1, json!({ "formerRooms": [place.room_id] })).await;
+    assert_eq!(guest.matched().await["roomId"], again.matched().await["roomId"]);
+    assert_eq!(fixture.guest(0, json!({})).await.matched().await["roomId"], place.room_id);
+}
+
+on_every_backend!(a_match_that_does_not_fill_ends_and_its_players_keep_their_waiting_time);
+async fn a_match_that_does_not_fill_ends_and_its_players_keep_their_waiting_time(adapters: Adapters) {
+    let fixture = Fixture::start(adapters, Queue::new(ARENA).fill_timeout(Duration::from_secs(5))).await;
+    let mut ada = fixture.guest(0, json!({})).await;
+    let before = ada.progress(|progress| progress["resume"].is_string()).await;
+    let _absent = fixture.guest(1, json!({})).await;
+    let (mut ada, _) = ada.play().await;
+    assert_eq!(ada.heard("$left").await.expect("told")["reason"], "the match has not filled");
+    let mut again = fixture.guest(0, json!({ "resume": before["resume"] })).await;
+    for _ in 0..2 {
+        assert!(again.progress(|_| true).await["waitedMs"].as_u64() >= Some(5000));
+    }
+}
+
 on_every_backend!(a_login_that_enters_again_loses_its_seat_first);
 async fn a_login_that_enters_again_loses_its_seat_first(adapters: Adapters) {
     let fixture = Fixture::start(adapters, Queue::new(ARENA).seat_hold(Duration::from_mins(5))).await;
@@ -128,6 +169,7 @@ async fn after_a_move_of_the_queue_a_member_follows_its_party_and_a_stranger_wit
     let party = |code: &str| json!({ "party": { "code": code, "size": 2 } });
     let mut eve = fixture.guest(0, party("another")).await;
     let stolen = json!({ "resume": eve.among(1).await["resume"], "party": party("friends")["party"] });
+    drop(eve);
     let (_, owner) = fixture.room("$queue:ranked").await;
     let other = 1 - owner;
     let mut ben = fixture.guest(other, party("friends")).await;

@@ -5,4 +5,6 @@ mod groups;
 mod impostors;
 mod matcher;
 mod matches;
+mod parties;
+mod sequences;
 mod tickets;

@@ -1,5 +1,7 @@
 //! Entering a queue, waiting in it and leaving it.
 
+use std::time::Duration;
+
 use roomraft::matchmaking::{Entrant, Queue, SkillMatcher};
 use serde_json::json;
 
@@ -42,6 +44,19 @@ async fn players_who_leave_are_not_matched(adapters: Adapters) {
     }
     let progress = fixture.guest(0, json!({})).await.progress(|_| true).await;
     assert!(progress["expectedMs"].is_u64(), "{progress}");
+}
+
+#[tokio::test]
+async fn a_silent_connection_has_no_ticket_until_it_is_heard_again() {
+    let fixture = Fixture::pinging(memory(), Queue::new(ARENA).players(3), Duration::from_secs(8)).await;
+    // Nobody reads for it, so it answers no ping.
+    let mut phone = fixture.guest(0, json!({})).await;
+    let mut ada = fixture.guest(1, json!({})).await;
+    ada.among(2).await;
+    ada.among(1).await;
+    let mut ben = fixture.guest(1, json!({})).await;
+    let seats = tokio::join!(phone.matched(), ada.matched(), ben.matched());
+    assert!(seats.0["roomId"] == seats.1["roomId"] && seats.0["roomId"] == seats.2["roomId"], "{seats:?}");
 }
 
 #[tokio::test]
@@ -98,7 +113,7 @@ async fn only_a_players_own_unchanged_token_keeps_its_waiting_time() {
 
 #[tokio::test]
 async fn a_token_ends_with_its_match() {
-    let matcher = SkillMatcher::new().fill_wait(std::time::Duration::ZERO);
+    let matcher = SkillMatcher::new().fill_wait(Duration::ZERO);
     let fixture = Fixture::start(memory(), Queue::new(ARENA).players(2..=3).matcher(matcher)).await;
     let mut ada = fixture.guest(0, json!({})).await;
     let before = ada.progress(|progress| progress["waitedMs"].as_u64() > Some(2000)).await;
@@ -111,17 +126,6 @@ async fn a_token_ends_with_its_match() {
     again.progress(|progress| progress["waitedMs"].as_u64() < before["waitedMs"].as_u64()).await;
     let mut rival = fixture.guest(1, json!({ "attributes": { "map": "other" } })).await;
     assert_eq!(again.matched().await["roomId"], rival.matched().await["roomId"]);
-}
-
-#[tokio::test]
-async fn a_member_who_disagrees_with_its_party_is_told() {
-    let fixture = Fixture::start(memory(), Queue::new(ARENA).players(8)).await;
-    let _ada = fixture.guest(0, json!({ "party": { "code": "x", "size": 3 } })).await;
-    let other_size = json!({ "party": { "code": "x", "size": 2 } });
-    let other_map = json!({ "party": { "code": "x", "size": 3 }, "attributes": { "map": "ice" } });
-    for input in [other_size, other_map] {
-        assert_eq!(fixture.guest(0, input).await.unmatched().await["reason"], "party");
-    }
 }
 
 #[tokio::test]
@@ -171,6 +175,7 @@ async fn a_wrong_queue_is_refused_with_the_cause() {
         ("new", Queue::new(ARENA).teams(3, 3), r#"max_players of "arena" is 8"#),
         ("new", Queue::new(ARENA).players(0..=4), "make no match"),
         ("new", Queue::new(ARENA).capacity(1), "capacity"),
+        ("new", Queue::new(ARENA).fill_timeout(Duration::from_mins(2)), "fill_timeout"),
     ] {
         let error = fixture.servers[0].queue(name, queue).expect_err(cause).to_string();
         assert!(error.contains(cause), "{error}");
