@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 
 use super::{Room, feed::Feed, input, saved};
 use crate::{
-    model::PlayerId,
+    model::{PlayerId, RoomType},
     protocol::message::{ERROR, REQUEST},
     room::{
-        Player, Problem, RoomContext, RoomError, RoomHooks, SaveConfig, StateCheck, Then,
+        DistributedRoomManager, InvalidRoomType, Player, Problem, RoomContext, RoomError, RoomHooks, SaveConfig,
+        StateCheck, Then,
         requests::{REMOTE_REQUEST, RestoredAnswer},
     },
     util::log_limit::log_limited,
@@ -20,6 +21,23 @@ use crate::{
 /// `manager.define("arena", Arena::CONFIG, hosted::<Arena>)`. A [`Server`](crate::server::Server::room) does this by itself.
 pub fn hosted<R: Room>() -> impl RoomHooks {
     Hosted::<R>::default()
+}
+
+/// Defines a type of rooms, or a single room.
+pub(crate) fn define<R: Room>(
+    manager: &DistributedRoomManager,
+    name: &str,
+    is_single: bool,
+) -> Result<(), InvalidRoomType> {
+    if is_single {
+        manager.define_single(name, R::CONFIG, hosted::<R>)?;
+    } else {
+        manager.define(name, R::CONFIG, hosted::<R>)?;
+    }
+    if let Ok(room_type) = RoomType::new(name) {
+        manager.set_beside_other_seats(room_type, R::BESIDE_OTHER_SEATS);
+    }
+    Ok(())
 }
 
 /// A game's room, and what its players have been shown of it.

@@ -60,6 +60,7 @@ mod test_saved;
 mod warnings;
 
 pub use exact::Exact;
+pub(crate) use hosted::define;
 pub use hosted::hosted;
 pub use room::Room;
 #[cfg(feature = "gateway")]

@@ -29,6 +29,10 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     /// How often it is copied to its standby, and saved.
     const SAVING: SaveConfig = SaveConfig::new();
 
+    /// Whether a login keeps its seat here while it joins other rooms by other connections, and keeps those seats when it
+    /// joins here, as in a lobby or a chat. Otherwise it loses the older seat, but only if one server has both rooms.
+    const BESIDE_OTHER_SEATS: bool = false;
+
     /// The room was created; `options` come from the call that created it. Not called for a restored room. An error removes
     /// the room again, and the players who wait for it are told.
     fn on_create(&mut self, ctx: &mut RoomContext, options: Value) -> Result<(), RoomError> {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-use super::{Room, TestCluster, hosted};
+use super::{Room, TestCluster, define};
 use crate::room::{DistributedRoomManager, InvalidRoomType};
 
 type Define = fn(&DistributedRoomManager, &str) -> Result<(), InvalidRoomType>;
@@ -27,12 +27,12 @@ impl TestGame {
 
     /// Adds a type of rooms, or replaces the one of this name.
     pub fn room<R: Room>(self, room_type: &str) -> Self {
-        self.with(room_type, |manager, name| manager.define(name, R::CONFIG, hosted::<R>))
+        self.with(room_type, |manager, name| define::<R>(manager, name, false))
     }
 
     /// Adds a [single room](crate::guide::single_rooms), or replaces the one of this name.
     pub fn single<R: Room>(self, name: &str) -> Self {
-        self.with(name, |manager, name| manager.define_single(name, R::CONFIG, hosted::<R>))
+        self.with(name, |manager, name| define::<R>(manager, name, true))
     }
 
     /// Gives the rooms of each server a clone of this value: see [`RoomContext::shared`](crate::room::RoomContext::shared).

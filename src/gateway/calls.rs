@@ -129,14 +129,20 @@ impl Caller {
         self.shared.manager.server_epoch().map(|server| server.epoch)
     }
 
-    /// Whether the player is in a room: by this connection, or on this server by another one.
+    /// Whether the player is in a room: by this connection, or on this server by another one and not with a side seat.
     pub(super) fn is_in_room(&self) -> bool {
-        self.has_seat() || self.shared.manager.player_room(&self.player_id).is_some()
+        self.has_seat() || self.shared.manager.sessions().room(&self.player_id).is_some()
     }
 
     /// Whether this connection has a seat, or watches.
     pub(super) fn has_seat(&self) -> bool {
-        let is_known = |seat: &Seat| self.shared.manager.player_room(&seat.joined.player_id).is_some();
+        let sessions = self.shared.manager.sessions();
+        let is_known = |Seat { joined, .. }: &Seat| {
+            sessions
+                .room(&joined.player_id)
+                .or_else(|| sessions.room_by_id(&joined.player_id, &joined.room_id))
+                .is_some()
+        };
         self.seat.as_ref().is_some_and(|seat| seat.is_its_own() || is_known(seat))
     }
 

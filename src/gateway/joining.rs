@@ -43,11 +43,11 @@ impl Caller {
             return self.fail(id, ErrorCode::InvalidRequest, &problem);
         }
         let (policy, login) = (self.shared.config.duplicate_join_policy, self.shared.authenticator.is_required());
-        // To watch costs nobody a seat that it has by another connection.
-        let is_in_room = if input.watch { self.has_seat() } else { self.is_in_room() };
+        let displaces = self.displaces(&input).await;
+        let is_in_room = if displaces { self.is_in_room() } else { self.has_seat() };
         match check_join(is_in_room, policy, self.user.as_ref(), login) {
             JoinCheck::Allow => {}
-            JoinCheck::LeaveFirst => self.leave_other_room(&input).await,
+            JoinCheck::LeaveFirst => self.leave_other_room(&input, displaces).await,
             JoinCheck::InRoom => {
                 if let (Some(room_id), Some(seat_id)) = (&input.room_id, input.reservation) {
                     self.shared.manager.cancel_reservation(room_id, seat_id).await;
@@ -169,14 +169,19 @@ impl Caller {
         }
     }
 
+    /// Whether a join costs the player a seat that it has by another connection.
+    async fn displaces(&self, input: &JoinRoomInput) -> bool {
+        !input.watch && !self.shared.manager.gives_side_seat(input.room_id.as_ref(), input.room_type.as_ref()).await
+    }
+
     /// Gives up the player's seat before a join, unless it is in the room that the join names.
-    async fn leave_other_room(&mut self, input: &JoinRoomInput) {
+    async fn leave_other_room(&mut self, input: &JoinRoomInput, displaces: bool) {
         let keeps_id = self.user.as_ref().is_none_or(|user| user.player_id == self.player_id);
         let kept = input.room_id.as_ref().filter(|_| keeps_id && !input.watch);
         if self.seat.as_ref().is_some_and(|seat| seat.joined.is_watching() || Some(&seat.joined.room_id) != kept) {
             self.leave("joined another room").await;
         }
-        if !input.watch {
+        if displaces {
             self.shared.manager.displace(&self.player_id, self.connection.id(), kept).await;
         }
     }

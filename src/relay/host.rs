@@ -230,7 +230,7 @@ async fn enter(
         }
         Entry::Join { room_id, reservation, player_id, player_data, address_hash } => {
             let may_rejoin = leaves_first && !connection.is_closed();
-            if may_rejoin {
+            if may_rejoin && !manager.gives_side_seat(Some(&room_id), None).await {
                 // It is here by another connection, perhaps a lost one, of which its present gateway knows nothing.
                 manager.displace(&player_id, connection.id(), Some(&room_id)).await;
             }

@@ -149,7 +149,7 @@ impl Place {
             let room = manager.room(&joined.room_id)?;
             (room.core().watcher_on(connection)?, room)
         } else {
-            let room = manager.player_room(&joined.player_id).filter(|room| *room.id() == joined.room_id)?;
+            let room = manager.sessions().room_by_id(&joined.player_id, &joined.room_id)?;
             (room.player(&joined.player_id)?, room)
         };
         Some(Self { manager: manager.clone(), room, unseated: player.unseated(connection), player, connection })

@@ -1,19 +1,22 @@
 //! Which player is in which room of this server.
 
 use std::{
-    collections::{HashMap, hash_map::Entry},
+    collections::{BTreeSet, HashMap, hash_map::Entry},
     sync::Arc,
 };
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
 use super::{RoomHandle, core::RoomCore};
-use crate::model::{PlayerId, RoomId};
+use crate::model::{PlayerId, RoomId, RoomType};
 
-/// The players of this server. Each one is in one room, or has one join under way.
+/// The players of this server. Each one is in one room, or has one join under way, apart from its side seats.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     players: Mutex<HashMap<PlayerId, PlayerState>>,
+    /// The types whose seats are held beside others.
+    side_types: RwLock<BTreeSet<RoomType>>,
+    side_seats: Mutex<HashMap<PlayerId, Vec<RoomHandle>>>,
 }
 
 #[derive(Debug, Clone)]
@@ -54,10 +57,41 @@ impl Sessions {
 
     /// Records that the player is in this room now.
     pub(crate) fn enter_room(&self, player_id: &PlayerId, room: RoomHandle) {
-        self.players.lock().insert(player_id.clone(), PlayerState::In(room));
+        if self.is_side_type(room.room_type()) {
+            let mut side_seats = self.side_seats.lock();
+            let rooms = side_seats.entry(player_id.clone()).or_default();
+            rooms.retain(|other| other.id() != room.id());
+            rooms.push(room);
+        } else {
+            self.players.lock().insert(player_id.clone(), PlayerState::In(room));
+        }
     }
 
-    /// The player's room.
+    pub(crate) fn set_side_type(&self, room_type: RoomType, is_side_type: bool) {
+        let mut types = self.side_types.write();
+        _ = if is_side_type { types.insert(room_type) } else { types.remove(&room_type) };
+    }
+
+    pub(crate) fn has_side_types(&self) -> bool {
+        !self.side_types.read().is_empty()
+    }
+
+    pub(crate) fn is_side_type(&self, room_type: &RoomType) -> bool {
+        self.side_types.read().contains(room_type)
+    }
+
+    /// The rooms in which the player has side seats, the newest last.
+    pub(crate) fn side_rooms(&self, player_id: &PlayerId) -> Vec<RoomHandle> {
+        self.side_seats.lock().get(player_id).cloned().unwrap_or_default()
+    }
+
+    /// The room with this id, if the player has a seat of either kind in it.
+    pub(crate) fn room_by_id(&self, player_id: &PlayerId, room_id: &RoomId) -> Option<RoomHandle> {
+        let is_meant = |room: &RoomHandle| room.id() == room_id;
+        self.room(player_id).filter(is_meant).or_else(|| self.side_rooms(player_id).into_iter().find(is_meant))
+    }
+
+    /// The player's room, apart from its side seats.
     pub(crate) fn room(&self, player_id: &PlayerId) -> Option<RoomHandle> {
         match self.players.lock().get(player_id) {
             Some(PlayerState::In(room)) => Some(room.clone()),
@@ -67,6 +101,12 @@ impl Sessions {
 
     /// Records that the player has left this room. Nothing changes if it is in another room by now.
     pub(crate) fn remove(&self, player_id: &PlayerId, core: &RoomCore) {
+        if let Entry::Occupied(mut rooms) = self.side_seats.lock().entry(player_id.clone()) {
+            rooms.get_mut().retain(|room| !std::ptr::eq(room.core(), core));
+            if rooms.get().is_empty() {
+                rooms.remove();
+            }
+        }
         let mut players = self.players.lock();
         if let Some(PlayerState::In(room)) = players.get(player_id)
             && std::ptr::eq(room.core(), core)

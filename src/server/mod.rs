@@ -24,7 +24,7 @@ pub use error::ServerError;
 pub use runtime::players_runtime;
 
 use crate::{
-    game::{Room, SavedCheck, hosted},
+    game::{self, Room, SavedCheck},
     gateway::{Authenticator, BoundGateway, Gateway, Hooks},
     matchmaking::{InvalidQueue, Queue, Queues},
     protocol::Packet,
@@ -93,7 +93,7 @@ impl Server {
     /// # Errors
     /// [`InvalidRoomType`] if the name is not valid, or an option of the room's `CONFIG` is out of its range.
     pub fn room<R: Room>(&self, room_type: &str) -> Result<(), InvalidRoomType> {
-        self.manager.define(room_type, R::CONFIG, hosted::<R>)?;
+        game::define::<R>(&self.manager, room_type, false)?;
         self.saved_checks.lock().push(SavedCheck::of::<R>(room_type));
         Ok(())
     }
@@ -103,7 +103,7 @@ impl Server {
     /// # Errors
     /// As [`room`](Self::room).
     pub fn single<R: Room>(&self, name: &str) -> Result<(), InvalidRoomType> {
-        self.manager.define_single(name, R::CONFIG, hosted::<R>)?;
+        game::define::<R>(&self.manager, name, true)?;
         self.saved_checks.lock().push(SavedCheck::of::<R>(name));
         Ok(())
     }

@@ -29,6 +29,7 @@ mod room_quota;
 mod saved_check;
 mod seats;
 mod servers;
+mod side_seats;
 mod single_rooms;
 mod slow_lines;
 mod strangers;

@@ -52,12 +52,19 @@ impl RoomActor {
         let players: Vec<ConnectedPlayer> = self.core().players().into_iter().filter_map(connected).collect();
         if !players.is_empty() {
             let (services, lost, reason) = (Arc::clone(&self.services), self.core().room_epoch(), reason.to_owned());
-            tokio::spawn(async move { notify_players(&services, &lost, &reason, &players).await });
+            let is_side_seat = services.sessions.is_side_type(&self.core().room_type);
+            tokio::spawn(async move { notify_players(&services, &lost, &reason, &players, is_side_seat).await });
         }
     }
 }
 
-async fn notify_players(services: &Services, lost: &RoomEpoch, reason: &str, players: &[ConnectedPlayer]) {
+async fn notify_players(
+    services: &Services,
+    lost: &RoomEpoch,
+    reason: &str,
+    players: &[ConnectedPlayer],
+    is_side_seat: bool,
+) {
     let deadline = Instant::now() + OWNER_WAIT;
     let mut found = locate_room(services, lost).await;
     while matches!(found, RoomLocation::Unknown) && Instant::now() < deadline {
@@ -65,7 +72,7 @@ async fn notify_players(services: &Services, lost: &RoomEpoch, reason: &str, pla
         found = locate_room(services, lost).await;
     }
     // Not those that have joined another room meanwhile.
-    for player in players.iter().filter(|player| services.sessions.room(&player.player_id).is_none()) {
+    for player in players.iter().filter(|player| is_side_seat || services.sessions.room(&player.player_id).is_none()) {
         let message = match &found {
             RoomLocation::Owned(owner) => redirect_message(owner, player.session_token.clone()),
             RoomLocation::Unknown => left_message(&lost.room_id, reason, true),

@@ -216,10 +216,10 @@ impl Inner {
         };
         let Goal::Join(join) = goal else { return Ok(round(self.require_serving().await?, None, false)) };
         let server = self.require_accepting().await?;
-        if join.request.watches {
+        let (player_id, named) = (&join.request.player_id, join.request.target.room_id());
+        if join.request.watches || self.is_side_target(&join.request.target).await {
             return Ok(round(server, None, false));
         }
-        let (player_id, named) = (&join.request.player_id, join.request.target.room_id());
         match self.services.sessions.begin(player_id) {
             Ok(joining) => Ok(round(server, Some(joining), false)),
             Err(Occupied::Joining) => {

@@ -338,9 +338,14 @@ impl DistributedRoomManager {
         rooms
     }
 
-    /// The room of this server that a player is in.
+    /// The room of this server that a player is in. A seat that is [held beside others](Self::set_beside_other_seats)
+    /// counts only if it has no other.
     pub fn player_room(&self, player_id: &PlayerId) -> Option<RoomHandle> {
-        self.inner.services.sessions.room(player_id)
+        self.sessions().room(player_id).or_else(|| self.sessions().side_rooms(player_id).pop())
+    }
+
+    pub(crate) fn sessions(&self) -> &Sessions {
+        &self.inner.services.sessions
     }
 
     /// Sends a message to a room on any server. The room's `on_remote_message` gets it at most once.

@@ -2,14 +2,15 @@
 
 use serde_json::{Value, json};
 
-use super::DistributedRoomManager;
+use super::{DistributedRoomManager, Inner};
 #[cfg(feature = "gateway")]
 use crate::model::SeatId;
 use crate::{
-    model::{PlayerId, RoomId},
+    adapter::Consistency,
+    model::{PlayerId, RoomId, RoomType},
     protocol::RoomMessage,
     room::{
-        ConnectionId, Forwarded, RoomError, RoomHandle,
+        ConnectionId, Forwarded, JoinTarget, RoomError, RoomHandle,
         actor::{Leaver, RoomCommand},
         migration::FORWARDED,
         player_message::PlayerMessage,
@@ -17,6 +18,21 @@ use crate::{
 };
 
 impl DistributedRoomManager {
+    /// Sets whether a seat in a room of this type, or in the single room of this name, is held beside the player's other
+    /// seats: see [`Room::BESIDE_OTHER_SEATS`](crate::game::Room::BESIDE_OTHER_SEATS). Set it on every server.
+    pub fn set_beside_other_seats(&self, room_type: RoomType, is_beside: bool) {
+        self.sessions().set_side_type(room_type, is_beside);
+    }
+
+    /// Whether a join gives a seat that is held beside others.
+    #[cfg(feature = "gateway")]
+    pub(crate) async fn gives_side_seat(&self, room_id: Option<&RoomId>, room_type: Option<&RoomType>) -> bool {
+        match (room_id, room_type) {
+            (Some(room_id), _) => self.inner.is_side_room(room_id).await,
+            (None, room_type) => room_type.is_some_and(|room_type| self.sessions().is_side_type(room_type)),
+        }
+    }
+
     /// Removes a player from its room, and returns when `on_leave` has run. Does nothing if it is in no room here.
     ///
     /// The registry learns of it within about 50 ms; a join by id on this server waits for that.
@@ -30,7 +46,7 @@ impl DistributedRoomManager {
     /// `except`. If another connection had its seat, that is told.
     #[cfg(feature = "gateway")]
     pub(crate) async fn displace(&self, player_id: &PlayerId, connection: ConnectionId, except: Option<&RoomId>) {
-        if let Some(room) = self.player_room(player_id).filter(|room| Some(room.id()) != except) {
+        if let Some(room) = self.sessions().room(player_id).filter(|room| Some(room.id()) != except) {
             self.take_out(&room, player_id, Leaver::Newcomer(connection), "joined another room").await;
         }
     }
@@ -50,7 +66,7 @@ impl DistributedRoomManager {
     /// Reports that a player's connection has ended. Not needed after
     /// [`Connection::close`](crate::room::Connection::close): rooms notice that themselves.
     pub fn disconnected(&self, player_id: &PlayerId, connection: ConnectionId) {
-        if let Some(room) = self.player_room(player_id) {
+        for room in self.sessions().room(player_id).into_iter().chain(self.sessions().side_rooms(player_id)) {
             room.disconnected(player_id, connection);
         }
     }
@@ -69,5 +85,32 @@ impl DistributedRoomManager {
     pub(crate) async fn forward(&self, room_id: &RoomId, item: Forwarded) -> bool {
         let sent = self.send_internal(room_id, FORWARDED, json!(item)).await;
         sent.inspect_err(|error| tracing::debug!(room = %room_id, %error, "a message could not be forwarded")).is_ok()
+    }
+}
+
+impl Inner {
+    pub(super) async fn is_side_target(&self, target: &JoinTarget) -> bool {
+        match target {
+            JoinTarget::Room(room_id) => self.is_side_room(room_id).await,
+            JoinTarget::Type { room_type, .. } | JoinTarget::Private { room_type, .. } => {
+                self.services.sessions.is_side_type(room_type)
+            }
+        }
+    }
+
+    async fn is_side_room(&self, room_id: &RoomId) -> bool {
+        let sessions = &self.services.sessions;
+        if !sessions.has_side_types() {
+            return false;
+        }
+        let room_type = match self.table.room(room_id) {
+            Some(room) => Some(room.room_type().clone()),
+            // It may not exist yet.
+            None if self.defines_single(room_id) => RoomType::of_single(room_id),
+            None => {
+                self.adapter.room(room_id, Consistency::Linearizable).await.ok().flatten().map(|room| room.room_type)
+            }
+        };
+        room_type.is_some_and(|room_type| sessions.is_side_type(&room_type.defined()))
     }
 }
