@@ -10,7 +10,7 @@ use std::{
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tokio::{
-    sync::{mpsc, oneshot},
+    sync::{RwLock, mpsc, oneshot},
     time::{sleep, timeout},
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -46,6 +46,8 @@ struct Page {
 pub struct Client {
     requests: mpsc::Sender<Request>,
     config: Arc<ClientConfig>,
+    /// Open requests to the room read it, and `leave` writes it.
+    seat: Arc<RwLock<()>>,
     _alive: Arc<DropGuard>,
 }
 
@@ -71,7 +73,7 @@ impl Client {
         let alive = CancellationToken::new();
         let ended = alive.clone();
         tokio::spawn(async move { ended.run_until_cancelled(Box::pin(session.work())).await });
-        Ok((Self { requests, config, _alive: Arc::new(alive.drop_guard()) }, Events::new(events)))
+        Ok((Self { requests, config, seat: Arc::default(), _alive: Arc::new(alive.drop_guard()) }, Events::new(events)))
     }
 
     /// Takes a seat. Follows redirects, and tries other servers while one is unavailable.
@@ -111,12 +113,14 @@ impl Client {
         Ok(measure::round_trips(urls?, &self.config, limit).await)
     }
 
-    /// Gives the seat up; the connection stays open. Without a seat it does nothing.
+    /// Gives the seat up; the connection stays open. Without a seat it does nothing. It first waits until open
+    /// [requests](Self::request) are answered or have timed out, and new ones fail meanwhile.
     ///
     /// # Errors
     /// [`ClientError::ConnectionLost`] or [`ClientError::TimedOut`]: the client does not take the
     /// seat again, but the seat may stay taken until the room's grace is over.
     pub async fn leave(&self) -> Result<(), ClientError> {
+        let _alone = self.seat.write().await;
         let left = self.ask(call::LEAVE_ROOM, json!({}), false);
         within(self.config.call_timeout, call::LEAVE_ROOM, left).await.map(|_: LeaveRoomOutput| ())
     }
@@ -155,6 +159,9 @@ impl Client {
         data: Value,
         limit: Duration,
     ) -> Result<T, RequestError> {
+        let Ok(_open) = self.seat.try_read() else {
+            return Err(RequestError::unanswered(false, ClientError::NotInRoom.to_string()));
+        };
         let (was_sent, (reply, answer)) = (Arc::new(OnceLock::new()), oneshot::channel());
         let request = RoomRequest { request_type: request_type.into(), data, was_sent: Arc::clone(&was_sent), reply };
         let answered = async {

@@ -92,7 +92,18 @@ async fn each_failure_of_a_client_says_whether_the_request_was_handled() {
         tokio::task::unconstrained(join_all((0..100).map(|_| failure("never", Value::Null, "TimedOut", "no room"))));
     let one_more = async {
         failure("never", Value::Null, "NotHandled", "100 requests").await;
-        client.leave().await.expect("left");
+        server.manager().rooms().iter().for_each(|room| room.dispose("closed"));
     };
     tokio::join!(biased; open, one_more);
+}
+
+#[tokio::test]
+async fn a_request_is_answered_before_the_player_leaves_and_none_is_sent_afterwards() {
+    let server = alone().await;
+    with_shops(&server).await;
+    let client = connected(&server).await;
+    join(&client, "shop").await;
+    let buy = || client.request::<usize>("buy", json!({ "id": "hat" }));
+    let (before, left, after) = tokio::join!(biased; buy(), client.leave(), buy());
+    assert!(matches!((&before, &left, &after), (Ok(1), Ok(()), Err(_))), "{before:?} {left:?} {after:?}");
 }
