@@ -105,7 +105,7 @@ impl RoomLists {
             let began = Instant::now();
             if let Some(busy) = update(&manager, lists).await {
                 failing_since = None;
-                sleep((busy * PAUSE_FACTOR).min(PAUSE_MAX)).await;
+                sleep((busy * PAUSE_FACTOR).min(PAUSE_MAX).saturating_sub(POLL_INTERVAL)).await;
             } else if failing_since.get_or_insert(began).elapsed() > OUTAGE_MAX {
                 self.types.lock().remove(&room_type);
                 return;
