@@ -75,6 +75,7 @@ enum Report {
 impl Room for Hall {
     type Input = HallInput;
     const CONFIG: RoomConfig = RoomConfig::new().max_players(1000);
+    const BESIDE_OTHER_SEATS: bool = true;
 
     fn check_join(&self, _: &RoomContext, player: &Player) -> Result<(), RoomError> {
         name_of(player).map(drop)
@@ -238,7 +239,8 @@ pub(crate) fn with_rooms_and_page(game: Game) -> Game {
 }
 
 fn main() -> Result<(), GameError> {
-    with_rooms_and_page(Game::from_args()).queue("tag", Queue::new("tag").players(2..=8)).run()
+    let queue = Queue::new("tag").players(2..=8).fill_timeout(std::time::Duration::from_secs(20));
+    with_rooms_and_page(Game::from_args()).queue("tag", queue).run()
 }
 
 #[cfg(test)]

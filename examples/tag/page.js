@@ -9,7 +9,7 @@ const KEYS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDo
 /** @type {Record<string, string>} */
 const REFUSALS = { full: "That room is full.", locked: "That room is locked.", unknown: "That room does not exist any more." }
 
-const client = new Client(location.host)
+const client = new Client(location.host, { singleSearch: true })
 const canvas = /** @type {HTMLCanvasElement} */ (document.querySelector("canvas"))
 const pen = /** @type {CanvasRenderingContext2D} */ (canvas.getContext("2d"))
 /** @type {Set<string>} */
@@ -61,7 +61,6 @@ async function joinHall() {
     fill("best", best.map(([name, wins]) => `${name}: ${wins}`))
     showChat()
   })
-  // A login has one seat at a time, so it loses this one when it joins a match.
   hall.onStatus((status) => status === "left" && (hall = undefined))
 }
 
@@ -81,26 +80,36 @@ function joinButton({ roomId, playerCount, maxPlayers }) {
 function findMatch() {
   const [code, leaving] = [element("party").value.trim(), new AbortController()]
   element("cancel").onclick = () => leaving.abort()
-  const onWait = (/** @type {{ expectedMs?: number }} */ { expectedMs }) => {
+  const onWait = (/** @type {import("/roomraft.js").QueueStatus} */ { expectedMs, party }) => {
+    if (party && party.waiting < party.size) return show("queue", "Waiting for your friend …")
     show("queue", `Looking for players${expectedMs ? `, usually for ${Math.ceil(expectedMs / 1000)} s` : ""} …`)
   }
   play(client.findMatch("tag", { party: code ? { code, size: 2 } : undefined, playerData, onWait, signal: leaving.signal }))
 }
 
+/** @type {Promise<Room> | undefined} */
+let latest
+
 /** @param {Promise<Room>} joining */
 async function play(joining) {
+  latest = joining
   show("", "Joining …")
   try {
     match = await joining
   } catch (error) {
-    return backToLobby(error)
+    // After a double click, the second search goes on.
+    if (joining === latest) backToLobby(error)
+    return
   }
   history.replaceState(null, "", `#${match.id}`)
   show("match", "Run with the arrow keys or the pointer. To invite a friend, send this page's address.")
   match.onState((_, changes) => "chat" in changes && showChat())
   match.onRollback(steerByKeys)
   match.onMessage("won", ({ name, place }) => show("match", `${name} wins${place ? `, and is number ${place}` : ""}.`))
-  match.onStatus((status, { error }) => status === "left" && backToLobby(error))
+  match.onStatus((status, { error }) => {
+    if (status === "left") backToLobby(error)
+    if (error?.reason === "unfilled") findMatch()
+  })
 }
 
 /** @param {unknown} error */

@@ -63,6 +63,12 @@ export interface ClientOptions {
    * again for the room's first state. The transfer of a large message does not count. Default: 10,000.
    */
   timeoutMs?: number
+  /**
+   * For a client that is one player. A {@link Client.findMatch} then replaces the running one in the same queue, and taking
+   * a match's seat ends those in other queues. They reject with the reason `replaced`. Default: `false`, for bots and shared
+   * screens.
+   */
+  singleSearch?: boolean
 }
 
 export interface JoinOptions {
@@ -89,7 +95,7 @@ export interface MatchOptions {
   party?: { code: string; size: number }
   /** The player's data in the room. */
   playerData?: unknown
-  /** Called at once, and then about every 3 s. */
+  /** Called at once, then about every 3 s, and when the party changes. */
   onWait?: (status: QueueStatus) => void
   /** Leaves the queue; `findMatch` then rejects with the signal's reason, or an error named `AbortError` if it has none. */
   signal?: AbortSignal
@@ -102,6 +108,8 @@ export interface QueueStatus {
   expectedMs?: number
   /** How many players wait. Missing until the queue's server has answered. */
   players?: number
+  /** How many members of the player's party wait. Missing without a party, and until the queue's server has answered. */
+  party?: { waiting: number; size: number }
 }
 
 /** A seat in a room. It reconnects automatically when the connection is lost. */
@@ -256,7 +264,8 @@ export class RoomraftError extends Error {
   readonly code: string
   /**
    * Why a join was refused with `NOT_FOUND`: `full`, `locked` or `unknown`. Older servers give none. For
-   * {@link Client.findMatch}: `full`, `unknown`, `replaced`, `party` or `room`.
+   * {@link Client.findMatch}: `full`, `unknown`, `replaced`, `party` or `room`. With `REMOVED`: `unfilled` if the
+   * queue has ended a match whose players did not come; the next `findMatch` then keeps the waiting time.
    */
   readonly reason: string | undefined
 }

@@ -125,6 +125,27 @@ class AddressBook {
   }
 }
 
+// src/past_matches.js
+const REMEMBERED_MAX = 8
+
+class PastMatches {
+  roomIds
+  #waits = []
+
+  add(roomId) {
+    this.roomIds = (this.roomIds ?? []).filter((other) => other !== roomId).concat(roomId).slice(-REMEMBERED_MAX)
+  }
+
+  keepWait(queue, resume) {
+    this.#waits = this.#waits.concat({ queue, resume }).slice(-REMEMBERED_MAX)
+  }
+
+  takeWait(queue) {
+    const at = this.#waits.findIndex((wait) => wait.queue === queue)
+    return at < 0 ? undefined : this.#waits.splice(at, 1)[0].resume
+  }
+}
+
 // src/probe.js
 const PROBE_TIMEOUT_MS = 3_000
 const PROBE_ONLY_MS = 10_000
@@ -1111,6 +1132,7 @@ const LEAVE_TIMEOUT_MS = 3_000
 const LEAVE_RETRY_MS = 250
 const SHORT_LIVED_MS = 2_000
 const OWN_STATE_WAIT_MS = 1_000
+const UNFILLED = "the match has not filled"
 const WAKE_EVENTS = ["online", "pageshow", "visibilitychange"]
 
 class Room {
@@ -1258,7 +1280,7 @@ class Room {
     if (type === "$state") return this.#moments.receive(false, () => this.#setJsonState(message))
     this.#inbox.deliver(type, data)
     if (type !== "$left") return
-    const removed = new RoomraftError("REMOVED", data.reason)
+    const removed = new RoomraftError("REMOVED", data.reason, data.reason === UNFILLED ? "unfilled" : undefined)
     if (data.canReconnect) this.#reconnect(removed)
     else this.#finish(removed)
   }
@@ -1437,6 +1459,9 @@ class Ticket {
   #signal
   #resume
   #search
+  #link
+  #replaced
+  #joining
 
   constructor(config, queue, { playerData, onWait, signal, ...input }) {
     this.#config = config
@@ -1444,16 +1469,22 @@ class Ticket {
     this.#playerData = playerData
     this.#onWait = onWait
     this.#signal = signal
+    this.#resume = config.pastMatches.takeWait(queue)
   }
 
   async findMatch() {
-    const stop = () => this.#search?.stop()
-    this.#signal?.addEventListener("abort", stop)
+    const { singleSearches } = this.#config
+    if (!this.#isEnded) this.#replaceOthers(this.#input.queue)
+    singleSearches?.add(this)
+    this.#signal?.addEventListener("abort", this.#stop)
     try {
       for (let timeoutMs = this.#config.timeoutMs; ; timeoutMs = REQUEUE_TIMEOUT_MS) {
         this.#throwIfAborted()
         const search = (this.#search = new Search(this.#config))
         const seat = await this.#wait(search, timeoutMs)
+        for (let other; seat && (other = this.#others().find((ticket) => ticket.#joining)); ) await other.#joining
+        this.#link?.close()
+        this.#throwIfAborted()
         const room = seat && (await this.#join(seat))
         if (room) return room
         this.#throwIfAborted()
@@ -1463,20 +1494,44 @@ class Ticket {
       this.#throwIfAborted()
       throw error
     } finally {
-      this.#signal?.removeEventListener("abort", stop)
+      this.#link?.close()
+      singleSearches?.delete(this)
+      this.#signal?.removeEventListener("abort", this.#stop)
+    }
+  }
+
+  get #isEnded() {
+    return this.#replaced || this.#signal?.aborted
+  }
+
+  #stop = () => {
+    this.#link?.request("LeaveQueue", {}).catch(() => {})
+    this.#search?.stop()
+  }
+
+  #others() {
+    return Array.from(this.#config.singleSearches ?? []).filter((ticket) => ticket !== this)
+  }
+
+  #replaceOthers(queue) {
+    for (const other of this.#others().filter((ticket) => !queue || ticket.#input.queue === queue)) {
+      other.#replaced = new RoomraftError("INVALID_REQUEST", "another search of this client has replaced this one", "replaced")
+      other.#stop()
     }
   }
 
   #throwIfAborted() {
+    if (this.#replaced) throw this.#replaced
     if (!this.#signal?.aborted) return
     const { reason = Object.assign(new Error("the search was aborted"), { name: "AbortError" }) } = this.#signal
     throw reason
   }
 
   async #wait(search, timeoutMs) {
-    const { addresses } = this.#config
-    const call = { name: "FindMatch", input: { ...this.#input, resume: this.#resume } }
+    const { addresses, pastMatches } = this.#config
+    const call = { name: "FindMatch", input: { ...this.#input, resume: this.#resume, formerRooms: pastMatches.roomIds } }
     const { link } = await search.run(call, addresses.ordered(), timeoutMs)
+    this.#link = link
     const outcome = new Promise((resolve, reject) => {
       const onMessage = (/** @type {string | symbol} */ name, /** @type {any} */ data) => {
         if (name === "$match") resolve(data)
@@ -1488,18 +1543,32 @@ class Ticket {
       }
       link.listen(onMessage, () => resolve(undefined))
     })
-    const seat = await outcome.finally(() => link.close())
-    if (!seat && !this.#signal?.aborted) addresses.onFailed(link.url)
+    const seat = await outcome
+    if (!seat && !this.#isEnded) addresses.onFailed(link.url)
     return seat
   }
 
   async #join({ roomId, reservation, team }) {
     const input = { roomId, reservation, playerData: this.#playerData, ...CAPABILITIES }
-    const room = await Room.enter(this.#config, { name: "JoinRoom", input }).catch((error) => {
-      if (error.code !== "NOT_FOUND" && !isTemporary(error)) throw error
+    const { pastMatches, singleSearches } = this.#config
+    const entering = Room.enter(this.#config, { name: "JoinRoom", input }).then((room) => {
+      if (!this.#isEnded) this.#replaceOthers()
+      return room
     })
-    if (room && !this.#signal?.aborted) return Object.assign(room, { team })
-    await room?.leave()
+    this.#joining = entering.catch(() => {}).then(() => (this.#joining = undefined))
+    const room = await entering.catch((error) => {
+      if (error.code === "NOT_FOUND" || isTemporary(error)) return
+      pastMatches.add(roomId)
+      throw error
+    })
+    if (!room) return
+    if (singleSearches) pastMatches.add(roomId)
+    room.onStatus((status, { error }) => {
+      if (status === "left") pastMatches.add(roomId)
+      if (error?.reason === "unfilled") pastMatches.keepWait(this.#input.queue, this.#resume)
+    })
+    if (!this.#isEnded) return Object.assign(room, { team })
+    await room.leave()
   }
 }
 
@@ -1520,7 +1589,8 @@ export class Client {
     const isFirefox = Socket === globalThis.WebSocket && /Firefox\//.test(globalThis.navigator?.userAgent)
     const probe = isFirefox ? new Probe() : undefined
     const book = new AddressBook(urls)
-    this.#config = { Socket, token, addresses: book, immutableState, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe }
+    const queues = { pastMatches: new PastMatches(), singleSearches: options.singleSearch ? new Set() : undefined }
+    this.#config = { Socket, token, addresses: book, immutableState, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe, ...queues }
   }
 
   joinOrCreate(roomType, options = {}) {

@@ -63,3 +63,71 @@ for (const [when, server, isTime] of [
     assert.deepEqual([network.openCount, requests(network, "LeaveRoom").length], [0, requests(network, "JoinRoom").length])
   })
 }
+
+test("a search that is aborted as its match is announced gives the seat up", async () => {
+  const [network, leaving] = [new Network({ a: queue([WAITING]) }), new AbortController()]
+  const rejected = assert.rejects(new Client("a").findMatch("tag", { signal: leaving.signal }))
+  await network.advance(1_000)
+  network.last.receive(3, ...MATCH)
+  leaving.abort()
+  await network.run(rejected)
+  assert.deepEqual([requests(network, "LeaveQueue").length, requests(network, "JoinRoom").length, network.openCount], [1, 0, 0])
+})
+
+test("a search names the matches that the client has left, or that have refused it", async () => {
+  const network = new Network({ a: queue([MATCH], ["INVALID_REQUEST"]) })
+  const client = new Client("a")
+  await assert.rejects(network.run(client.findMatch("tag")))
+  network.servers.a = queue([["$match", { ...MATCH[1], roomId: "second" }]])
+  const room = await network.run(client.findMatch("tag"))
+  await network.run(client.findMatch("tag"))
+  await network.run(room.leave())
+  await network.run(client.findMatch("tag"))
+  assert.deepEqual(requests(network, "FindMatch").map(({ formerRooms }) => formerRooms), [undefined, ["room"], ["room"], ["room", "second"]])
+})
+
+for (const [reason, resume] of [["the match has not filled", "signed"], ["the match is over", undefined]]) {
+  test(`after "${reason}", the next search has the token ${resume}`, async () => {
+    const network = new Network({ a: queue([WAITING, MATCH]) })
+    const client = new Client("a")
+    const room = await network.run(client.findMatch("tag"))
+    const next = new Promise((resolve) => room.onStatus(() => resolve(client.findMatch("tag"))))
+    network.last.receive(3, "RoomMessage", { type: "$left", data: { reason } })
+    await network.run(next)
+    await network.run(client.findMatch("tag"))
+    assert.deepEqual(requests(network, "FindMatch").map((input) => input.resume), [undefined, resume, undefined])
+  })
+}
+
+for (const afterMs of [0, 1_000]) {
+  test(`with singleSearch, a second call after ${afterMs} ms replaces the first`, async () => {
+    const network = new Network({ a: queue([WAITING]) })
+    const client = new Client("a", { singleSearch: true })
+    const first = assert.rejects(client.findMatch("tag"), { reason: "replaced" })
+    if (afterMs) await network.advance(afterMs)
+    client.findMatch("tag")
+    await network.run(first)
+    await network.advance(1_000)
+    assert.equal(network.openCount, 1)
+  })
+}
+
+for (const [refusals, winner] of [[[], "tag"], [["INVALID_REQUEST"], "duel"]]) {
+  test(`with singleSearch, of two matches at once only ${winner} is played, and other searches end`, async () => {
+    const network = new Network({ a: queue([WAITING], refusals) })
+    const client = new Client("a", { singleSearch: true })
+    const outcomes = Promise.allSettled(["tag", "duel", "race"].map((name) => client.findMatch(name).then(() => name)))
+    await network.advance(1_000)
+    for (const socket of network.sockets.slice(0, 2)) socket.receive(3, ...MATCH)
+    const played = (await network.run(outcomes)).flatMap(({ value }) => value ?? [])
+    const joins = requests(network, "JoinRoom").length
+    assert.deepEqual([played, network.openCount, joins + requests(network, "LeaveQueue").length], [[winner], 1, 3])
+  })
+}
+
+test("without singleSearch, one client waits for several players", async () => {
+  const network = new Network({ a: queue([MATCH]) })
+  const client = new Client("a")
+  await network.run(Promise.all([client.findMatch("tag"), client.findMatch("tag")]))
+  assert.equal(network.openCount, 2)
+})

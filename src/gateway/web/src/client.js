@@ -9,6 +9,7 @@
 //              └ Reader: decodes the room's state
 import { resolveAddress } from "./address.js"
 import { AddressBook } from "./address_book.js"
+import { PastMatches } from "./past_matches.js"
 import { Probe } from "./probe.js"
 import { CAPABILITIES, Room } from "./room.js"
 import { RoomList } from "./room_list.js"
@@ -30,6 +31,8 @@ import { Ticket } from "./ticket.js"
  * @property {number} handshakeMs How long the last successful handshake took.
  * @property {boolean} isFirefox
  * @property {Probe} [probe]
+ * @property {PastMatches} pastMatches
+ * @property {Set<Ticket>} [singleSearches] The running searches, with the option `singleSearch`.
  */
 
 const DEFAULT_TIMEOUT_MS = 10_000
@@ -52,7 +55,8 @@ export class Client {
     const isFirefox = Socket === globalThis.WebSocket && /Firefox\//.test(globalThis.navigator?.userAgent)
     const probe = isFirefox ? new Probe() : undefined
     const book = new AddressBook(urls)
-    this.#config = { Socket, token, addresses: book, immutableState, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe }
+    const queues = { pastMatches: new PastMatches(), singleSearches: options.singleSearch ? new Set() : undefined }
+    this.#config = { Socket, token, addresses: book, immutableState, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe, ...queues }
   }
 
   /** @type {PublicClient["joinOrCreate"]} */

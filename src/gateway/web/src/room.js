@@ -25,6 +25,8 @@ const LEAVE_TIMEOUT_MS = 3_000
 const LEAVE_RETRY_MS = 250
 const SHORT_LIVED_MS = 2_000
 const OWN_STATE_WAIT_MS = 1_000
+/** What a queue says when it ends a match whose players have not come. */
+const UNFILLED = "the match has not filled"
 /** After these events of a page, a connection may be dead, or possible again. */
 const WAKE_EVENTS = ["online", "pageshow", "visibilitychange"]
 
@@ -201,7 +203,7 @@ export class Room {
     if (type === "$state") return this.#moments.receive(false, () => this.#setJsonState(message))
     this.#inbox.deliver(type, data)
     if (type !== "$left") return
-    const removed = new RoomraftError("REMOVED", data.reason)
+    const removed = new RoomraftError("REMOVED", data.reason, data.reason === UNFILLED ? "unfilled" : undefined)
     if (data.canReconnect) this.#reconnect(removed)
     else this.#finish(removed)
   }

@@ -5,6 +5,7 @@ import { Search } from "./search.js"
 
 /** @typedef {import("../roomraft.js").MatchOptions} MatchOptions */
 /** @typedef {import("./client.js").Config} Config */
+/** @typedef {import("./link.js").Link} Link */
 /** @typedef {{ roomId: string, reservation: string, team: number }} MatchSeat */
 
 const REQUEUE_TIMEOUT_MS = 60_000
@@ -22,6 +23,12 @@ export class Ticket {
   #resume
   /** @type {Search | undefined} Stopping it also closes the connection that it has found. */
   #search
+  /** @type {Link | undefined} */
+  #link
+  /** @type {RoomraftError | undefined} Set once another search of the client has ended this one. */
+  #replaced
+  /** @type {Promise<unknown> | undefined} Set while it takes its seat. */
+  #joining
 
   /** @param {Config} config @param {string} queue @param {MatchOptions} options */
   constructor(config, queue, { playerData, onWait, signal, ...input }) {
@@ -30,16 +37,23 @@ export class Ticket {
     this.#playerData = playerData
     this.#onWait = onWait
     this.#signal = signal
+    this.#resume = config.pastMatches.takeWait(queue)
   }
 
   async findMatch() {
-    const stop = () => this.#search?.stop()
-    this.#signal?.addEventListener("abort", stop)
+    const { singleSearches } = this.#config
+    if (!this.#isEnded) this.#replaceOthers(this.#input.queue)
+    singleSearches?.add(this)
+    this.#signal?.addEventListener("abort", this.#stop)
     try {
       for (let timeoutMs = this.#config.timeoutMs; ; timeoutMs = REQUEUE_TIMEOUT_MS) {
         this.#throwIfAborted()
         const search = (this.#search = new Search(this.#config))
         const seat = await this.#wait(search, timeoutMs)
+        // Of two matches that are found together, the first gets its turn.
+        for (let other; seat && (other = this.#others().find((ticket) => ticket.#joining)); ) await other.#joining
+        this.#link?.close()
+        this.#throwIfAborted()
         const room = seat && (await this.#join(seat))
         if (room) return room
         this.#throwIfAborted()
@@ -49,12 +63,37 @@ export class Ticket {
       this.#throwIfAborted()
       throw error
     } finally {
-      this.#signal?.removeEventListener("abort", stop)
+      this.#link?.close()
+      singleSearches?.delete(this)
+      this.#signal?.removeEventListener("abort", this.#stop)
+    }
+  }
+
+  get #isEnded() {
+    return this.#replaced || this.#signal?.aborted
+  }
+
+  /** A closed connection alone would leave the seat held, if its match has just been announced. */
+  #stop = () => {
+    this.#link?.request("LeaveQueue", {}).catch(() => {})
+    this.#search?.stop()
+  }
+
+  #others() {
+    return Array.from(this.#config.singleSearches ?? []).filter((ticket) => ticket !== this)
+  }
+
+  /** @param {string} [queue] Without one, in all queues. */
+  #replaceOthers(queue) {
+    for (const other of this.#others().filter((ticket) => !queue || ticket.#input.queue === queue)) {
+      other.#replaced = new RoomraftError("INVALID_REQUEST", "another search of this client has replaced this one", "replaced")
+      other.#stop()
     }
   }
 
   /** React Native's signals have neither this method nor a reason. */
   #throwIfAborted() {
+    if (this.#replaced) throw this.#replaced
     if (!this.#signal?.aborted) return
     const { reason = Object.assign(new Error("the search was aborted"), { name: "AbortError" }) } = this.#signal
     throw reason
@@ -66,9 +105,10 @@ export class Ticket {
    * @returns {Promise<MatchSeat | undefined>} Nothing if the connection was lost.
    */
   async #wait(search, timeoutMs) {
-    const { addresses } = this.#config
-    const call = { name: "FindMatch", input: { ...this.#input, resume: this.#resume } }
+    const { addresses, pastMatches } = this.#config
+    const call = { name: "FindMatch", input: { ...this.#input, resume: this.#resume, formerRooms: pastMatches.roomIds } }
     const { link } = await search.run(call, addresses.ordered(), timeoutMs)
+    this.#link = link
     /** @type {Promise<MatchSeat | undefined>} */
     const outcome = new Promise((resolve, reject) => {
       const onMessage = (/** @type {string | symbol} */ name, /** @type {any} */ data) => {
@@ -81,8 +121,8 @@ export class Ticket {
       }
       link.listen(onMessage, () => resolve(undefined))
     })
-    const seat = await outcome.finally(() => link.close())
-    if (!seat && !this.#signal?.aborted) addresses.onFailed(link.url)
+    const seat = await outcome
+    if (!seat && !this.#isEnded) addresses.onFailed(link.url)
     return seat
   }
 
@@ -92,10 +132,25 @@ export class Ticket {
    */
   async #join({ roomId, reservation, team }) {
     const input = { roomId, reservation, playerData: this.#playerData, ...CAPABILITIES }
-    const room = await Room.enter(this.#config, { name: "JoinRoom", input }).catch((error) => {
-      if (error.code !== "NOT_FOUND" && !isTemporary(error)) throw error
+    const { pastMatches, singleSearches } = this.#config
+    const entering = Room.enter(this.#config, { name: "JoinRoom", input }).then((room) => {
+      if (!this.#isEnded) this.#replaceOthers()
+      return room
     })
-    if (room && !this.#signal?.aborted) return Object.assign(room, { team })
-    await room?.leave()
+    this.#joining = entering.catch(() => {}).then(() => (this.#joining = undefined))
+    const room = await entering.catch((error) => {
+      if (error.code === "NOT_FOUND" || isTemporary(error)) return
+      pastMatches.add(roomId)
+      throw error
+    })
+    if (!room) return
+    // The other players of a shared client may still join it.
+    if (singleSearches) pastMatches.add(roomId)
+    room.onStatus((status, { error }) => {
+      if (status === "left") pastMatches.add(roomId)
+      if (error?.reason === "unfilled") pastMatches.keepWait(this.#input.queue, this.#resume)
+    })
+    if (!this.#isEnded) return Object.assign(room, { team })
+    await room.leave()
   }
 }
