@@ -43,6 +43,37 @@ static class Asking
         Fails("UNAVAILABLE", () => network.Run(room.RequestAsync("buy")));
     }
 
+    public static void ALeaveWaitsForEarlierRequestsAlsoAcrossAReconnectAndRefusesLaterOnes()
+    {
+        var network = new Network();
+        var room = network.Join();
+        var answered = room.RequestAsync<int>("save");
+        var unanswered = room.RequestAsync("save", null, TimeSpan.FromSeconds(5));
+        var leaving = room.LeaveAsync();
+        Contains("is leaving", Fails("UNAVAILABLE", () => network.Run(room.RequestAsync("buy"))).Message);
+        network.Last.Break();
+        network.Advance(1000);
+        network.Last.FromRoom("$response", $"{{'client': {network.Last.Messages.First()["data"]["client"]}, 'id': 1, 'data': 7}}");
+        Equal(7, network.Run(answered));
+        network.Until(() => network.Last.Calls.Contains("LeaveRoom"));
+        Equal(5000, network.Now);
+        Contains("did not answer", Fails("TIMEOUT", () => network.Run(unanswered)).Message);
+        That(leaving.IsCompleted && network.OpenCount == 0, "the player has left");
+    }
+
+    public static void DisposingOfARoomWaitsForNoRequest()
+    {
+        var network = new Network();
+        var room = network.Join();
+        var saving = room.RequestAsync("save");
+        var leaving = room.LeaveAsync();
+        room.Dispose();
+        Contains("has left", Fails("TIMEOUT", () => network.Run(saving)).Message);
+        network.Until(() => leaving.IsCompleted);
+        Equal(0, network.Now);
+        Items("JoinRoom | LeaveRoom", network.Last.Calls);
+    }
+
     public static void RequestsAreLimitedInNumberAndSizeAndCanBeCancelled()
     {
         var network = new Network();

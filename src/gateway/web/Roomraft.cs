@@ -516,11 +516,12 @@ namespace Roomraft
             RequestAsync<JsonValue>(type, data, timeout, cancellationToken);
 
         /// <summary>
-        /// Leaves the room. It never fails: without a connection, the server frees the seat after the room's grace period.
+        /// Leaves the room once the open requests are answered or have timed out; new ones are refused. It never fails:
+        /// without a connection, the server frees the seat after the room's grace period.
         /// </summary>
-        public Task LeaveAsync() => _context.Call(_seat.Leave, null, CancellationToken.None);
+        public Task LeaveAsync() => _context.Call(_seat.LeaveAfterRequests, null, CancellationToken.None);
 
-        /// <summary>Leaves the room without waiting, and calls no more handlers.</summary>
+        /// <summary>Leaves the room without waiting, not even for open requests, and calls no more handlers.</summary>
         public void Dispose()
         {
             _backlog.Mute();
@@ -3574,6 +3575,7 @@ namespace Roomraft.Internal
     using System;
     using System.Collections.Generic;
     using System.Linq;
+    using System.Threading.Tasks;
 
     /// <summary>
     /// A player's requests to its room. Each is repeated with the same id until it is answered; the room handles it once.
@@ -3618,6 +3620,22 @@ namespace Roomraft.Internal
             Remove(request);
             if (error.IsNull) request.Answer.Resolve(response["data"]);
             else request.Answer.Reject(new RoomraftException(error["code"].StringOrNull, error["message"].StringOrNull));
+        }
+
+        /// <summary>Waits until each request that is open now has an outcome.</summary>
+        public async Task Settled()
+        {
+            foreach (var request in _pending.ToArray())
+            {
+                try
+                {
+                    await request.Answer.Task;
+                }
+                catch (RoomraftException)
+                {
+                    // Whoever has made the request gets the error.
+                }
+            }
         }
 
         public void SendAll()
@@ -4055,6 +4073,7 @@ namespace Roomraft.Internal
         readonly Outbox _outbox;
         readonly Rollbacks _rollbacks = new Rollbacks();
         readonly Promise<bool> _firstState;
+        bool _refusesRequests;
         Task<bool> _leaving;
 
         public Seat(Context context, Backlog backlog)
@@ -4103,11 +4122,23 @@ namespace Roomraft.Internal
         public Requests.Request Request(JsonValue message, double timeoutMs)
         {
             if (Status == RoomStatus.Left) throw new RoomraftException(ErrorCodes.Unavailable, "the player has left the room");
+            if (_refusesRequests) throw new RoomraftException(ErrorCodes.Unavailable, "the player is leaving the room");
             if (Token == "") throw new RoomraftException(ErrorCodes.InvalidRequest, "a spectator cannot make requests");
             return Requests.Start(message, timeoutMs);
         }
 
-        public Task<bool> Leave() => _leaving = _leaving ?? LeaveOnce();
+        public async Task<bool> LeaveAfterRequests()
+        {
+            _refusesRequests = true;
+            await Requests.Settled();
+            return await Leave();
+        }
+
+        public Task<bool> Leave()
+        {
+            _refusesRequests = true;
+            return _leaving = _leaving ?? LeaveOnce();
+        }
 
         async Task<bool> LeaveOnce()
         {

@@ -194,11 +194,12 @@ namespace Roomraft
             RequestAsync<JsonValue>(type, data, timeout, cancellationToken);
 
         /// <summary>
-        /// Leaves the room. It never fails: without a connection, the server frees the seat after the room's grace period.
+        /// Leaves the room once the open requests are answered or have timed out; new ones are refused. It never fails:
+        /// without a connection, the server frees the seat after the room's grace period.
         /// </summary>
-        public Task LeaveAsync() => _context.Call(_seat.Leave, null, CancellationToken.None);
+        public Task LeaveAsync() => _context.Call(_seat.LeaveAfterRequests, null, CancellationToken.None);
 
-        /// <summary>Leaves the room without waiting, and calls no more handlers.</summary>
+        /// <summary>Leaves the room without waiting, not even for open requests, and calls no more handlers.</summary>
         public void Dispose()
         {
             _backlog.Mute();

@@ -3,6 +3,7 @@ namespace Roomraft.Internal
     using System;
     using System.Collections.Generic;
     using System.Linq;
+    using System.Threading.Tasks;
 
     /// <summary>
     /// A player's requests to its room. Each is repeated with the same id until it is answered; the room handles it once.
@@ -47,6 +48,22 @@ namespace Roomraft.Internal
             Remove(request);
             if (error.IsNull) request.Answer.Resolve(response["data"]);
             else request.Answer.Reject(new RoomraftException(error["code"].StringOrNull, error["message"].StringOrNull));
+        }
+
+        /// <summary>Waits until each request that is open now has an outcome.</summary>
+        public async Task Settled()
+        {
+            foreach (var request in _pending.ToArray())
+            {
+                try
+                {
+                    await request.Answer.Task;
+                }
+                catch (RoomraftException)
+                {
+                    // Whoever has made the request gets the error.
+                }
+            }
         }
 
         public void SendAll()

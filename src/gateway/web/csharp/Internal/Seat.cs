@@ -25,6 +25,7 @@ namespace Roomraft.Internal
         readonly Outbox _outbox;
         readonly Rollbacks _rollbacks = new Rollbacks();
         readonly Promise<bool> _firstState;
+        bool _refusesRequests;
         Task<bool> _leaving;
 
         public Seat(Context context, Backlog backlog)
@@ -73,11 +74,23 @@ namespace Roomraft.Internal
         public Requests.Request Request(JsonValue message, double timeoutMs)
         {
             if (Status == RoomStatus.Left) throw new RoomraftException(ErrorCodes.Unavailable, "the player has left the room");
+            if (_refusesRequests) throw new RoomraftException(ErrorCodes.Unavailable, "the player is leaving the room");
             if (Token == "") throw new RoomraftException(ErrorCodes.InvalidRequest, "a spectator cannot make requests");
             return Requests.Start(message, timeoutMs);
         }
 
-        public Task<bool> Leave() => _leaving = _leaving ?? LeaveOnce();
+        public async Task<bool> LeaveAfterRequests()
+        {
+            _refusesRequests = true;
+            await Requests.Settled();
+            return await Leave();
+        }
+
+        public Task<bool> Leave()
+        {
+            _refusesRequests = true;
+            return _leaving = _leaving ?? LeaveOnce();
+        }
 
         async Task<bool> LeaveOnce()
         {
