@@ -132,6 +132,19 @@ static class States
         Items("Reconnecting CONNECTION_CLOSED | Playing", network.Told);
     }
 
+    public static void AHandlerForAStarGetsEveryMessageOnce()
+    {
+        var network = new Network();
+        var room = network.Join();
+        var seen = new List<int>();
+        room.OnMessage<int>("*", seen.Add);
+        network.Last.FromRoom("hit", "1");
+        network.Last.ShowState("9");
+        network.Last.FromRoom("*", "2");
+        room.Update();
+        Items("1 | 2", seen);
+    }
+
     public static void AHandlerThatThrowsDoesNotStopTheOthers()
     {
         var network = new Network();

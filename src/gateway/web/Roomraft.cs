@@ -460,7 +460,10 @@ namespace Roomraft
             _seat.State.Own.Add(handler,
                 (own, _) => handler(own.IsNull && typeof(T) != typeof(JsonValue) ? default(T) : own.As<T>()));
 
-        /// <summary>Calls the handler with the data of each message of this type. Dispose of the result to stop that.</summary>
+        /// <summary>
+        /// Calls the handler with the data of each message of this type, or of every message for <c>"*"</c>;
+        /// <see cref="MessageReceived"/> also gives the type. Dispose of the result to stop that.
+        /// </summary>
         public IDisposable OnMessage<T>(string type, Action<T> handler)
         {
             if (type == null) throw new ArgumentNullException(nameof(type));
@@ -468,7 +471,7 @@ namespace Roomraft
                 throw new ArgumentException($"{type} is not a message here: use OnState, OnOwn, ErrorReceived or StatusChanged");
             return _seat.Inbox.Add<Message>(handler, message =>
             {
-                if (message.Type == type) handler(message.Data.As<T>());
+                if (type == "*" || message.Type == type) handler(message.Data.As<T>());
             });
         }
 
