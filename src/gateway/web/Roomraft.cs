@@ -948,6 +948,7 @@ namespace Roomraft
     using System.Text;
     using System.Threading;
     using System.Threading.Tasks;
+    using Roomraft.Internal;
 
     /// <summary>The default transport, on <see cref="ClientWebSocket"/>. It needs sockets and threads.</summary>
     public sealed class WebSocketTransport : ITransport
@@ -956,15 +957,20 @@ namespace Roomraft
         /// <summary>How long the last messages and the close handshake may take.</summary>
         const int CloseTimeoutMs = 1000;
 
-        readonly ClientWebSocket _socket = new ClientWebSocket();
+        readonly ClientWebSocket _client = new ClientWebSocket();
         readonly CancellationTokenSource _abort = new CancellationTokenSource();
+        /// <summary>Null until the handshake has succeeded.</summary>
+        volatile WebSocket _socket;
         ITransportListener _listener;
         /// <summary>The last write. A socket takes one at a time.</summary>
         Task _writing = Task.CompletedTask;
         Task _reading = Task.CompletedTask;
 
-        /// <summary>Settings such as a proxy or headers. Change them before <see cref="Connect"/>.</summary>
-        public ClientWebSocketOptions Options => _socket.Options;
+        /// <summary>
+        /// Settings such as a proxy or headers. Change them before <see cref="Connect"/>. On Mono and in Unity, only a proxy
+        /// that is set here is used: an HTTP proxy without a login or with Basic authentication.
+        /// </summary>
+        public ClientWebSocketOptions Options => _client.Options;
 
         /// <inheritdoc/>
         public void Connect(Uri url, ITransportListener listener)
@@ -984,7 +990,7 @@ namespace Roomraft
         /// <inheritdoc/>
         public void Close()
         {
-            var isOpen = _socket.State == WebSocketState.Open || _socket.State == WebSocketState.CloseReceived;
+            var isOpen = _socket?.State == WebSocketState.Open || _socket?.State == WebSocketState.CloseReceived;
             if (isOpen) Write(() => _socket.CloseOutputAsync(WebSocketCloseStatus.NormalClosure, "", _abort.Token));
             var ended = Task.WhenAny(Task.WhenAll(_reading, _writing), Task.Delay(isOpen ? CloseTimeoutMs : 0));
             ended.ContinueWith(_ => Reporting(Release), TaskScheduler.Default);
@@ -993,7 +999,7 @@ namespace Roomraft
         Task Release()
         {
             _abort.Cancel();
-            _socket.Dispose();
+            (_socket ?? _client).Dispose();
             return Task.CompletedTask;
         }
 
@@ -1011,9 +1017,16 @@ namespace Roomraft
             }
         }
 
+        async Task<WebSocket> Open(Uri url)
+        {
+            if (Handshake.IsNeeded) return await new Handshake(url, Options, _abort.Token).Open();
+            await _client.ConnectAsync(url, _abort.Token);
+            return _client;
+        }
+
         async Task Read(Uri url)
         {
-            await _socket.ConnectAsync(url, _abort.Token);
+            _socket = await Open(url);
             _listener.OnOpen();
             var chunk = new byte[ChunkBytes];
             var message = new MemoryStream();
@@ -2646,6 +2659,189 @@ namespace Roomraft.Internal
         {
             public Action<T, T> Handler;
             public T Seen;
+        }
+    }
+}
+
+// csharp/Internal/Handshake.cs
+namespace Roomraft.Internal
+{
+    using System;
+    using System.Collections.Generic;
+    using System.IO;
+    using System.Linq;
+    using System.Net;
+    using System.Net.Security;
+    using System.Net.Sockets;
+    using System.Net.WebSockets;
+    using System.Reflection;
+    using System.Security.Authentication;
+    using System.Security.Cryptography;
+    using System.Text;
+    using System.Threading;
+    using System.Threading.Tasks;
+
+    /// <summary>
+    /// Opens a WebSocket on Mono's class library, which Unity uses. Its <see cref="ClientWebSocket"/> leaves Nagle's algorithm
+    /// on, and ignores the proxy and the check of certificates in its options. The frames are still the library's work.
+    /// </summary>
+    sealed class Handshake
+    {
+#if UNITY_5_3_OR_NEWER
+        public static readonly bool IsNeeded = true;
+#else
+        public static readonly bool IsNeeded = Type.GetType("Mono.Runtime") != null;
+#endif
+        const int BufferBytes = 16 * 1024;
+        const int HeadBytesMax = 64 * 1024;
+        /// <summary>From RFC 6455.</summary>
+        const string KeySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
+        static readonly Encoding Latin1 = Encoding.GetEncoding(28591);
+
+        readonly Uri _url;
+        readonly ClientWebSocketOptions _options;
+        readonly CancellationToken _abort;
+
+        /// <summary><paramref name="abort"/> closes the connection, also after the handshake.</summary>
+        public Handshake(Uri url, ClientWebSocketOptions options, CancellationToken abort)
+        {
+            _url = url;
+            _options = options;
+            _abort = abort;
+        }
+
+        bool IsSecure => _url.Scheme == "wss";
+
+        string Authority => $"{(_url.HostNameType == UriHostNameType.IPv6 ? _url.Host : _url.IdnHost)}:{_url.Port}";
+
+        public async Task<WebSocket> Open()
+        {
+            var proxy = ProxyAddress();
+            var stream = proxy == null ? new NetworkStream(await Dial(_url), true) : await Tunnel(proxy);
+            if (IsSecure) stream = await Secure(stream);
+            var protocol = await Upgrade(stream);
+            return WebSocket.CreateClientWebSocket(stream, protocol, BufferBytes, BufferBytes, _options.KeepAliveInterval, false,
+                WebSocket.CreateClientBuffer(BufferBytes, BufferBytes));
+        }
+
+        public async Task<Socket> Dial(Uri target)
+        {
+            Exception failure = new SocketException((int)SocketError.HostNotFound);
+            foreach (var address in await Dns.GetHostAddressesAsync(target.IdnHost))
+            {
+                try
+                {
+                    var socket = new Socket(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+                    _abort.Register(socket.Dispose);
+                    await socket.ConnectAsync(address, target.Port);
+                    return socket;
+                }
+                catch (SocketException error)
+                {
+                    failure = error;
+                }
+            }
+            throw failure;
+        }
+
+        /// <summary>Null for a direct connection.</summary>
+        Uri ProxyAddress()
+        {
+            var proxy = _options.Proxy;
+            // The default is a placeholder whose methods throw.
+            if (proxy == null || proxy.GetType().DeclaringType == typeof(ClientWebSocket)) return null;
+            var target = new Uri($"{(IsSecure ? "https" : "http")}://{Authority}");
+            var address = proxy.IsBypassed(target) ? null : proxy.GetProxy(target);
+            if (address == null || address == target) return null;
+            return address.Scheme == "http" ? address : throw new WebSocketException("on Mono, a proxy's scheme must be http");
+        }
+
+        async Task<Stream> Tunnel(Uri proxy, NetworkCredential login = null)
+        {
+            var stream = new NetworkStream(await Dial(proxy), true);
+            var headers = new WebHeaderCollection { ["Host"] = Authority };
+            if (login != null)
+            {
+                var secret = Encoding.UTF8.GetBytes($"{login.UserName}:{login.Password}");
+                headers["Proxy-Authorization"] = $"Basic {Convert.ToBase64String(secret)}";
+            }
+            var response = await Exchange(stream, $"CONNECT {Authority}", headers);
+            if (response.Status.StartsWith("2", StringComparison.Ordinal)) return stream;
+            stream.Dispose();
+            // The password is sent unencrypted, so only to a proxy that asks for it in that form.
+            var asks = response["Proxy-Authenticate"].IndexOf("Basic", StringComparison.OrdinalIgnoreCase) >= 0;
+            var known = asks && login == null ? _options.Proxy.Credentials?.GetCredential(proxy, "Basic") : null;
+            if (known == null) throw new WebSocketException($"the proxy answered with status {response.Status}");
+            return await Tunnel(proxy, known);
+        }
+
+        async Task<Stream> Secure(Stream plain)
+        {
+            var stream = new SslStream(plain, false, Option<RemoteCertificateValidationCallback>());
+            await stream.AuthenticateAsClientAsync(_url.IdnHost, _options.ClientCertificates, SslProtocols.Tls12, false);
+            return stream;
+        }
+
+        /// <summary>Returns the subprotocol, or null.</summary>
+        async Task<string> Upgrade(Stream stream)
+        {
+            var key = Convert.ToBase64String(Guid.NewGuid().ToByteArray());
+            var response = await Exchange(stream, $"GET {_url.PathAndQuery}", UpgradeHeaders(key));
+            if (response.Status != "101") throw new WebSocketException($"the server answered with status {response.Status}");
+            using (var sha1 = SHA1.Create())
+            {
+                if (response["Sec-WebSocket-Accept"] != Convert.ToBase64String(sha1.ComputeHash(Latin1.GetBytes(key + KeySuffix))))
+                    throw new WebSocketException("the server's answer does not fit the WebSocket key");
+            }
+            return Option<List<string>>()?.Find(protocol => protocol == response["Sec-WebSocket-Protocol"]);
+        }
+
+        WebHeaderCollection UpgradeHeaders(string key)
+        {
+            var headers = new WebHeaderCollection
+            {
+                ["Host"] = Authority, ["Connection"] = "Upgrade", ["Upgrade"] = "websocket",
+                ["Sec-WebSocket-Version"] = "13", ["Sec-WebSocket-Key"] = key,
+            };
+            var protocols = Option<List<string>>();
+            if (protocols?.Count > 0) headers["Sec-WebSocket-Protocol"] = string.Join(", ", protocols);
+            var cookies = _options.Cookies?.GetCookieHeader(_url);
+            if (!string.IsNullOrEmpty(cookies)) headers["Cookie"] = cookies;
+            var own = Option<WebHeaderCollection>() ?? new WebHeaderCollection();
+            foreach (var name in own.AllKeys) headers[name] = own[name];
+            return headers;
+        }
+
+        /// <summary>An option that has no public getter in .NET Standard 2.0, found by its type.</summary>
+        T Option<T>() => typeof(ClientWebSocketOptions).GetFields(BindingFlags.Instance | BindingFlags.NonPublic)
+            .Select(field => field.GetValue(_options)).OfType<T>().FirstOrDefault();
+
+        async Task<Response> Exchange(Stream stream, string request, WebHeaderCollection headers)
+        {
+            var lines = string.Concat(headers.AllKeys.Select(name => $"{name}: {headers[name]}\r\n"));
+            var bytes = Latin1.GetBytes($"{request} HTTP/1.1\r\n{lines}\r\n");
+            await stream.WriteAsync(bytes, 0, bytes.Length, _abort);
+            var head = new StringBuilder();
+            // One byte at a time: what follows the head is not ours.
+            while (head.Length < 4 || head.ToString(head.Length - 4, 4) != "\r\n\r\n")
+            {
+                if (head.Length == HeadBytesMax || await stream.ReadAsync(bytes, 0, 1, _abort) == 0)
+                    throw new WebSocketException("the answer to the handshake is incomplete or too long");
+                head.Append((char)bytes[0]);
+            }
+            return new Response { Lines = head.ToString().Split('\n') };
+        }
+
+        sealed class Response
+        {
+            public string[] Lines;
+
+            public string Status => Lines[0].Split(' ').ElementAtOrDefault(1)?.Trim() ?? "";
+
+            /// <summary>The values of a header; empty if there is none.</summary>
+            public string this[string name] => string.Join(", ", Lines
+                .Where(line => line.StartsWith($"{name}:", StringComparison.OrdinalIgnoreCase))
+                .Select(line => line.Substring(name.Length + 1).Trim()));
         }
     }
 }

@@ -37,6 +37,7 @@ macro_rules! on_both_runtimes {
 
 on_both_runtimes! {
     json_maps_to_types
+    the_default_transport_keeps_to_its_options
     without_threads_it_handles_slow_dead_and_limited_servers
     it_has_the_state_that_the_server_has
     players_meet_through_redirects
@@ -62,6 +63,10 @@ async fn a_new_project_in_dotnet_gets_no_warnings() {
 
 async fn json_maps_to_types(runtime: Runtime) {
     run(runtime, &["Mapping"]).await;
+}
+
+async fn the_default_transport_keeps_to_its_options(runtime: Runtime) {
+    run(runtime, &["Sockets"]).await;
 }
 
 async fn without_threads_it_handles_slow_dead_and_limited_servers(runtime: Runtime) {

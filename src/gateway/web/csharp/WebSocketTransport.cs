@@ -6,6 +6,7 @@ namespace Roomraft
     using System.Text;
     using System.Threading;
     using System.Threading.Tasks;
+    using Roomraft.Internal;
 
     /// <summary>The default transport, on <see cref="ClientWebSocket"/>. It needs sockets and threads.</summary>
     public sealed class WebSocketTransport : ITransport
@@ -14,15 +15,20 @@ namespace Roomraft
         /// <summary>How long the last messages and the close handshake may take.</summary>
         const int CloseTimeoutMs = 1000;
 
-        readonly ClientWebSocket _socket = new ClientWebSocket();
+        readonly ClientWebSocket _client = new ClientWebSocket();
         readonly CancellationTokenSource _abort = new CancellationTokenSource();
+        /// <summary>Null until the handshake has succeeded.</summary>
+        volatile WebSocket _socket;
         ITransportListener _listener;
         /// <summary>The last write. A socket takes one at a time.</summary>
         Task _writing = Task.CompletedTask;
         Task _reading = Task.CompletedTask;
 
-        /// <summary>Settings such as a proxy or headers. Change them before <see cref="Connect"/>.</summary>
-        public ClientWebSocketOptions Options => _socket.Options;
+        /// <summary>
+        /// Settings such as a proxy or headers. Change them before <see cref="Connect"/>. On Mono and in Unity, only a proxy
+        /// that is set here is used: an HTTP proxy without a login or with Basic authentication.
+        /// </summary>
+        public ClientWebSocketOptions Options => _client.Options;
 
         /// <inheritdoc/>
         public void Connect(Uri url, ITransportListener listener)
@@ -42,7 +48,7 @@ namespace Roomraft
         /// <inheritdoc/>
         public void Close()
         {
-            var isOpen = _socket.State == WebSocketState.Open || _socket.State == WebSocketState.CloseReceived;
+            var isOpen = _socket?.State == WebSocketState.Open || _socket?.State == WebSocketState.CloseReceived;
             if (isOpen) Write(() => _socket.CloseOutputAsync(WebSocketCloseStatus.NormalClosure, "", _abort.Token));
             var ended = Task.WhenAny(Task.WhenAll(_reading, _writing), Task.Delay(isOpen ? CloseTimeoutMs : 0));
             ended.ContinueWith(_ => Reporting(Release), TaskScheduler.Default);
@@ -51,7 +57,7 @@ namespace Roomraft
         Task Release()
         {
             _abort.Cancel();
-            _socket.Dispose();
+            (_socket ?? _client).Dispose();
             return Task.CompletedTask;
         }
 
@@ -69,9 +75,16 @@ namespace Roomraft
             }
         }
 
+        async Task<WebSocket> Open(Uri url)
+        {
+            if (Handshake.IsNeeded) return await new Handshake(url, Options, _abort.Token).Open();
+            await _client.ConnectAsync(url, _abort.Token);
+            return _client;
+        }
+
         async Task Read(Uri url)
         {
-            await _socket.ConnectAsync(url, _abort.Token);
+            _socket = await Open(url);
             _listener.OnOpen();
             var chunk = new byte[ChunkBytes];
             var message = new MemoryStream();
