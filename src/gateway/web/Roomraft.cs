@@ -1050,15 +1050,26 @@ namespace Roomraft.Internal
 {
     using System;
     using System.Collections;
+    using System.Collections.Concurrent;
     using System.Collections.Generic;
     using System.Globalization;
     using System.Linq;
+    using System.Text.RegularExpressions;
 
     /// <summary>Converts JSON to the game's types.</summary>
     static class FromJson
     {
         const int ShownMax = 60;
         static readonly CultureInfo Invariant = CultureInfo.InvariantCulture;
+
+        /// <summary>Never called. It keeps code stripping from removing constructors that only reflection uses.</summary>
+        public static readonly Func<object[], object[]> KeptConstructors = items => new object[]
+        {
+            new List<object>(), new HashSet<object>(items), new SortedSet<object>(items), new LinkedList<object>(items),
+            new Queue<object>(items), new Stack<object>(items), new ConcurrentQueue<object>(items),
+            new ConcurrentStack<object>(items), new Dictionary<object, object>(), new SortedDictionary<object, object>(),
+            new SortedList<object, object>(), new ConcurrentDictionary<object, object>(),
+        };
 
         public static object Convert(JsonValue json, Type type)
         {
@@ -1082,7 +1093,9 @@ namespace Roomraft.Internal
             if (Type.GetTypeCode(type) != TypeCode.Object || type == typeof(Guid) || type == typeof(DateTimeOffset))
                 return Simple(json, type);
             var shape = Shape.Of(type);
-            if (shape.IsDictionary) return Dictionary(json, type, shape.Item.GetGenericArguments());
+            if (shape.IsBigInteger) return BigInteger(json, type);
+            if (type.IsArray && type.GetArrayRank() > 1) return Grid(json, type);
+            if (shape.Pair != null) return Dictionary(json, type, shape.Pair);
             if (shape.Item != null) return Collection(json, type, shape.Item);
             if (Shape.IsBuiltIn(type) && !shape.IsTuple)
                 throw new Mismatch($"{type.Name} is not supported: use a number or a string");
@@ -1126,11 +1139,19 @@ namespace Roomraft.Internal
         {
             if (json.Kind != JsonKind.Number) return null;
             if (type == typeof(double)) return json.Number;
-            if (type == typeof(float)) return (float)json.Number;
+            if (type == typeof(float)) return float.IsInfinity((float)json.Number) ? null : (object)(float)json.Number;
             if (json.Text == null && type != typeof(decimal))
                 return json.Number % 1 == 0 ? System.Convert.ChangeType(json.Number, type, Invariant) : null;
             var exact = decimal.Parse(JsonText.Digits(json), NumberStyles.Float, Invariant);
             return type == typeof(decimal) || exact % 1 == 0 ? System.Convert.ChangeType(exact, type, Invariant) : null;
+        }
+
+        static object BigInteger(JsonValue json, Type type)
+        {
+            var digits = json.StringOrNull ?? json.ToString();
+            if (!Regex.IsMatch(digits, "^-?[0-9]+$")) throw Expected(type, json);
+            var parse = type.GetMethod("Parse", new[] { typeof(string), typeof(IFormatProvider) }) ?? throw Unsupported(type);
+            return parse.Invoke(null, new object[] { digits, Invariant });
         }
 
         static object Variant(JsonValue json, Type type)
@@ -1155,6 +1176,8 @@ namespace Roomraft.Internal
             var items = Array.CreateInstance(item, json.Count);
             for (var at = 0; at < json.Count; at++) items.SetValue(Child(json, at, item), at);
             if (type.IsInstanceOfType(items)) return items;
+            if (Shape.Of(type).IsStack) Array.Reverse(items);
+            if (type.IsInterface && type.Name == typeof(ISet<>).Name) type = typeof(HashSet<>).MakeGenericType(item);
             if (typeof(IList).IsAssignableFrom(type) && Shape.Of(type).HasEmptyConstructor)
             {
                 var list = (IList)Create(type);
@@ -1166,18 +1189,71 @@ namespace Roomraft.Internal
             return copying?.Invoke(new object[] { items }) ?? throw Unsupported(type);
         }
 
+        /// <summary>An array of several dimensions. The first row of each gives its length.</summary>
+        static Array Grid(JsonValue json, Type type)
+        {
+            var lengths = new int[type.GetArrayRank()];
+            var first = json;
+            for (var depth = 0; depth < lengths.Length; depth++, first = first[0]) lengths[depth] = first.Count;
+            var grid = Array.CreateInstance(type.GetElementType(), lengths);
+            FillRows(json, grid, new int[lengths.Length], 0);
+            return grid;
+        }
+
+        static void FillRows(JsonValue json, Array grid, int[] indexes, int depth)
+        {
+            if (json.Kind != JsonKind.Array) throw Expected(grid.GetType(), json);
+            if (json.Count != grid.GetLength(depth))
+                throw new Mismatch($"expected {grid.GetLength(depth)} items as in the first row, found {json.Count}");
+            for (var at = 0; at < json.Count; at++)
+            {
+                indexes[depth] = at;
+                try
+                {
+                    if (depth + 1 < grid.Rank) FillRows(json[at], grid, indexes, depth + 1);
+                    else grid.SetValue(Read(json[at], grid.GetType().GetElementType()), indexes);
+                }
+                catch (Mismatch mismatch)
+                {
+                    throw mismatch.Below(at.ToString());
+                }
+            }
+        }
+
         /// <summary>An array fills the members in their order, as for a tuple or a vector.</summary>
         static object Record(JsonValue json, Type type, Shape shape)
         {
             var isArray = json.Kind == JsonKind.Array && (type.IsValueType || shape.IsTuple);
             if (!isArray && json.Kind != JsonKind.Object) throw Expected(type, json);
+            if (shape.Layout.IsOpaque && shape.HasEmptyConstructor) throw Mismatch.Opaque(type);
             var target = shape.HasEmptyConstructor ? Create(type) : Construct(json, type, shape);
+            var hasConverted = false;
             for (var at = 0; at < json.Count; at++)
             {
-                var member = isArray ? shape.Members.ElementAtOrDefault(at) : shape.Find(json.KeyArray[at]);
-                member?.Write(target, Child(json, at, member.Type));
+                var member = MemberAt(json, at, shape);
+                if (member == null && !isArray) RefuseIfStripped(json, json.KeyArray[at], type, shape);
+                if (member == null || !member.CanWrite) continue;
+                member.Write(target, Child(json, at, member.Type));
+                hasConverted |= member.Field == null && shape.Layout.HasAllFields;
+            }
+            // A property that converts fields may have rounded them.
+            for (var at = 0; hasConverted && at < json.Count; at++)
+            {
+                var member = MemberAt(json, at, shape);
+                if (member?.Field != null) member.Write(target, Child(json, at, member.Type));
             }
             return target;
+        }
+
+        static Member MemberAt(JsonValue json, int at, Shape shape) =>
+            json.Kind == JsonKind.Array ? shape.Members.ElementAtOrDefault(at) : shape.Find(json.KeyArray[at]);
+
+        /// <summary>An unknown key may be the stripped property of a field that gets no value, as <c>Rect.x</c> is.</summary>
+        static void RefuseIfStripped(JsonValue json, string key, Type type, Shape shape)
+        {
+            if (!type.IsValueType || !Array.Exists(shape.Members, member => member.IsStandIn)) return;
+            if (shape.Members.Except(json.KeyArray.Select(shape.Find)).Any(member => member.IsStandIn))
+                throw new Mismatch($"{type.Name} has no member {key}: if that was stripped, keep the type with a link.xml");
         }
 
         static object Create(Type type) =>
@@ -1190,7 +1266,7 @@ namespace Roomraft.Internal
             var keys = json.KeyArray.Select(Shape.Simplified).ToList();
             var arguments = shape.Constructor.GetParameters().Select(parameter =>
             {
-                var name = shape.Find(parameter.Name)?.Name(JsonNaming.AsDeclared) ?? parameter.Name;
+                var name = shape.Find(parameter.Name ?? "")?.Name(JsonNaming.AsDeclared) ?? parameter.Name ?? "";
                 var at = json.Kind == JsonKind.Array ? parameter.Position : keys.IndexOf(Shape.Simplified(name));
                 if (at >= 0) return Child(json, at, parameter.ParameterType);
                 return parameter.HasDefaultValue ? parameter.DefaultValue : null;
@@ -1638,6 +1714,107 @@ namespace Roomraft
     }
 }
 
+// csharp/Json/Layout.cs
+namespace Roomraft.Internal
+{
+    using System;
+    using System.Collections.Generic;
+    using System.Linq;
+    using System.Reflection;
+    using System.Runtime.CompilerServices;
+    using System.Text.RegularExpressions;
+
+    /// <summary>Decides which fields and properties of a type are its data.</summary>
+    sealed class Layout
+    {
+        const BindingFlags Declared =
+            BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.DeclaredOnly;
+
+        /// <summary>What is read.</summary>
+        public readonly Member[] Members;
+        /// <summary>What is written.</summary>
+        public readonly Member[] Written;
+        /// <summary>Whether each field is a member, so that the other members only convert these.</summary>
+        public readonly bool HasAllFields;
+        /// <summary>Whether its value is in fields that no member shows.</summary>
+        public readonly bool IsOpaque;
+
+        readonly Type _type;
+        /// <summary>The instance fields, with the private ones of base classes.</summary>
+        readonly List<FieldInfo> _fields = new List<FieldInfo>();
+
+        /// <summary><paramref name="parameters"/> are those of the constructor that can give it its value.</summary>
+        public Layout(Type type, ParameterInfo[] parameters)
+        {
+            _type = type;
+            for (var each = type; each != null; each = each.BaseType) _fields.AddRange(each.GetFields(Declared));
+            var flags = BindingFlags.Public | (type.IsEnum ? BindingFlags.Static : BindingFlags.Instance);
+            var fields = type.GetFields(flags).Where(IsIncluded).Select(field => new Member(field.Name, null, field));
+            var properties = type.GetProperties(flags).Where(IsIncluded).Select(property => ToMember(property, parameters));
+            Members = WithStandIns(fields.Concat(properties).Where(member => member != null).ToArray());
+
+            var missing = _fields.Where(field => Members.All(member => !AreSame(member.Field, field))).ToList();
+            HasAllFields = _fields.Count > 0 && missing.Count == 0;
+            // The engines' structs have dozens of such properties: eulerAngles, R8, xyz. Some of them never end.
+            var isPlainStruct = type.IsValueType && HasAllFields && _fields.All(field => field.IsPublic);
+            Written = Members.Where(member => !isPlainStruct || member.Field != null || member.HasKey).ToArray();
+            // In the game's types, private fields beside public data are caches and the like.
+            var isOfLibrary = type.Namespace?.StartsWith("System.", StringComparison.Ordinal) == true;
+            IsOpaque = (Members.Length == 0 || isOfLibrary) && missing.Any(HoldsValue);
+        }
+
+        /// <summary>Returns null for a computed property: <c>Vector3.normalized</c> would never end.</summary>
+        Member ToMember(PropertyInfo property, ParameterInfo[] parameters)
+        {
+            if (property.GetIndexParameters().Length > 0 || property.GetGetMethod() == null) return null;
+            var name = Shape.Simplified(property.Name);
+            var generated = _fields.Find(each =>
+                each.DeclaringType == property.DeclaringType && each.Name.StartsWith($"<{property.Name}>", StringComparison.Ordinal));
+            var field = generated
+                ?? _fields.Find(each => !each.IsPublic && each.FieldType == property.PropertyType && HasName(each, name));
+            // A struct is read without its constructor, so it needs the field.
+            var isConstructed = (field != null || !_type.IsValueType)
+                && parameters.Any(parameter => Shape.Simplified(parameter.Name ?? "") == name);
+            var isData = property.CanWrite || generated != null || isConstructed || property.IsDefined(typeof(JsonKeyAttribute))
+                || property.DeclaringType.Namespace == "System" || _type.IsDefined(typeof(CompilerGeneratedAttribute));
+            // A private setter is visible only from the class that declares it.
+            return isData ? new Member(property.Name, property.DeclaringType.GetProperty(property.Name, Declared), field) : null;
+        }
+
+        /// <summary>
+        /// Code stripping removes the properties that only reflection uses, but not their fields. These stand in for them
+        /// in tuples, anonymous objects, and structs that have only fields like Unity's <c>m_X</c>.
+        /// </summary>
+        Member[] WithStandIns(Member[] members)
+        {
+            var isLikeUnity = _type.IsValueType && _fields.All(field => !field.IsPublic && Regex.IsMatch(field.Name, "^m_."));
+            if (!isLikeUnity && !Shape.IsTupleType(_type) && !_type.IsDefined(typeof(CompilerGeneratedAttribute))) return members;
+            // LayerMask.value shows m_Mask.
+            if (_fields.Count == 1 && members.Length > 0) return members;
+            var ordered = _fields.Where(HoldsValue).Select(field => members.FirstOrDefault(member => AreSame(member.Field, field))
+                ?? new Member(isLikeUnity ? LowerFirst(PlainName(field)) : PlainName(field), null, field)).ToArray();
+            return ordered.Any(member => member.IsStandIn) ? ordered.Union(members).ToArray() : members;
+        }
+
+        bool HoldsValue(FieldInfo field) => IsIncluded(field) && !typeof(Delegate).IsAssignableFrom(field.FieldType)
+            && field.DeclaringType.GetProperties(Declared)
+                .All(property => IsIncluded(property) || !HasName(field, Shape.Simplified(property.Name)));
+
+        static bool IsIncluded(MemberInfo member) =>
+            !member.IsDefined(typeof(JsonSkipAttribute)) && !member.IsDefined(typeof(NonSerializedAttribute));
+
+        /// <summary>An inherited field has another <see cref="FieldInfo"/> for each class that it is seen from.</summary>
+        static bool AreSame(FieldInfo one, FieldInfo other) => one?.Name == other.Name && one.DeclaringType == other.DeclaringType;
+
+        static bool HasName(FieldInfo field, string simplified) => Shape.Simplified(PlainName(field)) == simplified;
+
+        /// <summary>Without <c>m_</c>, and without what a compiler adds.</summary>
+        static string PlainName(FieldInfo field) => Regex.Replace(field.Name, "^m_|^<|>.*", "");
+
+        static string LowerFirst(string name) => char.ToLowerInvariant(name[0]) + name.Substring(1);
+    }
+}
+
 // csharp/Json/Member.cs
 namespace Roomraft.Internal
 {
@@ -1649,39 +1826,44 @@ namespace Roomraft.Internal
     /// <summary>A field, a property, or a member of an enum.</summary>
     sealed class Member
     {
-        const BindingFlags Declared =
-            BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.DeclaredOnly;
         const string WordStart = "(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])";
 
-        readonly FieldInfo _field;
+        /// <summary>The field that holds the value; null for a property that computes it.</summary>
+        public readonly FieldInfo Field;
+        public readonly bool HasKey;
         readonly PropertyInfo _property;
         readonly string[] _names;
 
-        public Member(MemberInfo member)
+        /// <summary>One of the property and the field may be null.</summary>
+        public Member(string name, PropertyInfo property, FieldInfo field)
         {
-            // A private setter is visible only from the class that declares it.
-            _property = member is PropertyInfo ? member.DeclaringType.GetProperty(member.Name, Declared) : null;
-            _field = member as FieldInfo ?? BackingField(member);
-            var key = member.GetCustomAttribute<JsonKeyAttribute>()?.Name;
-            var words = Regex.Split(member.Name, WordStart);
+            _property = property;
+            Field = field;
+            var key = ((MemberInfo)property ?? field).GetCustomAttribute<JsonKeyAttribute>()?.Name;
+            HasKey = key != null;
+            var words = Regex.Split(name, WordStart);
             var snake = string.Join("_", words).ToLowerInvariant();
             var camel = words[0].ToLowerInvariant() + string.Concat(words.Skip(1));
-            _names = new[] { key ?? snake, key ?? camel, key ?? member.Name };
+            _names = new[] { key ?? snake, key ?? camel, key ?? name };
         }
 
-        public Type Type => _property?.PropertyType ?? _field.FieldType;
+        public Type Type => _property?.PropertyType ?? Field.FieldType;
 
-        public static FieldInfo BackingField(MemberInfo property) =>
-            property.DeclaringType.GetField($"<{property.Name}>k__BackingField", Declared);
+        /// <summary>If not, it is left to the constructor. A struct is read without one.</summary>
+        public bool CanWrite =>
+            _property == null || _property.CanWrite || Field != null && (Field.Name[0] == '<' || Field.DeclaringType.IsValueType);
+
+        /// <summary>Whether it is a private field in the place of a property that may have been stripped.</summary>
+        public bool IsStandIn => _property == null && !Field.IsPublic;
 
         public string Name(JsonNaming naming) => _names[(int)naming];
 
-        public object Read(object target) => _property != null ? _property.GetValue(target) : _field.GetValue(target);
+        public object Read(object target) => _property != null ? _property.GetValue(target) : Field.GetValue(target);
 
         public void Write(object target, object value)
         {
             if (_property != null && _property.CanWrite) _property.SetValue(target, value);
-            else _field?.SetValue(target, value);
+            else Field.SetValue(target, value);
         }
     }
 }
@@ -1694,7 +1876,6 @@ namespace Roomraft.Internal
     using System.Collections.Generic;
     using System.Linq;
     using System.Reflection;
-    using System.Runtime.CompilerServices;
     using System.Text.RegularExpressions;
 
     /// <summary>What JSON needs to know about a type. Only reflection is used: AOT runtimes cannot generate code.</summary>
@@ -1706,32 +1887,37 @@ namespace Roomraft.Internal
 
         Shape(Type type)
         {
-            var flags = BindingFlags.Public | (type.IsEnum ? BindingFlags.Static : BindingFlags.Instance);
-            var fields = type.GetFields(flags).Where(field => !field.IsDefined(typeof(NonSerializedAttribute)));
-            var members = fields.Concat<MemberInfo>(type.GetProperties(flags).Where(HoldsData));
-            Members = members.Where(member => !member.IsDefined(typeof(JsonSkipAttribute)))
-                .Select(member => new Member(member)).ToArray();
-            foreach (var member in Members) _byName[Simplified(member.Name(JsonNaming.AsDeclared))] = member;
-            foreach (var member in Members) _byName[member.Name(JsonNaming.AsDeclared)] = member;
-
             var generic = type.GetInterfaces().Concat(new[] { type }).Where(candidate => candidate.IsGenericType);
             var sequence = generic.FirstOrDefault(candidate => candidate.GetGenericTypeDefinition() == typeof(IEnumerable<>));
             Item = type.GetElementType() ?? sequence?.GetGenericArguments()[0];
-            IsDictionary = Item != null && Item.IsGenericType && Item.GetGenericTypeDefinition() == typeof(KeyValuePair<,>);
-            IsTuple = type.Namespace == "System" && Regex.IsMatch(type.Name, "^(Value)?Tuple`");
+            var hasPairs = Item != null && Item.IsGenericType && Item.GetGenericTypeDefinition() == typeof(KeyValuePair<,>);
+            Pair = hasPairs ? Item.GetGenericArguments() : null;
+            IsTuple = IsTupleType(type);
+            IsStack = DerivesFrom(type, typeof(Stack<>)) || DerivesFrom(type, typeof(ConcurrentStack<>));
+            // By name, because Mono's compiler does not reference its assembly by default.
+            IsBigInteger = type.Name == "BigInteger" && type.Namespace == "System.Numerics";
 
             var empty = type.GetConstructor(BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic, null,
                 Type.EmptyTypes, null);
             HasEmptyConstructor = type.IsValueType || empty != null;
             Constructor = type.GetConstructors().OrderByDescending(candidate => candidate.GetParameters().Length)
                 .FirstOrDefault();
+
+            Layout = new Layout(type, (empty == null ? Constructor?.GetParameters() : null) ?? new ParameterInfo[0]);
+            foreach (var member in Members) _byName[Simplified(member.Name(JsonNaming.AsDeclared))] = member;
+            foreach (var member in Members) _byName[member.Name(JsonNaming.AsDeclared)] = member;
         }
 
-        public Member[] Members { get; }
+        public Layout Layout { get; }
+        public Member[] Members => Layout.Members;
         /// <summary>The type of a collection's items; null for other types.</summary>
         public Type Item { get; }
-        public bool IsDictionary { get; }
+        /// <summary>The types of a dictionary's keys and values; null for other types.</summary>
+        public Type[] Pair { get; }
         public bool IsTuple { get; }
+        /// <summary>Whether it lists the item first that was added last.</summary>
+        public bool IsStack { get; }
+        public bool IsBigInteger { get; }
         public bool HasEmptyConstructor { get; }
         /// <summary>The public one with the most parameters.</summary>
         public ConstructorInfo Constructor { get; }
@@ -1741,19 +1927,15 @@ namespace Roomraft.Internal
         /// <summary>Whether it is a type of .NET itself, whose fields are no data.</summary>
         public static bool IsBuiltIn(Type type) => type.Namespace == "System" || typeof(Delegate).IsAssignableFrom(type);
 
+        public static bool IsTupleType(Type type) => type.Namespace == "System" && Regex.IsMatch(type.Name, "^(Value)?Tuple`");
+
         public static string Simplified(string name) => name.Replace("_", "").Replace("-", "").ToLowerInvariant();
 
         public Member Find(string name) =>
             _byName.TryGetValue(name, out var member) || _byName.TryGetValue(Simplified(name), out member) ? member : null;
 
-        /// <summary>Computed properties are left out: <c>Vector3.normalized</c> would never end.</summary>
-        static bool HoldsData(PropertyInfo property)
-        {
-            if (property.GetIndexParameters().Length > 0 || property.GetGetMethod() == null) return false;
-            return property.CanWrite || property.IsDefined(typeof(JsonKeyAttribute))
-                || property.DeclaringType.Namespace == "System"
-                || Member.BackingField(property) != null || property.DeclaringType.IsDefined(typeof(CompilerGeneratedAttribute));
-        }
+        static bool DerivesFrom(Type type, Type generic) =>
+            type != null && (type.IsGenericType && type.GetGenericTypeDefinition() == generic || DerivesFrom(type.BaseType, generic));
     }
 
     /// <summary>A value that cannot be converted. Each level adds its key on the way up.</summary>
@@ -1769,6 +1951,9 @@ namespace Roomraft.Internal
 
         public string Description =>
             _path == "" ? Message : $"{_path.Substring(1, Math.Min(_path.Length - 1, PathShownMax))}: {Message}";
+
+        public static Mismatch Opaque(Type type) =>
+            new Mismatch($"{type.Name} would lose its value: it is in private fields, or its properties were stripped");
 
         public Mismatch Below(string key)
         {
@@ -1812,18 +1997,20 @@ namespace Roomraft.Internal
             if (simple != null) return simple;
             if (depth >= DepthMax) throw new Mismatch($"it has a cycle or more than {DepthMax} levels");
             var shape = Shape.Of(value.GetType());
-            if (value is IDictionary || shape.IsDictionary)
+            if (value is IDictionary || shape.Pair != null)
             {
                 var pairs = Pairs((IEnumerable)value).ToList();
                 var keys = pairs.Select(pair => Key(pair.Key)).ToArray();
                 return JsonValue.Object(keys, Children(pairs.Select(pair => pair.Value), keys, naming, depth));
             }
+            if (value is Array grid && grid.Rank > 1) value = Rows(grid, new int[0]);
             if (value is IEnumerable items) return JsonValue.Array(Children(items, null, naming, depth));
-            var fields = shape.Members.Select(member => member.Read(value));
+            var fields = shape.Layout.Written.Select(member => member.Read(value));
             if (shape.IsTuple) return JsonValue.Array(Children(fields, null, naming, depth));
             if (Shape.IsBuiltIn(value.GetType()) && value.GetType() != typeof(object))
                 throw new Mismatch($"{value.GetType().Name} is not supported: convert it to a number or a string");
-            var names = shape.Members.Select(member => member.Name(naming)).ToArray();
+            if (shape.Layout.IsOpaque) throw Mismatch.Opaque(value.GetType());
+            var names = shape.Layout.Written.Select(member => member.Name(naming)).ToArray();
             return JsonValue.Object(names, Children(fields, names, naming, depth));
         }
 
@@ -1837,7 +2024,10 @@ namespace Roomraft.Internal
             if (value is DateTime || value is DateTimeOffset) return JsonValue.Of(((IFormattable)value).ToString("o", Invariant));
             switch (Type.GetTypeCode(value.GetType()))
             {
-                case TypeCode.Object: return null;
+                case TypeCode.Object:
+                    var isBig = Shape.Of(value.GetType()).IsBigInteger;
+                    // The server would round a number above 64 bits.
+                    return isBig ? JsonValue.Of(((IFormattable)value).ToString("R", Invariant)) : null;
                 case TypeCode.DBNull: return JsonValue.Null;
                 case TypeCode.Boolean: return (bool)value ? JsonValue.True : JsonValue.False;
                 case TypeCode.String: case TypeCode.Char: return JsonValue.Of(value.ToString());
@@ -1864,6 +2054,12 @@ namespace Roomraft.Internal
             return member != null
                 ? JsonValue.Of(member.Name(JsonNaming.AsDeclared)) : JsonText.Parse(((Enum)value).ToString("D"));
         }
+
+        /// <summary>The part of an array of several dimensions whose indexes begin with these.</summary>
+        static object Rows(Array grid, int[] indexes) => indexes.Length == grid.Rank
+            ? grid.GetValue(indexes)
+            : Enumerable.Range(grid.GetLowerBound(indexes.Length), grid.GetLength(indexes.Length))
+                .Select(at => Rows(grid, indexes.Concat(new[] { at }).ToArray()));
 
         static IEnumerable<DictionaryEntry> Pairs(IEnumerable pairs)
         {

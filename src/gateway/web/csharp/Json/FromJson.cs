@@ -2,15 +2,26 @@ namespace Roomraft.Internal
 {
     using System;
     using System.Collections;
+    using System.Collections.Concurrent;
     using System.Collections.Generic;
     using System.Globalization;
     using System.Linq;
+    using System.Text.RegularExpressions;
 
     /// <summary>Converts JSON to the game's types.</summary>
     static class FromJson
     {
         const int ShownMax = 60;
         static readonly CultureInfo Invariant = CultureInfo.InvariantCulture;
+
+        /// <summary>Never called. It keeps code stripping from removing constructors that only reflection uses.</summary>
+        public static readonly Func<object[], object[]> KeptConstructors = items => new object[]
+        {
+            new List<object>(), new HashSet<object>(items), new SortedSet<object>(items), new LinkedList<object>(items),
+            new Queue<object>(items), new Stack<object>(items), new ConcurrentQueue<object>(items),
+            new ConcurrentStack<object>(items), new Dictionary<object, object>(), new SortedDictionary<object, object>(),
+            new SortedList<object, object>(), new ConcurrentDictionary<object, object>(),
+        };
 
         public static object Convert(JsonValue json, Type type)
         {
@@ -34,7 +45,9 @@ namespace Roomraft.Internal
             if (Type.GetTypeCode(type) != TypeCode.Object || type == typeof(Guid) || type == typeof(DateTimeOffset))
                 return Simple(json, type);
             var shape = Shape.Of(type);
-            if (shape.IsDictionary) return Dictionary(json, type, shape.Item.GetGenericArguments());
+            if (shape.IsBigInteger) return BigInteger(json, type);
+            if (type.IsArray && type.GetArrayRank() > 1) return Grid(json, type);
+            if (shape.Pair != null) return Dictionary(json, type, shape.Pair);
             if (shape.Item != null) return Collection(json, type, shape.Item);
             if (Shape.IsBuiltIn(type) && !shape.IsTuple)
                 throw new Mismatch($"{type.Name} is not supported: use a number or a string");
@@ -78,11 +91,19 @@ namespace Roomraft.Internal
         {
             if (json.Kind != JsonKind.Number) return null;
             if (type == typeof(double)) return json.Number;
-            if (type == typeof(float)) return (float)json.Number;
+            if (type == typeof(float)) return float.IsInfinity((float)json.Number) ? null : (object)(float)json.Number;
             if (json.Text == null && type != typeof(decimal))
                 return json.Number % 1 == 0 ? System.Convert.ChangeType(json.Number, type, Invariant) : null;
             var exact = decimal.Parse(JsonText.Digits(json), NumberStyles.Float, Invariant);
             return type == typeof(decimal) || exact % 1 == 0 ? System.Convert.ChangeType(exact, type, Invariant) : null;
+        }
+
+        static object BigInteger(JsonValue json, Type type)
+        {
+            var digits = json.StringOrNull ?? json.ToString();
+            if (!Regex.IsMatch(digits, "^-?[0-9]+$")) throw Expected(type, json);
+            var parse = type.GetMethod("Parse", new[] { typeof(string), typeof(IFormatProvider) }) ?? throw Unsupported(type);
+            return parse.Invoke(null, new object[] { digits, Invariant });
         }
 
         static object Variant(JsonValue json, Type type)
@@ -107,6 +128,8 @@ namespace Roomraft.Internal
             var items = Array.CreateInstance(item, json.Count);
             for (var at = 0; at < json.Count; at++) items.SetValue(Child(json, at, item), at);
             if (type.IsInstanceOfType(items)) return items;
+            if (Shape.Of(type).IsStack) Array.Reverse(items);
+            if (type.IsInterface && type.Name == typeof(ISet<>).Name) type = typeof(HashSet<>).MakeGenericType(item);
             if (typeof(IList).IsAssignableFrom(type) && Shape.Of(type).HasEmptyConstructor)
             {
                 var list = (IList)Create(type);
@@ -118,18 +141,71 @@ namespace Roomraft.Internal
             return copying?.Invoke(new object[] { items }) ?? throw Unsupported(type);
         }
 
+        /// <summary>An array of several dimensions. The first row of each gives its length.</summary>
+        static Array Grid(JsonValue json, Type type)
+        {
+            var lengths = new int[type.GetArrayRank()];
+            var first = json;
+            for (var depth = 0; depth < lengths.Length; depth++, first = first[0]) lengths[depth] = first.Count;
+            var grid = Array.CreateInstance(type.GetElementType(), lengths);
+            FillRows(json, grid, new int[lengths.Length], 0);
+            return grid;
+        }
+
+        static void FillRows(JsonValue json, Array grid, int[] indexes, int depth)
+        {
+            if (json.Kind != JsonKind.Array) throw Expected(grid.GetType(), json);
+            if (json.Count != grid.GetLength(depth))
+                throw new Mismatch($"expected {grid.GetLength(depth)} items as in the first row, found {json.Count}");
+            for (var at = 0; at < json.Count; at++)
+            {
+                indexes[depth] = at;
+                try
+                {
+                    if (depth + 1 < grid.Rank) FillRows(json[at], grid, indexes, depth + 1);
+                    else grid.SetValue(Read(json[at], grid.GetType().GetElementType()), indexes);
+                }
+                catch (Mismatch mismatch)
+                {
+                    throw mismatch.Below(at.ToString());
+                }
+            }
+        }
+
         /// <summary>An array fills the members in their order, as for a tuple or a vector.</summary>
         static object Record(JsonValue json, Type type, Shape shape)
         {
             var isArray = json.Kind == JsonKind.Array && (type.IsValueType || shape.IsTuple);
             if (!isArray && json.Kind != JsonKind.Object) throw Expected(type, json);
+            if (shape.Layout.IsOpaque && shape.HasEmptyConstructor) throw Mismatch.Opaque(type);
             var target = shape.HasEmptyConstructor ? Create(type) : Construct(json, type, shape);
+            var hasConverted = false;
             for (var at = 0; at < json.Count; at++)
             {
-                var member = isArray ? shape.Members.ElementAtOrDefault(at) : shape.Find(json.KeyArray[at]);
-                member?.Write(target, Child(json, at, member.Type));
+                var member = MemberAt(json, at, shape);
+                if (member == null && !isArray) RefuseIfStripped(json, json.KeyArray[at], type, shape);
+                if (member == null || !member.CanWrite) continue;
+                member.Write(target, Child(json, at, member.Type));
+                hasConverted |= member.Field == null && shape.Layout.HasAllFields;
+            }
+            // A property that converts fields may have rounded them.
+            for (var at = 0; hasConverted && at < json.Count; at++)
+            {
+                var member = MemberAt(json, at, shape);
+                if (member?.Field != null) member.Write(target, Child(json, at, member.Type));
             }
             return target;
+        }
+
+        static Member MemberAt(JsonValue json, int at, Shape shape) =>
+            json.Kind == JsonKind.Array ? shape.Members.ElementAtOrDefault(at) : shape.Find(json.KeyArray[at]);
+
+        /// <summary>An unknown key may be the stripped property of a field that gets no value, as <c>Rect.x</c> is.</summary>
+        static void RefuseIfStripped(JsonValue json, string key, Type type, Shape shape)
+        {
+            if (!type.IsValueType || !Array.Exists(shape.Members, member => member.IsStandIn)) return;
+            if (shape.Members.Except(json.KeyArray.Select(shape.Find)).Any(member => member.IsStandIn))
+                throw new Mismatch($"{type.Name} has no member {key}: if that was stripped, keep the type with a link.xml");
         }
 
         static object Create(Type type) =>
@@ -142,7 +218,7 @@ namespace Roomraft.Internal
             var keys = json.KeyArray.Select(Shape.Simplified).ToList();
             var arguments = shape.Constructor.GetParameters().Select(parameter =>
             {
-                var name = shape.Find(parameter.Name)?.Name(JsonNaming.AsDeclared) ?? parameter.Name;
+                var name = shape.Find(parameter.Name ?? "")?.Name(JsonNaming.AsDeclared) ?? parameter.Name ?? "";
                 var at = json.Kind == JsonKind.Array ? parameter.Position : keys.IndexOf(Shape.Simplified(name));
                 if (at >= 0) return Child(json, at, parameter.ParameterType);
                 return parameter.HasDefaultValue ? parameter.DefaultValue : null;

@@ -8,39 +8,44 @@ namespace Roomraft.Internal
     /// <summary>A field, a property, or a member of an enum.</summary>
     sealed class Member
     {
-        const BindingFlags Declared =
-            BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.DeclaredOnly;
         const string WordStart = "(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])";
 
-        readonly FieldInfo _field;
+        /// <summary>The field that holds the value; null for a property that computes it.</summary>
+        public readonly FieldInfo Field;
+        public readonly bool HasKey;
         readonly PropertyInfo _property;
         readonly string[] _names;
 
-        public Member(MemberInfo member)
+        /// <summary>One of the property and the field may be null.</summary>
+        public Member(string name, PropertyInfo property, FieldInfo field)
         {
-            // A private setter is visible only from the class that declares it.
-            _property = member is PropertyInfo ? member.DeclaringType.GetProperty(member.Name, Declared) : null;
-            _field = member as FieldInfo ?? BackingField(member);
-            var key = member.GetCustomAttribute<JsonKeyAttribute>()?.Name;
-            var words = Regex.Split(member.Name, WordStart);
+            _property = property;
+            Field = field;
+            var key = ((MemberInfo)property ?? field).GetCustomAttribute<JsonKeyAttribute>()?.Name;
+            HasKey = key != null;
+            var words = Regex.Split(name, WordStart);
             var snake = string.Join("_", words).ToLowerInvariant();
             var camel = words[0].ToLowerInvariant() + string.Concat(words.Skip(1));
-            _names = new[] { key ?? snake, key ?? camel, key ?? member.Name };
+            _names = new[] { key ?? snake, key ?? camel, key ?? name };
         }
 
-        public Type Type => _property?.PropertyType ?? _field.FieldType;
+        public Type Type => _property?.PropertyType ?? Field.FieldType;
 
-        public static FieldInfo BackingField(MemberInfo property) =>
-            property.DeclaringType.GetField($"<{property.Name}>k__BackingField", Declared);
+        /// <summary>If not, it is left to the constructor. A struct is read without one.</summary>
+        public bool CanWrite =>
+            _property == null || _property.CanWrite || Field != null && (Field.Name[0] == '<' || Field.DeclaringType.IsValueType);
+
+        /// <summary>Whether it is a private field in the place of a property that may have been stripped.</summary>
+        public bool IsStandIn => _property == null && !Field.IsPublic;
 
         public string Name(JsonNaming naming) => _names[(int)naming];
 
-        public object Read(object target) => _property != null ? _property.GetValue(target) : _field.GetValue(target);
+        public object Read(object target) => _property != null ? _property.GetValue(target) : Field.GetValue(target);
 
         public void Write(object target, object value)
         {
             if (_property != null && _property.CanWrite) _property.SetValue(target, value);
-            else _field?.SetValue(target, value);
+            else Field.SetValue(target, value);
         }
     }
 }

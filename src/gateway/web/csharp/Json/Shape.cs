@@ -5,7 +5,6 @@ namespace Roomraft.Internal
     using System.Collections.Generic;
     using System.Linq;
     using System.Reflection;
-    using System.Runtime.CompilerServices;
     using System.Text.RegularExpressions;
 
     /// <summary>What JSON needs to know about a type. Only reflection is used: AOT runtimes cannot generate code.</summary>
@@ -17,32 +16,37 @@ namespace Roomraft.Internal
 
         Shape(Type type)
         {
-            var flags = BindingFlags.Public | (type.IsEnum ? BindingFlags.Static : BindingFlags.Instance);
-            var fields = type.GetFields(flags).Where(field => !field.IsDefined(typeof(NonSerializedAttribute)));
-            var members = fields.Concat<MemberInfo>(type.GetProperties(flags).Where(HoldsData));
-            Members = members.Where(member => !member.IsDefined(typeof(JsonSkipAttribute)))
-                .Select(member => new Member(member)).ToArray();
-            foreach (var member in Members) _byName[Simplified(member.Name(JsonNaming.AsDeclared))] = member;
-            foreach (var member in Members) _byName[member.Name(JsonNaming.AsDeclared)] = member;
-
             var generic = type.GetInterfaces().Concat(new[] { type }).Where(candidate => candidate.IsGenericType);
             var sequence = generic.FirstOrDefault(candidate => candidate.GetGenericTypeDefinition() == typeof(IEnumerable<>));
             Item = type.GetElementType() ?? sequence?.GetGenericArguments()[0];
-            IsDictionary = Item != null && Item.IsGenericType && Item.GetGenericTypeDefinition() == typeof(KeyValuePair<,>);
-            IsTuple = type.Namespace == "System" && Regex.IsMatch(type.Name, "^(Value)?Tuple`");
+            var hasPairs = Item != null && Item.IsGenericType && Item.GetGenericTypeDefinition() == typeof(KeyValuePair<,>);
+            Pair = hasPairs ? Item.GetGenericArguments() : null;
+            IsTuple = IsTupleType(type);
+            IsStack = DerivesFrom(type, typeof(Stack<>)) || DerivesFrom(type, typeof(ConcurrentStack<>));
+            // By name, because Mono's compiler does not reference its assembly by default.
+            IsBigInteger = type.Name == "BigInteger" && type.Namespace == "System.Numerics";
 
             var empty = type.GetConstructor(BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic, null,
                 Type.EmptyTypes, null);
             HasEmptyConstructor = type.IsValueType || empty != null;
             Constructor = type.GetConstructors().OrderByDescending(candidate => candidate.GetParameters().Length)
                 .FirstOrDefault();
+
+            Layout = new Layout(type, (empty == null ? Constructor?.GetParameters() : null) ?? new ParameterInfo[0]);
+            foreach (var member in Members) _byName[Simplified(member.Name(JsonNaming.AsDeclared))] = member;
+            foreach (var member in Members) _byName[member.Name(JsonNaming.AsDeclared)] = member;
         }
 
-        public Member[] Members { get; }
+        public Layout Layout { get; }
+        public Member[] Members => Layout.Members;
         /// <summary>The type of a collection's items; null for other types.</summary>
         public Type Item { get; }
-        public bool IsDictionary { get; }
+        /// <summary>The types of a dictionary's keys and values; null for other types.</summary>
+        public Type[] Pair { get; }
         public bool IsTuple { get; }
+        /// <summary>Whether it lists the item first that was added last.</summary>
+        public bool IsStack { get; }
+        public bool IsBigInteger { get; }
         public bool HasEmptyConstructor { get; }
         /// <summary>The public one with the most parameters.</summary>
         public ConstructorInfo Constructor { get; }
@@ -52,19 +56,15 @@ namespace Roomraft.Internal
         /// <summary>Whether it is a type of .NET itself, whose fields are no data.</summary>
         public static bool IsBuiltIn(Type type) => type.Namespace == "System" || typeof(Delegate).IsAssignableFrom(type);
 
+        public static bool IsTupleType(Type type) => type.Namespace == "System" && Regex.IsMatch(type.Name, "^(Value)?Tuple`");
+
         public static string Simplified(string name) => name.Replace("_", "").Replace("-", "").ToLowerInvariant();
 
         public Member Find(string name) =>
             _byName.TryGetValue(name, out var member) || _byName.TryGetValue(Simplified(name), out member) ? member : null;
 
-        /// <summary>Computed properties are left out: <c>Vector3.normalized</c> would never end.</summary>
-        static bool HoldsData(PropertyInfo property)
-        {
-            if (property.GetIndexParameters().Length > 0 || property.GetGetMethod() == null) return false;
-            return property.CanWrite || property.IsDefined(typeof(JsonKeyAttribute))
-                || property.DeclaringType.Namespace == "System"
-                || Member.BackingField(property) != null || property.DeclaringType.IsDefined(typeof(CompilerGeneratedAttribute));
-        }
+        static bool DerivesFrom(Type type, Type generic) =>
+            type != null && (type.IsGenericType && type.GetGenericTypeDefinition() == generic || DerivesFrom(type.BaseType, generic));
     }
 
     /// <summary>A value that cannot be converted. Each level adds its key on the way up.</summary>
@@ -80,6 +80,9 @@ namespace Roomraft.Internal
 
         public string Description =>
             _path == "" ? Message : $"{_path.Substring(1, Math.Min(_path.Length - 1, PathShownMax))}: {Message}";
+
+        public static Mismatch Opaque(Type type) =>
+            new Mismatch($"{type.Name} would lose its value: it is in private fields, or its properties were stripped");
 
         public Mismatch Below(string key)
         {

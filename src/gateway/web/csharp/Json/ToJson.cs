@@ -31,18 +31,20 @@ namespace Roomraft.Internal
             if (simple != null) return simple;
             if (depth >= DepthMax) throw new Mismatch($"it has a cycle or more than {DepthMax} levels");
             var shape = Shape.Of(value.GetType());
-            if (value is IDictionary || shape.IsDictionary)
+            if (value is IDictionary || shape.Pair != null)
             {
                 var pairs = Pairs((IEnumerable)value).ToList();
                 var keys = pairs.Select(pair => Key(pair.Key)).ToArray();
                 return JsonValue.Object(keys, Children(pairs.Select(pair => pair.Value), keys, naming, depth));
             }
+            if (value is Array grid && grid.Rank > 1) value = Rows(grid, new int[0]);
             if (value is IEnumerable items) return JsonValue.Array(Children(items, null, naming, depth));
-            var fields = shape.Members.Select(member => member.Read(value));
+            var fields = shape.Layout.Written.Select(member => member.Read(value));
             if (shape.IsTuple) return JsonValue.Array(Children(fields, null, naming, depth));
             if (Shape.IsBuiltIn(value.GetType()) && value.GetType() != typeof(object))
                 throw new Mismatch($"{value.GetType().Name} is not supported: convert it to a number or a string");
-            var names = shape.Members.Select(member => member.Name(naming)).ToArray();
+            if (shape.Layout.IsOpaque) throw Mismatch.Opaque(value.GetType());
+            var names = shape.Layout.Written.Select(member => member.Name(naming)).ToArray();
             return JsonValue.Object(names, Children(fields, names, naming, depth));
         }
 
@@ -56,7 +58,10 @@ namespace Roomraft.Internal
             if (value is DateTime || value is DateTimeOffset) return JsonValue.Of(((IFormattable)value).ToString("o", Invariant));
             switch (Type.GetTypeCode(value.GetType()))
             {
-                case TypeCode.Object: return null;
+                case TypeCode.Object:
+                    var isBig = Shape.Of(value.GetType()).IsBigInteger;
+                    // The server would round a number above 64 bits.
+                    return isBig ? JsonValue.Of(((IFormattable)value).ToString("R", Invariant)) : null;
                 case TypeCode.DBNull: return JsonValue.Null;
                 case TypeCode.Boolean: return (bool)value ? JsonValue.True : JsonValue.False;
                 case TypeCode.String: case TypeCode.Char: return JsonValue.Of(value.ToString());
@@ -83,6 +88,12 @@ namespace Roomraft.Internal
             return member != null
                 ? JsonValue.Of(member.Name(JsonNaming.AsDeclared)) : JsonText.Parse(((Enum)value).ToString("D"));
         }
+
+        /// <summary>The part of an array of several dimensions whose indexes begin with these.</summary>
+        static object Rows(Array grid, int[] indexes) => indexes.Length == grid.Rank
+            ? grid.GetValue(indexes)
+            : Enumerable.Range(grid.GetLowerBound(indexes.Length), grid.GetLength(indexes.Length))
+                .Select(at => Rows(grid, indexes.Concat(new[] { at }).ToArray()));
 
         static IEnumerable<DictionaryEntry> Pairs(IEnumerable pairs)
         {
