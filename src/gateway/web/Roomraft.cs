@@ -200,6 +200,13 @@ namespace Roomraft
         public JsonNaming Naming { get; set; }
 
         /// <summary>
+        /// Whether a handler of <see cref="Room.OnState{T}"/> or <see cref="Room.OnOwn{T}"/> gets the same objects each time,
+        /// changed in place, which allocates far less. The game must not change them, and must copy what it wants to compare
+        /// with a later state. Default: false, so that each state is made of new objects.
+        /// </summary>
+        public bool ReuseStateObjects { get; set; }
+
+        /// <summary>
         /// Makes the transport of each connection. Default: <see cref="WebSocketTransport"/>; none in Unity's web builds.
         /// </summary>
         public Func<ITransport> Transport { get; set; } =
@@ -450,15 +457,23 @@ namespace Roomraft
 
         /// <summary>
         /// Calls the handler with the current state, then with each new one. Dispose of the result to stop that.
+        /// For a large state, see <see cref="ClientOptions.ReuseStateObjects"/>.
         /// </summary>
-        public IDisposable OnState<T>(Action<T> handler) => _seat.State.Shared.Add(handler, (state, _) => handler(state.As<T>()));
+        public IDisposable OnState<T>(Action<T> handler)
+        {
+            var read = StateReader<T>();
+            return _seat.State.Shared.Add(handler, (state, _) => handler(read(state)));
+        }
 
         /// <summary>
         /// Like <see cref="OnState{T}"/>, for <see cref="Own"/>. The handler gets the default value when that is gone.
         /// </summary>
-        public IDisposable OnOwn<T>(Action<T> handler) =>
-            _seat.State.Own.Add(handler,
-                (own, _) => handler(own.IsNull && typeof(T) != typeof(JsonValue) ? default(T) : own.As<T>()));
+        public IDisposable OnOwn<T>(Action<T> handler)
+        {
+            var read = StateReader<T>();
+            return _seat.State.Own.Add(handler,
+                (own, _) => handler(own.IsNull && typeof(T) != typeof(JsonValue) ? default(T) : read(own)));
+        }
 
         /// <summary>
         /// Calls the handler with the data of each message of this type, or of every message for <c>"*"</c>;
@@ -545,6 +560,12 @@ namespace Roomraft
             await _seat.Enter(call);
             _context.Register(_backlog);
             return this;
+        }
+
+        Func<JsonValue, T> StateReader<T>()
+        {
+            if (_context.Options.ReuseStateObjects) return new InPlace<T>().Read;
+            return state => state.As<T>();
         }
 
         JsonValue ToMessage(string type, object data) =>
@@ -1079,7 +1100,7 @@ namespace Roomraft.Internal
             }
             catch (Mismatch mismatch)
             {
-                throw new FormatException($"cannot read JSON as {type.Name}: {mismatch.Description}");
+                throw mismatch.WhileReading(type);
             }
         }
 
@@ -1102,7 +1123,10 @@ namespace Roomraft.Internal
             return Record(json, type, shape);
         }
 
-        static object Child(JsonValue parent, int at, Type type)
+        public static object Key(JsonValue parent, int at, Type type) =>
+            type == typeof(string) ? parent.KeyArray[at] : Read(JsonValue.Of(parent.KeyArray[at]), type);
+
+        public static object Child(JsonValue parent, int at, Type type)
         {
             try
             {
@@ -1110,7 +1134,7 @@ namespace Roomraft.Internal
             }
             catch (Mismatch mismatch)
             {
-                throw mismatch.Below(parent.Kind == JsonKind.Object ? parent.KeyArray[at] : at.ToString());
+                throw mismatch.Below(parent, at);
             }
         }
 
@@ -1165,8 +1189,7 @@ namespace Roomraft.Internal
             if (json.Kind != JsonKind.Object) throw Expected(type, json);
             var concrete = type.IsInterface ? typeof(Dictionary<,>).MakeGenericType(pair) : type;
             var dictionary = Create(concrete) as IDictionary ?? throw Unsupported(type);
-            for (var at = 0; at < json.Count; at++)
-                dictionary[Read(JsonValue.Of(json.KeyArray[at]), pair[0])] = Child(json, at, pair[1]);
+            for (var at = 0; at < json.Count; at++) dictionary[Key(json, at, pair[0])] = Child(json, at, pair[1]);
             return dictionary;
         }
 
@@ -1215,7 +1238,7 @@ namespace Roomraft.Internal
                 }
                 catch (Mismatch mismatch)
                 {
-                    throw mismatch.Below(at.ToString());
+                    throw mismatch.Below(json, at);
                 }
             }
         }
@@ -1283,6 +1306,114 @@ namespace Roomraft.Internal
             if (text.Length > ShownMax) text = text.Substring(0, ShownMax) + "...";
             return new Mismatch($"expected {type.Name}, found {text}");
         }
+    }
+}
+
+// csharp/Json/InPlace.cs
+namespace Roomraft.Internal
+{
+    using System;
+    using System.Collections;
+
+    /// <summary>
+    /// One object of the game that follows successive versions of a value. These share their unchanged parts, so only what
+    /// has changed is visited. A part that cannot be changed in place is read anew.
+    /// </summary>
+    sealed class InPlace<T>
+    {
+        JsonValue _json;
+        object _value;
+
+        public T Read(JsonValue json)
+        {
+            var old = _json;
+            // After an exception the object is half changed, and must not be used again.
+            _json = null;
+            try
+            {
+                if (old == null || !Change(_value, typeof(T), old, json)) _value = json.As<T>();
+            }
+            catch (Mismatch mismatch)
+            {
+                throw mismatch.WhileReading(typeof(T));
+            }
+            _json = json;
+            return (T)_value;
+        }
+
+        /// <summary>Returns false if the target must be replaced instead.</summary>
+        static bool Change(object target, Type type, JsonValue old, JsonValue json)
+        {
+            if (target == null || target is JsonValue || old.Kind != json.Kind || old.Count == 0) return false;
+            var shape = Shape.Of(Nullable.GetUnderlyingType(type) ?? type);
+            if (shape.Pair != null) return ChangeDictionary((IDictionary)target, shape.Pair, old, json);
+            if (shape.Item != null) return target is IList list && ChangeList(list, shape.Item, old, json);
+            return ChangeRecord(target, shape, old, json);
+        }
+
+        static bool ChangeDictionary(IDictionary target, Type[] pair, JsonValue old, JsonValue json)
+        {
+            for (var at = 0; at < old.Count; at++)
+            {
+                if (IndexIn(json, old, at) < 0) target.Remove(FromJson.Key(old, at, pair[0]));
+            }
+            for (var at = 0; at < json.Count; at++)
+            {
+                var oldAt = IndexIn(old, json, at);
+                if (oldAt >= 0 && ReferenceEquals(old[oldAt], json[at])) continue;
+                var key = FromJson.Key(json, at, pair[0]);
+                target[key] = Child(target.Contains(key) ? target[key] : null, pair[1], old[oldAt], json, at);
+            }
+            return true;
+        }
+
+        static bool ChangeList(IList target, Type item, JsonValue old, JsonValue json)
+        {
+            var isGrid = target is Array array && array.Rank > 1;
+            if (isGrid || target.IsReadOnly || target.Count != old.Count || target.IsFixedSize && old.Count != json.Count)
+                return false;
+            while (target.Count > json.Count) target.RemoveAt(target.Count - 1);
+            for (var at = 0; at < json.Count; at++)
+            {
+                if (at >= old.Count) target.Add(FromJson.Child(json, at, item));
+                else if (!ReferenceEquals(old[at], json[at])) target[at] = Child(target[at], item, old[at], json, at);
+            }
+            return true;
+        }
+
+        static bool ChangeRecord(object target, Shape shape, JsonValue old, JsonValue json)
+        {
+            if (!shape.HasEmptyConstructor || json.Kind != JsonKind.Object || old.Count != json.Count) return false;
+            for (var at = 0; at < json.Count; at++)
+            {
+                // A field that is gone needs its default, and a setter may depend on other members.
+                if (IndexIn(old, json, at) < 0 || shape.Find(json.KeyArray[at])?.IsPlain == false) return false;
+            }
+            for (var at = 0; at < json.Count; at++)
+            {
+                var before = old[IndexIn(old, json, at)];
+                var member = ReferenceEquals(before, json[at]) ? null : shape.Find(json.KeyArray[at]);
+                member?.Write(target, Child(before.Count > 0 ? member.Read(target) : null, member.Type, before, json, at));
+            }
+            return true;
+        }
+
+        static object Child(object target, Type type, JsonValue old, JsonValue parent, int at)
+        {
+            try
+            {
+                if (Change(target, type, old, parent[at])) return target;
+            }
+            catch (Mismatch mismatch)
+            {
+                throw mismatch.Below(parent, at);
+            }
+            return FromJson.Child(parent, at, type);
+        }
+
+        /// <summary>Where another version has this key. Mostly in the same place, which saves building an index.</summary>
+        static int IndexIn(JsonValue other, JsonValue json, int at) =>
+            at < other.Count && other.KeyArray[at] == json.KeyArray[at] ? at : other.IndexOf(json.KeyArray[at]);
     }
 }
 
@@ -1850,11 +1981,13 @@ namespace Roomraft.Internal
         public Type Type => _property?.PropertyType ?? Field.FieldType;
 
         /// <summary>If not, it is left to the constructor. A struct is read without one.</summary>
-        public bool CanWrite =>
-            _property == null || _property.CanWrite || Field != null && (Field.Name[0] == '<' || Field.DeclaringType.IsValueType);
+        public bool CanWrite => IsPlain || _property.CanWrite || Field?.DeclaringType.IsValueType == true;
 
         /// <summary>Whether it is a private field in the place of a property that may have been stripped.</summary>
         public bool IsStandIn => _property == null && !Field.IsPublic;
+
+        /// <summary>Whether it is a field or an automatic property, so that writing it does nothing else.</summary>
+        public bool IsPlain => _property == null || Field?.Name[0] == '<';
 
         public string Name(JsonNaming naming) => _names[(int)naming];
 
@@ -1905,6 +2038,8 @@ namespace Roomraft.Internal
 
             Layout = new Layout(type, (empty == null ? Constructor?.GetParameters() : null) ?? new ParameterInfo[0]);
             foreach (var member in Members) _byName[Simplified(member.Name(JsonNaming.AsDeclared))] = member;
+            // Saves simplifying the keys that a Rust room sends.
+            foreach (var name in Members.Select(member => member.Name(JsonNaming.SnakeCase))) _byName[name] = Find(name);
             foreach (var member in Members) _byName[member.Name(JsonNaming.AsDeclared)] = member;
         }
 
@@ -1954,6 +2089,10 @@ namespace Roomraft.Internal
 
         public static Mismatch Opaque(Type type) =>
             new Mismatch($"{type.Name} would lose its value: it is in private fields, or its properties were stripped");
+
+        public FormatException WhileReading(Type type) => new FormatException($"cannot read JSON as {type.Name}: {Description}");
+
+        public Mismatch Below(JsonValue parent, int at) => Below(parent.Kind == JsonKind.Object ? parent.KeyArray[at] : $"{at}");
 
         public Mismatch Below(string key)
         {

@@ -62,8 +62,9 @@ async fn a_new_project_in_dotnet_gets_no_warnings() {
 }
 
 async fn json_maps_to_types(runtime: Runtime) {
-    run(runtime, &["Mapping"]).await;
-    run(runtime, &["Types"]).await;
+    for class in ["Mapping", "Types", "Reuse"] {
+        run(runtime, &[class]).await;
+    }
 }
 
 async fn the_default_transport_keeps_to_its_options(runtime: Runtime) {

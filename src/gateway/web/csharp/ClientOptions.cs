@@ -37,6 +37,13 @@ namespace Roomraft
         public JsonNaming Naming { get; set; }
 
         /// <summary>
+        /// Whether a handler of <see cref="Room.OnState{T}"/> or <see cref="Room.OnOwn{T}"/> gets the same objects each time,
+        /// changed in place, which allocates far less. The game must not change them, and must copy what it wants to compare
+        /// with a later state. Default: false, so that each state is made of new objects.
+        /// </summary>
+        public bool ReuseStateObjects { get; set; }
+
+        /// <summary>
         /// Makes the transport of each connection. Default: <see cref="WebSocketTransport"/>; none in Unity's web builds.
         /// </summary>
         public Func<ITransport> Transport { get; set; } =

@@ -128,15 +128,23 @@ namespace Roomraft
 
         /// <summary>
         /// Calls the handler with the current state, then with each new one. Dispose of the result to stop that.
+        /// For a large state, see <see cref="ClientOptions.ReuseStateObjects"/>.
         /// </summary>
-        public IDisposable OnState<T>(Action<T> handler) => _seat.State.Shared.Add(handler, (state, _) => handler(state.As<T>()));
+        public IDisposable OnState<T>(Action<T> handler)
+        {
+            var read = StateReader<T>();
+            return _seat.State.Shared.Add(handler, (state, _) => handler(read(state)));
+        }
 
         /// <summary>
         /// Like <see cref="OnState{T}"/>, for <see cref="Own"/>. The handler gets the default value when that is gone.
         /// </summary>
-        public IDisposable OnOwn<T>(Action<T> handler) =>
-            _seat.State.Own.Add(handler,
-                (own, _) => handler(own.IsNull && typeof(T) != typeof(JsonValue) ? default(T) : own.As<T>()));
+        public IDisposable OnOwn<T>(Action<T> handler)
+        {
+            var read = StateReader<T>();
+            return _seat.State.Own.Add(handler,
+                (own, _) => handler(own.IsNull && typeof(T) != typeof(JsonValue) ? default(T) : read(own)));
+        }
 
         /// <summary>
         /// Calls the handler with the data of each message of this type, or of every message for <c>"*"</c>;
@@ -223,6 +231,12 @@ namespace Roomraft
             await _seat.Enter(call);
             _context.Register(_backlog);
             return this;
+        }
+
+        Func<JsonValue, T> StateReader<T>()
+        {
+            if (_context.Options.ReuseStateObjects) return new InPlace<T>().Read;
+            return state => state.As<T>();
         }
 
         JsonValue ToMessage(string type, object data) =>

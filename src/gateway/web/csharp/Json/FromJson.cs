@@ -31,7 +31,7 @@ namespace Roomraft.Internal
             }
             catch (Mismatch mismatch)
             {
-                throw new FormatException($"cannot read JSON as {type.Name}: {mismatch.Description}");
+                throw mismatch.WhileReading(type);
             }
         }
 
@@ -54,7 +54,10 @@ namespace Roomraft.Internal
             return Record(json, type, shape);
         }
 
-        static object Child(JsonValue parent, int at, Type type)
+        public static object Key(JsonValue parent, int at, Type type) =>
+            type == typeof(string) ? parent.KeyArray[at] : Read(JsonValue.Of(parent.KeyArray[at]), type);
+
+        public static object Child(JsonValue parent, int at, Type type)
         {
             try
             {
@@ -62,7 +65,7 @@ namespace Roomraft.Internal
             }
             catch (Mismatch mismatch)
             {
-                throw mismatch.Below(parent.Kind == JsonKind.Object ? parent.KeyArray[at] : at.ToString());
+                throw mismatch.Below(parent, at);
             }
         }
 
@@ -117,8 +120,7 @@ namespace Roomraft.Internal
             if (json.Kind != JsonKind.Object) throw Expected(type, json);
             var concrete = type.IsInterface ? typeof(Dictionary<,>).MakeGenericType(pair) : type;
             var dictionary = Create(concrete) as IDictionary ?? throw Unsupported(type);
-            for (var at = 0; at < json.Count; at++)
-                dictionary[Read(JsonValue.Of(json.KeyArray[at]), pair[0])] = Child(json, at, pair[1]);
+            for (var at = 0; at < json.Count; at++) dictionary[Key(json, at, pair[0])] = Child(json, at, pair[1]);
             return dictionary;
         }
 
@@ -167,7 +169,7 @@ namespace Roomraft.Internal
                 }
                 catch (Mismatch mismatch)
                 {
-                    throw mismatch.Below(at.ToString());
+                    throw mismatch.Below(json, at);
                 }
             }
         }

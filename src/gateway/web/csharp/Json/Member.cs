@@ -32,11 +32,13 @@ namespace Roomraft.Internal
         public Type Type => _property?.PropertyType ?? Field.FieldType;
 
         /// <summary>If not, it is left to the constructor. A struct is read without one.</summary>
-        public bool CanWrite =>
-            _property == null || _property.CanWrite || Field != null && (Field.Name[0] == '<' || Field.DeclaringType.IsValueType);
+        public bool CanWrite => IsPlain || _property.CanWrite || Field?.DeclaringType.IsValueType == true;
 
         /// <summary>Whether it is a private field in the place of a property that may have been stripped.</summary>
         public bool IsStandIn => _property == null && !Field.IsPublic;
+
+        /// <summary>Whether it is a field or an automatic property, so that writing it does nothing else.</summary>
+        public bool IsPlain => _property == null || Field?.Name[0] == '<';
 
         public string Name(JsonNaming naming) => _names[(int)naming];
 

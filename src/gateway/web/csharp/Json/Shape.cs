@@ -34,6 +34,8 @@ namespace Roomraft.Internal
 
             Layout = new Layout(type, (empty == null ? Constructor?.GetParameters() : null) ?? new ParameterInfo[0]);
             foreach (var member in Members) _byName[Simplified(member.Name(JsonNaming.AsDeclared))] = member;
+            // Saves simplifying the keys that a Rust room sends.
+            foreach (var name in Members.Select(member => member.Name(JsonNaming.SnakeCase))) _byName[name] = Find(name);
             foreach (var member in Members) _byName[member.Name(JsonNaming.AsDeclared)] = member;
         }
 
@@ -83,6 +85,10 @@ namespace Roomraft.Internal
 
         public static Mismatch Opaque(Type type) =>
             new Mismatch($"{type.Name} would lose its value: it is in private fields, or its properties were stripped");
+
+        public FormatException WhileReading(Type type) => new FormatException($"cannot read JSON as {type.Name}: {Description}");
+
+        public Mismatch Below(JsonValue parent, int at) => Below(parent.Kind == JsonKind.Object ? parent.KeyArray[at] : $"{at}");
 
         public Mismatch Below(string key)
         {
