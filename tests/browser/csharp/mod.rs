@@ -133,7 +133,7 @@ async fn the_samples_of_the_guide_compile_and_the_first_one_plays(runtime: Runti
     let page = read("src/guide/csharp.md");
     let samples: Vec<_> = page.split("```csharp\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     let stubs = read("tests/csharp/engines/Stubs.cs");
-    for engine in ["-define:UNITY_5_3_OR_NEWER;UNITY_WEBGL", "-define:GODOT"] {
+    for engine in ["-define:UNITY_5_3_OR_NEWER;UNITY_WEBGL;ENABLE_LEGACY_INPUT_MANAGER", "-define:GODOT"] {
         // With a file for documentation, the compiler checks the client's XML comments; the samples have none.
         let flags = [engine, "-doc:program.xml", "-nowarn:1591"];
         Program::compile(runtime, &[&samples[..], &[&stubs]].concat(), &flags).await;

@@ -32,6 +32,24 @@ namespace UnityEngine
     }
 }
 
+namespace UnityEngine.InputSystem
+{
+    public class Keyboard
+    {
+        public static Keyboard current => null;
+        public Controls.KeyControl leftArrowKey => null;
+        public Controls.KeyControl rightArrowKey => null;
+    }
+}
+
+namespace UnityEngine.InputSystem.Controls
+{
+    public class KeyControl
+    {
+        public float ReadValue() => 0;
+    }
+}
+
 namespace Godot
 {
     public class Node
