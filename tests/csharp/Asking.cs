@@ -53,7 +53,8 @@ static class Asking
         Contains("is leaving", Fails("UNAVAILABLE", () => network.Run(room.RequestAsync("buy"))).Message);
         network.Last.Break();
         network.Advance(1000);
-        network.Last.FromRoom("$response", $"{{'client': {network.Last.Messages.First()["data"]["client"]}, 'id': 1, 'data': 7}}");
+        var client = network.Last.Messages.First()["data"]["client"];
+        network.Last.FromRoom("$response", $"{{'client': {client}, 'id': 1, 'data': 7}}");
         Equal(7, network.Run(answered));
         network.Until(() => network.Last.Calls.Contains("LeaveRoom"));
         Equal(5000, network.Now);

@@ -1899,8 +1899,8 @@ namespace Roomraft.Internal
         {
             if (property.GetIndexParameters().Length > 0 || property.GetGetMethod() == null) return null;
             var name = Shape.Simplified(property.Name);
-            var generated = _fields.Find(each =>
-                each.DeclaringType == property.DeclaringType && each.Name.StartsWith($"<{property.Name}>", StringComparison.Ordinal));
+            var generated = _fields.Find(each => each.DeclaringType == property.DeclaringType
+                && each.Name.StartsWith($"<{property.Name}>", StringComparison.Ordinal));
             var field = generated
                 ?? _fields.Find(each => !each.IsPublic && each.FieldType == property.PropertyType && HasName(each, name));
             // A struct is read without its constructor, so it needs the field.
@@ -1935,7 +1935,8 @@ namespace Roomraft.Internal
             !member.IsDefined(typeof(JsonSkipAttribute)) && !member.IsDefined(typeof(NonSerializedAttribute));
 
         /// <summary>An inherited field has another <see cref="FieldInfo"/> for each class that it is seen from.</summary>
-        static bool AreSame(FieldInfo one, FieldInfo other) => one?.Name == other.Name && one.DeclaringType == other.DeclaringType;
+        static bool AreSame(FieldInfo one, FieldInfo other) =>
+            one?.Name == other.Name && one.DeclaringType == other.DeclaringType;
 
         static bool HasName(FieldInfo field, string simplified) => Shape.Simplified(PlainName(field)) == simplified;
 
@@ -2069,8 +2070,8 @@ namespace Roomraft.Internal
         public Member Find(string name) =>
             _byName.TryGetValue(name, out var member) || _byName.TryGetValue(Simplified(name), out member) ? member : null;
 
-        static bool DerivesFrom(Type type, Type generic) =>
-            type != null && (type.IsGenericType && type.GetGenericTypeDefinition() == generic || DerivesFrom(type.BaseType, generic));
+        static bool DerivesFrom(Type type, Type generic) => type != null
+            && (type.IsGenericType && type.GetGenericTypeDefinition() == generic || DerivesFrom(type.BaseType, generic));
     }
 
     /// <summary>A value that cannot be converted. Each level adds its key on the way up.</summary>
@@ -3134,7 +3135,8 @@ namespace Roomraft.Internal
             if (response.Status != "101") throw new WebSocketException($"the server answered with status {response.Status}");
             using (var sha1 = SHA1.Create())
             {
-                if (response["Sec-WebSocket-Accept"] != Convert.ToBase64String(sha1.ComputeHash(Latin1.GetBytes(key + KeySuffix))))
+                var expected = Convert.ToBase64String(sha1.ComputeHash(Latin1.GetBytes(key + KeySuffix)));
+                if (response["Sec-WebSocket-Accept"] != expected)
                     throw new WebSocketException("the server's answer does not fit the WebSocket key");
             }
             return Option<List<string>>()?.Find(protocol => protocol == response["Sec-WebSocket-Protocol"]);

@@ -124,7 +124,8 @@ namespace Roomraft.Internal
             if (response.Status != "101") throw new WebSocketException($"the server answered with status {response.Status}");
             using (var sha1 = SHA1.Create())
             {
-                if (response["Sec-WebSocket-Accept"] != Convert.ToBase64String(sha1.ComputeHash(Latin1.GetBytes(key + KeySuffix))))
+                var expected = Convert.ToBase64String(sha1.ComputeHash(Latin1.GetBytes(key + KeySuffix)));
+                if (response["Sec-WebSocket-Accept"] != expected)
                     throw new WebSocketException("the server's answer does not fit the WebSocket key");
             }
             return Option<List<string>>()?.Find(protocol => protocol == response["Sec-WebSocket-Protocol"]);

@@ -51,8 +51,8 @@ namespace Roomraft.Internal
         {
             if (property.GetIndexParameters().Length > 0 || property.GetGetMethod() == null) return null;
             var name = Shape.Simplified(property.Name);
-            var generated = _fields.Find(each =>
-                each.DeclaringType == property.DeclaringType && each.Name.StartsWith($"<{property.Name}>", StringComparison.Ordinal));
+            var generated = _fields.Find(each => each.DeclaringType == property.DeclaringType
+                && each.Name.StartsWith($"<{property.Name}>", StringComparison.Ordinal));
             var field = generated
                 ?? _fields.Find(each => !each.IsPublic && each.FieldType == property.PropertyType && HasName(each, name));
             // A struct is read without its constructor, so it needs the field.
@@ -87,7 +87,8 @@ namespace Roomraft.Internal
             !member.IsDefined(typeof(JsonSkipAttribute)) && !member.IsDefined(typeof(NonSerializedAttribute));
 
         /// <summary>An inherited field has another <see cref="FieldInfo"/> for each class that it is seen from.</summary>
-        static bool AreSame(FieldInfo one, FieldInfo other) => one?.Name == other.Name && one.DeclaringType == other.DeclaringType;
+        static bool AreSame(FieldInfo one, FieldInfo other) =>
+            one?.Name == other.Name && one.DeclaringType == other.DeclaringType;
 
         static bool HasName(FieldInfo field, string simplified) => Shape.Simplified(PlainName(field)) == simplified;
 

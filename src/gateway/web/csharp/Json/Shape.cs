@@ -65,8 +65,8 @@ namespace Roomraft.Internal
         public Member Find(string name) =>
             _byName.TryGetValue(name, out var member) || _byName.TryGetValue(Simplified(name), out member) ? member : null;
 
-        static bool DerivesFrom(Type type, Type generic) =>
-            type != null && (type.IsGenericType && type.GetGenericTypeDefinition() == generic || DerivesFrom(type.BaseType, generic));
+        static bool DerivesFrom(Type type, Type generic) => type != null
+            && (type.IsGenericType && type.GetGenericTypeDefinition() == generic || DerivesFrom(type.BaseType, generic));
     }
 
     /// <summary>A value that cannot be converted. Each level adds its key on the way up.</summary>
