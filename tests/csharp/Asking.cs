@@ -164,10 +164,58 @@ static class Asking
             if (isMatched) network.Last.Receive("[3, '$match', {'roomId': 'room', 'reservation': 'seat', 'team': 0}]");
             network.After(100, cancellation.Cancel);
             Throws<OperationCanceledException>(() => network.Run(finding));
-            Items(isMatched ? "JoinRoom | LeaveRoom" : "FindMatch", network.Last.Calls);
+            Items(isMatched ? "JoinRoom | LeaveRoom" : "FindMatch | LeaveQueue", network.Last.Calls);
+            Items("FindMatch | LeaveQueue", network.Sockets.Last(socket => socket.Calls.First() == "FindMatch").Calls);
             Equal(0, network.OpenCount);
         }
     }
+
+    public static void ASearchNamesTheMatchThatHasNotFilledAndKeepsItsWaitingTime()
+    {
+        var network = new Network();
+        var waits = new List<int?>();
+        var finding = network.Connect().FindMatchAsync("tag", new MatchOptions { OnWait = wait => waits.Add(wait.PartyWaiting) });
+        network.Advance(100);
+        network.Last.Receive("[3, '$waiting', {'waitedMs': 0, 'resume': 'signed', 'party': {'waiting': 2, 'size': 3}}]");
+        network.Advance(100);
+        network.Client.Update();
+        network.Last.Receive(Match);
+        var room = network.Run(finding);
+        room.StatusChanged += change => Equal(RefusalReasons.Unfilled, change.Error.Reason);
+        network.Last.FromRoom("$left", "{'reason': 'the match has not filled'}");
+        foreach (var resume in new[] { "signed", null })
+        {
+            network.Client.FindMatchAsync("tag");
+            network.Advance(100);
+            Equal(resume, network.Last.Sent[0][3]["resume"].StringOrNull);
+            Equal(Json("['room']"), network.Last.Sent[0][3]["formerRooms"]);
+        }
+        Items("2", waits);
+    }
+
+    public static void ASingleSearchReplacesTheOneInItsQueueAndItsSeatEndsTheOthers()
+    {
+        var network = new Network();
+        network.Options.SingleSearch = true;
+        var client = network.Connect();
+        var searches = new[] { "tag", "tag", "duel", "race" }.Select(queue =>
+        {
+            var finding = client.FindMatchAsync(queue);
+            network.Advance(100);
+            return finding;
+        }).ToArray();
+        Equal(3, network.OpenCount);
+        foreach (var socket in network.Sockets.Skip(1).Take(2).ToArray()) socket.Receive(Match);
+        network.Run(searches[1]);
+        foreach (var ended in new[] { 0, 2, 3 })
+        {
+            Equal(RefusalReasons.Replaced, Fails("INVALID_REQUEST", () => network.Run(searches[ended])).Reason);
+            Items("FindMatch | LeaveQueue", network.Sockets[ended].Calls);
+        }
+        Items("5 | 1", new[] { network.Sockets.Count, network.OpenCount });
+    }
+
+    const string Match = "[3, '$match', {'roomId': 'room', 'reservation': 'seat', 'team': 0}]";
 
     static Server Listing(string rooms) => Server.OnRequest((packet, socket) =>
     {

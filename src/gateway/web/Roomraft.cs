@@ -207,6 +207,13 @@ namespace Roomraft
         public bool ReuseStateObjects { get; set; }
 
         /// <summary>
+        /// For a client that is one player. A <see cref="Client.FindMatchAsync"/> then replaces the running one in the same
+        /// queue, and taking a match's seat ends those in other queues. They fail with <see cref="RefusalReasons.Replaced"/>.
+        /// Default: false, for bots and shared screens.
+        /// </summary>
+        public bool SingleSearch { get; set; }
+
+        /// <summary>
         /// Makes the transport of each connection. Default: <see cref="WebSocketTransport"/>; none in Unity's web builds.
         /// </summary>
         public Func<ITransport> Transport { get; set; } =
@@ -284,7 +291,7 @@ namespace Roomraft
         /// <summary>The player's data in the room.</summary>
         public object PlayerData { get; set; }
 
-        /// <summary>Called in <see cref="Client.Update"/> with news of the wait, every few seconds.</summary>
+        /// <summary>Called in <see cref="Client.Update"/> with news of the wait, every few seconds and when the party changes.</summary>
         public Action<WaitInfo> OnWait { get; set; }
     }
 
@@ -313,6 +320,7 @@ namespace Roomraft
             Waited = TimeSpan.FromMilliseconds(json["waitedMs"].Number);
             Expected = json["expectedMs"].IsNull ? (TimeSpan?)null : TimeSpan.FromMilliseconds(json["expectedMs"].Number);
             Players = json["players"].As<int?>();
+            PartyWaiting = json["party"]["waiting"].As<int?>();
         }
 
         /// <summary>How long the player has waited.</summary>
@@ -323,6 +331,9 @@ namespace Roomraft
 
         /// <summary>How many players are waiting; null if it is unknown.</summary>
         public int? Players { get; }
+
+        /// <summary>How many members of the player's party are waiting; null without a party, or if it is unknown.</summary>
+        public int? PartyWaiting { get; }
     }
 }
 
@@ -357,7 +368,9 @@ namespace Roomraft
             _seat.OnStatus = change =>
             {
                 _backlog.Add(_notices, () => _backlog.Raise(StatusChanged, change));
-                if (change.Status == RoomStatus.Left) _backlog.HasEnded = true;
+                if (change.Status != RoomStatus.Left) return;
+                _backlog.HasEnded = true;
+                OnLeft?.Invoke(change.Error);
             };
         }
 
@@ -552,6 +565,9 @@ namespace Roomraft
             var room = new Room(context);
             return context.Call(() => room.Enter(call), room.Abandon, cancellation);
         }
+
+        /// <summary>Called in the loop, so before the game's handlers.</summary>
+        internal Action<RoomraftException> OnLeft { private get; set; }
 
         internal void Abandon() => _seat.Abandon();
 
@@ -837,12 +853,14 @@ namespace Roomraft
         public const string Locked = "locked";
         /// <summary>There is no such room, room type, session or queue.</summary>
         public const string Unknown = "unknown";
-        /// <summary>The same login has entered the queue again.</summary>
+        /// <summary>The same login has entered the queue again, or another search of the client has replaced this one.</summary>
         public const string Replaced = "replaced";
         /// <summary>The members of a party disagree, or some did not come.</summary>
         public const string Party = "party";
         /// <summary>The room of a match cannot be created.</summary>
         public const string Room = "room";
+        /// <summary>The queue has ended a match whose players did not come. The next search keeps the waiting time.</summary>
+        public const string Unfilled = "unfilled";
     }
 }
 
@@ -2766,6 +2784,9 @@ namespace Roomraft.Internal
         public readonly Loop Loop;
         public readonly AddressBook Addresses;
         public readonly Random Random;
+        public readonly PastMatches PastMatches = new PastMatches();
+        /// <summary>The running searches, with <see cref="ClientOptions.SingleSearch"/>.</summary>
+        public readonly List<Ticket> SingleSearches = new List<Ticket>();
         /// <summary>How long the last successful handshake took.</summary>
         public double HandshakeMs;
         /// <summary>Raised when connections may be dead, or possible again.</summary>
@@ -4060,6 +4081,49 @@ namespace Roomraft.Internal
     }
 }
 
+// csharp/Internal/PastMatches.cs
+namespace Roomraft.Internal
+{
+    using System.Collections.Generic;
+
+    /// <summary>What a client remembers of its matches for later searches.</summary>
+    sealed class PastMatches
+    {
+        const int RememberedMax = 8;
+
+        readonly List<string> _roomIds = new List<string>();
+        /// <summary>The queue and the resume token of each match that has not filled.</summary>
+        readonly List<KeyValuePair<string, string>> _waits = new List<KeyValuePair<string, string>>();
+
+        /// <summary>The queue knows a player without a login only by these. Null if there are none.</summary>
+        public string[] RoomIds => _roomIds.Count == 0 ? null : _roomIds.ToArray();
+
+        public void Add(string roomId)
+        {
+            _roomIds.Remove(roomId);
+            Remember(_roomIds, roomId);
+        }
+
+        public void KeepWait(string queue, string resume) => Remember(_waits, new KeyValuePair<string, string>(queue, resume));
+
+        /// <summary>The token that proves how long the player has waited for a match that has not filled, or null.</summary>
+        public string TakeWait(string queue)
+        {
+            var at = _waits.FindIndex(wait => wait.Key == queue);
+            if (at < 0) return null;
+            var resume = _waits[at].Value;
+            _waits.RemoveAt(at);
+            return resume;
+        }
+
+        static void Remember<T>(List<T> list, T item)
+        {
+            if (list.Count == RememberedMax) list.RemoveAt(0);
+            list.Add(item);
+        }
+    }
+}
+
 // csharp/Internal/Patches.cs
 namespace Roomraft.Internal
 {
@@ -4604,6 +4668,8 @@ namespace Roomraft.Internal
         public const double ReconnectTimeoutMs = 60000;
         const double LeaveTimeoutMs = 3000;
         const double LeaveRetryMs = 250;
+        /// <summary>What a queue says when it ends a match whose players have not come.</summary>
+        const string Unfilled = "the match has not filled";
 
         public readonly RoomState State;
         public readonly Inbox Inbox;
@@ -4755,7 +4821,8 @@ namespace Roomraft.Internal
                         data["message"].StringOrNull));
                     break;
                 case "$left":
-                    var removed = new RoomraftException(ErrorCodes.Removed, data["reason"].StringOrNull);
+                    var why = data["reason"].StringOrNull;
+                    var removed = new RoomraftException(ErrorCodes.Removed, why, why == Unfilled ? RefusalReasons.Unfilled : null);
                     if (data["canReconnect"].IsTrue) Reconnect(removed, null);
                     else Finish(removed);
                     break;
@@ -4817,6 +4884,7 @@ namespace Roomraft.Internal
 namespace Roomraft.Internal
 {
     using System;
+    using System.Linq;
     using System.Threading.Tasks;
 
     /// <summary>A place in a queue, kept across connections until the player has a seat in a match.</summary>
@@ -4824,16 +4892,23 @@ namespace Roomraft.Internal
     {
         /// <summary>The pause before a player whose match has failed enters the queue again.</summary>
         const double RetryMs = 1000;
+        /// <summary>How long the queue's connection stays open during a join, so that a cancel can give the seat up.</summary>
+        const double LingerMs = 1000;
 
         readonly Context _context;
         readonly Line _line;
         readonly Backlog _backlog;
         readonly Latest<WaitInfo> _news;
         readonly JsonValue _playerData;
-        JsonValue _input;
+        readonly JsonValue _input;
+        /// <summary>Proves to the next server how long the player has waited.</summary>
+        string _resume;
         /// <summary>What the ticket waits for: a match, or null after a lost connection or a pause.</summary>
         Promise<JsonValue> _next;
         Room _joining;
+        /// <summary>Set while it takes its seat.</summary>
+        Promise<bool> _joinEnded;
+        bool _isReplaced;
 
         public Ticket(Context context, JsonValue queue, MatchOptions options)
         {
@@ -4855,25 +4930,36 @@ namespace Roomraft.Internal
                 .With("reasons", true);
         }
 
+        string Queue => _input["queue"].StringOrNull;
+
+        /// <summary>The searches that this one may end, or must wait for.</summary>
+        Ticket[] Others => _context.SingleSearches.Where(other => other != this).ToArray();
+
         public async Task<Room> FindMatch()
         {
             _context.Register(_backlog);
+            _resume = _context.PastMatches.TakeWait(Queue);
+            foreach (var other in Others.Where(other => other.Queue == Queue)) other.Replace();
+            if (_context.Options.SingleSearch) _context.SingleSearches.Add(this);
             try
             {
                 for (var timeoutMs = _context.TimeoutMs; ; timeoutMs = Seat.ReconnectTimeoutMs)
                 {
-                    await _line.Connect(new Call("FindMatch", _input), timeoutMs);
-                    _next = new Promise<JsonValue>(_context.Loop);
-                    _line.Listen();
-                    var match = await _next.Task;
-                    _line.Disconnect();
+                    var match = await Wait(timeoutMs);
                     var room = match == null || _line.IsClosed ? null : await Join(match);
                     if (room != null) return room;
                 }
             }
+            catch (RoomraftException) when (_isReplaced)
+            {
+                throw new RoomraftException(ErrorCodes.InvalidRequest, "another search of this client has replaced this one",
+                    RefusalReasons.Replaced);
+            }
             finally
             {
+                _context.SingleSearches.Remove(this);
                 _joining = null;
+                _line.Disconnect();
                 Dispose();
             }
         }
@@ -4881,29 +4967,79 @@ namespace Roomraft.Internal
         /// <summary>Call it only in the loop.</summary>
         public void Dispose()
         {
+            // A closed connection alone would leave the seat held, if its match has just been announced.
+            if (_line.Link != null && _line.Link.Error == null) _line.Link.Request("LeaveQueue", JsonValue.EmptyObject);
             _backlog.Mute();
             _line.Close();
             _next?.Resolve(null);
             _joining?.Abandon();
         }
 
+        void Replace()
+        {
+            _isReplaced = true;
+            Dispose();
+        }
+
+        /// <summary>Returns null if the connection is lost.</summary>
+        async Task<JsonValue> Wait(double timeoutMs)
+        {
+            _line.Disconnect();
+            var input = _input.With("resume", _resume).With("formerRooms", _context.PastMatches.RoomIds);
+            await _line.Connect(new Call("FindMatch", input), timeoutMs);
+            _next = new Promise<JsonValue>(_context.Loop);
+            _line.Listen();
+            var match = await _next.Task;
+            // Of two matches that are found together, the first gets its turn.
+            while (match != null && !_line.IsClosed && Others.Any(other => other._joinEnded != null))
+                await Others.First(other => other._joinEnded != null)._joinEnded.Task;
+            return match;
+        }
+
         /// <summary>Returns null if the seat has expired or the room is lost.</summary>
         async Task<Room> Join(JsonValue match)
         {
-            var input = JsonValue.EmptyObject.With("roomId", match["roomId"]).With("reservation", match["reservation"])
-                .With("playerData", _playerData);
+            var ended = _joinEnded = new Promise<bool>(_context.Loop);
             try
             {
-                _joining = new Room(_context) { Team = (int)match["team"].Number };
-                return await _joining.Enter(Call.Join(input));
+                using (_context.Loop.After(LingerMs, () => _line.Disconnect())) return await Enter(match);
             }
             catch (RoomraftException error)
             {
-                if (_line.IsClosed || !(error.IsTemporary || error.Code == ErrorCodes.NotFound)) throw;
+                if (_line.IsClosed) throw;
+                if (!error.IsTemporary && error.Code != ErrorCodes.NotFound)
+                {
+                    _context.PastMatches.Add(match["roomId"].StringOrNull);
+                    throw;
+                }
+            }
+            finally
+            {
+                _line.Disconnect();
+                _joinEnded = null;
+                ended.Resolve(true);
             }
             _next = new Promise<JsonValue>(_context.Loop);
             using (_context.Loop.After(RetryMs, () => _next.Resolve(null))) await _next.Task;
             return null;
+        }
+
+        async Task<Room> Enter(JsonValue match)
+        {
+            var input = JsonValue.EmptyObject.With("roomId", match["roomId"]).With("reservation", match["reservation"])
+                .With("playerData", _playerData);
+            _joining = new Room(_context) { Team = (int)match["team"].Number };
+            var room = await _joining.Enter(Call.Join(input));
+            foreach (var other in Others) other.Replace();
+            var past = _context.PastMatches;
+            // The other players of a shared client may still join it.
+            if (_context.Options.SingleSearch) past.Add(room.Id);
+            room.OnLeft = error =>
+            {
+                past.Add(room.Id);
+                if (error?.Reason == RefusalReasons.Unfilled) past.KeepWait(Queue, _resume);
+            };
+            return room;
         }
 
         void Receive(Incoming message)
@@ -4914,7 +5050,7 @@ namespace Roomraft.Internal
                 _next.Reject(new RoomraftException(data["code"].StringOrNull, data["message"].StringOrNull,
                     data["reason"].StringOrNull));
             if (message.Name != "$waiting") return;
-            if (!data["resume"].IsNull) _input = _input.With("resume", data["resume"]);
+            _resume = data["resume"].StringOrNull ?? _resume;
             _news.Publish(new WaitInfo(data));
         }
     }

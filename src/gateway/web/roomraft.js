@@ -1450,6 +1450,7 @@ class RoomList {
 // src/ticket.js
 const REQUEUE_TIMEOUT_MS = 60_000
 const SEAT_LOST_OUTAGE_MS = 4_000
+const LINGER_MS = 1_000
 
 class Ticket {
   #config
@@ -1483,7 +1484,6 @@ class Ticket {
         const search = (this.#search = new Search(this.#config))
         const seat = await this.#wait(search, timeoutMs)
         for (let other; seat && (other = this.#others().find((ticket) => ticket.#joining)); ) await other.#joining
-        this.#link?.close()
         this.#throwIfAborted()
         const room = seat && (await this.#join(seat))
         if (room) return room
@@ -1555,7 +1555,12 @@ class Ticket {
       if (!this.#isEnded) this.#replaceOthers()
       return room
     })
-    this.#joining = entering.catch(() => {}).then(() => (this.#joining = undefined))
+    const lingering = setTimeout(() => this.#link?.close(), LINGER_MS)
+    this.#joining = entering.catch(() => {}).then(() => {
+      clearTimeout(lingering)
+      this.#link?.close()
+      this.#joining = undefined
+    })
     const room = await entering.catch((error) => {
       if (error.code === "NOT_FOUND" || isTemporary(error)) return
       pastMatches.add(roomId)

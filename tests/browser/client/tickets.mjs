@@ -64,14 +64,25 @@ for (const [when, server, isTime] of [
   })
 }
 
-test("a search that is aborted as its match is announced gives the seat up", async () => {
-  const [network, leaving] = [new Network({ a: queue([WAITING]) }), new AbortController()]
-  const rejected = assert.rejects(new Client("a").findMatch("tag", { signal: leaving.signal }))
-  await network.advance(1_000)
-  network.last.receive(3, ...MATCH)
-  leaving.abort()
-  await network.run(rejected)
-  assert.deepEqual([requests(network, "LeaveQueue").length, requests(network, "JoinRoom").length, network.openCount], [1, 0, 0])
+for (const afterMs of [0, 100]) {
+  test(`a search that is aborted ${afterMs} ms after its match is announced gives the seat up`, async () => {
+    const [network, leaving] = [new Network({ a: { ...queue([WAITING], ["NOT_FOUND"]), handshakeMs: 200 } }), new AbortController()]
+    const rejected = assert.rejects(new Client("a").findMatch("tag", { signal: leaving.signal }))
+    await network.advance(1_000)
+    network.last.receive(3, ...MATCH)
+    if (afterMs) await network.advance(afterMs)
+    leaving.abort()
+    assert.deepEqual([requests(network, "LeaveQueue").length, requests(network, "JoinRoom").length], [1, 0])
+    await network.run(rejected)
+    assert.equal(network.openCount, 0)
+  })
+}
+
+test("a join that takes long does not keep the queue's connection", async () => {
+  const network = new Network({ a: { ...queue([MATCH]), handshakeMs: 3_000 } })
+  new Client("a").findMatch("tag")
+  await network.advance(4_500)
+  assert.deepEqual(network.sockets.map(({ isClosed }) => isClosed), [true, false])
 })
 
 test("a search names the matches that the client has left, or that have refused it", async () => {

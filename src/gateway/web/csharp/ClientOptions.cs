@@ -44,6 +44,13 @@ namespace Roomraft
         public bool ReuseStateObjects { get; set; }
 
         /// <summary>
+        /// For a client that is one player. A <see cref="Client.FindMatchAsync"/> then replaces the running one in the same
+        /// queue, and taking a match's seat ends those in other queues. They fail with <see cref="RefusalReasons.Replaced"/>.
+        /// Default: false, for bots and shared screens.
+        /// </summary>
+        public bool SingleSearch { get; set; }
+
+        /// <summary>
         /// Makes the transport of each connection. Default: <see cref="WebSocketTransport"/>; none in Unity's web builds.
         /// </summary>
         public Func<ITransport> Transport { get; set; } =

@@ -24,7 +24,7 @@ namespace Roomraft
         /// <summary>The player's data in the room.</summary>
         public object PlayerData { get; set; }
 
-        /// <summary>Called in <see cref="Client.Update"/> with news of the wait, every few seconds.</summary>
+        /// <summary>Called in <see cref="Client.Update"/> with news of the wait, every few seconds and when the party changes.</summary>
         public Action<WaitInfo> OnWait { get; set; }
     }
 
@@ -53,6 +53,7 @@ namespace Roomraft
             Waited = TimeSpan.FromMilliseconds(json["waitedMs"].Number);
             Expected = json["expectedMs"].IsNull ? (TimeSpan?)null : TimeSpan.FromMilliseconds(json["expectedMs"].Number);
             Players = json["players"].As<int?>();
+            PartyWaiting = json["party"]["waiting"].As<int?>();
         }
 
         /// <summary>How long the player has waited.</summary>
@@ -63,5 +64,8 @@ namespace Roomraft
 
         /// <summary>How many players are waiting; null if it is unknown.</summary>
         public int? Players { get; }
+
+        /// <summary>How many members of the player's party are waiting; null without a party, or if it is unknown.</summary>
+        public int? PartyWaiting { get; }
     }
 }

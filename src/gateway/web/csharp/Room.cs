@@ -28,7 +28,9 @@ namespace Roomraft
             _seat.OnStatus = change =>
             {
                 _backlog.Add(_notices, () => _backlog.Raise(StatusChanged, change));
-                if (change.Status == RoomStatus.Left) _backlog.HasEnded = true;
+                if (change.Status != RoomStatus.Left) return;
+                _backlog.HasEnded = true;
+                OnLeft?.Invoke(change.Error);
             };
         }
 
@@ -223,6 +225,9 @@ namespace Roomraft
             var room = new Room(context);
             return context.Call(() => room.Enter(call), room.Abandon, cancellation);
         }
+
+        /// <summary>Called in the loop, so before the game's handlers.</summary>
+        internal Action<RoomraftException> OnLeft { private get; set; }
 
         internal void Abandon() => _seat.Abandon();
 

@@ -66,12 +66,14 @@ namespace Roomraft
         public const string Locked = "locked";
         /// <summary>There is no such room, room type, session or queue.</summary>
         public const string Unknown = "unknown";
-        /// <summary>The same login has entered the queue again.</summary>
+        /// <summary>The same login has entered the queue again, or another search of the client has replaced this one.</summary>
         public const string Replaced = "replaced";
         /// <summary>The members of a party disagree, or some did not come.</summary>
         public const string Party = "party";
         /// <summary>The room of a match cannot be created.</summary>
         public const string Room = "room";
+        /// <summary>The queue has ended a match whose players did not come. The next search keeps the waiting time.</summary>
+        public const string Unfilled = "unfilled";
     }
 }
 

@@ -11,6 +11,8 @@ import { Search } from "./search.js"
 const REQUEUE_TIMEOUT_MS = 60_000
 /** Gives a backoff of up to a second. */
 const SEAT_LOST_OUTAGE_MS = 4_000
+/** How long the queue's connection stays open during a join, so that an abort can give the seat up. */
+const LINGER_MS = 1_000
 
 /** A player's place in a queue, kept across connections. */
 export class Ticket {
@@ -52,7 +54,6 @@ export class Ticket {
         const seat = await this.#wait(search, timeoutMs)
         // Of two matches that are found together, the first gets its turn.
         for (let other; seat && (other = this.#others().find((ticket) => ticket.#joining)); ) await other.#joining
-        this.#link?.close()
         this.#throwIfAborted()
         const room = seat && (await this.#join(seat))
         if (room) return room
@@ -137,7 +138,12 @@ export class Ticket {
       if (!this.#isEnded) this.#replaceOthers()
       return room
     })
-    this.#joining = entering.catch(() => {}).then(() => (this.#joining = undefined))
+    const lingering = setTimeout(() => this.#link?.close(), LINGER_MS)
+    this.#joining = entering.catch(() => {}).then(() => {
+      clearTimeout(lingering)
+      this.#link?.close()
+      this.#joining = undefined
+    })
     const room = await entering.catch((error) => {
       if (error.code === "NOT_FOUND" || isTemporary(error)) return
       pastMatches.add(roomId)

@@ -17,6 +17,9 @@ namespace Roomraft.Internal
         public readonly Loop Loop;
         public readonly AddressBook Addresses;
         public readonly Random Random;
+        public readonly PastMatches PastMatches = new PastMatches();
+        /// <summary>The running searches, with <see cref="ClientOptions.SingleSearch"/>.</summary>
+        public readonly List<Ticket> SingleSearches = new List<Ticket>();
         /// <summary>How long the last successful handshake took.</summary>
         public double HandshakeMs;
         /// <summary>Raised when connections may be dead, or possible again.</summary>

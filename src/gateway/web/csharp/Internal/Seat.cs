@@ -11,6 +11,8 @@ namespace Roomraft.Internal
         public const double ReconnectTimeoutMs = 60000;
         const double LeaveTimeoutMs = 3000;
         const double LeaveRetryMs = 250;
+        /// <summary>What a queue says when it ends a match whose players have not come.</summary>
+        const string Unfilled = "the match has not filled";
 
         public readonly RoomState State;
         public readonly Inbox Inbox;
@@ -162,7 +164,8 @@ namespace Roomraft.Internal
                         data["message"].StringOrNull));
                     break;
                 case "$left":
-                    var removed = new RoomraftException(ErrorCodes.Removed, data["reason"].StringOrNull);
+                    var why = data["reason"].StringOrNull;
+                    var removed = new RoomraftException(ErrorCodes.Removed, why, why == Unfilled ? RefusalReasons.Unfilled : null);
                     if (data["canReconnect"].IsTrue) Reconnect(removed, null);
                     else Finish(removed);
                     break;

@@ -1,6 +1,7 @@
 namespace Roomraft.Internal
 {
     using System;
+    using System.Linq;
     using System.Threading.Tasks;
 
     /// <summary>A place in a queue, kept across connections until the player has a seat in a match.</summary>
@@ -8,16 +9,23 @@ namespace Roomraft.Internal
     {
         /// <summary>The pause before a player whose match has failed enters the queue again.</summary>
         const double RetryMs = 1000;
+        /// <summary>How long the queue's connection stays open during a join, so that a cancel can give the seat up.</summary>
+        const double LingerMs = 1000;
 
         readonly Context _context;
         readonly Line _line;
         readonly Backlog _backlog;
         readonly Latest<WaitInfo> _news;
         readonly JsonValue _playerData;
-        JsonValue _input;
+        readonly JsonValue _input;
+        /// <summary>Proves to the next server how long the player has waited.</summary>
+        string _resume;
         /// <summary>What the ticket waits for: a match, or null after a lost connection or a pause.</summary>
         Promise<JsonValue> _next;
         Room _joining;
+        /// <summary>Set while it takes its seat.</summary>
+        Promise<bool> _joinEnded;
+        bool _isReplaced;
 
         public Ticket(Context context, JsonValue queue, MatchOptions options)
         {
@@ -39,25 +47,36 @@ namespace Roomraft.Internal
                 .With("reasons", true);
         }
 
+        string Queue => _input["queue"].StringOrNull;
+
+        /// <summary>The searches that this one may end, or must wait for.</summary>
+        Ticket[] Others => _context.SingleSearches.Where(other => other != this).ToArray();
+
         public async Task<Room> FindMatch()
         {
             _context.Register(_backlog);
+            _resume = _context.PastMatches.TakeWait(Queue);
+            foreach (var other in Others.Where(other => other.Queue == Queue)) other.Replace();
+            if (_context.Options.SingleSearch) _context.SingleSearches.Add(this);
             try
             {
                 for (var timeoutMs = _context.TimeoutMs; ; timeoutMs = Seat.ReconnectTimeoutMs)
                 {
-                    await _line.Connect(new Call("FindMatch", _input), timeoutMs);
-                    _next = new Promise<JsonValue>(_context.Loop);
-                    _line.Listen();
-                    var match = await _next.Task;
-                    _line.Disconnect();
+                    var match = await Wait(timeoutMs);
                     var room = match == null || _line.IsClosed ? null : await Join(match);
                     if (room != null) return room;
                 }
             }
+            catch (RoomraftException) when (_isReplaced)
+            {
+                throw new RoomraftException(ErrorCodes.InvalidRequest, "another search of this client has replaced this one",
+                    RefusalReasons.Replaced);
+            }
             finally
             {
+                _context.SingleSearches.Remove(this);
                 _joining = null;
+                _line.Disconnect();
                 Dispose();
             }
         }
@@ -65,29 +84,79 @@ namespace Roomraft.Internal
         /// <summary>Call it only in the loop.</summary>
         public void Dispose()
         {
+            // A closed connection alone would leave the seat held, if its match has just been announced.
+            if (_line.Link != null && _line.Link.Error == null) _line.Link.Request("LeaveQueue", JsonValue.EmptyObject);
             _backlog.Mute();
             _line.Close();
             _next?.Resolve(null);
             _joining?.Abandon();
         }
 
+        void Replace()
+        {
+            _isReplaced = true;
+            Dispose();
+        }
+
+        /// <summary>Returns null if the connection is lost.</summary>
+        async Task<JsonValue> Wait(double timeoutMs)
+        {
+            _line.Disconnect();
+            var input = _input.With("resume", _resume).With("formerRooms", _context.PastMatches.RoomIds);
+            await _line.Connect(new Call("FindMatch", input), timeoutMs);
+            _next = new Promise<JsonValue>(_context.Loop);
+            _line.Listen();
+            var match = await _next.Task;
+            // Of two matches that are found together, the first gets its turn.
+            while (match != null && !_line.IsClosed && Others.Any(other => other._joinEnded != null))
+                await Others.First(other => other._joinEnded != null)._joinEnded.Task;
+            return match;
+        }
+
         /// <summary>Returns null if the seat has expired or the room is lost.</summary>
         async Task<Room> Join(JsonValue match)
         {
-            var input = JsonValue.EmptyObject.With("roomId", match["roomId"]).With("reservation", match["reservation"])
-                .With("playerData", _playerData);
+            var ended = _joinEnded = new Promise<bool>(_context.Loop);
             try
             {
-                _joining = new Room(_context) { Team = (int)match["team"].Number };
-                return await _joining.Enter(Call.Join(input));
+                using (_context.Loop.After(LingerMs, () => _line.Disconnect())) return await Enter(match);
             }
             catch (RoomraftException error)
             {
-                if (_line.IsClosed || !(error.IsTemporary || error.Code == ErrorCodes.NotFound)) throw;
+                if (_line.IsClosed) throw;
+                if (!error.IsTemporary && error.Code != ErrorCodes.NotFound)
+                {
+                    _context.PastMatches.Add(match["roomId"].StringOrNull);
+                    throw;
+                }
+            }
+            finally
+            {
+                _line.Disconnect();
+                _joinEnded = null;
+                ended.Resolve(true);
             }
             _next = new Promise<JsonValue>(_context.Loop);
             using (_context.Loop.After(RetryMs, () => _next.Resolve(null))) await _next.Task;
             return null;
+        }
+
+        async Task<Room> Enter(JsonValue match)
+        {
+            var input = JsonValue.EmptyObject.With("roomId", match["roomId"]).With("reservation", match["reservation"])
+                .With("playerData", _playerData);
+            _joining = new Room(_context) { Team = (int)match["team"].Number };
+            var room = await _joining.Enter(Call.Join(input));
+            foreach (var other in Others) other.Replace();
+            var past = _context.PastMatches;
+            // The other players of a shared client may still join it.
+            if (_context.Options.SingleSearch) past.Add(room.Id);
+            room.OnLeft = error =>
+            {
+                past.Add(room.Id);
+                if (error?.Reason == RefusalReasons.Unfilled) past.KeepWait(Queue, _resume);
+            };
+            return room;
         }
 
         void Receive(Incoming message)
@@ -98,7 +167,7 @@ namespace Roomraft.Internal
                 _next.Reject(new RoomraftException(data["code"].StringOrNull, data["message"].StringOrNull,
                     data["reason"].StringOrNull));
             if (message.Name != "$waiting") return;
-            if (!data["resume"].IsNull) _input = _input.With("resume", data["resume"]);
+            _resume = data["resume"].StringOrNull ?? _resume;
             _news.Publish(new WaitInfo(data));
         }
     }
