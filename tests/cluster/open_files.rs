@@ -65,6 +65,7 @@ async fn a_node_that_runs_out_of_files_says_so_and_does_not_blame_its_disk() {
 
     assert_eq!(node.exit().await.code(), Some(1));
     let log = node.log();
-    let last_words = log.lines().last().expect("a line");
+    // A room may log its failed save after that.
+    let last_words = log.lines().find(|line| line.starts_with("roomraft: ")).expect("a reason");
     assert!(last_words.contains("ulimit -n") && !last_words.contains("disk"), "{log}");
 }
