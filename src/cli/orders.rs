@@ -11,6 +11,7 @@ use super::{Failure, output, query::ChangeRequest};
 #[derive(Debug, Args)]
 pub(super) struct RoomArguments {
     /// Room id, as listed by `roomraft rooms`
+    #[arg(allow_hyphen_values = true)]
     room: String,
     #[command(flatten)]
     request: ChangeRequest,
@@ -20,8 +21,10 @@ pub(super) struct RoomArguments {
 #[derive(Debug, Args)]
 pub(super) struct MoveArguments {
     /// Room id, as listed by `roomraft rooms`
+    #[arg(allow_hyphen_values = true)]
     room: String,
     /// Target server, as listed by `roomraft servers`
+    #[arg(allow_hyphen_values = true)]
     server: String,
     #[command(flatten)]
     request: ChangeRequest,
@@ -31,6 +34,7 @@ pub(super) struct MoveArguments {
 #[derive(Debug, Args)]
 pub(super) struct DisposeArguments {
     /// Room id, as listed by `roomraft rooms`
+    #[arg(allow_hyphen_values = true)]
     room: String,
     /// Reason that is sent to the room's players
     #[arg(long, value_name = "TEXT", default_value = "ended by an operator")]
@@ -42,7 +46,8 @@ pub(super) struct DisposeArguments {
 /// A player who is to leave.
 #[derive(Debug, Args)]
 pub(super) struct KickArguments {
-    /// Player id
+    /// Player id; put `--` before one that is also the name of a flag
+    #[arg(allow_hyphen_values = true)]
     player: String,
     /// Also ban the player from all rooms for this many minutes; requires a login, because anonymous players get new
     /// ids
@@ -61,7 +66,8 @@ const BAN_MAX: u64 = 52_596_000;
 /// A player who may come back.
 #[derive(Debug, Args)]
 pub(super) struct UnbanArguments {
-    /// Player id
+    /// Player id; put `--` before one that is also the name of a flag
+    #[arg(allow_hyphen_values = true)]
     player: String,
     #[command(flatten)]
     request: ChangeRequest,

@@ -9,7 +9,7 @@ use super::{Failure, orders, output, query::ChangeRequest};
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
     /// Room id, as listed by `roomraft rooms`
-    #[arg(required_unless_present = "all")]
+    #[arg(required_unless_present = "all", allow_hyphen_values = true)]
     room: Option<String>,
     /// Retry all such rooms, for example after rolling back a faulty release of the game
     #[arg(long, conflicts_with = "room")]

@@ -57,8 +57,17 @@ pub(crate) fn clap_line(error: &clap::Error) -> String {
         Some(ContextValue::Strings(meant)) if !meant.is_empty() => {
             format!("{body}{place}: did you mean {}?", meant.join(" or "))
         }
+        _ if is_short_flag(error) => {
+            format!("{body}: put a value that begins with a dash after = or after --, or see --help")
+        }
         _ => format!("{body}{place}: see --help"),
     }
+}
+
+/// Whether clap has refused a word with one dash in front. Flags have two, so it is probably a value.
+fn is_short_flag(error: &clap::Error) -> bool {
+    let Some(ContextValue::String(argument)) = error.get(ContextKind::InvalidArg) else { return false };
+    error.kind() == ErrorKind::UnknownArgument && argument.starts_with('-') && !argument.starts_with("--")
 }
 
 /// One line without the credentials of URLs. A typing error can put a URL into any message, and damage its scheme.

@@ -99,6 +99,22 @@ async fn commands_work_on(release: Release) {
 }
 
 #[tokio::test]
+async fn an_id_may_begin_with_a_dash() {
+    let (_folder, node) = started(None).await;
+    for id in ["-Nq3x", "--Nq3x", "-hat", "-7"] {
+        assert_says(&node, &["kick", "--reason", "rude", id, "--ban", "1"], &format!("{id} was in no room"));
+        assert_says(&node, &["unban", id], &format!("{id} may join again"));
+        for order in [&["lock", id][..], &["unlock", id], &["dispose", id], &["retry", id], &["move", id, id]] {
+            let told = command(&node.ops, order);
+            assert!(told.code == Some(1) && told.stderr.contains(id), "{order:?}: {}", told.stderr);
+        }
+    }
+    assert_says(&node, &["kick", "-h"], "put `--` before");
+    let told = command(&node.ops, &["rooms", "--server", "-Nq3x"]);
+    assert!(told.code == Some(2) && told.stderr.contains("after = or after --"), "{}", told.stderr);
+}
+
+#[tokio::test]
 async fn commands_print_no_control_characters() {
     let (_folder, node) = started(None).await;
     assert_says(&node, &["unban", "a\u{202e}b"], r"a\u202eb was not banned");
