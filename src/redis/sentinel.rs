@@ -49,10 +49,12 @@ impl Sentinels {
     pub(super) async fn start(mut self, calls: SharedConnection, runtime: &Handle) -> Result<(), Failure> {
         let start = async move {
             let (access, name) = (&*self.access, &self.master_name);
-            let adopted = newest(join_all(self.members.iter_mut().map(|sentinel| sentinel.ask(access, name))).await)?;
+            let replies = join_all(self.members.iter_mut().map(|sentinel| sentinel.ask(access, name))).await;
+            let latest = replies.iter().map(|reply| reply.as_ref().ok().cloned()).collect();
+            let adopted = newest(replies)?;
             self.use_master(&adopted.master);
             tokio::spawn(async move {
-                let reports = Mutex::new(Reports { adopted, latest: vec![None; self.members.len()] });
+                let reports = Mutex::new(Reports { adopted, latest });
                 let members = std::mem::take(&mut self.members).into_iter().enumerate();
                 join_all(members.map(|(index, sentinel)| self.follow(index, sentinel, &reports, &calls))).await;
             });
@@ -104,13 +106,19 @@ struct Reports {
 }
 
 impl Reports {
-    /// Returns the master if it changes. An older epoch counts only if all Sentinels agree: rebuilt ones start at 0.
+    /// Returns the master if it changes. Sentinels that were told a master anew start at epoch 0, so an older epoch
+    /// counts if most Sentinels report it and none reports anything else. A minority may have missed a failover.
     fn record(&mut self, index: usize, report: Option<Report>) -> Option<NodeAddress> {
         self.latest[index].clone_from(&report);
-        let is_unanimous = self.latest.iter().all(|other| *other == report);
-        let report = report.filter(|report| is_unanimous || report.config_epoch > self.adopted.config_epoch)?;
+        let report =
+            report.filter(|report| report.config_epoch > self.adopted.config_epoch || self.agree_on(report))?;
         let former = std::mem::replace(&mut self.adopted, report);
         (former.master != self.adopted.master).then(|| self.adopted.master.clone())
+    }
+
+    fn agree_on(&self, report: &Report) -> bool {
+        let answers = || self.latest.iter().flatten();
+        answers().count() * 2 > self.latest.len() && answers().all(|other| other == report)
     }
 }
 
@@ -195,5 +203,16 @@ mod tests {
         assert_eq!(reports.record(1, Some(report(1, &old))), None);
         assert_eq!(reports.record(0, Some(report(0, &old))), None);
         assert_eq!(reports.record(1, Some(report(0, &old))), Some(old), "all were rebuilt");
+    }
+
+    #[test]
+    fn an_older_epoch_needs_a_majority_and_no_other_report() {
+        let report = |config_epoch, host| Report { config_epoch, master: NodeAddress::new(host, 6379) };
+        let mut reports = Reports { adopted: report(1, "old"), latest: vec![None; 3] };
+        assert_eq!(reports.record(0, Some(report(0, "new"))), None);
+        assert_eq!(reports.record(2, Some(report(1, "old"))), None);
+        assert_eq!(reports.record(1, Some(report(0, "new"))), None);
+        assert_eq!(reports.record(2, None), None);
+        assert_eq!(reports.record(1, Some(report(0, "new"))), Some(NodeAddress::new("new", 6379)));
     }
 }

@@ -11,7 +11,7 @@ use tokio::{
 
 use crate::{
     handles::{TTL, assert_delivered, assert_refused, connected, receive, subscribe},
-    support::{ports::free_port, redis::RedisServer},
+    support::{ports::free_port, redis::RedisServer, wait::until},
 };
 
 fn master_and_replica() -> [RedisServer; 2] {
@@ -87,6 +87,31 @@ async fn a_handle_follows_the_sentinels_while_the_old_master_still_accepts_write
     handle.acquire_lock("gate", TTL).await.expect("an answer");
     assert!(new.cli(&["-n", "3", "keys", "*"]).contains("gate"));
     assert_delivered(&handle, &mut events).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn a_handle_follows_sentinels_that_were_told_another_master_while_one_is_down() {
+    let [first, promoted] = master_and_replica();
+    let failed_over = sentinel_of(&first);
+    failed_over.wait_for(&["sentinel", "failover", "game"], "OK");
+    failed_over.wait_for(&["sentinel", "get-master-addr-by-name", "game"], &promoted.port.to_string());
+    let sentinels = [failed_over, RedisServer::start(&["--sentinel"])];
+    let urls = [url(sentinels[0].port), url(sentinels[1].port), format!("{}?sentinel_master=game", url(free_port()))];
+    let handle = connected(RedisOptions::new(urls)).await;
+    let mut events = subscribe(&handle).await;
+
+    let other = RedisServer::start(&["--requirepass", "sesame"]);
+    for sentinel in &sentinels {
+        sentinel.cli(&["sentinel", "remove", "game"]);
+        sentinel.cli(&["sentinel", "monitor", "game", "127.0.0.1", &other.port.to_string(), "2"]);
+    }
+    until("a write to the other master", async || {
+        let written = handle.acquire_lock(&format!("gate-{}", rand::random::<u32>()), TTL).await;
+        if other.cli(&["keys", "*"]).contains("gate") { Ok(()) } else { Err(written) }
+    })
+    .await;
+    receive(&mut events, |item| *item == EventItem::Lagged).await;
 }
 
 #[tokio::test]
