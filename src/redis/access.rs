@@ -16,7 +16,12 @@ use redis::{
 };
 use tokio::time::timeout;
 
-use super::{announced::AnnouncedNodes, connection::no_response, failure::Failure, options::RedisOptions};
+use super::{
+    announced::{self, AnnouncedNodes},
+    connection::no_response,
+    failure::Failure,
+    options::RedisOptions,
+};
 use crate::adapter::{AdapterError, AdapterResult};
 
 /// How many commands one connection queues at most; further ones wait until there is space.
@@ -125,11 +130,12 @@ impl Access {
         nodes.swap_remove(turn % nodes.len())
     }
 
-    /// The node that a `MOVED` error names.
-    pub(super) fn moved_to(&self, error: &RedisError) -> Option<ConnectionInfo> {
+    /// The node that a `MOVED` error of `asked` names.
+    pub(super) fn moved_to(&self, asked: &ConnectionInfo, error: &RedisError) -> Option<ConnectionInfo> {
         let (address, _) =
             error.redirect_node().filter(|_| error.kind() == ErrorKind::Server(ServerErrorKind::Moved))?;
-        Some(self.endpoint(&address.parse().ok()?))
+        let (host, port) = address.rsplit_once(':')?;
+        Some(self.endpoint(&announced::address(asked, host.trim_matches(['[', ']']), port.parse().ok()?)?))
     }
 
     /// A client of the [`node`](Self::node) of this turn.

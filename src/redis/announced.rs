@@ -10,7 +10,7 @@ use std::{
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use redis::cluster::NodeAddress;
+use redis::{ConnectionInfo, cluster::NodeAddress};
 use tokio::{net::lookup_host, time::timeout};
 
 use super::{access::Access, failure::Failure};
@@ -30,6 +30,15 @@ impl AnnouncedNodes {
     /// What to connect to instead of an announced address.
     pub(super) fn names(&self) -> HashMap<NodeAddress, NodeAddress> {
         self.names.lock().clone()
+    }
+}
+
+/// The address that the node `asked` means. As in the client library, a missing or wildcard host is that node's own.
+pub(super) fn address(asked: &ConnectionInfo, host: &str, port: u16) -> Option<NodeAddress> {
+    match host {
+        "?" => None,
+        "" | "0.0.0.0" | "::" => Some(NodeAddress::new(NodeAddress::try_from(asked.addr()).ok()?.host(), port)),
+        _ => Some(NodeAddress::new(host, port)),
     }
 }
 

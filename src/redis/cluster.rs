@@ -35,9 +35,9 @@ async fn connect_by(access: &Access, seeds: Vec<ConnectionInfo>) -> Result<Clust
 }
 
 async fn members(access: &Access, seed: ConnectionInfo) -> Result<Members, Failure> {
-    let mut connection = access.connect(seed).await?;
+    let mut connection = access.connect(seed.clone()).await?;
     match redis::cmd("CLUSTER").arg("SLOTS").query_async::<Vec<Vec<Value>>>(&mut connection).await {
-        Ok(slots) => Ok(members_in(&slots)),
+        Ok(slots) => Ok(members_in(&slots, &seed)),
         Err(error) => {
             // Has a better message for a Sentinel than "unknown command".
             is_cluster_node(&mut connection).await?;
@@ -61,14 +61,17 @@ async fn check(access: &Access, members: &Members) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The nodes in a reply to `CLUSTER SLOTS`, without those whose host is unknown.
-fn members_in(slots: &[Vec<Value>]) -> Members {
+/// The nodes in the reply of `asked` to `CLUSTER SLOTS`, without those whose host is unknown.
+fn members_in(slots: &[Vec<Value>], asked: &ConnectionInfo) -> Members {
     let nodes = slots.iter().flat_map(|range| range.iter().skip(2).enumerate());
     let members = nodes.filter_map(|(position, node)| {
-        let [Value::BulkString(host), Value::Int(port), ..] = node.as_sequence()? else { return None };
-        let host = std::str::from_utf8(host).ok().filter(|host| !["", "?"].contains(host))?;
+        let (host, port) = match node.as_sequence()? {
+            [Value::BulkString(host), Value::Int(port), ..] => (std::str::from_utf8(host).ok()?, port),
+            [Value::Nil, Value::Int(port), ..] => ("", port),
+            _ => return None,
+        };
         let role = if position == 0 { Role::Master } else { Role::Replica };
-        Some((NodeAddress::new(host, u16::try_from(*port).ok()?), role))
+        Some((announced::address(asked, host, u16::try_from(*port).ok()?)?, role))
     });
     members.collect()
 }

@@ -19,6 +19,7 @@ use tokio::{
 
 use super::{
     access::Access,
+    announced,
     connection::SharedConnection,
     failure::{Failure, FailureKind},
     options::{RedisOptions, sentinel_masters},
@@ -172,7 +173,8 @@ impl Sentinel {
             request.query_async(&mut connection).await.map_err(|error| failure_of(&error, name))?;
         self.connection = Some(connection);
         let config_epoch = state.get("config-epoch").and_then(|epoch| epoch.parse().ok()).unwrap_or_default();
-        Ok(Report { config_epoch, master: NodeAddress::new(host, port) })
+        let master = announced::address(&self.endpoint, &host, port).ok_or_else(Failure::no_connection)?;
+        Ok(Report { config_epoch, master })
     }
 }
 

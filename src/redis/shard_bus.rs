@@ -147,7 +147,7 @@ impl Listener {
         let master = self.master(asked.clone()).await?;
         let answers = join_all(missing.iter().map(|channel| master.probe(channel))).await;
         for (channel, answer) in missing.into_iter().zip(answers) {
-            let node = answer.map_or_else(|error| self.access.moved_to(&error), |()| Some(asked.clone()));
+            let node = answer.map_or_else(|error| self.access.moved_to(&asked, &error), |()| Some(asked.clone()));
             if let Some(node) = node {
                 located.entry(node.addr().to_string()).or_insert((node, Vec::new())).1.push(channel);
             }

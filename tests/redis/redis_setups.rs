@@ -135,3 +135,20 @@ async fn a_failed_background_save_is_named_and_requests_work_after_the_next_save
     redis.wait_for(&["save"], "OK");
     assert!(handle.extend_lock("door", token, TTL).await.expect("an answer"));
 }
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn a_wildcard_or_missing_host_is_that_of_the_node_that_announces_it() {
+    let redis = cluster_of_one(|_, _| Vec::new());
+    let settings = [
+        ["cluster-announce-ip", "0.0.0.0"],
+        ["cluster-announce-ip", "::"],
+        ["cluster-preferred-endpoint-type", "unknown-endpoint"],
+    ];
+    for [name, value] in settings {
+        assert_eq!(redis.cli(&["config", "set", name, value]).trim(), "OK");
+        let handle = connected(RedisOptions::new([redis.url()])).await;
+        handle.acquire_lock(value, TTL).await.expect("an answer").expect("a free lock");
+        assert_delivered(&handle, &mut subscribe(&handle).await).await;
+    }
+}
