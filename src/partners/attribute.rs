@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::Metadata;
+use crate::{model::Metadata, platform::segments};
 
 /// The attribute's name. Servers of older releases have none, so they get no stream that they cannot read.
 const NAME: &str = "partner";
@@ -19,13 +19,17 @@ pub struct Attribute {
     version: u32,
     /// The same for all servers on one machine.
     pub(super) machine: String,
+    /// Whether its connections as a witness have the mark that reveals a proxy. Those of older releases do not.
+    #[serde(default)]
+    pub(super) marks_tcp: bool,
 }
 
 impl Attribute {
     /// Adds the attribute to a server's others. Without a name for the `machine`, the host in `address` stands for it.
     pub fn publish(address: &str, machine: Option<String>, metadata: &Metadata) -> Metadata {
         let host = || address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
-        let own = Self { address: address.to_owned(), version: VERSION, machine: machine.unwrap_or_else(host) };
+        let machine = machine.unwrap_or_else(host);
+        let own = Self { address: address.to_owned(), version: VERSION, machine, marks_tcp: segments::CAN_LIMIT };
         metadata.entries().clone().into_iter().chain([(NAME.to_owned(), serde_json::json!(own))]).collect()
     }
 

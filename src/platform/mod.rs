@@ -14,4 +14,6 @@ use unix as system;
 #[cfg(windows)]
 use windows as system;
 
+#[cfg(feature = "quic")]
+pub(crate) use self::system::segments;
 pub(crate) use self::system::{RAFT_UNSUPPORTED, allow_rebind, boot_time, files, machine_name, process, signals};

@@ -3,9 +3,10 @@
 use std::{net::SocketAddr, time::Duration};
 
 use nix::sys::signal::Signal;
+use socket2::SockRef;
 use tokio::{
     io::copy_bidirectional,
-    net::{TcpListener, TcpStream},
+    net::{TcpListener, TcpSocket},
     sync::watch,
 };
 
@@ -22,13 +23,31 @@ async fn until_logged(node: &Node, text: &str) {
     until(text, async || if node.log().contains(text) { Ok(()) } else { Err(node.log()) }).await;
 }
 
+/// What is between a node and its witnesses.
+#[derive(Clone, Copy, PartialEq)]
+enum Forwarder {
+    /// Changes the addresses, and passes the segment size of the handshake on.
+    Nat,
+    Proxy,
+}
+
+/// The address that a node of [`Cluster::far_apart`] advertises, at which only UDP is forwarded.
+async fn advertised(node: &Node) -> SocketAddr {
+    let record = until("its record", || record(node, &node.server_id)).await;
+    record["metadata"]["relay"]["address"].as_str().expect("an address").parse().expect("an address")
+}
+
 /// Forwards TCP to the same port of 127.0.0.1. Each change of `resets` closes all connections.
-async fn forward(listener: TcpListener, resets: watch::Sender<()>) {
+async fn forward(listener: TcpListener, kind: Forwarder, resets: watch::Sender<()>) {
     let port = listener.local_addr().expect("an address").port();
     while let Ok((mut client, _)) = listener.accept().await {
         let mut reset = resets.subscribe();
         tokio::spawn(async move {
-            let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
+            let socket = TcpSocket::new_v4()?;
+            if kind == Forwarder::Nat {
+                SockRef::from(&socket).set_tcp_mss(SockRef::from(&client).tcp_mss()?)?;
+            }
+            let mut server = socket.connect(([127, 0, 0, 1], port).into()).await?;
             tokio::select! {
                 copied = copy_bidirectional(&mut client, &mut server) => copied.map(drop),
                 _ = reset.changed() => Ok(()),
@@ -68,17 +87,15 @@ async fn an_orderly_stop_is_reported_by_nobody() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_blocked_port_is_named_once_and_a_stopped_process_outlives_closed_connections() {
-    // These nodes advertise an address at which only UDP is forwarded.
     let (mut cluster, _network) = Cluster::far_apart(3, Duration::ZERO, &ARGUMENTS).await;
     cluster.start().await;
     let place = cluster.follower().await;
     let node = &cluster.nodes[place];
     until_logged(node, "cannot connect to TCP").await;
     let before = until("its record", || record(node, &node.server_id)).await;
-    let address: SocketAddr =
-        before["metadata"]["relay"]["address"].as_str().expect("an address").parse().expect("an address");
+    let listener = TcpListener::bind(advertised(node).await).await.expect("a free port");
     let resets = watch::Sender::new(());
-    tokio::spawn(forward(TcpListener::bind(address).await.expect("a free port"), resets.clone()));
+    tokio::spawn(forward(listener, Forwarder::Nat, resets.clone()));
     until_watched(node).await;
     assert_eq!(node.log().matches("cannot connect to TCP").count(), 1);
 
@@ -93,6 +110,26 @@ async fn a_blocked_port_is_named_once_and_a_stopped_process_outlives_closed_conn
     until_watched(node).await;
     node.ready().await;
     assert_eq!(until("its record", || record(node, &node.server_id)).await["epoch"], before["epoch"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_behind_a_proxy_says_so_and_has_no_witnesses_until_the_proxy_is_gone() {
+    let (mut cluster, _network) = Cluster::far_apart(3, Duration::ZERO, &ARGUMENTS).await;
+    cluster.start().await;
+    let node = &cluster.nodes[0];
+    let (address, resets) = (advertised(node).await, watch::Sender::new(()));
+    let listener = TcpListener::bind(address).await.expect("a free port");
+    let proxy = tokio::spawn(forward(listener, Forwarder::Proxy, resets.clone()));
+    until_logged(node, "through a proxy").await;
+    assert_eq!(metric(node, "roomraft_witnesses").await, Ok(0));
+
+    proxy.abort();
+    proxy.await.expect_err("it was aborted");
+    resets.send_replace(());
+    tokio::spawn(forward(TcpListener::bind(address).await.expect("a free port"), Forwarder::Nat, resets));
+    until_watched(node).await;
+    assert_eq!(node.log().matches("through a proxy").count(), 1);
+    assert_eq!(metric(node, "roomraft_witness_pauses_total").await, Ok(0));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

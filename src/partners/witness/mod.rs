@@ -16,7 +16,7 @@
 //! | the watched server's side | `watched`, `port`, `witness_count` |
 //! | the witness's side; when it reports | `watching`; `liveness_check` |
 //! | what crosses | `messages`, `connection` |
-//! | TCP, and what a simulation replaces | `tcp` |
+//! | TCP, how a proxy is detected, and what a simulation replaces | `tcp` |
 
 mod connection;
 mod liveness_check;

@@ -1,4 +1,7 @@
 //! The TCP connections between a server and its witnesses, behind traits that a simulation implements too.
+//!
+//! A witness marks its connection with a small maximum segment size. NAT and firewalls pass that on, though they may change
+//! addresses and ports. A proxy opens a connection of its own, which lacks the mark.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -6,13 +9,15 @@ use async_trait::async_trait;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::{TcpListener, TcpStream},
+    net::{TcpListener, TcpSocket, TcpStream, lookup_host},
 };
 
-use crate::partners::Partners;
+use crate::{partners::Partners, platform::segments};
 
 /// After this idle time the kernel sends a keep-alive, so that NAT and firewalls do not forget the connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
+/// The segment size that marks a connection. A path that can carry QUIC allows about twice as much.
+const MARK_BYTES: u32 = 640;
 
 /// A machine's TCP.
 #[async_trait]
@@ -37,6 +42,10 @@ pub trait Listener: Send + Sync {
 pub trait Socket: Send + Sync {
     /// The address of the other end.
     fn peer(&self) -> SocketAddr;
+    /// Whether an accepted connection has a witness's mark; `true` if this system cannot tell.
+    fn is_marked(&self) -> bool {
+        true
+    }
     /// Sends a few bytes.
     async fn send(&mut self, bytes: &[u8]) -> io::Result<()>;
     /// Sends one byte without a runtime. The send buffer of an idle connection has room for it.
@@ -78,8 +87,21 @@ impl Tcp for SystemTcp {
     }
 
     async fn connect(&self, address: &str) -> io::Result<Box<dyn Socket>> {
-        SystemSocket::boxed(TcpStream::connect(address).await?)
+        let mut failure = io::Error::new(io::ErrorKind::InvalidInput, "the name has no address");
+        for address in lookup_host(address).await? {
+            match connect_marked(address).await {
+                Ok(stream) => return SystemSocket::boxed(stream),
+                Err(error) => failure = error,
+            }
+        }
+        Err(failure)
     }
+}
+
+async fn connect_marked(address: SocketAddr) -> io::Result<TcpStream> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    segments::limit(&socket, MARK_BYTES);
+    socket.connect(address).await
 }
 
 #[async_trait]
@@ -106,6 +128,10 @@ impl SystemSocket {
 impl Socket for SystemSocket {
     fn peer(&self) -> SocketAddr {
         self.peer
+    }
+
+    fn is_marked(&self) -> bool {
+        segments::size(&self.stream).is_none_or(|bytes| bytes <= MARK_BYTES)
     }
 
     async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {

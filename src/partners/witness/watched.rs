@@ -53,6 +53,8 @@ struct Watched {
     count: watch::Sender<WitnessCount>,
     /// Whether the log says that the port cannot be reached.
     said_blocked: AtomicBool,
+    /// Whether it says that a proxy is in the way.
+    said_proxied: AtomicBool,
 }
 
 /// Counts a witness until it is dropped.
@@ -79,8 +81,8 @@ impl Partners {
             Some((host, _)) if listen.port() == 0 => format!("{host}:{}", listener.port()),
             _ => address,
         };
-        let (count, said_blocked) = Default::default();
-        let watched = Arc::new(Watched { manager, port: Port::new(), address, count, said_blocked });
+        let (count, said_blocked, said_proxied) = Default::default();
+        let watched = Arc::new(Watched { manager, port: Port::new(), address, count, said_blocked, said_proxied });
         tokio::join!(Arc::clone(&watched.port).serve(listener), watched.follow(self.chosen()), watched.log_shortages());
     }
 }
@@ -121,7 +123,7 @@ impl Watched {
         }
     }
 
-    /// One watch. Returns how long it has lasted: zero if the witness could not connect.
+    /// One watch. Returns how long it has lasted: zero if the witness could not connect, or only through a proxy.
     async fn request_watch(&self, own: &ServerEpoch, partner: &Partner) -> Result<Duration, QuicError> {
         let (mut send, mut receive) = partner.open(Kind::Witness).await?;
         let ((nonce, connection), address) = (self.port.issue(), self.address.clone());
@@ -138,6 +140,11 @@ impl Watched {
                 return Ok(Duration::ZERO);
             }
         };
+        // A proxy outlives this process, and closes connections while it runs: what the witness sees would mean nothing.
+        if partner.attribute().marks_tcp && !connection.0.is_marked() {
+            self.log_proxied(partner);
+            return Ok(Duration::ZERO);
+        }
         let (_counted, began) = (Counted::new(&self.count), Instant::now());
         let is_released = tokio::select! {
             biased;
@@ -174,6 +181,16 @@ impl Watched {
         }
     }
 
+    fn log_proxied(&self, witness: &Partner) {
+        let (witness, address) = (&witness.server().server_id, &self.address);
+        if !self.said_proxied.swap(true, Ordering::Relaxed) {
+            warn!(
+                "server {witness} reaches TCP {address} through a proxy, such as a sidecar: exclude that port from it for \
+                 fast failover. Until then failover waits for the lease"
+            );
+        }
+    }
+
     /// Says when this server has enough witnesses, and when it has had too few for a while.
     async fn log_shortages(&self) {
         let (mut count, mut registration) = (self.count.subscribe(), self.manager.registrations());
@@ -183,7 +200,7 @@ impl Watched {
             if said_enough.replace(is_enough) != Some(is_enough) {
                 if is_enough {
                     info!("fast failover is active: two servers watch this process");
-                } else if !self.said_blocked.load(Ordering::Relaxed) {
+                } else if !self.said_blocked.load(Ordering::Relaxed) && !self.said_proxied.load(Ordering::Relaxed) {
                     let witnesses = count.borrow().watching;
                     warn!(
                         witnesses,

@@ -2,6 +2,8 @@
 
 pub(crate) mod files;
 pub(crate) mod process;
+#[cfg(feature = "quic")]
+pub(crate) mod segments;
 pub(crate) mod signals;
 
 use std::{io, time::Duration};

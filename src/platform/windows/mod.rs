@@ -3,6 +3,8 @@
 
 pub(crate) mod files;
 pub(crate) mod process;
+#[cfg(feature = "quic")]
+pub(crate) mod segments;
 pub(crate) mod signals;
 
 use std::{

@@ -1,0 +1,11 @@
+//! The maximum segment size of TCP connections is not used here.
+
+use tokio::net::{TcpSocket, TcpStream};
+
+pub(crate) const CAN_LIMIT: bool = false;
+
+pub(crate) fn limit(_: &TcpSocket, _: u32) {}
+
+pub(crate) fn size(_: &TcpStream) -> Option<u32> {
+    None
+}
