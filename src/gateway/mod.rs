@@ -52,6 +52,7 @@ mod seat;
 mod shared;
 mod signed_tokens;
 mod socket;
+mod token_header;
 mod transfer;
 mod web;
 mod web_origin;

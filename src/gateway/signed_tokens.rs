@@ -4,13 +4,14 @@ use std::fmt;
 
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use jsonwebtoken::{Validation, decode, decode_header, errors::ErrorKind};
+use jsonwebtoken::{DecodingKey, Validation, decode, errors::ErrorKind};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::{
     AuthError, Authenticator, User,
     login_key::{Key, KeyFile},
+    token_header::{NO_TOKEN, signed_payload},
 };
 use crate::{model::PlayerId, protocol::lenient};
 
@@ -88,9 +89,10 @@ impl SignedTokens {
         Ok(new)
     }
 
-    fn validation(&self, key: &Key) -> Validation {
+    /// For a token whose signature is verified.
+    fn claim_rules(&self) -> Validation {
         let mut accepted = Validation::default();
-        accepted.algorithms.clone_from(&key.algorithms);
+        accepted.insecure_disable_signature_validation();
         accepted.validate_nbf = true;
         accepted.validate_aud = !self.audiences.is_empty();
         // The library compares a claim only if the token has it.
@@ -108,18 +110,12 @@ impl SignedTokens {
     }
 
     fn verified_claims(&self, token: &str) -> Result<Value, String> {
-        let key_id = decode_header(token).map_err(|error| problem(error.kind()))?.kid;
-        let mut refusal = "the token's kid names no key of this game's key set".to_owned();
-        for key in self.keys.iter().filter(|key| key.id.is_none() || key_id.is_none() || key.id == key_id) {
-            match decode::<IgnoredAny>(token, &key.verifier, &self.validation(key))
-                .map_err(jsonwebtoken::errors::Error::into_kind)
-            {
-                Ok(_) => return claims(token).ok_or_else(|| problem(&ErrorKind::InvalidToken)),
-                Err(kind @ (ErrorKind::InvalidSignature | ErrorKind::InvalidAlgorithm)) => refusal = problem(&kind),
-                Err(kind) => return Err(problem(&kind)),
-            }
-        }
-        Err(refusal)
+        let payload = signed_payload(token, &self.keys)?;
+        // The library checks claims only as part of a token, and may not know the algorithm of this one.
+        let unsigned = format!("{}.{payload}.", URL_SAFE_NO_PAD.encode(r#"{"alg":"HS256"}"#));
+        decode::<IgnoredAny>(&unsigned, &DecodingKey::from_secret(&[]), &self.claim_rules())
+            .map_err(|error| problem(error.kind()))?;
+        claims(payload).ok_or_else(|| NO_TOKEN.to_owned())
     }
 
     fn user(&self, token: &str) -> Result<User, AuthError> {
@@ -135,8 +131,8 @@ impl SignedTokens {
 }
 
 /// The payload of a verified token. A name may end in half an emoji; the library has read `sub`, `aud` and `iss` strictly.
-fn claims(token: &str) -> Option<Value> {
-    lenient::parse(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()
+fn claims(payload: &str) -> Option<Value> {
+    lenient::parse(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()
 }
 
 fn problem(kind: &ErrorKind) -> String {
@@ -146,10 +142,7 @@ fn problem(kind: &ErrorKind) -> String {
         ErrorKind::InvalidAudience => "the token's aud is not this game's audience".to_owned(),
         ErrorKind::InvalidIssuer => "the token's iss is not this game's issuer".to_owned(),
         ErrorKind::MissingRequiredClaim(name) => format!("the token has no {name}"),
-        ErrorKind::InvalidSignature | ErrorKind::InvalidAlgorithm => {
-            "the token is not signed with this game's key".to_owned()
-        }
-        _ => "this is no token".to_owned(),
+        _ => NO_TOKEN.to_owned(),
     }
 }
 
@@ -216,7 +209,7 @@ mod tests {
             (signed(&json!({ "sub": "ada", "exp": now + 600, "nbf": now + 300 })), "not valid yet"),
             (signed(&json!({ "sub": "ada", "exp": now + 600, "nbf": "later" })), "nbf"),
             (foreign.expect("a token"), "not signed"),
-            (unsigned.to_owned(), "no token"),
+            (unsigned.to_owned(), "its alg is \"none\""),
             ("hello".to_owned(), "no token"),
         ];
         for (token, reason) in cases {

@@ -3,10 +3,13 @@
 use std::fs;
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use jsonwebtoken::{Algorithm::ES256, EncodingKey, Header, encode, get_current_timestamp};
-use rcgen::KeyPair;
-use roomraft::gateway::SignedTokens;
-use serde_json::json;
+use jsonwebtoken::{
+    Algorithm::{self, ES256, EdDSA, HS256, HS512},
+    EncodingKey, Header, crypto, encode, get_current_timestamp,
+};
+use rcgen::{KeyPair, PKCS_ED25519};
+use roomraft::gateway::{Authenticator, SignedTokens};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::support::{
@@ -90,6 +93,47 @@ async fn a_changed_key_file_replaces_the_keys_unless_it_is_damaged() {
     join(&node, &new.token("bob", "game")).await.expect("the new key works");
     for refused in [old.token("eve", "game"), new.token("eve", "shop")] {
         assert_eq!(join(&node, &refused).await.expect_err("no login").code(), "UNAUTHORIZED");
+    }
+}
+
+/// A token of ada with any header.
+fn with_header(header: &Value, key: &EncodingKey, algorithm: Algorithm) -> String {
+    let claims = json!({ "sub": "ada", "exp": get_current_timestamp() + 600 });
+    let message = [header, &claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+    format!("{message}.{}", crypto::sign(message.as_bytes(), key, algorithm).expect("a signature"))
+}
+
+#[tokio::test]
+async fn keys_and_tokens_may_use_either_name_of_ed25519() {
+    let [pair, other] = [(); 2].map(|()| KeyPair::generate_for(&PKCS_ED25519).expect("a key"));
+    let x = URL_SAFE_NO_PAD.encode(pair.public_key_raw());
+    for of_key in ["EdDSA", "Ed25519"] {
+        let key = json!({ "kty": "OKP", "crv": "Ed25519", "alg": of_key, "x": x });
+        let tokens = SignedTokens::new(&key.to_string()).expect("a key");
+        for header in [json!({ "alg": "EdDSA" }), json!({ "alg": "Ed25519" })] {
+            let by = |pair: &KeyPair| with_header(&header, &EncodingKey::from_ed_der(&pair.serialize_der()), EdDSA);
+            tokens.authenticate(&by(&pair)).await.expect("its own token");
+            tokens.authenticate(&by(&other)).await.expect_err("another key's token");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_names_the_header_that_is_wrong() {
+    let secret = "a secret of the game's own accounts";
+    let (shared, public) = (SignedTokens::new(secret).expect("a key"), Provider::new());
+    let key_set = SignedTokens::for_audiences(public.key_set(), ["game"]).expect("a key set");
+    let signed = |header, algorithm| with_header(&header, &EncodingKey::from_secret(secret.as_bytes()), algorithm);
+    shared.authenticate(&signed(json!({ "alg": "HS256", "x": 1 }), HS256)).await.expect("it is not critical");
+    let by_public_key = EncodingKey::from_secret(public.0.public_key_raw());
+    for (tokens, token, words) in [
+        (&shared, signed(json!({ "alg": "HS256", "crit": ["x"], "x": 1 }), HS256), "crit"),
+        (&shared, signed(json!({ "alg": "HS512" }), HS512), r#"alg is "HS512", and the key is for [HS256]"#),
+        (&shared, signed(json!({ "alg": "none" }), HS256), r#"alg is "none""#),
+        (&key_set, with_header(&json!({ "alg": "HS256" }), &by_public_key, HS256), "the key is for [ES256]"),
+    ] {
+        let refusal = tokens.authenticate(&token).await.expect_err(words);
+        assert!(refusal.0.contains(words), "{refusal}");
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Deserializer, Map, Value};
 
-use super::{DAMAGED, Key, KeyFile, PRIVATE, UNSUPPORTED, text};
+use super::{DAMAGED, Key, KeyFile, PRIVATE, UNSUPPORTED, algorithm, text};
 use crate::util::saved_text;
 
 /// Field names that tell a JWK or a key set, also where it is not valid JSON.
@@ -74,7 +74,7 @@ fn jwk(jwk: &Value) -> Result<Key, String> {
         _ => Err(UNSUPPORTED.to_owned()),
     }?;
     if let Ok(name) = field("alg") {
-        let named = name.parse().ok().filter(|algorithm| key.algorithms.contains(algorithm));
+        let named = algorithm(name).filter(|algorithm| key.algorithms.contains(algorithm));
         key.algorithms = vec![named.ok_or("the JWK's \"alg\" is no supported signature algorithm for its key")?];
     }
     Ok(Key { id: field("kid").ok().map(str::to_owned), ..key })

@@ -153,6 +153,11 @@ impl Key {
     }
 }
 
+/// The algorithm that an `alg` names. `Ed25519` is the fully specified name of `EdDSA` on that curve (RFC 9864).
+pub(super) fn algorithm(name: &str) -> Option<Algorithm> {
+    if name == "Ed25519" { Some(EdDSA) } else { name.parse().ok() }
+}
+
 /// Why these bytes cannot be a secret, if they have a trace of a key.
 fn trace(bytes: &[u8]) -> Option<&'static str> {
     let named = TRACES.iter().find(|(mark, _)| contains(bytes, mark.as_bytes()));
