@@ -158,9 +158,10 @@ pub(crate) struct NodeArguments {
     #[arg(long, env = "ROOMRAFT_GATEWAY_TLS_KEY", value_name = "FILE")]
     pub(crate) gateway_tls_key: Option<PathBuf>,
     /// File with the key that verifies players' tokens (JWT): a public key or certificate (PEM, DER, base64, JWK), a
-    /// key set (JWKS), or an HS256 secret; reloaded when it changes. Players send the token with Authenticate or as
-    /// `?token=` in the URL, and its `sub` becomes the player id [default: no login required]
-    #[arg(long, env = "ROOMRAFT_JWT_KEY", value_name = "FILE")]
+    /// key set (JWKS), or an HS256 secret; reloaded when it changes. Or the `https://` URL of a provider's key set.
+    /// Players send the token with Authenticate or as `?token=` in the URL, and its `sub` becomes the player id
+    /// [default: no login required]
+    #[arg(long, env = "ROOMRAFT_JWT_KEY", value_name = "FILE|URL")]
     pub(crate) jwt_key: Option<PathBuf>,
     /// Accept only tokens whose `aud` is one of these; required with a key set [default: any]
     #[arg(long, env = "ROOMRAFT_JWT_AUDIENCE", value_name = "NAME,…", value_delimiter = ',')]

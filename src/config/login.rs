@@ -1,6 +1,6 @@
 //! The part of a node's configuration about the players' login.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::{ConfigError, NodeArguments, split};
 use crate::{
@@ -12,8 +12,17 @@ use crate::{
 #[derive(Debug, Clone)]
 pub(crate) struct Login {
     pub(crate) tokens: SignedTokens,
-    /// The key file; `None` for a pipe, which can be read only once.
-    pub(crate) file: Option<(PathBuf, ChangingFiles)>,
+    pub(crate) source: KeySource,
+}
+
+/// Where the keys come from.
+#[derive(Debug, Clone)]
+pub(crate) enum KeySource {
+    File(PathBuf, ChangingFiles),
+    /// It can be read only once.
+    Pipe,
+    /// Nothing is downloaded yet.
+    Url(String),
 }
 
 /// `None` if players need no token.
@@ -29,10 +38,37 @@ pub(super) fn login(given: &NodeArguments) -> Result<Option<Login>, ConfigError>
     let audiences = accepted("jwt-audience", given.jwt_audience.as_deref())?;
     let issuers = accepted("jwt-issuer", given.jwt_issuer.as_deref())?;
     let Some(path) = &given.jwt_key else { return Ok(None) };
+    let (tokens, source) = match path.to_str().filter(|text| is_url(text)) {
+        Some(url) => from_url(url, audiences)?,
+        None => from_file(path, audiences)?,
+    };
+    Ok(Some(Login { tokens: tokens.issued_by(issuers), source }))
+}
+
+fn is_url(text: &str) -> bool {
+    text.starts_with("https://") || text.starts_with("http://")
+}
+
+fn from_url(url: &str, audiences: Vec<String>) -> Result<(SignedTokens, KeySource), ConfigError> {
+    if !url.starts_with("https://") {
+        return Err(ConfigError::flag("jwt-key", "anybody on the way could replace keys from http://", "use https://"));
+    }
+    if audiences.is_empty() {
+        let fix = "set --jwt-audience, or tokens for other applications of the provider would be accepted";
+        return Err(ConfigError::flag("jwt-key", "keys from a URL need an audience", fix));
+    }
+    Ok((SignedTokens::without_keys(audiences), KeySource::Url(url.to_owned())))
+}
+
+fn from_file(path: &Path, audiences: Vec<String>) -> Result<(SignedTokens, KeySource), ConfigError> {
     let refuse = |problem: String| ConfigError::flag("jwt-key", shown_path(path), problem);
-    let file = path.is_file().then(|| (path.clone(), ChangingFiles::new([path.clone()])));
+    let source = if path.is_file() {
+        KeySource::File(path.to_owned(), ChangingFiles::new([path.to_owned()]))
+    } else {
+        KeySource::Pipe
+    };
     let key = std::fs::read(path)
         .map_err(|error| refuse(format!("cannot be read ({error}): name a file with the key of your login")))?;
     let tokens = SignedTokens::for_audiences(key, audiences).map_err(|error| refuse(error.to_string()))?;
-    Ok(Some(Login { tokens: tokens.issued_by(issuers), file }))
+    Ok((tokens, source))
 }

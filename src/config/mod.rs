@@ -30,7 +30,7 @@ pub(crate) use self::{
     arguments::NodeArguments,
     environment::{check_worker_threads, log_filter, variable_warnings},
     error::{ConfigError, clap_line, one_line},
-    login::Login,
+    login::{KeySource, Login},
     redis_arguments::RedisArguments,
     secret::{is_from_command_line, ops_token, secret},
     setting_flaw::SettingFlaw,

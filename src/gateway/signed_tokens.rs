@@ -89,6 +89,26 @@ impl SignedTokens {
         Ok(new)
     }
 
+    /// Refuses every token until it gets [keys](Self::with_public_keys).
+    #[cfg(feature = "cli")]
+    pub(crate) fn without_keys(audiences: Vec<String>) -> Self {
+        Self { keys: Vec::new(), audiences, issuers: Vec::new(), key_warning: None }
+    }
+
+    /// The same checks with keys that were downloaded.
+    #[cfg(feature = "cli")]
+    pub(crate) fn with_public_keys(&self, keys: &[u8]) -> Result<Self, InvalidKey> {
+        let file = KeyFile::parse_public(keys).map_err(InvalidKey)?;
+        Ok(Self { keys: file.keys, key_warning: file.warning, ..self.clone() })
+    }
+
+    /// Whether the token's `kid` names a key that it does not have.
+    #[cfg(feature = "cli")]
+    pub(crate) fn lacks_key_of(&self, token: &str) -> bool {
+        let header = super::token_header::TokenHeader::of(token);
+        header.is_some_and(|header| !self.keys.iter().any(|key| header.chooses(key)))
+    }
+
     /// For a token whose signature is verified.
     fn claim_rules(&self) -> Validation {
         let mut accepted = Validation::default();
@@ -110,6 +130,9 @@ impl SignedTokens {
     }
 
     fn verified_claims(&self, token: &str) -> Result<Value, String> {
+        if self.keys.is_empty() {
+            return Err("this server could not download the login's keys yet: try again later".to_owned());
+        }
         let payload = signed_payload(token, &self.keys)?;
         // The library checks claims only as part of a token, and may not know the algorithm of this one.
         let unsigned = format!("{}.{payload}.", URL_SAFE_NO_PAD.encode(r#"{"alg":"HS256"}"#));

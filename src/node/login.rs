@@ -1,4 +1,4 @@
-//! Reloads the login key when its file changes, so that keys can be rotated without a restart.
+//! Keeps the login's keys up to date from their file or URL, so that they can be rotated without a restart.
 
 use std::{
     error::Error,
@@ -7,38 +7,58 @@ use std::{
 };
 
 use async_trait::async_trait;
-use tokio::sync::watch;
+use tokio::{sync::watch, task::JoinHandle};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::{
+    key_download::{DownloadError, download},
+    key_refresh::KeyRefresh,
+};
 use crate::{
-    config::Login,
+    config::{ConfigError, KeySource, Login},
     gateway::{AuthError, Authenticator, SignedTokens, User},
     util::changing_files::ChangingFiles,
 };
 
-/// Verifies tokens with the last usable content of the key file.
+/// The checks with the keys that are in use.
+type Current = watch::Sender<Arc<SignedTokens>>;
+
+/// Verifies tokens with the last usable keys.
 #[derive(Debug)]
 pub(super) struct ReloadingLogin {
     tokens: watch::Receiver<Arc<SignedTokens>>,
+    /// Only for keys from a URL.
+    refresh: Option<KeyRefresh>,
     _reloading: Option<AbortOnDropHandle<()>>,
 }
 
 impl ReloadingLogin {
-    pub(super) fn start(login: Login) -> Self {
+    /// Fails if the URL does not lead to keys.
+    pub(super) async fn start(login: Login) -> Result<Self, ConfigError> {
         for warning in login.tokens.warnings() {
             tracing::warn!("{warning}");
         }
         let (current, tokens) = watch::channel(Arc::new(login.tokens));
-        let task = login.file.map(|(path, changes)| tokio::spawn(follow(path, changes, current)));
-        Self { tokens, _reloading: task.map(AbortOnDropHandle::new) }
+        let (refresh, task) = match login.source {
+            KeySource::Pipe => (None, None),
+            KeySource::File(path, changes) => (None, Some(tokio::spawn(follow_file(path, changes, current)))),
+            KeySource::Url(url) => Some(follow_url(url, current).await?).unzip(),
+        };
+        Ok(Self { tokens, refresh, _reloading: task.map(AbortOnDropHandle::new) })
+    }
+
+    fn tokens(&self) -> Arc<SignedTokens> {
+        Arc::clone(&self.tokens.borrow())
     }
 }
 
 #[async_trait]
 impl Authenticator for ReloadingLogin {
     async fn authenticate(&self, token: &str) -> Result<User, AuthError> {
-        let tokens = Arc::clone(&self.tokens.borrow());
-        tokens.authenticate(token).await
+        if let Some(refresh) = self.refresh.as_ref().filter(|_| self.tokens().lacks_key_of(token)) {
+            refresh.request().await;
+        }
+        self.tokens().authenticate(token).await
     }
 
     fn accepts_url_token(&self) -> bool {
@@ -46,7 +66,7 @@ impl Authenticator for ReloadingLogin {
     }
 }
 
-async fn follow(path: PathBuf, mut changes: ChangingFiles, current: watch::Sender<Arc<SignedTokens>>) {
+async fn follow_file(path: PathBuf, mut changes: ChangingFiles, current: Current) {
     loop {
         changes.changed().await;
         match reload(&path, &current).await {
@@ -56,13 +76,50 @@ async fn follow(path: PathBuf, mut changes: ChangingFiles, current: watch::Sende
     }
 }
 
-async fn reload(path: &Path, current: &watch::Sender<Arc<SignedTokens>>) -> Result<(), Box<dyn Error>> {
+async fn reload(path: &Path, current: &Current) -> Result<(), Box<dyn Error>> {
     let key = tokio::fs::read(path).await?;
-    let old = Arc::clone(&current.borrow());
-    let new = old.with_key(&key)?;
+    let new = current.borrow().with_key(&key)?;
+    replace(current, new);
+    Ok(())
+}
+
+/// An outage does not stop the start: the node may be needed for a majority, and for players who have a seat.
+async fn follow_url(url: String, current: Current) -> Result<(KeyRefresh, JoinHandle<()>), ConfigError> {
+    let first = download_keys(url.clone(), current.clone()).await;
+    match &first {
+        Ok(()) => {}
+        Err(DownloadError::Outage(error)) => {
+            tracing::warn!(error, "cannot download the login keys; nobody can log in until that succeeds");
+        }
+        Err(DownloadError::Unusable(problem)) => {
+            let fix = "give the URL of your provider's key set; for a private CA, set SSL_CERT_FILE";
+            return Err(ConfigError::flag("jwt-key", format!("the download cannot be used ({problem})"), fix));
+        }
+    }
+    let (refresh, task) = KeyRefresh::new(first.is_ok(), move || refresh_keys(url.clone(), current.clone()));
+    Ok((refresh, tokio::spawn(task)))
+}
+
+async fn refresh_keys(url: String, current: Current) -> bool {
+    let outcome = download_keys(url, current).await;
+    if let Err(error) = &outcome {
+        tracing::warn!(%error, "cannot download the login keys; the previous ones stay in use");
+    }
+    outcome.is_ok()
+}
+
+async fn download_keys(url: String, current: Current) -> Result<(), DownloadError> {
+    let body = download(url).await?;
+    let new = current.borrow().with_public_keys(&body).map_err(|error| DownloadError::Unusable(error.to_string()))?;
+    replace(&current, new);
+    tracing::debug!("downloaded the login keys");
+    Ok(())
+}
+
+fn replace(current: &Current, new: SignedTokens) {
+    let new = Arc::new(new);
+    let old = current.send_replace(Arc::clone(&new));
     for warning in new.warnings().filter(|warning| old.warnings().all(|logged| logged != *warning)) {
         tracing::warn!("{warning}");
     }
-    current.send_replace(Arc::new(new));
-    Ok(())
 }

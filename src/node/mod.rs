@@ -15,6 +15,8 @@ mod control;
 mod fault;
 mod game;
 mod identity;
+mod key_download;
+mod key_refresh;
 mod login;
 mod logs;
 mod renewal;
@@ -235,7 +237,7 @@ async fn server(config: &NodeConfig, setup: Setup, adapter: Arc<dyn DistributedA
         builder = builder.rooms_per_address(limit);
     }
     if let Some(login) = &config.login {
-        builder = builder.authentication(ReloadingLogin::start(login.clone()));
+        builder = builder.authentication(ReloadingLogin::start(login.clone()).await?);
     }
     let builder = setup.build.into_iter().fold(builder, |builder, change| change(builder));
     let server = builder.build().await?;

@@ -27,6 +27,8 @@ fn a_bad_flag_is_refused_in_one_line_that_names_it() {
         ("node --adapter memory --jwt-audience game", &["--jwt-audience", "without --jwt-key"]),
         ("node --adapter memory --jwt-key key --jwt-issuer=", &["--jwt-issuer", "empty"]),
         ("node --adapter memory --jwt-key /nosuch/key", &["--jwt-key", "/nosuch/key", "cannot be read"]),
+        ("node --adapter memory --jwt-key https://localhost/keys", &["--jwt-key", "set --jwt-audience"]),
+        ("node --adapter memory --jwt-key http://localhost/keys --jwt-audience game", &["--jwt-key", "use https://"]),
         ("node --adapter memory --flush-interval-ms 2000", &["--flush-interval-ms", "0 to 1000"]),
         ("node --adapter redis", &["--redis-url", "missing", "ROOMRAFT_REDIS_URL"]),
         ("node --adapter redis --redis-url http://127.0.0.1", &["--redis-url", "number 1", "redis://"]),

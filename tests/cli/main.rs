@@ -11,6 +11,7 @@ mod embedding;
 mod former_paths;
 mod garbage;
 mod health;
+mod key_urls;
 mod loadtest;
 mod logins;
 mod logs;

@@ -23,6 +23,7 @@ const PRIVATE: &str = "it is a private key: give the public one, and keep this w
 const DAMAGED: &str = "it looks like a public key or certificate, but is damaged, incomplete or commented out";
 const UNSUPPORTED: &str = "it is no public key of RSA, ECDSA (P-256, P-384) or Ed25519";
 const SSH: &str = "it is an OpenSSH key: convert it to PEM, for example with `ssh-keygen -e -m PKCS8 -f FILE`";
+const URL: &str = "it holds a URL, not a key: give the key, or give --jwt-key the URL in place of a file";
 const ERROR_PAGE: &str = "it is a web page or an error response, not a key: check the URL of the download";
 
 /// Marks of public text that holds no readable key, each with the reason for its refusal.
@@ -34,13 +35,13 @@ const TRACES: &[(&str, &str)] = &[
     ("SSH2 PUBLIC KEY", SSH),
     ("RSAKeyValue", "it is an XML key: convert it to PEM"),
     ("Public-Key:", "it is OpenSSL's description of a key: give the key as PEM"),
-    ("jwks_uri", "it is an OpenID configuration: download the key set that its jwks_uri names"),
+    ("jwks_uri", "it is an OpenID configuration: use the key set that its jwks_uri names"),
     ("</html>", ERROR_PAGE),
     ("</HTML>", ERROR_PAGE),
     ("\"error\":", ERROR_PAGE),
     ("\"message\":", ERROR_PAGE),
-    ("https://", "it holds a URL, not a key: download the key and give that file"),
-    ("http://", "it holds a URL, not a key: download the key and give that file"),
+    ("https://", URL),
+    ("http://", URL),
     ("--BEGIN", DAMAGED),
     ("PUBLIC KEY", DAMAGED),
 ];
@@ -87,6 +88,12 @@ impl KeyFile {
             Some(problem) => Err(problem.to_owned()),
             None => Self::secret(bytes),
         }
+    }
+
+    /// As [`parse`](Self::parse), for what anybody can read: that is never a secret.
+    #[cfg(feature = "cli")]
+    pub(super) fn parse_public(bytes: &[u8]) -> Result<Self, String> {
+        Self::public(bytes).unwrap_or_else(|| Err(trace(bytes).unwrap_or("it holds no public key").to_owned()))
     }
 
     /// Reads DER, JSON or PEM; `None` if it is none of them.
