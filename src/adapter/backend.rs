@@ -19,11 +19,11 @@ use crate::{
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, NodeId, OrphanClaim, PlayerId,
         Revision, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomState,
-        RoomType, RoomUpdate, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, SeatState, ServerEpoch,
-        ServerId, ServerRegistration, ServerStatus, ServerUpdate,
+        RoomType, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, SeatState,
+        ServerEpoch, ServerId, ServerRegistration, ServerStatus, ServerUpdate,
     },
     protocol::check_readable,
-    registry::{Format, Operation, Registry, Rejection, Reply},
+    registry::{Format, Operation, Registry, Rejection, Reply, SNAPSHOT_BYTES_MAX},
 };
 
 /// How long a registration waits until the rooms of the server's former one are freed.
@@ -114,20 +114,38 @@ impl Default for SnapshotTerms {
     }
 }
 
-/// Encodes a snapshot as JSON.
+/// Encodes a snapshot as JSON. The logins that fit go into a further field, which older releases ignore.
 ///
 /// # Errors
 /// [`AdapterError::TooLarge`] if the JSON is longer than `bytes_max`; [`Rejection::Invalid`] if it could not be read again.
-pub(crate) fn encode_snapshot(snapshot: &RoomSnapshot, bytes_max: usize) -> AdapterResult<Bytes> {
-    let bytes = serde_json::to_vec(snapshot)
-        .map_err(|error| Rejection::Invalid(format!("the snapshot cannot be written as JSON: {error}")))?;
+pub(crate) fn encode_snapshot(snapshot: &RoomSnapshot, logins: &SavedLogins, bytes_max: usize) -> AdapterResult<Bytes> {
+    let unwritable =
+        |error: serde_json::Error| Rejection::Invalid(format!("the snapshot cannot be written as JSON: {error}"));
+    let mut bytes = serde_json::to_vec(snapshot).map_err(unwritable)?;
     if bytes.len() > bytes_max {
         let what = format!("the snapshot of room {}", snapshot.room_id);
         return Err(AdapterError::TooLarge { what, bytes: bytes.len(), limit: bytes_max });
     }
     check_readable(&bytes)
         .map_err(|problem| Rejection::Invalid(format!("the room's state cannot be saved: {problem}")))?;
+    let field = br#","logins":"#;
+    let logins = logins.clone().within(bytes_max.min(SNAPSHOT_BYTES_MAX).saturating_sub(bytes.len() + field.len()));
+    if !logins.is_empty() {
+        let closing_brace = bytes.pop();
+        bytes.extend_from_slice(field);
+        serde_json::to_writer(&mut bytes, &logins).map_err(unwritable)?;
+        bytes.extend(closing_brace);
+    }
     Ok(Bytes::from(bytes))
+}
+
+/// The logins in an encoded snapshot; none if it has none that can be read.
+pub(crate) fn decode_logins(bytes: &[u8]) -> SavedLogins {
+    #[derive(serde::Deserialize)]
+    struct Encoded {
+        logins: SavedLogins,
+    }
+    serde_json::from_slice::<Encoded>(bytes).map(|encoded| encoded.logins).unwrap_or_default()
 }
 
 /// Decodes a snapshot from JSON.
@@ -360,11 +378,15 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     }
 
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {
+        self.save_with_logins(epoch, snapshot, &SavedLogins::default()).await
+    }
+
+    async fn save_with_logins(&self, epoch: Epoch, snapshot: &RoomSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
         let terms = self.snapshot_terms();
         let operation = Operation::SaveSnapshot {
             room: RoomEpoch { room_id: snapshot.room_id.clone(), epoch },
             version: snapshot.version,
-            bytes: encode_snapshot(snapshot, terms.bytes_max)?,
+            bytes: encode_snapshot(snapshot, logins, terms.bytes_max)?,
             ttl_ms: millis(snapshot.ttl(terms.ttl)),
         };
         outcome::done(self.propose(operation).await?)
@@ -373,6 +395,11 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     async fn load_snapshot(&self, room_id: &RoomId) -> AdapterResult<Option<RoomSnapshot>> {
         let bytes = self.snapshot_bytes(room_id).await?;
         bytes.map(|bytes| decode_snapshot(room_id, &bytes)).transpose()
+    }
+
+    async fn load_with_logins(&self, room_id: &RoomId) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
+        let Some(bytes) = self.snapshot_bytes(room_id).await? else { return Ok(None) };
+        Ok(Some((decode_snapshot(room_id, &bytes)?, decode_logins(&bytes))))
     }
 
     async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()> {

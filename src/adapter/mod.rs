@@ -21,7 +21,7 @@ use async_trait::async_trait;
 
 pub use backend::{RegistryBackend, SnapshotTerms};
 #[cfg(feature = "redis")]
-pub(crate) use backend::{decode_snapshot, encode_snapshot};
+pub(crate) use backend::{decode_logins, decode_snapshot, encode_snapshot};
 #[cfg(feature = "cli")]
 pub(crate) use carry_over::Carrier;
 pub use carry_over::{CarriedOver, carry_over};
@@ -58,8 +58,9 @@ pub(crate) use remote::{
 
 use crate::model::{
     DistributedEvent, Epoch, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId, Revision, RoomClaim, RoomEpoch,
-    RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomUpdate, SeatConfirmation,
-    SeatGrant, SeatId, SeatRelease, SeatRequest, ServerEpoch, ServerId, ServerRegistration, ServerUpdate,
+    RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomUpdate, SavedLogins,
+    SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, ServerEpoch, ServerId, ServerRegistration,
+    ServerUpdate,
 };
 use crate::registry::{ATTEMPTS_MAX, Rejection};
 
@@ -268,6 +269,21 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()>;
     /// The last saved snapshot of a room.
     async fn load_snapshot(&self, room_id: &RoomId) -> AdapterResult<Option<RoomSnapshot>>;
+    /// For this crate's own backends: saves a snapshot with as many of its players' logins as fit.
+    #[doc(hidden)]
+    async fn save_with_logins(
+        &self,
+        epoch: Epoch,
+        snapshot: &RoomSnapshot,
+        _logins: &SavedLogins,
+    ) -> AdapterResult<()> {
+        self.save_snapshot(epoch, snapshot).await
+    }
+    /// For this crate's own backends: the last saved snapshot of a room, and its logins.
+    #[doc(hidden)]
+    async fn load_with_logins(&self, room_id: &RoomId) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
+        Ok(self.load_snapshot(room_id).await?.map(|snapshot| (snapshot, SavedLogins::default())))
+    }
     /// Deletes a room's snapshot. Idempotent.
     async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()>;
 

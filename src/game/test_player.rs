@@ -11,7 +11,7 @@ use super::{
     test_cluster::{Server, Servers},
 };
 use crate::{
-    model::{PlayerId, RoomId},
+    model::{KeptLogin, PlayerId, RoomId},
     protocol::{
         RequestError,
         message::{REQUEST, RESPONSE},
@@ -40,6 +40,7 @@ impl TestPlayer {
     pub(super) async fn join(servers: Servers, name: &str, mut target: JoinTarget, data: Value) -> Self {
         let Ok(id) = PlayerId::new(name) else { panic!("{name:?} is no valid player id") };
         let (connection, queue) = Connection::new(1 << 20);
+        connection.set_login(KeptLogin::Anonymous);
         let all = servers.lock().clone();
         let (mut place, mut reservation) = (all.iter().position(|server| !server.dead.is_cancelled()), None);
         loop {

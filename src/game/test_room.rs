@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::{Room, hosted::Hosted, saved, seen::Seen, test_requests::TestRequests, warnings::Warnings};
 use crate::{
     clock::Clock,
-    model::{Metadata, PlayerId, PlayerSnapshot},
+    model::{KeptLogin, Login, Metadata, PlayerId, PlayerSnapshot, SavedLogins},
     room::{
         Effect, HookWork, Player, Problem, RoomContext, RoomError, RoomHooks, SharedValues, Stage, connect,
         left_message,
@@ -69,6 +69,8 @@ pub struct TestRoom<R: Room> {
     clock: Clock,
     shared: Arc<SharedValues>,
     pub(super) players: BTreeMap<PlayerId, Seen>,
+    /// For joins, by name.
+    logins: BTreeMap<String, Login>,
     pub(super) requests: TestRequests,
     work: Vec<HookWork>,
     since_tick: Duration,
@@ -130,6 +132,7 @@ impl<R: Room> TestRoom<R> {
             clock,
             shared,
             players: BTreeMap::new(),
+            logins: BTreeMap::new(),
             requests: TestRequests::default(),
             work: Vec::new(),
             since_tick: Duration::ZERO,
@@ -151,6 +154,11 @@ impl<R: Room> TestRoom<R> {
     /// Gives the room a value, as [`share`](crate::room::DistributedRoomManager::share) does.
     pub fn share<T: Send + Sync + 'static>(&mut self, value: T) {
         self.shared.insert(value);
+    }
+
+    /// Sets the [login](Player::login) with which the player of this name joins from now on. By default it is anonymous.
+    pub fn set_login(&mut self, name: &str, login: Login) {
+        self.logins.insert(name.to_owned(), login);
     }
 
     /// A player joins.
@@ -190,6 +198,11 @@ impl<R: Room> TestRoom<R> {
             return Err("the room is locked".into());
         }
         let (player, queue) = self.stage.enter(id.clone(), data, team);
+        player.set_login(match self.logins.get(name) {
+            Some(Login::User(profile)) => KeptLogin::user(&id, profile),
+            Some(Login::Anonymous) | None => KeptLogin::Anonymous,
+            Some(Login::Unknown) => KeptLogin::Unknown,
+        });
         self.players.insert(id.clone(), Seen::new(queue));
         assert_eq!(self.ended, None, "the room has ended");
         let before = self.fingerprint();
@@ -268,15 +281,18 @@ impl<R: Room> TestRoom<R> {
         if self.stage.context.is_locked() {
             next.stage.context.lock();
         }
-        next.restore(saved, self.stage.context.players().iter().map(Player::snapshot).collect());
+        next.logins = std::mem::take(&mut self.logins);
+        let players = self.stage.context.players();
+        next.restore(saved, players.iter().map(Player::snapshot).collect(), &Player::logins(&players));
         *self = next;
     }
 
     /// Restores a saved state, and brings its players back.
-    pub(super) fn restore(&mut self, saved: Value, players: Vec<PlayerSnapshot>) {
+    pub(super) fn restore(&mut self, saved: Value, players: Vec<PlayerSnapshot>, logins: &SavedLogins) {
         for PlayerSnapshot { id, seat_id, data } in players {
             let (player, queue) = self.stage.enter(id.clone(), data, seat_id.team());
             self.players.insert(id, Seen::new(queue));
+            player.set_login(logins.on_seat(seat_id));
             player.disconnect();
             player.await_return();
         }

@@ -5,13 +5,18 @@ use std::{fmt::Display, sync::Arc};
 use serde_json::{Value, json};
 
 use super::{Room, TestRoom, saved, test_room::START_MS};
-use crate::{clock::Clock, model::RoomSnapshot, protocol::lenient};
+use crate::{
+    clock::Clock,
+    model::{RoomSnapshot, SavedLogins},
+    protocol::lenient,
+};
 
 impl<R: Room> TestRoom<R> {
     /// A room that is restored as on a server, with `upgrade` and `on_restore`. `json` is a [`Value`] or JSON text:
     ///
     /// - what [`saved`](Self::saved) has returned;
-    /// - a whole snapshot, from the operators' route `/admin/state`. Its players are back in the room;
+    /// - a whole snapshot, from the operators' route `/admin/state`. Its players are back in the room, with unknown
+    ///   logins;
     /// - only the room's fields, which count as the present `state_version`.
     ///
     /// # Panics
@@ -28,7 +33,7 @@ impl<R: Room> TestRoom<R> {
             }
         };
         let mut room = Self::bare(Arc::default(), Clock::manual(START_MS));
-        room.restore(state, players);
+        room.restore(state, players, &SavedLogins::default());
         room
     }
 

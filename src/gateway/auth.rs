@@ -12,7 +12,8 @@ use crate::{model::PlayerId, protocol::is_reserved};
 pub struct User {
     /// The player's id in every room.
     pub player_id: PlayerId,
-    /// What the answer to `Authenticate` tells the client about the player.
+    /// What the answer to `Authenticate` tells the client about the player. Rooms get it from
+    /// [`Player::login`](crate::room::Player::login).
     pub profile: Value,
 }
 

@@ -16,7 +16,7 @@ use super::{
     seat::Seat,
 };
 use crate::{
-    model::{PlayerId, Public, RoomId, RoomType},
+    model::{KeptLogin, PlayerId, Public, RoomId, RoomType},
     protocol::{
         CallId, ErrorCode, JoinRoomInput, JoinRoomOutput, Packet, ReconnectRoomInput, RedirectMessage, RefusalReason,
         check_kept, message, values,
@@ -112,6 +112,8 @@ impl Caller {
             return self.fail(id, ErrorCode::InvalidRequest, "you are in a room already: leave it first");
         }
         self.connection.set_reads_compact(input.compact_state);
+        // The player may have had a login when it joined.
+        self.connection.set_login(self.login().unwrap_or(KeptLogin::Unknown));
         self.set_follows_redirects(input.reservations || input.unreachable.is_some());
         let (connection, respond) = (self.connection.clone(), responder(id.clone()));
         let request = EntryRequest::reconnect(input.session_token, input.unreachable, connection, respond);
@@ -194,6 +196,7 @@ impl Caller {
         budget: RoomBudget,
     ) -> Result<EntryRequest, JoinError> {
         self.connection.set_reads_compact(input.compact_state);
+        self.connection.set_login(self.login().unwrap_or(KeptLogin::Anonymous));
         let keeps_reservations = input.reservations || input.reservation.is_some();
         self.set_follows_redirects(keeps_reservations);
         // A client that is relayed needs not be known again: this gateway keeps its reservation.
@@ -225,6 +228,10 @@ impl Caller {
         join.may_rejoin = self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::AutoLeave;
         (join.budget, join.wanted) = (budget, wanted.map(Public::parse).transpose()?);
         Ok(EntryRequest::join(join))
+    }
+
+    fn login(&self) -> Option<KeptLogin> {
+        self.user.as_ref().map(|user| KeptLogin::user(&user.player_id, &user.profile))
     }
 
     /// Why a player may join no room, if it may not.

@@ -8,6 +8,7 @@
 mod event;
 mod ids;
 mod json_only;
+mod login;
 mod match_seat;
 mod metadata;
 mod migration;
@@ -24,6 +25,8 @@ mod snapshot;
 
 pub use event::{DistributedEvent, EventKind, EventPayload, InvalidEvent, Revision};
 pub use ids::{Epoch, InvalidId, LockToken, NodeId, PlayerId, RoomId, RoomType, SeatId, ServerId};
+pub use login::Login;
+pub(crate) use login::{KeptLogin, SavedLogins};
 pub(crate) use match_seat::MATCH_LABEL;
 pub use metadata::Metadata;
 pub use migration::{MigrationStage, RoomMigration, RoomOffer};

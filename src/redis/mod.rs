@@ -85,13 +85,14 @@ pub(crate) use self::{
 use crate::{
     adapter::{
         AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub, EventStream,
-        Freshness, HeldLock, Lease, RemoteRegistry, ServerList, Totals, decode_snapshot, encode_snapshot,
+        Freshness, HeldLock, Lease, RemoteRegistry, ServerList, Totals, decode_logins, decode_snapshot,
+        encode_snapshot,
     },
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
         Revision, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomType,
-        RoomTypeSpec, RoomUpdate, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, ServerEpoch, ServerId,
-        ServerRegistration, ServerUpdate,
+        RoomTypeSpec, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest,
+        ServerEpoch, ServerId, ServerRegistration, ServerUpdate,
     },
 };
 
@@ -351,7 +352,11 @@ impl DistributedAdapter for RedisAdapter {
     }
 
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {
-        let bytes = encode_snapshot(snapshot, self.core.options.snapshots.bytes_max)?;
+        self.save_with_logins(epoch, snapshot, &SavedLogins::default()).await
+    }
+
+    async fn save_with_logins(&self, epoch: Epoch, snapshot: &RoomSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
+        let bytes = encode_snapshot(snapshot, logins, self.core.options.snapshots.bytes_max)?;
         let room = RoomEpoch { room_id: snapshot.room_id.clone(), epoch };
         self.core.save_snapshot(&room, snapshot.version, &bytes, snapshot.ttl(self.core.options.snapshots.ttl)).await
     }
@@ -359,6 +364,11 @@ impl DistributedAdapter for RedisAdapter {
     async fn load_snapshot(&self, room_id: &RoomId) -> AdapterResult<Option<RoomSnapshot>> {
         let bytes = self.core.snapshot_bytes(room_id).await?;
         bytes.map(|bytes| decode_snapshot(room_id, &bytes)).transpose()
+    }
+
+    async fn load_with_logins(&self, room_id: &RoomId) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
+        let Some(bytes) = self.core.snapshot_bytes(room_id).await? else { return Ok(None) };
+        Ok(Some((decode_snapshot(room_id, &bytes)?, decode_logins(&bytes))))
     }
 
     async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()> {

@@ -227,9 +227,8 @@ impl Relay {
             let problem = format!("server {} lets nobody watch yet: try again after its update", host.server_id);
             return Err(JoinError::NotFound(problem));
         }
-        let reads_compact = host.version() > 1 && connection.reads_compact();
         let session = self.add_player(host, &redirect.room_id, connection);
-        Ok(match session.enter(entry, call, reads_compact).await.transpose()? {
+        Ok(match session.enter(entry, call, host.version()).await.transpose()? {
             Some(JoinOutcome::Joined(joined)) => Attempt::Entered(Entered::Seated(joined, Arc::new(session))),
             Some(JoinOutcome::Redirect(redirect)) => Attempt::Elsewhere(redirect),
             None => Attempt::NotReached(redirect),

@@ -9,14 +9,14 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
     codec,
-    model::{PlayerId, RoomId, SeatId},
+    model::{KeptLogin, PlayerId, RoomId, SeatId},
     quic::{FRAME_BYTES_MAX, QuicError, read_frame},
     room::{Goal, JoinError, JoinedRoom, Outgoing, Redirect},
 };
 
 /// The version of these frames. Servers publish the newest that they read, and a gateway writes the older one of both.
-/// Since version 2 there are `ReadsCompact`, `Watch` and [`JoinError::Refused`].
-pub(super) const VERSION: u32 = 2;
+/// Since version 2 there are `ReadsCompact`, `Watch` and [`JoinError::Refused`]; since version 3, `EnterAs`.
+pub(super) const VERSION: u32 = 3;
 
 /// The first frame of a stream.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,6 +72,8 @@ pub(super) enum ToHost {
     Gone { player: u32 },
     /// The player's client reads the compact form of a room's state. Sent right after `Enter`.
     ReadsCompact { player: u32 },
+    /// `Enter` with the login of the player's connection.
+    EnterAs { player: u32, entry: Entry, call: Option<String>, login: KeptLogin },
 }
 
 /// From a room's server to a gateway.

@@ -20,6 +20,7 @@ use super::{
     gateway_queue::{GatewayQueue, PlayerQueue},
 };
 use crate::{
+    model::KeptLogin,
     partners::{Kind, Partners},
     protocol::CallId,
     quic::{Hello, QuicError, StreamHandler},
@@ -87,7 +88,8 @@ impl RemotePlayers {
         }
         while let Some(frame) = read(stream).await? {
             match frame {
-                ToHost::Enter { player, entry, call } => self.let_in(player, entry, call, version),
+                ToHost::Enter { player, entry, call } => self.let_in(player, entry, call, KeptLogin::Unknown, version),
+                ToHost::EnterAs { player, entry, call, login } => self.let_in(player, entry, call, login, version),
                 // This waits while the room's mailbox is full, and so does everybody else who speaks to that room.
                 ToHost::Say { player, number, message } => self.say(player, number, &message).await,
                 ToHost::Leave { player } => {
@@ -115,9 +117,10 @@ impl RemotePlayers {
     }
 
     /// `version`: that of the frames which the gateway reads.
-    fn let_in(&self, player: u32, entry: Entry, call: Option<String>, version: u32) {
+    fn let_in(&self, player: u32, entry: Entry, call: Option<String>, login: KeptLogin, version: u32) {
         let queue = Arc::new(PlayerQueue { queue: Arc::clone(&self.queue), player, handled: AtomicU64::new(0) });
         let connection = Connection::shared(Arc::clone(&queue) as Arc<dyn SharedQueue>);
+        connection.set_login(login);
         let remote =
             Arc::new(RemotePlayer { connection, queue, session: SetOnce::new(), wants_to_leave: Notify::new() });
         {

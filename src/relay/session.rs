@@ -23,18 +23,23 @@ pub(crate) struct RelayedSession {
 impl RelayedSession {
     /// Asks the room to let the player in; `None` if its server is lost or the player's connection ends before the answer.
     /// Without a `call` the gateway brings the player back, and still has messages to deliver after that end.
-    pub(super) async fn enter(&self, entry: Entry, call: Option<String>, reads_compact: bool) -> Option<Answer> {
+    /// `version`: that of the frames which the server reads.
+    pub(super) async fn enter(&self, entry: Entry, call: Option<String>, version: u32) -> Option<Answer> {
         let (player, has_call, (reply, answer)) = (self.number, call.is_some(), oneshot::channel());
         *self.player.reply.lock() = Some(reply);
-        self.stream.send(ToHost::Enter { player, entry, call });
-        if reads_compact {
+        let connection = &self.player.connection;
+        self.stream.send(match version {
+            ..3 => ToHost::Enter { player, entry, call },
+            _ => ToHost::EnterAs { player, entry, call, login: connection.login() },
+        });
+        if version > 1 && connection.reads_compact() {
             self.stream.send(ToHost::ReadsCompact { player });
         }
         tokio::select! {
             biased;
             answer = answer => answer.ok(),
             _ = self.player.end.wait() => None,
-            () = self.player.connection.closed(), if has_call => None,
+            () = connection.closed(), if has_call => None,
         }
     }
 }

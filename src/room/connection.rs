@@ -9,6 +9,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{
     Notify,
@@ -18,6 +19,8 @@ use tokio::sync::{
     },
 };
 use tokio_util::sync::CancellationToken;
+
+use crate::model::KeptLogin;
 
 /// How many bytes a send queue holds, unless configured otherwise.
 pub const SEND_QUEUE_BYTES: usize = 4 * 1024 * 1024;
@@ -62,6 +65,7 @@ struct Inner {
     drained: OnceLock<CancellationToken>,
     /// See [`Connection::reads_compact`].
     reads_compact: AtomicBool,
+    login: Mutex<KeptLogin>,
 }
 
 /// Where a player's messages wait.
@@ -176,7 +180,15 @@ impl Connection {
         let id = ConnectionId(NEXT.fetch_add(1, Ordering::Relaxed));
         let (is_closed, closed, reads_compact) =
             (AtomicBool::new(false), CancellationToken::new(), AtomicBool::new(false));
-        Self(Arc::new(Inner { id, queue, is_closed, closed, drained: OnceLock::new(), reads_compact }))
+        Self(Arc::new(Inner {
+            id,
+            queue,
+            is_closed,
+            closed,
+            drained: OnceLock::new(),
+            reads_compact,
+            login: Mutex::default(),
+        }))
     }
 
     /// Its id.
@@ -253,6 +265,15 @@ impl Connection {
     /// Whether the player's client reads the compact form of a room's state. Others get JSON.
     pub(crate) fn reads_compact(&self) -> bool {
         self.0.reads_compact.load(Ordering::Acquire)
+    }
+
+    /// Sets the login with which the player asks for its next seat.
+    pub(crate) fn set_login(&self, login: KeptLogin) {
+        *self.0.login.lock() = login;
+    }
+
+    pub(crate) fn login(&self) -> KeptLogin {
+        self.0.login.lock().clone()
     }
 
     fn load(&self) -> Option<&Load> {

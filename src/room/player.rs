@@ -17,7 +17,7 @@ use super::{
     takeovers::Takeovers,
 };
 use crate::{
-    model::{PlayerId, PlayerSnapshot, RoomId, SeatId},
+    model::{KeptLogin, Login, PlayerId, PlayerSnapshot, RoomId, SavedLogins, SeatId},
     protocol::lenient,
 };
 
@@ -50,6 +50,7 @@ struct State {
     /// How often it has joined or reconnected.
     connects: u64,
     data: Value,
+    login: KeptLogin,
     /// What waits for it, if anything does.
     waiting: Option<Waiting>,
     takeovers: Takeovers,
@@ -82,6 +83,7 @@ impl Player {
             session_token: None,
             connects: 0,
             data,
+            login: KeptLogin::Unknown,
             waiting: None,
             takeovers,
             unseated,
@@ -144,6 +146,28 @@ impl Player {
     /// Changes its data in place. `change` must not call this player's methods: that can deadlock.
     pub fn update_data<T>(&self, change: impl FnOnce(&mut Value) -> T) -> T {
         change(&mut self.inner.state.lock().data)
+    }
+
+    /// The [login](crate::guide::logins) with which it has joined. Unlike its data, the client cannot choose it. No other
+    /// player sees it unless the game shows it.
+    pub fn login(&self) -> Login {
+        let login = self.inner.state.lock().login.clone();
+        login.read()
+    }
+
+    /// The profile of its login, such as the claims of a JWT, as the game's own type. It is read like an input.
+    ///
+    /// # Errors
+    /// [`RoomError::Game`] if the login is anonymous or unknown; [`RoomError::Malformed`], which names the field. Return
+    /// it from `check_join` or `on_join` to refuse the player.
+    pub fn login_as<T: DeserializeOwned>(&self) -> Result<T, RoomError> {
+        match self.login() {
+            Login::User(mut profile) => {
+                lenient::read(&mut profile).map_err(|problem| RoomError::Malformed(format!("login: {problem}")))
+            }
+            Login::Anonymous => Err("this needs a login: log in and join again".into()),
+            Login::Unknown => Err("your login is not known here: log in and join again".into()),
+        }
     }
 
     /// Sends a `RoomMessage` with anything that serde can write as JSON.
@@ -220,11 +244,23 @@ impl Player {
         self.inner.state.lock().connection.as_ref().is_some_and(|present| present.id() == connection)
     }
 
-    /// Sets its connection, and sends what has waited for it; returns the previous one.
+    pub(crate) fn set_login(&self, login: KeptLogin) {
+        self.inner.state.lock().login = login;
+    }
+
+    /// What is saved of these players' logins.
+    pub(crate) fn logins(players: &[Self]) -> SavedLogins {
+        SavedLogins::new(players.iter().map(|player| (player.seat_id(), player.inner.state.lock().login.clone())))
+    }
+
+    /// Sets its connection, and sends what has waited for it; returns the previous one. A login that is known stays.
     pub(crate) fn connect(&self, connection: Connection, session_token: String) -> Option<Connection> {
         let mut state = self.inner.state.lock();
         state.session_token = Some(session_token);
         state.connects += 1;
+        if state.login == KeptLogin::Unknown {
+            state.login = connection.login().of_player(self.id());
+        }
         // Under the lock, so that no other message overtakes these.
         let waiting = state.waiting.take_if(|_| !connection.is_closed());
         for (message, attempt) in waiting.unwrap_or_default().messages {

@@ -6,11 +6,12 @@ use std::{fmt, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::{Value, ser::Formatter};
 use tokio::time::Instant;
 
-use crate::model::{PlayerSnapshot, RoomEpoch, RoomId, RoomSnapshot};
+use super::Player;
+use crate::model::{KeptLogin, PlayerSnapshot, RoomEpoch, RoomId, RoomSnapshot, SavedLogins};
 
 /// Carries the copies of this server's rooms to their standby, and fetches those of rooms that it takes over.
 #[async_trait]
@@ -51,6 +52,32 @@ pub(crate) struct SnapshotId {
 impl SnapshotId {
     pub(crate) fn of(snapshot: &RoomSnapshot) -> Self {
         Self { version: snapshot.version, timestamp: snapshot.timestamp }
+    }
+}
+
+/// A player in a copy. Older releases ignore its login.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct CopiedPlayer {
+    #[serde(flatten)]
+    player: PlayerSnapshot,
+    #[serde(default)]
+    login: KeptLogin,
+}
+
+impl CopiedPlayer {
+    pub(crate) fn all(players: &[Player]) -> Vec<Self> {
+        let logins = Player::logins(players);
+        players
+            .iter()
+            .map(|player| Self { player: player.snapshot(), login: logins.on_seat(player.seat_id()) })
+            .collect()
+    }
+
+    /// The logins in a copy; none if they cannot be read.
+    pub(crate) fn logins(content: &[u8]) -> SavedLogins {
+        let read = serde_json::from_slice::<(IgnoredAny, Vec<Self>, IgnoredAny)>(content);
+        let players = read.map(|(_, players, _)| players).unwrap_or_default();
+        SavedLogins::new(players.into_iter().map(|copied| (copied.player.seat_id, copied.login)))
     }
 }
 

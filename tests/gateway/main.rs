@@ -13,6 +13,7 @@ mod greedy;
 mod handshakes;
 mod joining;
 mod limits;
+mod logins;
 mod named_limits;
 mod other_servers;
 mod parting;

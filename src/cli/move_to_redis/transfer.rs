@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use super::report::Fate;
 use crate::{
-    adapter::{AdapterError, AdapterResult, Carrier, Consistency, DistributedAdapter, decode_snapshot},
-    model::{RoomId, RoomRegistration, RoomSnapshot},
+    adapter::{
+        AdapterError, AdapterResult, Carrier, Consistency, DistributedAdapter, decode_snapshot, encode_snapshot,
+    },
+    model::{RoomId, RoomRegistration, RoomSnapshot, SavedLogins},
     registry::{Registry, Rejection},
 };
 
@@ -29,10 +31,6 @@ impl Transfer<'_> {
     /// A problem of this room alone is a [`Fate::Failed`]; an error ends the run.
     pub(super) async fn room(&self, room_id: &RoomId, snapshot: &[u8]) -> AdapterResult<Fate> {
         let room = self.source.room(room_id).ok_or_else(|| Rejection::RoomUnknown(room_id.clone()))?;
-        if snapshot.len() > self.bytes_max {
-            let bytes = snapshot.len();
-            return Ok(Fate::Failed(format!("its snapshot has {bytes} bytes: raise --room-snapshot-bytes-max")));
-        }
         match async { self.copy(room, &decode_snapshot(room_id, snapshot)?).await }.await {
             Err(
                 error @ (AdapterError::Damaged(_)
@@ -44,6 +42,12 @@ impl Transfer<'_> {
     }
 
     async fn copy(&self, room: &RoomRegistration, snapshot: &RoomSnapshot) -> AdapterResult<Fate> {
+        // Sessions end with the move, so logins are not copied, and do not count.
+        if let Err(AdapterError::TooLarge { bytes, .. }) =
+            encode_snapshot(snapshot, &SavedLogins::default(), self.bytes_max)
+        {
+            return Ok(Fate::Failed(format!("its snapshot has {bytes} bytes: raise --room-snapshot-bytes-max")));
+        }
         let room_id = &room.room_id;
         let [begun, done] = ["begun", "done"]
             .map(|step| format!("move-to-redis:{step}:{}:{}:{room_id}", room.created_at, snapshot.version));

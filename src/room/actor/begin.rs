@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::{FormerOwner, Hook, RoomActor, hook::BEGIN_LIMIT, is_loss, wait_for_stop};
 use crate::{
     adapter::AdapterResult,
-    model::{RoomSnapshot, RoomState, RoomUpdate},
+    model::{RoomSnapshot, RoomState, RoomUpdate, SavedLogins},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
     room::{Player, RoomError, core::Ended, player::Identity},
     util::crash_point::crash_point,
@@ -33,7 +33,7 @@ pub(crate) enum Start {
     /// `has_failed`: servers have tried before and said why they could not. `keeps_empty`: as for a new one.
     /// `is_first_attempt`: no other server has claimed it since it last ran.
     Restore {
-        snapshot: Option<Box<RoomSnapshot>>,
+        snapshot: Option<Box<(RoomSnapshot, SavedLogins)>>,
         former_owner: Option<FormerOwner>,
         has_failed: bool,
         is_first_attempt: bool,
@@ -80,7 +80,7 @@ impl RoomActor {
             }
             Start::Restore { snapshot, former_owner, has_failed, is_first_attempt, keeps_empty } => {
                 (self.transfer.former_owner, self.transfer.is_restoring) = (former_owner, true);
-                let mut snapshot = match snapshot {
+                let (mut snapshot, mut logins) = match snapshot {
                     Some(snapshot) => *snapshot,
                     None => self.load().await?,
                 };
@@ -96,7 +96,7 @@ impl RoomActor {
                     self.context.saves.copied();
                 }
                 if is_first_attempt && self.transfer.former_owner.is_none() {
-                    self.take_copy(&mut snapshot).await;
+                    self.take_copy(&mut snapshot, &mut logins).await;
                 }
                 self.wait_for_lease().await?;
                 let was_joined = snapshot.was_joined || !snapshot.players.is_empty();
@@ -105,7 +105,7 @@ impl RoomActor {
                 }
                 // Nobody could join a locked one.
                 self.keep_while_empty(keeps_empty && !was_joined && !self.core().is_locked());
-                self.expect_players(&snapshot, has_failed);
+                self.expect_players(&snapshot, &logins, has_failed);
                 if self.transfer.former_owner.is_none() {
                     self.note_rollback();
                 }
@@ -128,10 +128,10 @@ impl RoomActor {
         Err(Ended::Failed(reason))
     }
 
-    async fn load(&mut self) -> Result<RoomSnapshot, Ended> {
+    async fn load(&mut self) -> Result<(RoomSnapshot, SavedLogins), Ended> {
         let adapter = std::sync::Arc::clone(&self.services.adapter);
         let room_id = self.core().room_id.clone();
-        match retried(|| adapter.load_snapshot(&room_id)).await {
+        match retried(|| adapter.load_with_logins(&room_id)).await {
             Ok(Some(snapshot)) => Ok(snapshot),
             Ok(None) => Err(Ended::Failed("it has no snapshot to restore it from".to_owned())),
             Err(error) if error.is_temporary() => Err(Ended::Lost(error.to_string())),
@@ -141,7 +141,7 @@ impl RoomActor {
 
     /// Adds the players of the snapshot; they may reconnect for their grace period, or for 15 s. If the room could not be
     /// restored for a while, they no longer ask for it all the time, and get longer.
-    fn expect_players(&mut self, snapshot: &RoomSnapshot, has_failed: bool) {
+    fn expect_players(&mut self, snapshot: &RoomSnapshot, logins: &SavedLogins, has_failed: bool) {
         let core = std::sync::Arc::clone(self.handle.core_arc());
         let (grace, wait) = if has_failed { (REPAIRED_WAIT, REPAIRED_WAIT) } else { (MOVE_GRACE, RESTORED_WAIT) };
         // They did not leave: their server did.
@@ -154,6 +154,7 @@ impl RoomActor {
                 data: kept.data.clone(),
             };
             let player = Player::new(identity, std::sync::Arc::clone(&core.outbox), core.effects.clone());
+            player.set_login(logins.on_seat(kept.seat_id));
             player.await_return();
             core.insert(player);
             self.absent.away.insert(kept.seat_id, due);

@@ -9,13 +9,13 @@ use super::{
     guard::{HookOf, guard_call},
 };
 use crate::{
-    model::{PlayerSnapshot, RoomSnapshot},
+    model::{RoomSnapshot, SavedLogins},
     registry::limits::SNAPSHOT_BYTES_MAX,
     room::{
-        NewCopy, Player, RoomError, SaveConfig, SnapshotId, Standby,
+        NewCopy, RoomError, SaveConfig, SnapshotId, Standby,
         core::{Ended, RoomCore},
         services::Services,
-        standby::read_copy,
+        standby::{CopiedPlayer, read_copy},
     },
     util::log_limit::log_limited,
 };
@@ -107,7 +107,7 @@ impl RoomActor {
         let Some(changed_at) = copying.changed_at.take().filter(|_| !follows.is_empty()) else { return };
         let (began, mut content) = (Instant::now(), Vec::with_capacity(copying.bytes + copying.bytes / 8));
         let written = guard_call(HookOf(self.handle.room_type(), "save"), || -> Result<(), RoomError> {
-            let players: Vec<PlayerSnapshot> = copying.core.players().iter().map(Player::snapshot).collect();
+            let players = CopiedPlayer::all(&copying.core.players());
             content.push(b'[');
             self.room.write_copy(&self.context, &mut content)?;
             content.push(b',');
@@ -146,12 +146,13 @@ impl RoomActor {
     }
 
     /// Replaces the snapshot's content by a newer copy, if a standby has one.
-    pub(super) async fn take_copy(&mut self, snapshot: &mut RoomSnapshot) {
+    pub(super) async fn take_copy(&mut self, snapshot: &mut RoomSnapshot, logins: &mut SavedLogins) {
         let Some(copying) = &mut self.copying else { return };
         let Some(content) = copying.standby.fetch(&snapshot.room_id, SnapshotId::of(snapshot)).await else { return };
         if let Err(error) = read_copy(&content, snapshot) {
             return log_limited!(warn, room = %snapshot.room_id, %error, "a room's copy cannot be read: it goes on from its snapshot");
         }
+        *logins = CopiedPlayer::logins(&content);
         metrics::counter!("roomraft_rooms_restored_from_copy_total").increment(1);
         copying.is_on_probation = true;
     }

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter},
-    model::RoomSnapshot,
+    model::{RoomSnapshot, SavedLogins},
     registry::Rejection,
     room::{
         Player, RoomContext, RoomError,
@@ -75,6 +75,7 @@ impl RoomActor {
 
     fn write_in_background(&self, reason: Reason, unsaved: Box<Unsaved>) {
         let (services, core) = (Arc::clone(&self.services), Arc::clone(self.handle.core_arc()));
+        let logins = Player::logins(&core.players());
         let task = async move {
             // Players wait for a requested one, so it does not queue behind other rooms' periodic saves.
             let _turn = match reason {
@@ -82,7 +83,7 @@ impl RoomActor {
                 Reason::Requested => None,
             };
             loop {
-                match write(&*services.adapter, &core, &unsaved.snapshot).await {
+                match write(&*services.adapter, &core, &unsaved.snapshot, &logins).await {
                     Err(error) if reason == Reason::Requested && error.is_temporary() => {
                         tokio::time::sleep(RETRY).await;
                     }
@@ -117,8 +118,9 @@ impl RoomActor {
         let empty = RoomSnapshot { room_id, room_type, state, players, was_joined: false, version: 0, timestamp };
         let Some(snapshot) = self.context.saves.stored_again(empty) else { return Ok(()) };
         let (adapter, core) = (&*self.services.adapter, self.handle.core());
+        let logins = Player::logins(&core.players());
         let stored = async {
-            while write(adapter, core, &snapshot).await.is_err_and(|error| error.is_temporary()) {
+            while write(adapter, core, &snapshot, &logins).await.is_err_and(|error| error.is_temporary()) {
                 tokio::time::sleep(RETRY).await;
             }
         };
@@ -143,6 +145,7 @@ impl RoomContext {
     pub(in crate::room) async fn save_state(&mut self, state: Option<Value>) -> Result<u64, RoomError> {
         let Self { core, adapter, saves, .. } = self;
         let save = async {
+            let logins = Player::logins(&core.players());
             let mut next = saves.save_now(snapshot(core, state)?)?;
             loop {
                 next = match next {
@@ -151,7 +154,7 @@ impl RoomContext {
                         saves.verified(unsaved, record.and_then(|record| record.snapshot_version))
                     }
                     Awaited::Write(unsaved) => {
-                        let answer = write(&**adapter, core, &unsaved.snapshot).await;
+                        let answer = write(&**adapter, core, &unsaved.snapshot, &logins).await;
                         saves.written_now(unsaved, answer)?
                     }
                     Awaited::Stored(version) => return Ok(version),
@@ -181,9 +184,14 @@ fn snapshot(core: &RoomCore, state: Option<Value>) -> Result<RoomSnapshot, RoomE
     })
 }
 
-async fn write(adapter: &dyn DistributedAdapter, core: &RoomCore, snapshot: &RoomSnapshot) -> AdapterResult<()> {
+async fn write(
+    adapter: &dyn DistributedAdapter,
+    core: &RoomCore,
+    snapshot: &RoomSnapshot,
+    logins: &SavedLogins,
+) -> AdapterResult<()> {
     let began = Instant::now();
-    let saved = adapter.save_snapshot(core.epoch(), snapshot).await;
+    let saved = adapter.save_with_logins(core.epoch(), snapshot, logins).await;
     metrics::histogram!("roomraft_room_save_seconds").record(began.elapsed());
     if let Err(error @ (AdapterError::TooLarge { .. } | AdapterError::Rejected(Rejection::Invalid(_)))) = &saved {
         report_unsavable(core, error);

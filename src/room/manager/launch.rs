@@ -13,7 +13,7 @@ use super::{
     table::{Admission, ExitGuard},
 };
 use crate::{
-    model::{MigrationStage, RoomFailure, RoomRegistration, RoomSnapshot, RoomState, ServerEpoch},
+    model::{MigrationStage, RoomFailure, RoomRegistration, RoomSnapshot, RoomState, SavedLogins, ServerEpoch},
     room::{
         JoinError, RoomContext, RoomHandle,
         actor::{FormerOwner, MAILBOX_CAPACITY, RoomActor, RoomReceivers, Start, leave_to_others},
@@ -43,7 +43,7 @@ impl Inner {
         self: &Arc<Self>,
         server: &ServerEpoch,
         record: &RoomRegistration,
-        snapshot: Option<RoomSnapshot>,
+        snapshot: Option<(RoomSnapshot, SavedLogins)>,
     ) -> Result<Option<RoomHandle>, JoinError> {
         let Some(definition) = self.definition(&record.room_type) else {
             let unknown = format!("room type {} is not served by this server", record.room_type);
@@ -130,7 +130,7 @@ impl Inner {
 }
 
 /// A room that has never run is created; any other one is restored.
-fn how_to_start(record: &RoomRegistration, snapshot: Option<RoomSnapshot>) -> Start {
+fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, SavedLogins)>) -> Start {
     let keeps_empty = record.seat_count == 0;
     if record.state != RoomState::Creating {
         let has_failed = record.failure.as_ref().is_some_and(RoomFailure::has_reason);

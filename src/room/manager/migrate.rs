@@ -85,11 +85,12 @@ impl Inner {
         let claim = RoomClaim { claimant: server.clone(), room: record.room_epoch() };
         // The players wait for both. The snapshot cannot change any more: its room is frozen.
         let (claimed, snapshot) =
-            tokio::join!(self.adapter.claim_room(claim), self.adapter.load_snapshot(&record.room_id));
+            tokio::join!(self.adapter.claim_room(claim), self.adapter.load_with_logins(&record.room_id));
         match claimed {
             Ok(claimed) => {
                 crash_point("migration::claimed").await;
-                let snapshot = snapshot.ok().flatten().filter(|read| Some(read.version) == claimed.snapshot_version);
+                let snapshot =
+                    snapshot.ok().flatten().filter(|(read, _)| Some(read.version) == claimed.snapshot_version);
                 match self.ensure_running_from(server, &claimed, snapshot) {
                     Ok(Some(_)) => Ok(()),
                     _ => self.start_or_clear(server, &claimed).await,
