@@ -66,7 +66,7 @@ async fn server(adapter: Arc<dyn DistributedAdapter>) -> Server {
     let builder = builder(MemoryAdapter::default(), "unused").adapter(adapter).distributed(ManagerOptions::default());
     let server = builder.relay(relay()).authentication(AnyProfile).build().await.expect("a free port");
     let config = RoomConfig::new().max_players(20).reconnect_grace(Duration::from_mins(5));
-    server.define("hall", config, hosted::<Hall>).expect("a valid type");
+    server.define("hall", config.clone(), hosted::<Hall>).expect("a valid type");
     server.define("lounge", config, RelayRoom::default).expect("a valid type");
     server.start().await.expect("the backend is there");
     server
@@ -74,7 +74,7 @@ async fn server(adapter: Arc<dyn DistributedAdapter>) -> Server {
 
 async fn pair(adapters: [Arc<dyn DistributedAdapter>; 2]) -> [Server; 2] {
     let [a, b] = adapters.map(|adapter| Box::pin(server(adapter)));
-    [a.await, b.await]
+    tokio::join!(a, b).into()
 }
 
 async fn in_memory() -> [Server; 2] {
