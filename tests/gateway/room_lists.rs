@@ -2,8 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use rand::{Rng, SeedableRng, rngs::StdRng};
 use roomraft::{
-    adapter::{DistributedAdapter, MemoryAdapter},
+    adapter::{Consistency, DistributedAdapter, MemoryAdapter},
+    model::{RoomQuery, RoomRegistration},
     room::ManagerOptions,
     server::Server,
 };
@@ -12,7 +14,7 @@ use serde_json::{Value, json};
 use crate::{
     backends::on_every_backend,
     cluster::{RELAY, address, alone, builder, relay, run},
-    support::player::Player,
+    support::{player::Player, wait::until},
 };
 
 /// A client's list: the number of players by room id.
@@ -120,3 +122,48 @@ async fn a_mistyped_type_or_field_is_named() {
     assert!(refused.code() == "NOT_FOUND" && format!("{refused:?}").contains("realy"), "{refused:?}");
     assert_eq!(player.call("WatchRooms", json!({ "limit": 5 })).await, Ok(json!({ "unknownFields": ["limit"] })));
 }
+
+async fn after_any_joins_leaves_and_locks_a_watched_list_is_the_listed_one(adapters: [Arc<dyn DistributedAdapter>; 2]) {
+    let [a, b] = adapters.map(|adapter| {
+        let builder = builder(MemoryAdapter::default(), "unused").adapter(adapter).relay(relay());
+        Box::pin(run(builder.distributed(ManagerOptions::default())))
+    });
+    let (a, b) = tokio::join!(a, b);
+    let filter = json!({ "type": RELAY, "hasSpace": true, "notLocked": true, "metadata": { "map": 0 } });
+    let (mut watcher, mut lister) = (Watcher::start(&b, filter.clone()).await, Watcher::start(&b, json!({})).await.0);
+    watcher.sees(&[]).await;
+    let (mut chance, mut players) = (StdRng::seed_from_u64(7), Vec::<Player>::new());
+    for _ in 0..8 {
+        for _ in 0..8 {
+            let (rooms, map) = (a.manager().rooms(), chance.random_range(0..2));
+            match chance.random_range(0..5) {
+                0 if !players.is_empty() => {
+                    let mut leaving = players.swap_remove(chance.random_range(0..players.len()));
+                    leaving.call("LeaveRoom", json!({})).await.expect("it leaves");
+                }
+                1 if !rooms.is_empty() => rooms[chance.random_range(0..rooms.len())].set_locked(chance.random()),
+                _ => players.push(join(&a, json!({ "roomType": RELAY, "metadata": { "map": map } })).await.0),
+            }
+        }
+        until("the registry to have all changes", async || {
+            let records = b.manager().adapter().rooms(&RoomQuery::default(), Consistency::Linearizable).await;
+            let is_current = |record: &RoomRegistration| {
+                let room = a.manager().room(&record.room_id).or_else(|| b.manager().room(&record.room_id));
+                room.is_some_and(|room| {
+                    let players = u32::try_from(room.player_count()).expect("few");
+                    players > 0 && (record.seat_count, record.is_locked) == (players, room.is_locked())
+                })
+            };
+            records.expect("a backend").iter().all(is_current).then_some(()).ok_or("not yet")
+        })
+        .await;
+        let listed = lister.call("ListRooms", filter.clone()).await.expect("a list");
+        let rooms = listed["rooms"].as_array().expect("rooms").iter();
+        let expected: Vec<_> =
+            rooms.filter_map(|room| room["roomId"].as_str().zip(room["playerCount"].as_u64())).collect();
+        if watcher.1.len() != expected.len() || expected.iter().any(|(id, count)| watcher.1.get(*id) != Some(count)) {
+            watcher.sees(&expected).await;
+        }
+    }
+}
+on_every_backend!(after_any_joins_leaves_and_locks_a_watched_list_is_the_listed_one);
