@@ -11,7 +11,6 @@ use super::{
     census::SMALL_FLEET_MAX,
     core::Core,
     keys::ShardName,
-    names::NAMING_MS,
     records, scripts,
     server_cache::ServerView,
     view::PART_MAX,
@@ -40,8 +39,6 @@ struct Ownerless {
     now_ms: u64,
     count: usize,
     waiting: BTreeSet<OwnerlessRoom>,
-    /// Room ids that are reserved in vain.
-    unused: Vec<(RoomId, ShardName)>,
 }
 
 impl Ownerless {
@@ -55,7 +52,6 @@ impl Ownerless {
             self.waiting.extend(waiting);
         }
         self.count += answer.number::<usize>()?;
-        self.unused.extend(answer.list()?.each(|name| Ok((RoomId::new(name.text()?)?, shard.clone())))?);
         Ok(())
     }
 }
@@ -110,25 +106,15 @@ impl Core {
     async fn claim_once(&self, claim: &OrphanClaim) -> AdapterResult<Option<Vec<RoomRegistration>>> {
         let is_large = self.census().is_large();
         let ownerless = self.ownerless(claim, if is_large { 1 } else { CLAIMED_ROOMS_MAX }).await?;
-        let claimed = if is_large {
+        if is_large {
             self.claim_shares(&ownerless, claim).await.map(Some)
         } else {
             self.claim_from(&ownerless, claim).await
-        };
-        self.free_unused(&ownerless).await;
-        claimed
+        }
     }
 
     pub(super) async fn has_orphans_for(&self, claim: &OrphanClaim) -> AdapterResult<bool> {
-        let ownerless = self.ownerless(claim, 1).await?;
-        self.free_unused(&ownerless).await;
-        Ok(!ownerless.waiting.is_empty())
-    }
-
-    /// A name that is not freed costs a hundred bytes. Rooms do not wait for it.
-    async fn free_unused(&self, ownerless: &Ownerless) {
-        let freed = join_all(ownerless.unused.iter().map(|(room_id, shard)| self.free_name(room_id, shard)));
-        let _ = timeout(PART_MAX, freed).await;
+        Ok(!self.ownerless(claim, 1).await?.waiting.is_empty())
     }
 
     /// For large fleets: each shard decides the share by its own counts, so that no claimant reads all servers.
@@ -209,9 +195,7 @@ impl Core {
                 "op": "ownerless",
                 "caller": claim.claimant.server_id,
                 "epoch": number(claim.claimant.epoch.0),
-                "limit": CLAIMED_ROOMS_MAX,
                 "listed": listed,
-                "naming_ms": NAMING_MS,
             });
             async move {
                 let answer = timeout(PART_MAX, self.shard_call(&scripts::CLAIMS, shard, call, &[])).await;

@@ -1,4 +1,4 @@
-//! The periodic work for the whole registry: ended leases, pending work, deadlines, rooms without an owner.
+//! The periodic work for the whole registry: ended leases, pending work, deadlines, rooms without an owner, unused ids.
 //!
 //! In each turn a few servers do it, chosen by chance, so no failure of a particular server stops it.
 
@@ -19,11 +19,15 @@ use super::{
     arguments::{Arguments, arguments},
     core::Core,
     keys::ShardName,
+    names::NAMING_MS,
     pending::Pending,
     scripts,
     view::PART_MAX,
 };
-use crate::{adapter::AdapterResult, model::ServerId};
+use crate::{
+    adapter::AdapterResult,
+    model::{RoomId, ServerId},
+};
 
 /// The longest time between two checks for deadlines that have passed.
 const TICK_MAX: Duration = Duration::from_secs(1);
@@ -83,14 +87,24 @@ impl Core {
             }
             self.finish(&work).await?;
             // Asks at once for claims of the rooms that have just lost their owner.
-            self.in_shards(&listing.shards, arguments!({ "op": "tick" })).await
+            self.tick_shards(&listing.shards, None).await
         };
-        let tick = async {
-            let audience = self.audience().await;
-            self.in_shards(&listing.shards, arguments!({ "op": "tick", "audience": audience })).await
-        };
+        let tick = async { self.tick_shards(&listing.shards, self.audience().await).await };
         let (finished, ticked) = join(finish, tick).await;
         finished.and(ticked)
+    }
+
+    async fn tick_shards(&self, shards: &[ShardName], audience: Option<&str>) -> AdapterResult<()> {
+        let ticks = shards.iter().map(|shard| self.tick_shard(shard, audience));
+        join_all(ticks).await.into_iter().collect()
+    }
+
+    /// Also frees the ids of rooms that have ended. One that is not freed costs a hundred bytes.
+    async fn tick_shard(&self, shard: &ShardName, audience: Option<&str>) -> AdapterResult<()> {
+        let call = arguments!({ "op": "tick", "audience": audience, "naming_ms": NAMING_MS });
+        let mut answer = self.shard_plain(&scripts::READS, shard, call).await?;
+        let unused = answer.list()?.each(|name| Ok(RoomId::new(name.text()?)?))?;
+        join_all(unused.iter().map(|room_id| self.free_name(room_id, shard))).await.into_iter().collect()
     }
 
     pub(super) async fn in_shards(&self, shards: &[ShardName], call: Arguments) -> AdapterResult<()> {

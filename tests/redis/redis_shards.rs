@@ -297,10 +297,9 @@ async fn nothing_is_left_of_a_room_with_a_chosen_id() {
     handle.register_room(&server, named("again", &room_type)).await.expect("the id is free");
     assert_eq!(reserved(), 4);
     registry.clock.advance(Duration::from_mins(2));
-    let server = register(&handle, "late").await;
-    let claim = OrphanClaim { claimant: server, room_types: types().to_vec(), limit: 100 };
-    handle.claim_orphans(claim).await.expect("an answer");
-    assert_eq!(reserved(), 1, "only that of the room that goes on");
+    // Nobody claims rooms, as without failover.
+    until("only the id of the room that goes on", async || if reserved() == 1 { Ok(()) } else { Err(reserved()) })
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -102,20 +102,6 @@ local function append(list, more)
   return list
 end
 
--- Takes ids off the list of the unused ones, for the caller to free them, once none of their reservations is so young that
--- a room may be on its way.
-local function unused_names()
-  local names = redis.call('ZRANGEBYSCORE', base .. 'unused', '-inf', text(now - call.naming_ms), 'LIMIT', 0, call.limit)
-  local free = {}
-  for _, name in ipairs(names) do
-    redis.call('ZREM', base .. 'unused', name)
-    if redis.call('EXISTS', room_key(name)) == 0 then
-      free[#free + 1] = name
-    end
-  end
-  return free
-end
-
 -- Lists the rooms without an owner, oldest first, and disposes of those that cannot be restored. A draining server
 -- gets an empty list.
 local function ownerless()
@@ -124,13 +110,13 @@ local function ownerless()
     dispose(read_room(id_of(member)), 'its server was lost and it has no snapshot')
   end
   if claimant.status ~= 'online' then
-    return { 'OK', text(now), {}, {}, '0', {} }
+    return { 'OK', text(now), {}, {}, '0' }
   end
   redis.call('SADD', base .. 'claimants', call.caller)
   local count = redis.call('ZCARD', base .. 'orphaned') + redis.call('ZCARD', base .. 'parked')
   local orphaned, parked = waiting('orphaned', claimant, call.listed), waiting('parked', claimant, call.listed)
   local failed = waiting('failed', claimant, call.listed)
-  return { 'OK', text(now), orphaned, append(parked, failed), text(count + #failed / 2), unused_names() }
+  return { 'OK', text(now), orphaned, append(parked, failed), text(count + #failed / 2) }
 end
 
 -- Claims those of the rooms that still have no owner, as far as the claimant's capacity allows.

@@ -122,11 +122,26 @@ local function set_audience()
   return { 'OK' }
 end
 
+-- Takes ids off the list of the unused ones, for the caller to free them, once none of their reservations is so young that
+-- a room may be on its way.
+local function unused_names()
+  local names = redis.call('ZRANGEBYSCORE', base .. 'unused', '-inf', text(now - call.naming_ms), 'LIMIT', 0, 500)
+  local free = {}
+  for _, name in ipairs(names) do
+    redis.call('ZREM', base .. 'unused', name)
+    if redis.call('EXISTS', room_key(name)) == 0 then
+      free[#free + 1] = name
+    end
+  end
+  return free
+end
+
 -- Like every script, it handles the passed deadlines first.
 local function tick()
   ask_for_claims()
   repair_attributes()
-  return set_audience()
+  set_audience()
+  return { 'OK', unused_names() }
 end
 
 local function claim_round()
