@@ -170,10 +170,10 @@ async fn a_login_survives_a_crash_in_the_copy_of_its_room() {
         if bytes > Some(120_000) { Ok(()) } else { Err(bytes) }
     })
     .await;
+    let restarted = NewServer::new(a.manager().options().server_id.clone(), "a", 1);
+    a.manager().adapter().register_server(restarted).await.expect("a registration that ends the first");
     a.manager().adapter().disconnect().await.expect("memory");
     ada.cut();
-    let restarted = NewServer::new(a.manager().options().server_id.clone(), "a", 1);
-    b.manager().adapter().register_server(restarted).await.expect("a registration");
     let restored = async || b.manager().room(room.id()).filter(|room| room.player_count() == 1).ok_or("not yet");
     assert!(login(&until("the takeover", restored).await, &place) == Login::User(profile));
 }
