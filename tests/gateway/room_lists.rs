@@ -157,8 +157,8 @@ async fn after_any_joins_leaves_and_locks_a_watched_list_is_the_listed_one(adapt
             records.expect("a backend").iter().all(is_current).then_some(()).ok_or("not yet")
         })
         .await;
-        let listed = lister.call("ListRooms", filter.clone()).await.expect("a list");
-        let rooms = listed["rooms"].as_array().expect("rooms").iter();
+        let page = lister.call("ListRooms", filter.clone()).await.expect("a list");
+        let rooms = page["rooms"].as_array().expect("rooms").iter();
         let expected: Vec<_> =
             rooms.filter_map(|room| room["roomId"].as_str().zip(room["playerCount"].as_u64())).collect();
         if watcher.1.len() != expected.len() || expected.iter().any(|(id, count)| watcher.1.get(*id) != Some(count)) {

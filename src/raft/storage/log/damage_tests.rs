@@ -133,7 +133,7 @@ async fn a_garbled_last_entry_is_an_error_also_if_its_checksum_ends_in_a_zero() 
         Record::Action(RaftLogAction::Append(StoredLogId(log_id), payload)).encode_to_vec().expect("plain data")
     };
     let of_term = |term| Entry { log_id: LogId { leader_id: LeaderId { term, ..LEADER }, index: 3 }, ..entry(3) };
-    let last = (1..).map(of_term).map(record).find(|record| record.ends_with(&[0])).expect("one in 256");
+    let last = (1..10_000).map(of_term).map(record).find(|record| record.ends_with(&[0])).expect("one in 256");
     let folder = tempfile::tempdir().expect("a folder");
     let name = write_log(folder.path(), 2).await;
     let before = fs::read(&name).expect("read");
