@@ -29,7 +29,7 @@ const KNOWN: [(&str, &[&str]); 8] = [
     (call::LIST_ROOMS, &["type", "hasSpace", "notLocked", "metadata", "limit", "offset"]),
     (call::WATCH_ROOMS, &["type", "hasSpace", "notLocked", "metadata"]),
     (call::GET_ROOM_INFO, &["roomId"]),
-    (call::FIND_MATCH, &["queue", "skill", "region", "roundTrips", "attributes", "party", "resume"]),
+    (call::FIND_MATCH, &["queue", "skill", "region", "roundTrips", "attributes", "party", "resume", "formerRooms"]),
     (call::AUTHENTICATE, &["token"]),
 ];
 /// How many unknown fields are named, and how much of each name.

@@ -198,9 +198,9 @@ static class Asking
         var network = new Network();
         network.Options.SingleSearch = true;
         var client = network.Connect();
-        var searches = new[] { "tag", "tag", "duel", "race" }.Select(queue =>
+        var searches = new[] { "tag", "tag", "duel", "race" }.Select((queue, skill) =>
         {
-            var finding = client.FindMatchAsync(queue);
+            var finding = client.FindMatchAsync(queue, new MatchOptions { Skill = skill });
             network.Advance(100);
             return finding;
         }).ToArray();
@@ -213,6 +213,30 @@ static class Asking
             Items("FindMatch | LeaveQueue", network.Sockets[ended].Calls);
         }
         Items("5 | 1", new[] { network.Sockets.Count, network.OpenCount });
+    }
+
+    public static void TheSameSingleSearchTakesOverTheJoinOfTheFirst()
+    {
+        var network = new Network();
+        network.Options.SingleSearch = true;
+        var first = network.Connect().FindMatchAsync("tag");
+        network.Advance(100);
+        network["a"] = Server.OnRequest((packet, socket) => network.After(500, () => Server.Accept(packet, socket)));
+        network.Last.Receive(Match);
+        network.Advance(100);
+        Equal(RoomStatus.Playing, network.Run(network.Client.FindMatchAsync("tag")).Status);
+        Equal(RefusalReasons.Replaced, Fails("INVALID_REQUEST", () => network.Run(first)).Reason);
+        Items("FindMatch | JoinRoom", network.Sockets.SelectMany(socket => socket.Calls));
+    }
+
+    public static void ASearchNamesAMatchThatTheClientHasReconnectedToAndIsLeaving()
+    {
+        var network = new Network();
+        var room = network.Run(network.Connect().ReconnectAsync("secret"));
+        room.LeaveAsync();
+        network.Client.FindMatchAsync("tag");
+        network.Advance(100);
+        Equal(Json($"['{room.Id}']"), network.Last.Sent[0][3]["formerRooms"]);
     }
 
     const string Match = "[3, '$match', {'roomId': 'room', 'reservation': 'seat', 'team': 0}]";

@@ -79,7 +79,8 @@ namespace Roomraft
 
         /// <summary>Resumes a session with its <see cref="Room.Token"/>, for example after the game was restarted.</summary>
         public Task<Room> ReconnectAsync(string token, CancellationToken cancellationToken = default(CancellationToken)) =>
-            Room.Enter(_context, Call.Reconnect(token ?? throw new ArgumentNullException(nameof(token))), cancellationToken);
+            Room.Enter(_context, Call.Reconnect(token ?? throw new ArgumentNullException(nameof(token))), cancellationToken,
+                mayBeMatch: true);
 
         /// <summary>
         /// Waits in a queue, without a time limit, and joins the match. Cancel it to leave the queue. The player keeps its
@@ -90,7 +91,7 @@ namespace Roomraft
         {
             _context.ThrowIfDisposed();
             var ticket = new Ticket(_context, Input("queue", queue), options ?? new MatchOptions());
-            return _context.Call(ticket.FindMatch, ticket.Dispose, cancellationToken);
+            return _context.Call(ticket.FindMatch, ticket.Cancel, cancellationToken);
         }
 
         /// <summary>Lists the rooms of all servers, oldest first. A long list takes several requests.</summary>
@@ -209,7 +210,7 @@ namespace Roomraft
         /// <summary>
         /// For a client that is one player. A <see cref="Client.FindMatchAsync"/> then replaces the running one in the same
         /// queue, and taking a match's seat ends those in other queues. They fail with <see cref="RefusalReasons.Replaced"/>.
-        /// Default: false, for bots and shared screens.
+        /// With the same options, the new call keeps the waiting time and the seat. Default: false, for bots and shared screens.
         /// </summary>
         public bool SingleSearch { get; set; }
 
@@ -368,9 +369,7 @@ namespace Roomraft
             _seat.OnStatus = change =>
             {
                 _backlog.Add(_notices, () => _backlog.Raise(StatusChanged, change));
-                if (change.Status != RoomStatus.Left) return;
-                _backlog.HasEnded = true;
-                OnLeft?.Invoke(change.Error);
+                if (change.Status == RoomStatus.Left) _backlog.HasEnded = true;
             };
         }
 
@@ -559,15 +558,18 @@ namespace Roomraft
             _context.Loop.Post(() => _seat.Leave());
         }
 
-        internal static Task<Room> Enter(Context context, Call call, CancellationToken cancellation)
+        internal static Task<Room> Enter(Context context, Call call, CancellationToken cancellation, bool mayBeMatch = false)
         {
             context.ThrowIfDisposed();
             var room = new Room(context);
+            if (mayBeMatch) room.OnEnd = _ => context.PastMatches.Add(room.Id);
             return context.Call(() => room.Enter(call), room.Abandon, cancellation);
         }
 
-        /// <summary>Called in the loop, so before the game's handlers.</summary>
-        internal Action<RoomraftException> OnLeft { private get; set; }
+        internal Action<RoomraftException> OnEnd
+        {
+            set => _seat.OnEnd = value;
+        }
 
         internal void Abandon() => _seat.Abandon();
 
@@ -4678,6 +4680,8 @@ namespace Roomraft.Internal
         public volatile RoomStatus Status = RoomStatus.Reconnecting;
         public Action<StatusChange> OnStatus;
         public Action OnRollback;
+        /// <summary>Called in the loop when it begins to leave, and when it has: so before the game's handlers.</summary>
+        public Action<RoomraftException> OnEnd;
 
         readonly Context _context;
         readonly Line _line;
@@ -4741,6 +4745,7 @@ namespace Roomraft.Internal
         public async Task<bool> LeaveAfterRequests()
         {
             _refusesRequests = true;
+            OnEnd?.Invoke(null);
             await Requests.Settled();
             return await Leave();
         }
@@ -4748,6 +4753,7 @@ namespace Roomraft.Internal
         public Task<bool> Leave()
         {
             _refusesRequests = true;
+            OnEnd?.Invoke(null);
             return _leaving = _leaving ?? LeaveOnce();
         }
 
@@ -4860,6 +4866,7 @@ namespace Roomraft.Internal
         {
             if (Status == RoomStatus.Left) return;
             var cause = error ?? new RoomraftException(ErrorCodes.ConnectionClosed, "the player has left the room");
+            if (Id != "") OnEnd?.Invoke(error);
             _firstState.Reject(cause);
             Requests.GiveUpAll(cause.Message);
             SetStatus(RoomStatus.Left, error, _line.Close(), _outbox.Drain());
@@ -4909,6 +4916,12 @@ namespace Roomraft.Internal
         /// <summary>Set while it takes its seat.</summary>
         Promise<bool> _joinEnded;
         bool _isReplaced;
+        /// <summary>The search that this call waits for: its own, or one that it has taken over.</summary>
+        Ticket _followed;
+        /// <summary>The call that waits for this search.</summary>
+        Ticket _caller;
+        Promise<Room> _result;
+        volatile Action<WaitInfo> _onWait;
 
         public Ticket(Context context, JsonValue queue, MatchOptions options)
         {
@@ -4916,8 +4929,9 @@ namespace Roomraft.Internal
             _line = new Line(context, Receive, _ => _next.Resolve(null));
             _backlog = new Backlog(this);
             _news = new Latest<WaitInfo>(_backlog);
-            var onWait = options.OnWait;
-            if (onWait != null) _news.Add(onWait, (news, _) => onWait(news));
+            _onWait = options.OnWait;
+            Action<WaitInfo> tell = news => _onWait?.Invoke(news);
+            _news.Add(tell, (news, _) => tell(news));
             _playerData = context.Optional(options.PlayerData);
             var party = options.Party;
             _input = queue
@@ -4935,7 +4949,29 @@ namespace Roomraft.Internal
         /// <summary>The searches that this one may end, or must wait for.</summary>
         Ticket[] Others => _context.SingleSearches.Where(other => other != this).ToArray();
 
-        public async Task<Room> FindMatch()
+        /// <summary>Takes over a running single search that is the same: its seat may be held or taken already.</summary>
+        public Task<Room> FindMatch()
+        {
+            _result = new Promise<Room>(_context.Loop);
+            _followed = Others.FirstOrDefault(other => !other._line.IsClosed && other.Key == Key) ?? this;
+            _followed._caller?._result.Reject(Replaced());
+            _followed._caller = this;
+            _followed._onWait = _onWait;
+            if (_followed == this) Run();
+            return _result.Task;
+        }
+
+        public void Cancel()
+        {
+            if (_followed._caller == this) _followed.Dispose();
+        }
+
+        string Key => $"{_input} {_playerData}";
+
+        static RoomraftException Replaced() => new RoomraftException(ErrorCodes.InvalidRequest,
+            "another search of this client has replaced this one", RefusalReasons.Replaced);
+
+        async void Run()
         {
             _context.Register(_backlog);
             _resume = _context.PastMatches.TakeWait(Queue);
@@ -4947,13 +4983,14 @@ namespace Roomraft.Internal
                 {
                     var match = await Wait(timeoutMs);
                     var room = match == null || _line.IsClosed ? null : await Join(match);
-                    if (room != null) return room;
+                    if (room == null) continue;
+                    _caller._result.Resolve(room);
+                    return;
                 }
             }
-            catch (RoomraftException) when (_isReplaced)
+            catch (Exception error)
             {
-                throw new RoomraftException(ErrorCodes.InvalidRequest, "another search of this client has replaced this one",
-                    RefusalReasons.Replaced);
+                _caller._result.Reject(_isReplaced ? Replaced() : error);
             }
             finally
             {
@@ -5034,7 +5071,7 @@ namespace Roomraft.Internal
             var past = _context.PastMatches;
             // The other players of a shared client may still join it.
             if (_context.Options.SingleSearch) past.Add(room.Id);
-            room.OnLeft = error =>
+            room.OnEnd = error =>
             {
                 past.Add(room.Id);
                 if (error?.Reason == RefusalReasons.Unfilled) past.KeepWait(Queue, _resume);

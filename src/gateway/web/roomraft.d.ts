@@ -65,8 +65,8 @@ export interface ClientOptions {
   timeoutMs?: number
   /**
    * For a client that is one player. A {@link Client.findMatch} then replaces the running one in the same queue, and taking
-   * a match's seat ends those in other queues. They reject with the reason `replaced`. Default: `false`, for bots and shared
-   * screens.
+   * a match's seat ends those in other queues. They reject with the reason `replaced`. With the same options, the new call
+   * keeps the waiting time and the seat. Default: `false`, for bots and shared screens.
    */
   singleSearch?: boolean
 }

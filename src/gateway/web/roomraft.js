@@ -1149,6 +1149,7 @@ class Room {
   #shortLivedCount = 0
   #tolerance = 1
   #leaving
+  #onEnd
   #inbox = new Inbox()
   #rollbacks = new Rollbacks()
   #moments = new Moments()
@@ -1163,8 +1164,9 @@ class Room {
     this.#config = config
   }
 
-  static async enter(config, call) {
+  static async enter(config, call, onEnd) {
     const room = new Room(config)
+    room.#onEnd = onEnd
     for (const event of WAKE_EVENTS) globalThis.addEventListener?.(event, room.#wake)
     try {
       const response = await room.#takeSeat(new Search(config), call, config.addresses.ordered(), config.timeoutMs)
@@ -1227,6 +1229,7 @@ class Room {
   }
 
   async #leave() {
+    this.#onEnd?.(this.id)
     if (!this.#requests.isIdle) await this.#requests.untilIdle()
     for (let remainingMs = LEAVE_TIMEOUT_MS; this.#link && remainingMs > 0; remainingMs -= LEAVE_RETRY_MS) {
       const outcome = await this.#link.request("LeaveRoom", {}, remainingMs).catch((error) => error)
@@ -1361,6 +1364,7 @@ class Room {
     if (this.#status === "left") return
     for (const event of WAKE_EVENTS) globalThis.removeEventListener?.(event, this.#wake)
     this.#search?.stop()
+    if (this.id) this.#onEnd?.(this.id, error)
     this.#settleFirstState(error)
     this.#requests.giveUpAll(error?.message ?? "the player has left the room")
     this.#setStatus("left", error, this.#disconnect(), this.#outbox.drain())
@@ -1456,6 +1460,7 @@ class Ticket {
   #config
   #input
   #playerData
+  #key
   #onWait
   #signal
   #resume
@@ -1463,21 +1468,34 @@ class Ticket {
   #link
   #replaced
   #joining
+  #caller
 
-  constructor(config, queue, { playerData, onWait, signal, ...input }) {
+  constructor(config, input, playerData) {
     this.#config = config
-    this.#input = { queue, ...input, addresses: true, reasons: true }
+    this.#input = input
     this.#playerData = playerData
-    this.#onWait = onWait
-    this.#signal = signal
-    this.#resume = config.pastMatches.takeWait(queue)
+    this.#key = config.singleSearches && JSON.stringify([input, playerData])
   }
 
-  async findMatch() {
-    const { singleSearches } = this.#config
+  static async findMatch(config, queue, { playerData, onWait, signal, ...input }) {
+    const own = new Ticket(config, { queue, ...input }, playerData)
+    const ticket = own.#others().find((other) => other.#key === own.#key && !other.#isEnded && !signal?.aborted) ?? own
+    ticket.#signal?.removeEventListener("abort", ticket.#stop)
+    ticket.#caller?.reject(replaced())
+    ticket.#onWait = onWait
+    ticket.#signal = signal
+    signal?.addEventListener("abort", ticket.#stop)
+    return new Promise((resolve, reject) => {
+      ticket.#caller = { resolve, reject }
+      if (ticket === own) own.#run().then((room) => own.#caller?.resolve(room), (error) => own.#caller?.reject(error))
+    })
+  }
+
+  async #run() {
+    const { singleSearches, pastMatches } = this.#config
+    this.#resume = pastMatches.takeWait(this.#input.queue)
     if (!this.#isEnded) this.#replaceOthers(this.#input.queue)
     singleSearches?.add(this)
-    this.#signal?.addEventListener("abort", this.#stop)
     try {
       for (let timeoutMs = this.#config.timeoutMs; ; timeoutMs = REQUEUE_TIMEOUT_MS) {
         this.#throwIfAborted()
@@ -1515,7 +1533,7 @@ class Ticket {
 
   #replaceOthers(queue) {
     for (const other of this.#others().filter((ticket) => !queue || ticket.#input.queue === queue)) {
-      other.#replaced = new RoomraftError("INVALID_REQUEST", "another search of this client has replaced this one", "replaced")
+      other.#replaced = replaced()
       other.#stop()
     }
   }
@@ -1529,7 +1547,8 @@ class Ticket {
 
   async #wait(search, timeoutMs) {
     const { addresses, pastMatches } = this.#config
-    const call = { name: "FindMatch", input: { ...this.#input, resume: this.#resume, formerRooms: pastMatches.roomIds } }
+    const input = { ...this.#input, addresses: true, reasons: true }
+    const call = { name: "FindMatch", input: { ...input, resume: this.#resume, formerRooms: pastMatches.roomIds } }
     const { link } = await search.run(call, addresses.ordered(), timeoutMs)
     this.#link = link
     const outcome = new Promise((resolve, reject) => {
@@ -1551,7 +1570,11 @@ class Ticket {
   async #join({ roomId, reservation, team }) {
     const input = { roomId, reservation, playerData: this.#playerData, ...CAPABILITIES }
     const { pastMatches, singleSearches } = this.#config
-    const entering = Room.enter(this.#config, { name: "JoinRoom", input }).then((room) => {
+    const onEnd = (/** @type {string} */ id, /** @type {RoomraftError | undefined} */ error) => {
+      pastMatches.add(id)
+      if (error?.reason === "unfilled") pastMatches.keepWait(this.#input.queue, this.#resume)
+    }
+    const entering = Room.enter(this.#config, { name: "JoinRoom", input }, onEnd).then((room) => {
       if (!this.#isEnded) this.#replaceOthers()
       return room
     })
@@ -1568,13 +1591,13 @@ class Ticket {
     })
     if (!room) return
     if (singleSearches) pastMatches.add(roomId)
-    room.onStatus((status, { error }) => {
-      if (status === "left") pastMatches.add(roomId)
-      if (error?.reason === "unfilled") pastMatches.keepWait(this.#input.queue, this.#resume)
-    })
     if (!this.#isEnded) return Object.assign(room, { team })
     await room.leave()
   }
+}
+
+function replaced() {
+  return new RoomraftError("INVALID_REQUEST", "another search of this client has replaced this one", "replaced")
 }
 
 // src/client.js
@@ -1613,11 +1636,12 @@ export class Client {
   }
 
   findMatch(queue, options = {}) {
-    return new Ticket(this.#config, queue, options).findMatch()
+    return Ticket.findMatch(this.#config, queue, options)
   }
 
   reconnect(token) {
-    return Room.enter(this.#config, { name: "ReconnectRoom", input: { sessionToken: token, ...CAPABILITIES } })
+    const call = { name: "ReconnectRoom", input: { sessionToken: token, ...CAPABILITIES } }
+    return Room.enter(this.#config, call, (roomId) => this.#config.pastMatches.add(roomId))
   }
 
   async list(query = {}) {

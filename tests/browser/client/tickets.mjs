@@ -89,10 +89,11 @@ test("a search names the matches that the client has left, or that have refused 
   const network = new Network({ a: queue([MATCH], ["INVALID_REQUEST"]) })
   const client = new Client("a")
   await assert.rejects(network.run(client.findMatch("tag")))
-  network.servers.a = queue([["$match", { ...MATCH[1], roomId: "second" }]])
+  network.servers.a = queue([MATCH])
   const room = await network.run(client.findMatch("tag"))
   await network.run(client.findMatch("tag"))
-  await network.run(room.leave())
+  room.id = "second"
+  room.leave()
   await network.run(client.findMatch("tag"))
   assert.deepEqual(requests(network, "FindMatch").map(({ formerRooms }) => formerRooms), [undefined, ["room"], ["room"], ["room", "second"]])
 })
@@ -116,12 +117,38 @@ for (const afterMs of [0, 1_000]) {
     const client = new Client("a", { singleSearch: true })
     const first = assert.rejects(client.findMatch("tag"), { reason: "replaced" })
     if (afterMs) await network.advance(afterMs)
-    client.findMatch("tag")
+    client.findMatch("tag", { skill: 1 })
     await network.run(first)
     await network.advance(1_000)
     assert.equal(network.openCount, 1)
   })
 }
+
+for (const afterMs of [-500, 0, 100, 250]) {
+  test(`with singleSearch, the same call ${afterMs} ms after the match is announced gets its seat`, async () => {
+    const [network, first] = [new Network({ a: { ...queue([WAITING]), handshakeMs: 200 } }), new AbortController()]
+    const client = new Client("a", { singleSearch: true })
+    const { respond } = network.servers.a
+    network.servers.a.respond = (packet, socket) => setTimeout(() => respond(packet, socket), 100)
+    const replaced = assert.rejects(client.findMatch("tag", { signal: first.signal }), { reason: "replaced" })
+    setTimeout(() => network.last.receive(3, ...MATCH), 1_000)
+    await network.advance(1_000 + afterMs)
+    const second = client.findMatch("tag")
+    first.abort()
+    const [room] = await network.run(Promise.all([second, replaced]))
+    const calls = ["FindMatch", "LeaveQueue", "LeaveRoom"].map((name) => requests(network, name).length)
+    assert.deepEqual([room.status, calls], ["playing", [1, 0, 0]])
+  })
+}
+
+test("a match that the client has reconnected to counts as well", async () => {
+  const network = new Network({ a: queue([MATCH]) })
+  const client = new Client("a")
+  await network.run(client.reconnect("secret"))
+  network.last.receive(3, "RoomMessage", { type: "$left", data: { reason: "voted out" } })
+  await network.run(client.findMatch("tag"))
+  assert.deepEqual(requests(network, "FindMatch")[0].formerRooms, ["room"])
+})
 
 for (const [refusals, winner] of [[[], "tag"], [["INVALID_REQUEST"], "duel"]]) {
   test(`with singleSearch, of two matches at once only ${winner} is played, and other searches end`, async () => {

@@ -86,6 +86,8 @@ async fn nobody_is_sent_back_to_its_match(adapters: Adapters) {
     again.progress(|progress| progress["waitedMs"].as_u64() > Some(1000)).await;
     let mut guest = fixture.guest(1, json!({ "formerRooms": [place.room_id] })).await;
     assert_eq!(guest.matched().await["roomId"], again.matched().await["roomId"]);
+    let known = guest.player.call("FindMatch", json!({ "queue": "ranked", "formerRooms": [place.room_id] })).await;
+    assert_eq!(known, Ok(json!({})), "no field is unknown");
     assert_eq!(fixture.guest(0, json!({})).await.matched().await["roomId"], place.room_id);
 }
 

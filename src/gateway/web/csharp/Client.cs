@@ -73,7 +73,8 @@ namespace Roomraft
 
         /// <summary>Resumes a session with its <see cref="Room.Token"/>, for example after the game was restarted.</summary>
         public Task<Room> ReconnectAsync(string token, CancellationToken cancellationToken = default(CancellationToken)) =>
-            Room.Enter(_context, Call.Reconnect(token ?? throw new ArgumentNullException(nameof(token))), cancellationToken);
+            Room.Enter(_context, Call.Reconnect(token ?? throw new ArgumentNullException(nameof(token))), cancellationToken,
+                mayBeMatch: true);
 
         /// <summary>
         /// Waits in a queue, without a time limit, and joins the match. Cancel it to leave the queue. The player keeps its
@@ -84,7 +85,7 @@ namespace Roomraft
         {
             _context.ThrowIfDisposed();
             var ticket = new Ticket(_context, Input("queue", queue), options ?? new MatchOptions());
-            return _context.Call(ticket.FindMatch, ticket.Dispose, cancellationToken);
+            return _context.Call(ticket.FindMatch, ticket.Cancel, cancellationToken);
         }
 
         /// <summary>Lists the rooms of all servers, oldest first. A long list takes several requests.</summary>

@@ -46,7 +46,7 @@ namespace Roomraft
         /// <summary>
         /// For a client that is one player. A <see cref="Client.FindMatchAsync"/> then replaces the running one in the same
         /// queue, and taking a match's seat ends those in other queues. They fail with <see cref="RefusalReasons.Replaced"/>.
-        /// Default: false, for bots and shared screens.
+        /// With the same options, the new call keeps the waiting time and the seat. Default: false, for bots and shared screens.
         /// </summary>
         public bool SingleSearch { get; set; }
 

@@ -28,9 +28,7 @@ namespace Roomraft
             _seat.OnStatus = change =>
             {
                 _backlog.Add(_notices, () => _backlog.Raise(StatusChanged, change));
-                if (change.Status != RoomStatus.Left) return;
-                _backlog.HasEnded = true;
-                OnLeft?.Invoke(change.Error);
+                if (change.Status == RoomStatus.Left) _backlog.HasEnded = true;
             };
         }
 
@@ -219,15 +217,18 @@ namespace Roomraft
             _context.Loop.Post(() => _seat.Leave());
         }
 
-        internal static Task<Room> Enter(Context context, Call call, CancellationToken cancellation)
+        internal static Task<Room> Enter(Context context, Call call, CancellationToken cancellation, bool mayBeMatch = false)
         {
             context.ThrowIfDisposed();
             var room = new Room(context);
+            if (mayBeMatch) room.OnEnd = _ => context.PastMatches.Add(room.Id);
             return context.Call(() => room.Enter(call), room.Abandon, cancellation);
         }
 
-        /// <summary>Called in the loop, so before the game's handlers.</summary>
-        internal Action<RoomraftException> OnLeft { private get; set; }
+        internal Action<RoomraftException> OnEnd
+        {
+            set => _seat.OnEnd = value;
+        }
 
         internal void Abandon() => _seat.Abandon();
 

@@ -78,12 +78,14 @@ export class Client {
 
   /** @type {PublicClient["findMatch"]} */
   findMatch(queue, options = {}) {
-    return new Ticket(this.#config, queue, options).findMatch()
+    return Ticket.findMatch(this.#config, queue, options)
   }
 
   /** @type {PublicClient["reconnect"]} */
   reconnect(token) {
-    return Room.enter(this.#config, { name: "ReconnectRoom", input: { sessionToken: token, ...CAPABILITIES } })
+    const call = { name: "ReconnectRoom", input: { sessionToken: token, ...CAPABILITIES } }
+    // It may be a match.
+    return Room.enter(this.#config, call, (roomId) => this.#config.pastMatches.add(roomId))
   }
 
   /** @type {PublicClient["list"]} */

@@ -18,6 +18,7 @@ import { Reader, updated } from "./state.js"
 /** @typedef {import("./client.js").Config} Config */
 /** @typedef {import("./link.js").Link} Link */
 /** @typedef {import("./search.js").Call} Call */
+/** @typedef {(roomId: string, error?: RoomraftError) => void} OnEnd */
 
 export const CAPABILITIES = { reservations: true, compactState: true, addresses: true, reasons: true }
 const RECONNECT_TIMEOUT_MS = 60_000
@@ -53,6 +54,8 @@ export class Room {
   #tolerance = 1
   /** @type {Promise<void> | undefined} */
   #leaving
+  /** @type {OnEnd | undefined} */
+  #onEnd
   #inbox = new Inbox()
   #rollbacks = new Rollbacks()
   #moments = new Moments()
@@ -72,9 +75,10 @@ export class Room {
     this.#config = config
   }
 
-  /** @param {Config} config @param {Call} call */
-  static async enter(config, call) {
+  /** @param {Config} config @param {Call} call @param {OnEnd} [onEnd] Called when it begins to leave, and when it has. */
+  static async enter(config, call, onEnd) {
     const room = new Room(config)
+    room.#onEnd = onEnd
     for (const event of WAKE_EVENTS) globalThis.addEventListener?.(event, room.#wake)
     try {
       const response = await room.#takeSeat(new Search(config), call, config.addresses.ordered(), config.timeoutMs)
@@ -145,6 +149,7 @@ export class Room {
   }
 
   async #leave() {
+    this.#onEnd?.(this.id)
     // Otherwise nothing is awaited: a page that closes runs no further task.
     if (!this.#requests.isIdle) await this.#requests.untilIdle()
     // If this fails, the server frees the seat after the room's grace period.
@@ -302,6 +307,7 @@ export class Room {
     if (this.#status === "left") return
     for (const event of WAKE_EVENTS) globalThis.removeEventListener?.(event, this.#wake)
     this.#search?.stop()
+    if (this.id) this.#onEnd?.(this.id, error)
     this.#settleFirstState(error)
     this.#requests.giveUpAll(error?.message ?? "the player has left the room")
     this.#setStatus("left", error, this.#disconnect(), this.#outbox.drain())

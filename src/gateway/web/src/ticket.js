@@ -4,6 +4,7 @@ import { CAPABILITIES, Room } from "./room.js"
 import { Search } from "./search.js"
 
 /** @typedef {import("../roomraft.js").MatchOptions} MatchOptions */
+/** @typedef {import("../roomraft.js").Room & { team: number }} MatchRoom */
 /** @typedef {import("./client.js").Config} Config */
 /** @typedef {import("./link.js").Link} Link */
 /** @typedef {{ roomId: string, reservation: string, team: number }} MatchSeat */
@@ -19,7 +20,11 @@ export class Ticket {
   #config
   #input
   #playerData
+  /** Equal for equal searches. */
+  #key
+  /** @type {MatchOptions["onWait"]} */
   #onWait
+  /** @type {AbortSignal | undefined} */
   #signal
   /** @type {string | undefined} Proves to the next server how long the player has waited. */
   #resume
@@ -31,22 +36,41 @@ export class Ticket {
   #replaced
   /** @type {Promise<unknown> | undefined} Set while it takes its seat. */
   #joining
+  /** @type {{ resolve: (room: MatchRoom) => void, reject: (error: unknown) => void } | undefined} */
+  #caller
 
-  /** @param {Config} config @param {string} queue @param {MatchOptions} options */
-  constructor(config, queue, { playerData, onWait, signal, ...input }) {
+  /** @param {Config} config @param {{ queue: string }} input @param {unknown} playerData */
+  constructor(config, input, playerData) {
     this.#config = config
-    this.#input = { queue, ...input, addresses: true, reasons: true }
+    this.#input = input
     this.#playerData = playerData
-    this.#onWait = onWait
-    this.#signal = signal
-    this.#resume = config.pastMatches.takeWait(queue)
+    this.#key = config.singleSearches && JSON.stringify([input, playerData])
   }
 
-  async findMatch() {
-    const { singleSearches } = this.#config
+  /**
+   * With `singleSearch`, a call takes over a running search that is the same: its seat may be held or taken already.
+   * @param {Config} config @param {string} queue @param {MatchOptions} options
+   * @returns {Promise<MatchRoom>}
+   */
+  static async findMatch(config, queue, { playerData, onWait, signal, ...input }) {
+    const own = new Ticket(config, { queue, ...input }, playerData)
+    const ticket = own.#others().find((other) => other.#key === own.#key && !other.#isEnded && !signal?.aborted) ?? own
+    ticket.#signal?.removeEventListener("abort", ticket.#stop)
+    ticket.#caller?.reject(replaced())
+    ticket.#onWait = onWait
+    ticket.#signal = signal
+    signal?.addEventListener("abort", ticket.#stop)
+    return new Promise((resolve, reject) => {
+      ticket.#caller = { resolve, reject }
+      if (ticket === own) own.#run().then((room) => own.#caller?.resolve(room), (error) => own.#caller?.reject(error))
+    })
+  }
+
+  async #run() {
+    const { singleSearches, pastMatches } = this.#config
+    this.#resume = pastMatches.takeWait(this.#input.queue)
     if (!this.#isEnded) this.#replaceOthers(this.#input.queue)
     singleSearches?.add(this)
-    this.#signal?.addEventListener("abort", this.#stop)
     try {
       for (let timeoutMs = this.#config.timeoutMs; ; timeoutMs = REQUEUE_TIMEOUT_MS) {
         this.#throwIfAborted()
@@ -87,7 +111,7 @@ export class Ticket {
   /** @param {string} [queue] Without one, in all queues. */
   #replaceOthers(queue) {
     for (const other of this.#others().filter((ticket) => !queue || ticket.#input.queue === queue)) {
-      other.#replaced = new RoomraftError("INVALID_REQUEST", "another search of this client has replaced this one", "replaced")
+      other.#replaced = replaced()
       other.#stop()
     }
   }
@@ -107,7 +131,8 @@ export class Ticket {
    */
   async #wait(search, timeoutMs) {
     const { addresses, pastMatches } = this.#config
-    const call = { name: "FindMatch", input: { ...this.#input, resume: this.#resume, formerRooms: pastMatches.roomIds } }
+    const input = { ...this.#input, addresses: true, reasons: true }
+    const call = { name: "FindMatch", input: { ...input, resume: this.#resume, formerRooms: pastMatches.roomIds } }
     const { link } = await search.run(call, addresses.ordered(), timeoutMs)
     this.#link = link
     /** @type {Promise<MatchSeat | undefined>} */
@@ -134,7 +159,11 @@ export class Ticket {
   async #join({ roomId, reservation, team }) {
     const input = { roomId, reservation, playerData: this.#playerData, ...CAPABILITIES }
     const { pastMatches, singleSearches } = this.#config
-    const entering = Room.enter(this.#config, { name: "JoinRoom", input }).then((room) => {
+    const onEnd = (/** @type {string} */ id, /** @type {RoomraftError | undefined} */ error) => {
+      pastMatches.add(id)
+      if (error?.reason === "unfilled") pastMatches.keepWait(this.#input.queue, this.#resume)
+    }
+    const entering = Room.enter(this.#config, { name: "JoinRoom", input }, onEnd).then((room) => {
       if (!this.#isEnded) this.#replaceOthers()
       return room
     })
@@ -152,11 +181,11 @@ export class Ticket {
     if (!room) return
     // The other players of a shared client may still join it.
     if (singleSearches) pastMatches.add(roomId)
-    room.onStatus((status, { error }) => {
-      if (status === "left") pastMatches.add(roomId)
-      if (error?.reason === "unfilled") pastMatches.keepWait(this.#input.queue, this.#resume)
-    })
     if (!this.#isEnded) return Object.assign(room, { team })
     await room.leave()
   }
+}
+
+function replaced() {
+  return new RoomraftError("INVALID_REQUEST", "another search of this client has replaced this one", "replaced")
 }

@@ -21,6 +21,8 @@ namespace Roomraft.Internal
         public volatile RoomStatus Status = RoomStatus.Reconnecting;
         public Action<StatusChange> OnStatus;
         public Action OnRollback;
+        /// <summary>Called in the loop when it begins to leave, and when it has: so before the game's handlers.</summary>
+        public Action<RoomraftException> OnEnd;
 
         readonly Context _context;
         readonly Line _line;
@@ -84,6 +86,7 @@ namespace Roomraft.Internal
         public async Task<bool> LeaveAfterRequests()
         {
             _refusesRequests = true;
+            OnEnd?.Invoke(null);
             await Requests.Settled();
             return await Leave();
         }
@@ -91,6 +94,7 @@ namespace Roomraft.Internal
         public Task<bool> Leave()
         {
             _refusesRequests = true;
+            OnEnd?.Invoke(null);
             return _leaving = _leaving ?? LeaveOnce();
         }
 
@@ -203,6 +207,7 @@ namespace Roomraft.Internal
         {
             if (Status == RoomStatus.Left) return;
             var cause = error ?? new RoomraftException(ErrorCodes.ConnectionClosed, "the player has left the room");
+            if (Id != "") OnEnd?.Invoke(error);
             _firstState.Reject(cause);
             Requests.GiveUpAll(cause.Message);
             SetStatus(RoomStatus.Left, error, _line.Close(), _outbox.Drain());

@@ -26,6 +26,12 @@ namespace Roomraft.Internal
         /// <summary>Set while it takes its seat.</summary>
         Promise<bool> _joinEnded;
         bool _isReplaced;
+        /// <summary>The search that this call waits for: its own, or one that it has taken over.</summary>
+        Ticket _followed;
+        /// <summary>The call that waits for this search.</summary>
+        Ticket _caller;
+        Promise<Room> _result;
+        volatile Action<WaitInfo> _onWait;
 
         public Ticket(Context context, JsonValue queue, MatchOptions options)
         {
@@ -33,8 +39,9 @@ namespace Roomraft.Internal
             _line = new Line(context, Receive, _ => _next.Resolve(null));
             _backlog = new Backlog(this);
             _news = new Latest<WaitInfo>(_backlog);
-            var onWait = options.OnWait;
-            if (onWait != null) _news.Add(onWait, (news, _) => onWait(news));
+            _onWait = options.OnWait;
+            Action<WaitInfo> tell = news => _onWait?.Invoke(news);
+            _news.Add(tell, (news, _) => tell(news));
             _playerData = context.Optional(options.PlayerData);
             var party = options.Party;
             _input = queue
@@ -52,7 +59,29 @@ namespace Roomraft.Internal
         /// <summary>The searches that this one may end, or must wait for.</summary>
         Ticket[] Others => _context.SingleSearches.Where(other => other != this).ToArray();
 
-        public async Task<Room> FindMatch()
+        /// <summary>Takes over a running single search that is the same: its seat may be held or taken already.</summary>
+        public Task<Room> FindMatch()
+        {
+            _result = new Promise<Room>(_context.Loop);
+            _followed = Others.FirstOrDefault(other => !other._line.IsClosed && other.Key == Key) ?? this;
+            _followed._caller?._result.Reject(Replaced());
+            _followed._caller = this;
+            _followed._onWait = _onWait;
+            if (_followed == this) Run();
+            return _result.Task;
+        }
+
+        public void Cancel()
+        {
+            if (_followed._caller == this) _followed.Dispose();
+        }
+
+        string Key => $"{_input} {_playerData}";
+
+        static RoomraftException Replaced() => new RoomraftException(ErrorCodes.InvalidRequest,
+            "another search of this client has replaced this one", RefusalReasons.Replaced);
+
+        async void Run()
         {
             _context.Register(_backlog);
             _resume = _context.PastMatches.TakeWait(Queue);
@@ -64,13 +93,14 @@ namespace Roomraft.Internal
                 {
                     var match = await Wait(timeoutMs);
                     var room = match == null || _line.IsClosed ? null : await Join(match);
-                    if (room != null) return room;
+                    if (room == null) continue;
+                    _caller._result.Resolve(room);
+                    return;
                 }
             }
-            catch (RoomraftException) when (_isReplaced)
+            catch (Exception error)
             {
-                throw new RoomraftException(ErrorCodes.InvalidRequest, "another search of this client has replaced this one",
-                    RefusalReasons.Replaced);
+                _caller._result.Reject(_isReplaced ? Replaced() : error);
             }
             finally
             {
@@ -151,7 +181,7 @@ namespace Roomraft.Internal
             var past = _context.PastMatches;
             // The other players of a shared client may still join it.
             if (_context.Options.SingleSearch) past.Add(room.Id);
-            room.OnLeft = error =>
+            room.OnEnd = error =>
             {
                 past.Add(room.Id);
                 if (error?.Reason == RefusalReasons.Unfilled) past.KeepWait(Queue, _resume);
