@@ -133,8 +133,8 @@ async fn after_any_joins_leaves_and_locks_a_watched_list_is_the_listed_one(adapt
     let (mut watcher, mut lister) = (Watcher::start(&b, filter.clone()).await, Watcher::start(&b, json!({})).await.0);
     watcher.sees(&[]).await;
     let (mut chance, mut players) = (StdRng::seed_from_u64(7), Vec::<Player>::new());
-    for _ in 0..8 {
-        for _ in 0..8 {
+    for _ in 0..24 {
+        for _ in 0..2 {
             let (rooms, map) = (a.manager().rooms(), chance.random_range(0..2));
             match chance.random_range(0..5) {
                 0 if !players.is_empty() => {

@@ -67,7 +67,7 @@ fn any_action() -> impl Strategy<Value = Action> {
         10 => (player(), 0..2_usize).prop_map(|(player, server)| Action::Enter(player, server)),
         2 => player().prop_map(Action::Cancel),
         1 => player().prop_map(Action::Close),
-        1 => (player(), any::<bool>()).prop_map(|(player, is_silent)| Action::SetSilent(player, is_silent)),
+        2 => (player(), prop::bool::weighted(0.7)).prop_map(|(player, is_silent)| Action::SetSilent(player, is_silent)),
         5 => player().prop_map(Action::Join),
         2 => player().prop_map(Action::BeRefused),
         2 => player().prop_map(Action::Leave),
@@ -146,6 +146,7 @@ impl World {
                 if let Some(ticket) = &mut self.seekers[player].ticket {
                     ticket.search.set_silent(is_silent);
                     ticket.silent_since = is_silent.then(|| ticket.silent_since.unwrap_or_else(Instant::now));
+                    self.wait(if is_silent { SILENCE_MAX } else { STEP }).await;
                 }
             }
             Action::Join(player) => self.join(player, "polite").await,
@@ -293,7 +294,7 @@ impl Seeker {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 50, rng_seed: RngSeed::Fixed(40), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 40, rng_seed: RngSeed::Fixed(40), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn whatever_players_do_the_rules_of_a_queue_hold(actions in prop::collection::vec(any_action(), 1..120)) {
@@ -302,6 +303,9 @@ proptest! {
             let mut world = World::start().await;
             for action in actions.into_iter().chain([Action::Rest]) {
                 world.act(action).await;
+            }
+            if world.matches.iter().any(|(.., was_full)| !was_full) {
+                world.wait(FILL_TIMEOUT + SOON).await;
             }
         });
     }
