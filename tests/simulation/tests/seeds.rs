@@ -2,21 +2,31 @@
 
 use std::process::Command;
 
-/// For each of two tests. Enough to notice what breaks often; many more are played by `tests/simulation/run`.
-const SEEDS: &str = "4";
+/// For each of four tests. Enough to notice what breaks often; many more are played by `tests/simulation/run`.
+const SEEDS: &str = "2";
 
 /// Seeds that have found faults which the first ones do not show:
 /// a server on a slow disk was taken for dead after a change of leader (13).
 const FOUND: [&str; 1] = ["13"];
 
 #[test]
-fn whatever_fails_for_a_while_no_rule_is_broken() {
+fn whatever_fails_with_seeds_1_and_2_no_rule_is_broken() {
     play_seeds_from("1");
 }
 
 #[test]
-fn whatever_else_fails_for_a_while_no_rule_is_broken() {
+fn whatever_fails_with_seeds_3_and_4_no_rule_is_broken() {
+    play_seeds_from("3");
+}
+
+#[test]
+fn whatever_fails_with_seeds_5_and_6_no_rule_is_broken() {
     play_seeds_from("5");
+}
+
+#[test]
+fn whatever_fails_with_seeds_7_and_8_no_rule_is_broken() {
+    play_seeds_from("7");
 }
 
 #[test]
