@@ -57,7 +57,7 @@ fn mixed(chance: &mut Chance, number: usize) -> Ticket {
     ticket.with_round_trips((0..5).map(round_trip).collect())
 }
 
-/// The worst case: every search goes to its limit in vain.
+/// Every search goes to its limit in vain.
 fn isolated(chance: &mut Chance, number: usize) -> Ticket {
     single(chance, number).with_region(Some(format!("region-{number}")))
 }
