@@ -43,14 +43,17 @@ impl Caller {
             return self.fail(id, ErrorCode::InvalidRequest, &problem);
         }
         let (policy, login) = (self.shared.config.duplicate_join_policy, self.shared.authenticator.is_required());
-        let displaces = self.displaces(&input).await;
+        let displaces = match self.displaces(&input).await {
+            Ok(displaces) => displaces,
+            Err(error) => return self.answer(id, Err(error), RefusalReason::Unknown),
+        };
         let is_in_room = if displaces { self.is_in_room() } else { self.has_seat() };
         match check_join(is_in_room, policy, self.user.as_ref(), login) {
             JoinCheck::Allow => {}
             JoinCheck::LeaveFirst => self.leave_other_room(&input, displaces).await,
             JoinCheck::InRoom => {
                 if let (Some(room_id), Some(seat_id)) = (&input.room_id, input.reservation) {
-                    self.shared.manager.cancel_reservation(room_id, seat_id).await;
+                    self.shared.manager.free_held_seat(room_id, seat_id).await;
                 }
                 return self.fail(id, ErrorCode::InvalidRequest, "you are in a room already: leave it first");
             }
@@ -78,7 +81,10 @@ impl Caller {
         let reserved_in = input.room_id.clone().filter(|_| input.reservation.is_some());
         self.drop_risky_reservation(&mut input, &budget).await;
         let outcome = match self.join_request(id.clone(), input, budget.clone()) {
-            Ok(request) => Route::new(self, Some(&id)).enter(request).await,
+            Ok(mut join) => {
+                join.is_side_seat = Some(!displaces);
+                Route::new(self, Some(&id)).enter(EntryRequest::join(join)).await
+            }
             Err(error) => Err(error),
         };
         if let Some(found) = self.room_of(&outcome).filter(|found| reserved_in.is_some_and(|asked| asked != **found)) {
@@ -172,8 +178,9 @@ impl Caller {
     }
 
     /// Whether a join costs the player a seat that it has by another connection.
-    async fn displaces(&self, input: &JoinRoomInput) -> bool {
-        !input.watch && !self.shared.manager.gives_side_seat(input.room_id.as_ref(), input.room_type.as_ref()).await
+    async fn displaces(&self, input: &JoinRoomInput) -> Result<bool, JoinError> {
+        Ok(!input.watch
+            && !self.shared.manager.gives_side_seat(input.room_id.as_ref(), input.room_type.as_ref()).await?)
     }
 
     /// Gives up the player's seat before a join, unless it is in the room that the join names.
@@ -189,12 +196,7 @@ impl Caller {
     }
 
     /// The request for the manager.
-    fn join_request(
-        &mut self,
-        id: CallId,
-        input: JoinRoomInput,
-        budget: RoomBudget,
-    ) -> Result<EntryRequest, JoinError> {
+    fn join_request(&mut self, id: CallId, input: JoinRoomInput, budget: RoomBudget) -> Result<Join, JoinError> {
         self.connection.set_reads_compact(input.compact_state);
         self.connection.set_login(self.login().unwrap_or(KeptLogin::Anonymous));
         let keeps_reservations = input.reservations || input.reservation.is_some();
@@ -227,7 +229,7 @@ impl Caller {
         })?;
         join.may_rejoin = self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::AutoLeave;
         (join.budget, join.wanted) = (budget, wanted.map(Public::parse).transpose()?);
-        Ok(EntryRequest::join(join))
+        Ok(join)
     }
 
     fn login(&self) -> Option<KeptLogin> {

@@ -233,14 +233,15 @@ async fn enter(
         }
         Entry::Join { room_id, reservation, player_id, player_data, address_hash } => {
             let may_rejoin = leaves_first && !connection.is_closed();
-            if may_rejoin && !manager.gives_side_seat(Some(&room_id), None).await {
+            let is_side_seat = manager.gives_side_seat(Some(&room_id), None).await?;
+            if may_rejoin && !is_side_seat {
                 // It is here by another connection, perhaps a lost one, of which its present gateway knows nothing.
                 manager.displace(&player_id, connection.id(), Some(&room_id)).await;
             }
             let player_data = serde_json::from_str(&player_data).map_err(malformed)?;
             let request = JoinRequest::new(JoinTarget::Room(room_id), player_id, connection.clone());
             let mut join = Join::parse(JoinRequest { reservation, player_data, respond, address_hash, ..request })?;
-            join.may_rejoin = may_rejoin;
+            (join.may_rejoin, join.is_side_seat) = (may_rejoin, Some(is_side_seat));
             EntryRequest::join(join)
         }
     };

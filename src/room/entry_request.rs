@@ -38,6 +38,8 @@ pub(crate) struct Join {
     /// Whether the player may name the room that it is in: it gets a new seat there in place of its old one, or resumes
     /// its session if the room is full or locked.
     pub(crate) may_rejoin: bool,
+    /// Whether the seat is held beside others, if the gateway has found that out. It holds for the first target only.
+    pub(crate) is_side_seat: Option<bool>,
     pub(crate) budget: RoomBudget,
     /// The kind of room that will do if the first one refuses the player or ends with its server.
     pub(crate) wanted: Option<Public<JoinTarget>>,
@@ -104,7 +106,16 @@ impl Join {
         request.target.check_names()?;
         let names_room = request.target.room_id().is_some();
         let (budget, refused_by) = (RoomBudget::Unlimited, Vec::new());
-        Ok(Self { request, may_rejoin: false, budget, wanted: None, refused_by, has_made_room: false, names_room })
+        Ok(Self {
+            request,
+            may_rejoin: false,
+            is_side_seat: None,
+            budget,
+            wanted: None,
+            refused_by,
+            has_made_room: false,
+            names_room,
+        })
     }
 }
 
@@ -149,6 +160,7 @@ impl EntryRequest {
     pub(super) fn aim_at(&mut self, room_id: RoomId, reservation: Option<SeatId>) {
         if let Goal::Join(join) = &mut self.goal {
             (join.request.target, join.request.reservation) = (JoinTarget::Room(room_id), reservation);
+            join.is_side_seat = None;
         }
     }
 

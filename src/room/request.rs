@@ -79,6 +79,11 @@ impl JoinTarget {
     pub(crate) fn room_id(&self) -> Option<&RoomId> {
         if let Self::Room(room_id) = self { Some(room_id) } else { None }
     }
+
+    /// The type, if it names no room.
+    pub(crate) fn room_type(&self) -> Option<&RoomType> {
+        if let Self::Type { room_type, .. } | Self::Private { room_type, .. } = self { Some(room_type) } else { None }
+    }
 }
 
 impl Names for JoinTarget {

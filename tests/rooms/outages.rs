@@ -8,7 +8,7 @@ use std::{
 use roomraft::{
     adapter::{AdapterError, Consistency, DistributedAdapter},
     clock::Clock,
-    model::{RoomQuery, RoomState},
+    model::{RoomQuery, RoomState, RoomType},
     room::{JoinError, RoomError},
 };
 use serde_json::{Value, json};
@@ -234,4 +234,20 @@ async fn a_stop_that_the_cluster_does_not_hear_of_at_once_loses_no_room_and_no_s
     assert_eq!((row.state, row.server_id), (RoomState::Parked, None));
     let saved = backend.load_snapshot(&room).await.expect("an answer").expect("a snapshot");
     assert_eq!(saved.state["written"], "after the snapshot");
+}
+
+#[tokio::test]
+async fn a_room_that_cannot_be_looked_up_is_not_taken_for_one_that_excludes_other_seats() {
+    let (backend, flaky, adapter) = flaky();
+    let (manager, script) = (serving(&adapter, "s1", seats(4), &Script::default()).await, Script::default());
+    manager.set_beside_other_seats(RoomType::new("lobby").expect("a valid type"), true);
+    let other = serving(&backend, "s2", seats(4), &script).await;
+    let elsewhere = other.create(&probe_type(), Value::Null).await.expect("a room");
+    let ann = Guest::new("ann");
+    manager.create(&probe_type(), Value::Null).await.expect("a room");
+    ann.enter(&manager).await;
+
+    flaky.unavailable.store(true, Ordering::SeqCst);
+    let outcome = manager.join_by_id(elsewhere.id(), ann.id.clone(), ann.connection.clone()).await;
+    assert!(matches!(outcome, Err(JoinError::Unavailable(_))), "{outcome:?}");
 }

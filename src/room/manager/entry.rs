@@ -148,7 +148,16 @@ impl DistributedRoomManager {
         let (inner, EntryRequest { goal, player, .. }) = (&self.inner, request);
         let mut round = match kept.take() {
             Some(round) => round,
-            None => inner.begin_round(goal).await?,
+            None => {
+                if let Goal::Join(join) = goal
+                    && !join.request.watches
+                    && join.is_side_seat.is_none()
+                {
+                    let target = &join.request.target;
+                    join.is_side_seat = Some(self.gives_side_seat(target.room_id(), target.room_type()).await?);
+                }
+                inner.begin_round(goal).await?
+            }
         };
         let attempt = match goal {
             Goal::Join(join) if join.request.watches => self.try_watch(join, player, &round.server).await,
@@ -217,7 +226,7 @@ impl Inner {
         let Goal::Join(join) = goal else { return Ok(round(self.require_serving().await?, None, false)) };
         let server = self.require_accepting().await?;
         let (player_id, named) = (&join.request.player_id, join.request.target.room_id());
-        if join.request.watches || self.is_side_target(&join.request.target).await {
+        if join.request.watches || join.is_side_seat.take() == Some(true) {
             return Ok(round(server, None, false));
         }
         match self.services.sessions.begin(player_id) {
@@ -230,7 +239,7 @@ impl Inner {
             }
             Err(Occupied::InRoom(_)) => {
                 if let (Some(room_id), Some(seat_id)) = (named, join.request.reservation) {
-                    self.cancel_reservation(room_id, seat_id).await;
+                    self.free_held_seat(room_id, seat_id).await;
                 }
                 Err(in_a_room(player_id))
             }

@@ -11,13 +11,11 @@ use tokio::sync::mpsc;
 
 use super::{DistributedRoomManager, Inner, group_seats::preferring, refusal::refusal};
 use crate::{
-    adapter::AdapterError,
     clock::millis,
     model::{
-        Epoch, Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomState, RoomType, SeatConfirmation,
-        SeatId, SeatRequest, SeatState, SeatTarget, ServerRegistration,
+        Epoch, Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomState, RoomType, SeatId, SeatRequest,
+        SeatState, SeatTarget, ServerRegistration,
     },
-    registry::Rejection,
     room::{JoinError, RoomHandle, token::SessionToken},
 };
 
@@ -97,19 +95,9 @@ impl DistributedRoomManager {
         player.inspect(|player| room.kick(player.id(), "this player has entered the queue again")).is_some()
     }
 
-    /// Frees a seat of a match on this server if it is only held. Returns whether the seat is free now.
+    /// Frees a seat in a room of this server if it is only held. Returns whether the seat is free now.
     pub(crate) async fn free_held_seat(&self, room_id: &RoomId, seat_id: SeatId) -> bool {
-        let Some(room) = self.room(room_id) else { return false };
-        // With a random token, only a held seat can be confirmed.
-        let token = SessionToken::random(seat_id).hash();
-        match self.adapter().confirm_seat(SeatConfirmation { room: room.core().room_epoch(), seat_id, token }).await {
-            Ok(_) => {
-                self.inner.give_back(room_id.clone(), seat_id);
-                self.inner.services.releases.flush().await;
-                true
-            }
-            Err(error) => matches!(error, AdapterError::Rejected(Rejection::SeatUnknown(_))),
-        }
+        self.inner.free_held_seat(room_id, seat_id).await
     }
 
     /// The matches of a queue that start on this server from now on, new or restored.

@@ -2,15 +2,13 @@
 
 use serde_json::{Value, json};
 
-use super::{DistributedRoomManager, Inner};
-#[cfg(feature = "gateway")]
-use crate::model::SeatId;
+use super::{DistributedRoomManager, refusal::refusal};
 use crate::{
     adapter::Consistency,
     model::{PlayerId, RoomId, RoomType},
     protocol::RoomMessage,
     room::{
-        ConnectionId, Forwarded, JoinTarget, RoomError, RoomHandle,
+        ConnectionId, Forwarded, JoinError, RoomError, RoomHandle,
         actor::{Leaver, RoomCommand},
         migration::FORWARDED,
         player_message::PlayerMessage,
@@ -25,12 +23,24 @@ impl DistributedRoomManager {
     }
 
     /// Whether a join gives a seat that is held beside others.
-    #[cfg(feature = "gateway")]
-    pub(crate) async fn gives_side_seat(&self, room_id: Option<&RoomId>, room_type: Option<&RoomType>) -> bool {
-        match (room_id, room_type) {
-            (Some(room_id), _) => self.inner.is_side_room(room_id).await,
-            (None, room_type) => room_type.is_some_and(|room_type| self.sessions().is_side_type(room_type)),
-        }
+    pub(crate) async fn gives_side_seat(
+        &self,
+        room_id: Option<&RoomId>,
+        room_type: Option<&RoomType>,
+    ) -> Result<bool, JoinError> {
+        let sessions = self.sessions();
+        let room_type = match room_id {
+            _ if !sessions.has_side_types() => None,
+            None => room_type.cloned(),
+            Some(room_id) if let Some(room) = self.room(room_id) => Some(room.room_type().clone()),
+            // It may not exist yet.
+            Some(room_id) if self.inner.defines_single(room_id) => RoomType::of_single(room_id),
+            Some(room_id) => {
+                let record = self.adapter().room(room_id, Consistency::Linearizable).await;
+                record.map_err(|error| refusal(&error))?.map(|record| record.room_type)
+            }
+        };
+        Ok(room_type.is_some_and(|room_type| sessions.is_side_type(&room_type.defined())))
     }
 
     /// Removes a player from its room, and returns when `on_leave` has run. Does nothing if it is in no room here.
@@ -57,12 +67,6 @@ impl DistributedRoomManager {
         self.inner.services.releases.flush().await;
     }
 
-    /// Frees the seat that is held here for a player whom its gateway refuses.
-    #[cfg(feature = "gateway")]
-    pub(crate) async fn cancel_reservation(&self, room_id: &RoomId, seat_id: SeatId) {
-        self.inner.cancel_reservation(room_id, seat_id).await;
-    }
-
     /// Reports that a player's connection has ended. Not needed after
     /// [`Connection::close`](crate::room::Connection::close): rooms notice that themselves.
     pub fn disconnected(&self, player_id: &PlayerId, connection: ConnectionId) {
@@ -85,32 +89,5 @@ impl DistributedRoomManager {
     pub(crate) async fn forward(&self, room_id: &RoomId, item: Forwarded) -> bool {
         let sent = self.send_internal(room_id, FORWARDED, json!(item)).await;
         sent.inspect_err(|error| tracing::debug!(room = %room_id, %error, "a message could not be forwarded")).is_ok()
-    }
-}
-
-impl Inner {
-    pub(super) async fn is_side_target(&self, target: &JoinTarget) -> bool {
-        match target {
-            JoinTarget::Room(room_id) => self.is_side_room(room_id).await,
-            JoinTarget::Type { room_type, .. } | JoinTarget::Private { room_type, .. } => {
-                self.services.sessions.is_side_type(room_type)
-            }
-        }
-    }
-
-    async fn is_side_room(&self, room_id: &RoomId) -> bool {
-        let sessions = &self.services.sessions;
-        if !sessions.has_side_types() {
-            return false;
-        }
-        let room_type = match self.table.room(room_id) {
-            Some(room) => Some(room.room_type().clone()),
-            // It may not exist yet.
-            None if self.defines_single(room_id) => RoomType::of_single(room_id),
-            None => {
-                self.adapter.room(room_id, Consistency::Linearizable).await.ok().flatten().map(|room| room.room_type)
-            }
-        };
-        room_type.is_some_and(|room_type| sessions.is_side_type(&room_type.defined()))
     }
 }

@@ -169,15 +169,17 @@ impl Inner {
         }
     }
 
-    /// Frees a seat that is held for a player who may not join. The id comes from the client: the confirmation proves
-    /// that the seat is only held.
-    pub(super) async fn cancel_reservation(self: &Arc<Self>, room_id: &RoomId, seat_id: SeatId) {
-        if let Some(room) = self.table.room(room_id)
-            && let Ok(Some(_)) =
-                self.confirm(room.core().room_epoch(), seat_id, SessionToken::random(seat_id).hash()).await
-        {
-            self.give_back(room_id.clone(), seat_id);
-            self.services.releases.flush().await;
+    /// Frees a seat in a room of this server if it is only held. Returns whether the seat is free now.
+    pub(super) async fn free_held_seat(self: &Arc<Self>, room_id: &RoomId, seat_id: SeatId) -> bool {
+        let Some(room) = self.table.room(room_id) else { return false };
+        // The id may come from a client. With a random token, only a held seat can be confirmed.
+        match self.confirm_seat(room.core().room_epoch(), seat_id, SessionToken::random(seat_id).hash()).await {
+            Ok(_) => {
+                self.give_back(room_id.clone(), seat_id);
+                self.services.releases.flush().await;
+                true
+            }
+            Err(error) => matches!(error, AdapterError::Rejected(Rejection::SeatUnknown(_))),
         }
     }
 
@@ -251,20 +253,28 @@ impl Inner {
         seat_id: SeatId,
         token: TokenHash,
     ) -> Result<Option<SeatGrant>, JoinError> {
-        let confirmation = SeatConfirmation { room, seat_id, token };
-        match self.retry(|| self.adapter.confirm_seat(confirmation.clone())).await {
+        match self.confirm_seat(room, seat_id, token).await {
             Ok(grant) => Ok(Some(grant)),
             Err(error) if is_seat_lost(&error) => Ok(None),
-            Err(error) => {
-                if matches!(error, AdapterError::Timeout(_)) {
-                    self.free_unconfirmed_seat(move |adapter| {
-                        let confirmation = confirmation.clone();
-                        async move { adapter.confirm_seat(confirmation).await }
-                    });
-                }
-                Err(refusal(&error))
-            }
+            Err(error) => Err(refusal(&error)),
         }
+    }
+
+    async fn confirm_seat(
+        self: &Arc<Self>,
+        room: RoomEpoch,
+        seat_id: SeatId,
+        token: TokenHash,
+    ) -> AdapterResult<SeatGrant> {
+        let confirmation = SeatConfirmation { room, seat_id, token };
+        let answer = self.retry(|| self.adapter.confirm_seat(confirmation.clone())).await;
+        if let Err(AdapterError::Timeout(_)) = &answer {
+            self.free_unconfirmed_seat(move |adapter| {
+                let confirmation = confirmation.clone();
+                async move { adapter.confirm_seat(confirmation).await }
+            });
+        }
+        answer
     }
 
     /// Finds a room's owner. A parked room is claimed; if this server cannot, the result is a server that can.
