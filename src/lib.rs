@@ -14,8 +14,8 @@
 //! guide                 | the manual
 //! main     prelude      | the binary · what a game imports
 //! cli                   | its commands: node, demo, status, …
-//! node                  | one game server as a process: builds, starts and stops the parts below
-//! server   config       | the game server to embed, in one piece · a node's flags, variables and file
+//! node                  | one game server as a process: reads its configuration, starts and stops the parts below
+//! server                | the game server to embed, in one piece
 //! gateway  ops          | players' WebSockets · health, status and metrics for operators
 //! matchmaking           | queues: tickets at the gateways, one owner for each queue, the matcher
 //! relay                 | carries packets between players' gateways and the servers of their rooms
@@ -87,8 +87,6 @@ pub mod cli;
 pub mod client;
 pub mod clock;
 pub mod codec;
-#[cfg(feature = "cli")]
-mod config;
 #[cfg(feature = "contract")]
 pub mod contract;
 pub mod game;
@@ -134,7 +132,7 @@ mod util;
 #[cfg(all(feature = "internals", feature = "cli"))]
 #[doc(hidden)]
 pub fn decoders() -> impl Iterator<Item = (&'static str, codec::Decoder)> {
-    let config: (_, fn(&[u8]) -> _) = ("configuration", config::decode);
+    let config: (_, fn(&[u8]) -> _) = ("configuration", node::config::decode);
     raft::internals::DECODERS
         .iter()
         .chain(gateway::decoders::DECODERS)

@@ -5,9 +5,10 @@ use std::process;
 use clap::Parser;
 
 use super::{exit_code, is_mistake, operator_command::OperatorCommand, output};
-use crate::{
+use crate::node::{
+    Game,
     config::{LogFormat, NodeArguments, clap_line, variable_warnings},
-    node::{Game, log_json_error},
+    log_json_error,
 };
 
 #[derive(Debug, Parser)]

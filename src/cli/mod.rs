@@ -29,9 +29,9 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 use self::operator_command::OperatorCommand;
-use crate::{
+use crate::node::{
     config::{LogFormat, NodeArguments, check_worker_threads, clap_line, variable_warnings},
-    node::log_json_error,
+    log_json_error,
 };
 
 /// Distributed rooms for multiplayer game servers, with no broker.

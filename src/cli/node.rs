@@ -1,10 +1,7 @@
 //! `roomraft node`: one game server in the foreground.
 
 use super::Failure;
-use crate::{
-    config::NodeArguments,
-    node::{Game, GameError},
-};
+use crate::node::{Game, GameError, config::NodeArguments};
 
 pub(super) fn run(arguments: NodeArguments) -> Result<(), Failure> {
     Game::new(arguments).run_without_error_log().map_err(|(error, format)| Failure::from(error).in_format(format))

@@ -10,7 +10,7 @@ use comfy_table::{Table, presets};
 use serde_json::Value;
 
 use super::Failure;
-use crate::{clock::Clock, config::one_line, util::printable};
+use crate::{clock::Clock, node::config::one_line, util::printable};
 
 /// The first error of standard output. It is reported at the end, so that no command stops halfway through a change.
 static WRITE_ERROR: OnceLock<io::Error> = OnceLock::new();

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{Failure, output};
 use crate::{
-    config::{host_port, is_from_command_line, ops_token, secret},
+    node::config::{host_port, is_from_command_line, ops_token, secret},
     quic::ClusterSecret,
 };
 

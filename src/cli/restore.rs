@@ -11,7 +11,7 @@ use super::{
     backup::{Source, check, described, is_stream},
     output,
 };
-use crate::{clock::Clock, config::SettingFlaw, raft::restore_backup};
+use crate::{clock::Clock, node::config::SettingFlaw, raft::restore_backup};
 
 /// Restore a backup into an empty data directory, from which the first node of a new cluster starts
 #[derive(Debug, Args)]

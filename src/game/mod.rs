@@ -50,14 +50,7 @@ mod room;
 mod saved;
 #[cfg(feature = "gateway")]
 mod saved_check;
-mod seen;
-mod test_cluster;
-mod test_game;
-mod test_player;
-mod test_requests;
-mod test_room;
-mod test_saved;
-mod warnings;
+mod testing;
 
 pub use exact::Exact;
 pub(crate) use hosted::define;
@@ -65,9 +58,9 @@ pub use hosted::hosted;
 pub use room::Room;
 #[cfg(feature = "gateway")]
 pub(crate) use saved_check::SavedCheck;
-pub use test_cluster::TestCluster;
-pub use test_game::TestGame;
-pub use test_player::TestPlayer;
-pub use test_room::TestRoom;
+pub use testing::cluster::TestCluster;
+pub use testing::game::TestGame;
+pub use testing::player::TestPlayer;
+pub use testing::room::TestRoom;
 
 pub use crate::state::{hundredths, tenths};

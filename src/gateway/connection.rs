@@ -21,14 +21,16 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{
     User,
     calls::Caller,
-    close_reason::CloseReason,
     config::GatewayConfig,
-    connection_state::{ConnectionState, Waiting},
-    packets::{Call, anonymous_id},
-    reader::Reader,
     shared::{ConnectionInfo, Shared, Visitor},
-    socket::PlayerSocket,
-    transfer::{Incoming, Transfers},
+    socket::{
+        PlayerSocket,
+        close_reason::CloseReason,
+        packets::{Call, anonymous_id},
+        reader::Reader,
+        state::{ConnectionState, Waiting},
+        transfer::{Incoming, Transfers},
+    },
 };
 use crate::room::{Connection, Outgoing, Queued, SendQueue};
 

@@ -5,9 +5,11 @@
 
 use super::{
     AddressRange, WebOrigin,
-    address::hop_address,
-    packets::Sorter,
-    proxy_header::{source_in_binary, source_in_line},
+    accept::{
+        address::hop_address,
+        proxy_header::{source_in_binary, source_in_line},
+    },
+    socket::packets::Sorter,
 };
 use crate::{
     codec::Decoder,

@@ -13,13 +13,10 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{
     Authenticator, DuplicateJoinPolicy, GatewayConfig, Hooks, RedirectPolicy,
-    accept::accept_all,
-    address_limit::AddressLimit,
-    call_budget::CallBudget,
-    certificate::Certificate,
+    accept::{accept_all, address_limit::AddressLimit, certificate::Certificate},
+    calls::{budget::CallBudget, room_quota::RoomQuota},
     other_servers::OtherServers,
     room_lists::RoomLists,
-    room_quota::RoomQuota,
     shared::{ENDINGS_MAX, Shared},
 };
 use crate::{

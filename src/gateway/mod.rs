@@ -19,51 +19,26 @@
 //! for something goes through the connection's task.
 
 mod accept;
-mod address;
-mod address_limit;
-mod auth;
-mod byte_rate;
-mod call_budget;
 mod calls;
-mod certificate;
-mod close_reason;
 mod config;
 mod connection;
-mod connection_state;
 #[cfg(feature = "internals")]
 pub(crate) mod decoders;
-mod handshake;
-mod joining;
 mod listener;
-mod listing;
-mod login_key;
+mod login;
 mod other_servers;
-mod packet_rate;
-mod packets;
-mod proxy_header;
-mod queueing;
-mod reader;
-mod returning;
-mod room_info;
 mod room_lists;
-mod room_quota;
-mod route;
-mod seat;
 mod shared;
-mod signed_tokens;
 mod socket;
-mod token_header;
-mod transfer;
 mod web;
-mod web_origin;
 
-pub use address::AddressRange;
-pub use auth::{AuthError, AuthRequest, Authenticator, NoLogin, User};
+pub use accept::address::AddressRange;
+pub use accept::web_origin::WebOrigin;
 pub use config::{DuplicateJoinPolicy, GatewayConfig, GatewayTls, RedirectPolicy};
 pub use listener::{BoundGateway, Gateway, GatewayError};
+pub use login::signed_tokens::{InvalidKey, SignedTokens};
+pub use login::{AuthError, AuthRequest, Authenticator, NoLogin, User};
 pub(crate) use other_servers::publish_as_public;
 pub use shared::{ConnectionInfo, Hooks};
-pub use signed_tokens::{InvalidKey, SignedTokens};
 #[cfg(feature = "cli")]
 pub(crate) use web::CLIENT as BROWSER_CLIENT;
-pub use web_origin::WebOrigin;

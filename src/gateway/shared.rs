@@ -9,13 +9,12 @@ use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
 use super::{
-    address_limit::AddressLimit,
-    auth::{AuthError, Authenticator},
-    call_budget::CallBudget,
+    accept::address_limit::AddressLimit,
+    calls::{budget::CallBudget, room_quota::RoomQuota},
     config::GatewayConfig,
+    login::{AuthError, Authenticator},
     other_servers::OtherServers,
     room_lists::RoomLists,
-    room_quota::RoomQuota,
 };
 use crate::{
     matchmaking::Queues,

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use super::{
     NodeFault,
+    config::{Backend, NodeConfig},
     identity::Identity,
     view::{PlainView, RaftView},
 };
 use crate::{
     adapter::{DistributedAdapter, MemoryAdapter},
-    config::{Backend, NodeConfig},
     ops::NodeView,
     raft::{RaftAdapter, RaftConfig, RaftOptions},
     redis::{RedisAdapter, RedisOptions},

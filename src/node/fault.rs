@@ -2,7 +2,8 @@
 
 use std::{io, net::SocketAddr};
 
-use crate::{config::ConfigError, server::ServerError};
+use super::config::ConfigError;
+use crate::server::ServerError;
 
 /// Why a node could not start or continue. Each is one line that names the problem and how to fix it.
 #[derive(Debug, thiserror::Error)]

@@ -9,9 +9,12 @@ use std::{
 use axum::Router;
 use clap::Parser;
 
-use super::{NodeFault, Ready, Setup, StopSignals, logs, run};
-use crate::{
+use super::{
+    NodeFault, Ready, Setup, StopSignals,
     config::{ConfigError, LogFormat, NodeArguments, NodeConfig, check_worker_threads, clap_line},
+    logs, run,
+};
+use crate::{
     game::Room,
     matchmaking::Queue,
     room::DistributedRoomManager,

@@ -11,11 +11,11 @@ use tokio::{sync::watch, task::JoinHandle};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
+    config::{ConfigError, KeySource, Login},
     key_download::{DownloadError, download},
     key_refresh::KeyRefresh,
 };
 use crate::{
-    config::{ConfigError, KeySource, Login},
     gateway::{AuthError, Authenticator, SignedTokens, User},
     util::changing_files::ChangingFiles,
 };

@@ -11,6 +11,7 @@
 //! that operators can see what a node waits for.
 
 mod backend;
+pub(crate) mod config;
 mod control;
 mod fault;
 mod game;
@@ -41,10 +42,10 @@ use renewal::SecretFile;
 pub(crate) use signal::StopSignals;
 use view::ProcessView;
 
+use self::config::{ConfigError, NodeConfig};
 use crate::{
     adapter::DistributedAdapter,
     certificate::ExpiryMonitor,
-    config::{ConfigError, NodeConfig},
     matchmaking::{Queue, SEATS_MAX, SkillMatcher},
     model::ServerId,
     ops::{OpsListener, OpsState, OpsToken, install_metrics},

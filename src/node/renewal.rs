@@ -2,8 +2,8 @@
 
 use std::{error::Error, path::PathBuf};
 
+use super::config;
 use crate::{
-    config,
     ops::OpsToken,
     quic::ClusterSecret,
     util::{changing_files::ChangingFiles, threads},

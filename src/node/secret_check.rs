@@ -5,9 +5,12 @@
 
 use std::path::Path;
 
-use super::{NodeFault, RETRY_PAUSE, identity};
-use crate::{
+use super::{
+    NodeFault, RETRY_PAUSE,
     config::{Backend, ConfigError, NodeConfig},
+    identity,
+};
+use crate::{
     quic::ClusterSecret,
     redis::{RedisOptions, registry_exists},
     util::private_files::create_file,

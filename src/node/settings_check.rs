@@ -5,10 +5,13 @@
 
 use std::path::Path;
 
-use super::{NodeFault, secret_check};
+use super::{
+    NodeFault,
+    config::{Backend, ConfigError, NodeConfig, SettingFlaw},
+    secret_check,
+};
 use crate::{
     certificate::CertificateFile,
-    config::{Backend, ConfigError, NodeConfig, SettingFlaw},
     quic::{ClusterSecurity, certificate_flaw},
 };
 

@@ -10,17 +10,16 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{
-    answer::{Answer, Outcome, outcome},
-    arguments::{Arguments, number, time},
-    census::Census,
-    channels::Channels,
-    directory::Directory,
-    inbox::Inbox,
+    events::{channels::Channels, inbox::Inbox},
+    fleet::{census::Census, directory::Directory, server_cache::ServerCache},
     keys::{ShardName, servers_base, shard_base},
     link::Link,
     options::RedisOptions,
-    scripts::{self, Script},
-    server_cache::ServerCache,
+    scripts::{
+        self, Script,
+        answer::{Answer, Outcome, outcome},
+        arguments::{Arguments, number, time},
+    },
 };
 use crate::{
     adapter::{AdapterError, AdapterResult},
@@ -29,7 +28,7 @@ use crate::{
     registry::Rejection,
 };
 
-/// A handle's calls to Redis; its subscriptions are in [`Bus`](super::bus::Bus).
+/// A handle's calls to Redis; its subscriptions are in [`Bus`](super::events::Bus).
 pub(super) struct Core {
     pub(super) options: RedisOptions,
     pub(super) link: Mutex<Option<Link>>,

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use super::{
-    answer::{Answer, Outcome},
-    arguments::{Arguments, arguments, call_name, number, time},
     core::Core,
     keys::lock_base,
-    scripts::{self, Script},
+    scripts::{
+        self, Script,
+        answer::{Answer, Outcome},
+        arguments::{Arguments, arguments, call_name, number, time},
+    },
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, HeldLock},

@@ -20,45 +20,21 @@
 //! its data, and events are delivered at most once. New epochs are never below the current time, so epochs from before
 //! such a loss are never given out again.
 
-mod access;
-mod announced;
-mod answer;
-mod arguments;
-mod bus;
-mod capacity;
-mod census;
-mod channels;
-mod cluster;
-mod connection;
-mod connection_thread;
 mod core;
-mod death_reports;
-mod directory;
-mod eviction;
-mod failure;
-mod inbox;
+mod events;
+mod fleet;
 mod keys;
 mod link;
 mod locks;
-mod mode;
 mod names;
 mod options;
 mod ownership;
-mod pending;
-mod permissions;
 #[cfg(feature = "cli")]
 mod presence;
 mod reads;
-mod records;
 mod rooms;
 mod scripts;
 mod seats;
-mod sentinel;
-mod server_cache;
-mod servers;
-mod shard_bus;
-mod ticks;
-mod view;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -67,15 +43,15 @@ use tokio_util::task::AbortOnDropHandle;
 
 pub use self::options::{RedisOptions, RedisTls};
 use self::{
-    arguments::arguments,
-    bus::Bus,
     core::Core,
-    eviction::warn_of_eviction,
-    inbox::{Inbox, ROUTED},
+    events::{
+        Bus,
+        inbox::{Inbox, ROUTED},
+        shard_bus::ShardBus,
+    },
     keys::ShardName,
-    link::Link,
-    permissions::missing_permissions,
-    shard_bus::ShardBus,
+    link::{Link, eviction::warn_of_eviction, permissions::missing_permissions},
+    scripts::arguments::arguments,
 };
 #[cfg(feature = "cli")]
 pub(crate) use self::{
@@ -136,8 +112,11 @@ impl RedisAdapter {
         Ok(Session {
             bus: Bus::open(core()).await?,
             shard_bus: access.is_cluster().then(|| ShardBus::start(core(), access)),
-            _tasks: [tokio::spawn(ticks::keep_ticking(core())), tokio::spawn(ticks::keep_requesting_events(core()))]
-                .map(AbortOnDropHandle::new),
+            _tasks: [
+                tokio::spawn(fleet::ticks::keep_ticking(core())),
+                tokio::spawn(fleet::ticks::keep_requesting_events(core())),
+            ]
+            .map(AbortOnDropHandle::new),
         })
     }
 

@@ -7,12 +7,10 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::{
-    answer::Outcome,
-    arguments::arguments,
     core::Core,
+    fleet::view::{PART_MAX, stored},
     keys::{ShardName, name_base, servers_base, shard_base},
-    scripts,
-    view::{PART_MAX, stored},
+    scripts::{self, answer::Outcome, arguments::arguments},
 };
 use crate::{
     adapter::AdapterResult,

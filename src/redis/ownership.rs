@@ -6,14 +6,15 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::{
-    answer::Answer,
-    arguments::{Arguments, arguments, call_name, number},
-    census::SMALL_FLEET_MAX,
     core::Core,
+    fleet::{census::SMALL_FLEET_MAX, server_cache::ServerView, view::PART_MAX},
     keys::ShardName,
-    records, scripts,
-    server_cache::ServerView,
-    view::PART_MAX,
+    scripts::{
+        self,
+        answer::Answer,
+        arguments::{Arguments, arguments, call_name, number},
+        records,
+    },
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency},

@@ -2,7 +2,11 @@
 
 use futures_util::future::try_join_all;
 
-use super::{arguments::arguments, core::Core, keys::ShardName, records, scripts};
+use super::{
+    core::Core,
+    keys::ShardName,
+    scripts::{self, arguments::arguments, records},
+};
 use crate::{
     adapter::{AdapterResult, Totals},
     model::{PlayerId, RoomId, RoomQuery, RoomRegistration, RoomType, SeatId, ServerId},

@@ -5,10 +5,13 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{
-    arguments::{Arguments, arguments, call_name, number, time},
     core::Core,
     keys::ShardName,
-    records, scripts,
+    scripts::{
+        self,
+        arguments::{Arguments, arguments, call_name, number, time},
+        records,
+    },
 };
 use crate::{
     adapter::{AdapterError, AdapterResult},

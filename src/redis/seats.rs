@@ -7,12 +7,15 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::{
-    answer::Answer,
-    arguments::{Arguments, arguments, call_name, number, time},
     core::Core,
+    fleet::view::PART_MAX,
     keys::ShardName,
-    records, scripts,
-    view::PART_MAX,
+    scripts::{
+        self,
+        answer::Answer,
+        arguments::{Arguments, arguments, call_name, number, time},
+        records,
+    },
 };
 use crate::{
     adapter::{AdapterError, AdapterResult},

@@ -12,7 +12,7 @@ use super::{
     config::check_metadata,
     core::RoomCore,
     effect::{Effect, Effects, HookWork, MessageToRoom, Problem},
-    message::{binary_message, check_relayable, game_message, short_name},
+    output::packets::{binary_message, check_relayable, game_message, short_name},
     requests::{Requests, check_message_type},
     saves::Saves,
     single,

@@ -16,8 +16,8 @@ use tokio_util::sync::CancellationToken;
 use super::{
     Connection, ConnectionId, Outgoing, Player, RoomConfig,
     effect::{Effect, Effects},
-    outbox::Outbox,
-    shared_values::SharedValues,
+    output::outbox::Outbox,
+    services::shared_values::SharedValues,
 };
 use crate::{
     clock::Clock,

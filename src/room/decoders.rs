@@ -2,8 +2,8 @@
 
 use super::{
     Forwarded, RoomOrder,
+    entry::token::SessionToken,
     requests::{Receipt, RemoteAnswer, RemoteRequest},
-    token::SessionToken,
 };
 use crate::codec::{Decoder, json_decoder};
 

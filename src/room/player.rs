@@ -11,9 +11,11 @@ use tokio_util::sync::CancellationToken;
 use super::{
     Connection, ConnectionId, Outgoing, RoomError,
     effect::{Effect, Effects, Problem},
-    join_attempt::JoinAttempt,
-    message::{binary_message, game_message},
-    outbox::Outbox,
+    output::{
+        join_output::JoinAttempt,
+        outbox::Outbox,
+        packets::{binary_message, game_message},
+    },
     takeovers::Takeovers,
 };
 use crate::{

@@ -6,8 +6,12 @@ use serde_json::Value;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::{
-    Connection, Player, RoomConfig, RoomContext, SendQueue, core::RoomCore, effect::Effect,
-    lease_deadline::LeaseDeadline, outbox::Outbox, player::Identity, shared_values::SharedValues,
+    Connection, Player, RoomConfig, RoomContext, SendQueue,
+    core::RoomCore,
+    effect::Effect,
+    output::outbox::Outbox,
+    player::Identity,
+    services::{lease_deadline::LeaseDeadline, shared_values::SharedValues},
 };
 use crate::{
     adapter::MemoryAdapter,

@@ -8,10 +8,9 @@ use serde_json::json;
 
 use crate::{
     cli::Failure,
-    config::NodeArguments,
     game::Room,
     model::PlayerId,
-    node::Game,
+    node::{Game, config::NodeArguments},
     room::{Player, RoomConfig, RoomContext, RoomError},
 };
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{config::one_line, protocol::ErrorCode};
+use crate::{node::config::one_line, protocol::ErrorCode};
 
 /// The longest error text, in characters; longer ones are cut, since servers may send long messages.
 const LINE_MAX: usize = 300;

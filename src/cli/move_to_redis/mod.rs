@@ -23,8 +23,8 @@ use super::{
 };
 use crate::{
     adapter::{AdapterError, Carrier, Consistency, DistributedAdapter, MemoryAdapter},
-    config::RedisArguments,
     model::{NodeId, RoomQuery, RoomRegistration, ServerId, ServerStatus},
+    node::config::RedisArguments,
     raft::{backup_registry, send_backup_snapshots},
     redis::{RedisAdapter, RedisOptions, registry_exists},
     registry::Registry,

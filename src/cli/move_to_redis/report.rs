@@ -11,8 +11,8 @@ use serde_json::json;
 
 use crate::{
     cli::{Failure, output},
-    config::one_line,
     model::RoomId,
+    node::config::one_line,
 };
 
 /// Time between two lines of progress where there is no terminal for a bar.

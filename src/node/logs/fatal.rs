@@ -13,7 +13,7 @@ use tracing_subscriber::fmt::{
 };
 
 use super::escaping::EscapedStderr;
-use crate::{config::LogFormat, util::printable};
+use crate::{node::config::LogFormat, util::printable};
 
 /// Writes an error with the keys of every other JSON line.
 pub(crate) fn log_json_error(message: &str) {

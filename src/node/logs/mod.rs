@@ -15,7 +15,7 @@ use tracing_subscriber::{
 
 use self::escaping::{EscapedStderr, TextFields};
 pub(crate) use self::fatal::log_json_error;
-use crate::config::{ConfigError, LogFormat, log_filter};
+use super::config::{ConfigError, LogFormat, log_filter};
 
 /// Writes logs to standard error, unless the program has set up its own.
 ///

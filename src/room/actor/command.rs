@@ -11,11 +11,11 @@ use crate::{
     model::{PlayerId, RoomUpdate, SeatGrant, SeatId},
     room::{
         Connection, ConnectionId, JoinError, JoinedRoom, Responder, RoomError,
+        entry::token::SessionToken,
         migration::Forwarded,
         player_message::PlayerMessage,
         requests::{Asked, OpenRequest},
         saves::{Reason, Unsaved},
-        token::SessionToken,
     },
 };
 

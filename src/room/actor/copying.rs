@@ -14,8 +14,10 @@ use crate::{
     room::{
         NewCopy, RoomError, SaveConfig, SnapshotId, Standby,
         core::{Ended, RoomCore},
-        services::Services,
-        standby::{CopiedPlayer, read_copy},
+        services::{
+            Services,
+            standby::{CopiedPlayer, read_copy},
+        },
     },
     util::log_limit::log_limited,
 };

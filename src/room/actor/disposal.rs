@@ -4,7 +4,7 @@
 
 use super::{Hook, RoomActor, ending::RETRY, is_loss, wait_for_abandon};
 use crate::{
-    room::{Effect, Problem, RoomError, core::Ended, message::left_message},
+    room::{Effect, Problem, RoomError, core::Ended, output::packets::left_message},
     util::log_limit::log_limited,
 };
 

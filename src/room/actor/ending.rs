@@ -6,7 +6,7 @@ use super::{RoomActor, RoomCommand, leave_to_others};
 use crate::{
     adapter::AdapterError,
     model::{RoomState, RoomUpdate},
-    room::{RoomError, core::Ended, message::left_message},
+    room::{RoomError, core::Ended, output::packets::left_message},
     util::log_limit::log_limited,
 };
 

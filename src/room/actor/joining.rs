@@ -12,7 +12,8 @@ use crate::{
     model::{PlayerId, SeatConfirmation, SeatId},
     registry::{MOVE_GRACE_MS, Rejection},
     room::{
-        Connection, JoinError, JoinedRoom, Player, RoomError, core::Ended, message::left_message, player::Identity,
+        Connection, JoinError, JoinedRoom, Player, RoomError, core::Ended, output::packets::left_message,
+        player::Identity,
     },
 };
 

@@ -6,7 +6,7 @@ use super::{Hook, Leaver, RoomActor};
 use crate::{
     clock::millis,
     model::{PlayerId, SeatId, SeatRelease},
-    room::{ConnectionId, message::left_message},
+    room::{ConnectionId, output::packets::left_message},
 };
 
 impl RoomActor {

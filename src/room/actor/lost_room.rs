@@ -10,7 +10,7 @@ use crate::{
     model::{PlayerId, RoomEpoch, RoomRegistration},
     room::{
         Connection,
-        message::{left_message, redirect_message},
+        output::packets::{left_message, redirect_message},
         services::Services,
     },
 };

@@ -21,10 +21,10 @@ use crate::{
     room::{
         MigrationError, RoomError,
         core::{Ended, RoomCore},
-        message::redirect_message,
+        entry::token::SessionToken,
         migration::{FORWARDED, Forwarded, FrozenRoom, NextStep},
+        output::packets::redirect_message,
         services::Services,
-        token::SessionToken,
     },
     util::{crash_point::crash_point, log_limit::log_limited},
 };

@@ -1,7 +1,7 @@
 //! Those who only watch the room. They have no seats: neither the registry nor the room's hooks know of them.
 
 use super::{PlayerJoin, RoomActor, SeatEntry};
-use crate::room::{JoinError, JoinedRoom, Player, core::Ended, message::left_message, player::Identity};
+use crate::room::{JoinError, JoinedRoom, Player, core::Ended, output::packets::left_message, player::Identity};
 
 impl RoomActor {
     /// Lets somebody watch, if there is a place.

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use super::{
     Inner, Phase,
+    hosting::reconcile::PERIOD,
     operators::{KICK, ORDER},
-    reconcile::PERIOD,
 };
 use crate::{
     adapter::{

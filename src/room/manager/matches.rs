@@ -9,14 +9,14 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
-use super::{DistributedRoomManager, Inner, group_seats::preferring, refusal::refusal};
+use super::{DistributedRoomManager, Inner, groups::seats::preferring, refusal::refusal};
 use crate::{
     clock::millis,
     model::{
         Epoch, Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomState, RoomType, SeatId, SeatRequest,
         SeatState, SeatTarget, ServerRegistration,
     },
-    room::{JoinError, RoomHandle, token::SessionToken},
+    room::{JoinError, RoomHandle, entry::token::SessionToken},
 };
 
 /// For each queue, who is told of its matches that start on this server.

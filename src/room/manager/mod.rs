@@ -22,38 +22,24 @@
 
 mod codes;
 mod deaths;
-mod drain;
-mod entry;
 mod events;
-mod group_seats;
 mod groups;
-mod heartbeats;
-mod joins;
-mod launch;
+mod hosting;
+mod join;
+mod lease;
 mod lifecycle;
 #[cfg(feature = "gateway")]
 mod matches;
-mod migrate;
 mod operators;
 mod options;
-mod orphans;
 mod placement;
 mod players;
-mod reconcile;
 mod refusal;
 #[cfg(feature = "gateway")]
 mod remote_leave;
-mod repeated_groups;
 mod requests;
-mod returns;
 mod routes;
-mod seats;
-mod shortcut;
 mod single_rooms;
-mod snapshots;
-mod stale_seats;
-mod table;
-mod waitlist;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -70,26 +56,28 @@ use serde_json::Value;
 use tokio::sync::{Notify, broadcast, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
+use groups::repeated::RecentGroups;
+use hosting::table::RoomTable;
+use join::shortcut::ShortcutPause;
 #[cfg(feature = "gateway")]
 pub(crate) use matches::{NewMatch, StartedMatch};
 pub(super) use operators::ORDER;
 pub use operators::{OrderError, RoomOrder};
 pub use options::ManagerOptions;
-use repeated_groups::RecentGroups;
-use shortcut::ShortcutPause;
-use table::RoomTable;
 
 use super::{
     InvalidRoomType, JoinError, RoomConfig, RoomHandle, RoomHooks,
-    lease_deadline::LeaseDeadline,
-    releases::{ReleaseWriter, Releases},
     requests::{Dispatcher, check_message_type},
-    restarts::Restarts,
-    services::Services,
-    sessions::Sessions,
+    services::{
+        Services,
+        lease_deadline::LeaseDeadline,
+        releases::{ReleaseWriter, Releases},
+        restarts::Restarts,
+        seated::Sessions,
+        tally::RoomTally,
+        turns::Turns,
+    },
     single,
-    tally::RoomTally,
-    turns::Turns,
 };
 use crate::{
     adapter::{AdapterResult, Consistency, DistributedAdapter, EventItem},
@@ -139,7 +127,7 @@ struct Inner {
     #[cfg(feature = "gateway")]
     match_watchers: matches::MatchWatchers,
     shortcut_pause: ShortcutPause,
-    seat_search: Mutex<stale_seats::SeatSearch>,
+    seat_search: Mutex<hosting::stale_seats::SeatSearch>,
     types: RwLock<BTreeMap<RoomType, Definition>>,
     types_changed: AtomicBool,
     /// The types that are open to queues alone.

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Inner, orphans::is_reserved, refusal::refusal};
+use super::{Inner, hosting::orphans::is_reserved, refusal::refusal};
 use crate::{
     adapter::{AdapterError, AdapterResult, Freshness, ServerList, server_list},
     model::{NewServer, RoomType, RoundTrips, RoutingRequest, ServerId, ServerRegistration, ServerStatus},

@@ -17,7 +17,10 @@ use crate::{
         RequestError, RequestMessage, lenient,
         message::{ERROR, RESPONSE},
     },
-    room::{Effect, Outgoing, Player, Problem, RoomContext, RoomError, message::written_message, unsafe_integers},
+    room::{
+        Effect, Outgoing, Player, Problem, RoomContext, RoomError,
+        output::{packets::written_message, unsafe_integers},
+    },
     util::log_limit::log_limited,
 };
 

@@ -10,6 +10,8 @@
 //!
 //! Output waits in two batches at most: the first for the requested save that is in flight, the second for the one after it.
 
+pub(super) mod config;
+
 #[cfg(test)]
 mod tests;
 
@@ -17,7 +19,7 @@ use std::{collections::VecDeque, time::Duration};
 
 use tokio::time::Instant;
 
-use super::{RoomError, SnapshotId, error::is_loss, standby::read_copy};
+use super::{RoomError, SnapshotId, error::is_loss, services::standby::read_copy};
 use crate::{
     adapter::{AdapterError, AdapterResult},
     model::RoomSnapshot,

@@ -28,7 +28,7 @@ use crate::{
         Player, RoomError,
         core::RoomCore,
         effect::{Effect, HookWork, MessageToRoom},
-        outbox::Outbox,
+        output::outbox::Outbox,
         requests::{OpenRequest, RemoteAnswer},
     },
 };

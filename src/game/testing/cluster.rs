@@ -1,0 +1,232 @@
+//! A cluster of servers in one process, for tests of what happens to a game's rooms when servers fail.
+
+use std::{fmt, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use serde_json::Value;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    adapter::{DistributedAdapter, MemoryAdapter, MemoryOptions},
+    clock::Clock,
+    game::{Room, TestGame, TestPlayer},
+    model::{Metadata, RoomId, RoomType},
+    room::{DistributedRoomManager, JoinTarget, ManagerOptions},
+    util::threads::do_everything_here,
+};
+
+/// How long a server counts as alive after its last heartbeat, as in a real cluster.
+const LEASE: Duration = Duration::from_millis(1200);
+const HEARTBEAT: Duration = Duration::from_millis(200);
+/// Rooms save often, so that the state at a failure is as new as one thinks.
+const SNAPSHOTS: Duration = Duration::from_millis(100);
+
+/// Servers of one cluster, without sockets. Leases, moves and failovers are the real ones.
+///
+/// Use it in a test with `#[tokio::test(start_paused = true)]`, which has one thread: then time passes only while everybody waits, and a failover
+/// takes some milliseconds. Whatever cannot happen in a cluster fails the test.
+///
+/// ```
+/// # use roomraft::{game::TestCluster, prelude::*};
+/// # #[derive(Deserialize)]
+/// # enum Input {
+/// #     Add(i64),
+/// # }
+/// # #[derive(Default, Serialize, Deserialize)]
+/// # struct Counter {
+/// #     count: i64,
+/// # }
+/// # impl Room for Counter {
+/// #     type Input = Input;
+/// #     fn on_input(&mut self, ctx: &mut RoomContext, _: &Player, Input::Add(number): Input) -> Result<(), RoomError> {
+/// #         self.count += number;
+/// #         ctx.save();
+/// #         Ok(())
+/// #     }
+/// # }
+/// # tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build()?.block_on(async {
+/// let mut cluster = TestCluster::start::<Counter>("counter", 3).await;
+/// let mut ada = cluster.join("ada").await;
+/// ada.say("add", 2).await;
+/// ada.sees(|state| state["count"] == 2).await;
+/// cluster.kill(ada.server()).await;
+/// ada.say("add", 3).await;
+/// ada.sees(|state| state["count"] == 5).await;
+/// # });
+/// # std::io::Result::Ok(())
+/// ```
+pub struct TestCluster {
+    memory: MemoryAdapter,
+    clock: Clock,
+    game: TestGame,
+    servers: Servers,
+}
+
+pub(in crate::game) type Servers = Arc<Mutex<Vec<Server>>>;
+
+#[derive(Clone)]
+pub(in crate::game) struct Server {
+    pub(in crate::game) manager: DistributedRoomManager,
+    handle: Arc<MemoryAdapter>,
+    /// Cancelled when the server is dead: its players' connections have ended.
+    pub(super) dead: CancellationToken,
+}
+
+impl TestCluster {
+    /// Starts so many servers, all of which run this type of rooms. For several types, see [`TestGame`].
+    ///
+    /// # Panics
+    /// If the type's name or the room's `CONFIG` is not valid.
+    pub async fn start<R: Room>(room_type: &str, servers: usize) -> Self {
+        Self::of(TestGame::new().room::<R>(room_type), servers).await
+    }
+
+    pub(in crate::game) async fn of(game: TestGame, servers: usize) -> Self {
+        // A thread beside this one would not follow its clock.
+        do_everything_here();
+        let clock = Clock::runtime();
+        let options = MemoryOptions {
+            server_ttl: LEASE,
+            ttl_check_interval: HEARTBEAT,
+            clock: clock.clone(),
+            ..MemoryOptions::default()
+        };
+        let cluster = Self { memory: MemoryAdapter::new(options), clock, game, servers: Servers::default() };
+        for place in 0..servers {
+            let server = cluster.server(place, &cluster.game).await;
+            cluster.servers.lock().push(server);
+        }
+        cluster
+    }
+
+    async fn server(&self, place: usize, game: &TestGame) -> Server {
+        let Ok(options) = ManagerOptions::new(&format!("server-{place}"), "test", 1) else {
+            unreachable!("the name is valid")
+        };
+        let options = ManagerOptions {
+            heartbeat_interval: HEARTBEAT,
+            snapshot_interval: SNAPSHOTS,
+            clock: self.clock.clone(),
+            ..options
+        };
+        let handle = Arc::new(self.memory.sibling());
+        let manager = DistributedRoomManager::new(Arc::clone(&handle) as Arc<dyn DistributedAdapter>, options);
+        assert_eq!(game.define_on(&manager), Ok(()), "the room's name or CONFIG is not valid");
+        let started = manager.start().await;
+        assert!(started.is_ok(), "{started:?}");
+        Server { manager, handle, dead: CancellationToken::new() }
+    }
+
+    /// A player joins a room of the first type, through the first server that lives.
+    ///
+    /// # Panics
+    /// If it does not get in.
+    pub async fn join(&self, name: &str) -> TestPlayer {
+        self.join_type(name, &self.game.first, Value::Null).await
+    }
+
+    /// A player with its data joins any room of a type, or a single room.
+    ///
+    /// # Panics
+    /// If it does not get in.
+    pub async fn join_type(&self, name: &str, room_type: &str, data: Value) -> TestPlayer {
+        let Ok(room_type) = RoomType::new(room_type) else { panic!("{room_type:?} is no valid room type") };
+        let target = JoinTarget::Type { room_type, options: Value::Null, metadata: Metadata::default() };
+        TestPlayer::join(Arc::clone(&self.servers), name, target, data).await
+    }
+
+    /// A player with its data joins this room, such as the [one](TestPlayer::room_id) that another player is in.
+    ///
+    /// # Panics
+    /// If it does not get in.
+    pub async fn join_room(&self, name: &str, room_id: &RoomId, data: Value) -> TestPlayer {
+        TestPlayer::join(Arc::clone(&self.servers), name, JoinTarget::Room(room_id.clone()), data).await
+    }
+
+    /// A server dies at once, like a process by `kill -9`. The others notice when its lease is over.
+    pub async fn kill(&mut self, server: usize) {
+        let server = self.at(server);
+        server.dead.cancel();
+        self.cut_off(&server).await;
+    }
+
+    /// A server loses the others for some time, but not its players.
+    ///
+    /// # Panics
+    /// If it cannot come back.
+    pub async fn cut(&mut self, server: usize, time: Duration) {
+        self.cut_for(self.at(server), time).await;
+    }
+
+    /// A server stands still for some time, like a process that is stopped or a machine that sleeps: its rooms do nothing.
+    /// Then it goes on as if nothing had happened; after more than a second the others have its rooms by then.
+    ///
+    /// # Panics
+    /// If it cannot come back.
+    pub async fn pause(&mut self, server: usize, time: Duration) {
+        let server = self.at(server);
+        server.manager.hold(true);
+        self.cut_for(server, time).await;
+    }
+
+    /// A server is updated: its rooms move to the others, then it starts again with this version of the first type.
+    ///
+    /// # Panics
+    /// If the room's `CONFIG` is not valid.
+    pub async fn deploy<R: Room>(&mut self, place: usize) {
+        let game = self.game.clone().room::<R>(&self.game.first);
+        self.deploy_game(place, &game).await;
+    }
+
+    /// The same with other versions of any types.
+    ///
+    /// # Panics
+    /// If a room's `CONFIG` is not valid.
+    pub async fn deploy_game(&mut self, place: usize, game: &TestGame) {
+        let server = self.at(place);
+        let stopped = server.manager.stop(true).await;
+        assert!(stopped.is_ok(), "{stopped:?}");
+        server.dead.cancel();
+        let next = self.server(place, game).await;
+        if let Some(server) = self.servers.lock().get_mut(place) {
+            *server = next;
+        }
+    }
+
+    /// The manager of a server's rooms, for everything else.
+    ///
+    /// # Panics
+    /// If there is no such server.
+    pub fn manager(&self, server: usize) -> DistributedRoomManager {
+        self.at(server).manager
+    }
+
+    async fn cut_for(&self, server: Server, time: Duration) {
+        self.cut_off(&server).await;
+        tokio::spawn(async move {
+            sleep(time).await;
+            server.manager.hold(false);
+            let back = server.handle.connect().await;
+            assert!(back.is_ok(), "{back:?}");
+        });
+    }
+
+    async fn cut_off(&self, server: &Server) {
+        let gone = server.handle.disconnect().await;
+        assert!(gone.is_ok(), "{gone:?}");
+    }
+
+    fn at(&self, place: usize) -> Server {
+        match self.servers.lock().get(place) {
+            Some(server) => server.clone(),
+            None => panic!("there is no server {place}"),
+        }
+    }
+}
+
+impl fmt::Debug for TestCluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TestCluster").field("game", &self.game).finish_non_exhaustive()
+    }
+}

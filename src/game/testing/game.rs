@@ -1,0 +1,72 @@
+//! What the servers of a test's cluster run.
+
+use std::{collections::BTreeMap, fmt, sync::Arc};
+
+use crate::{
+    game::{Room, TestCluster, define},
+    room::{DistributedRoomManager, InvalidRoomType},
+};
+
+type Define = fn(&DistributedRoomManager, &str) -> Result<(), InvalidRoomType>;
+type Share = Arc<dyn Fn(&DistributedRoomManager) + Send + Sync>;
+
+/// The room types of a [`TestCluster`], declared as for a `Game`:
+/// `TestGame::new().room::<Tag>("tag").single::<Hall>("hall").start(3).await`.
+#[derive(Clone, Default)]
+#[must_use = "it does nothing before `start`"]
+pub struct TestGame {
+    /// The name that was declared first.
+    pub(in crate::game) first: String,
+    types: BTreeMap<String, Define>,
+    shared: Vec<Share>,
+}
+
+impl TestGame {
+    /// A game without rooms.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Adds a type of rooms, or replaces the one of this name.
+    pub fn room<R: Room>(self, room_type: &str) -> Self {
+        self.with(room_type, |manager, name| define::<R>(manager, name, false))
+    }
+
+    /// Adds a [single room](crate::guide::single_rooms), or replaces the one of this name.
+    pub fn single<R: Room>(self, name: &str) -> Self {
+        self.with(name, |manager, name| define::<R>(manager, name, true))
+    }
+
+    /// Gives the rooms of each server a clone of this value: see [`RoomContext::shared`](crate::room::RoomContext::shared).
+    pub fn share<T: Clone + Send + Sync + 'static>(mut self, value: T) -> Self {
+        self.shared.push(Arc::new(move |manager| manager.share(value.clone())));
+        self
+    }
+
+    /// Starts so many servers.
+    ///
+    /// # Panics
+    /// If a name or a room's `CONFIG` is not valid.
+    pub async fn start(self, servers: usize) -> TestCluster {
+        TestCluster::of(self, servers).await
+    }
+
+    pub(super) fn define_on(&self, manager: &DistributedRoomManager) -> Result<(), InvalidRoomType> {
+        self.shared.iter().for_each(|share| share(manager));
+        self.types.iter().try_for_each(|(name, define)| define(manager, name))
+    }
+
+    fn with(mut self, name: &str, define: Define) -> Self {
+        if self.types.is_empty() {
+            name.clone_into(&mut self.first);
+        }
+        self.types.insert(name.to_owned(), define);
+        self
+    }
+}
+
+impl fmt::Debug for TestGame {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TestGame").field("types", &self.types.keys()).finish_non_exhaustive()
+    }
+}

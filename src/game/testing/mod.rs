@@ -1,0 +1,10 @@
+//! The test kit: rooms, games and clusters without a server, a network or a real clock.
+
+pub(super) mod cluster;
+pub(super) mod game;
+pub(super) mod player;
+mod requests;
+pub(super) mod room;
+mod saved;
+mod seen;
+mod warnings;

@@ -1,0 +1,145 @@
+//! Requests in a [`TestRoom`]: those that the test makes, and those that the room makes.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::{
+    game::{Room, TestRoom},
+    model::{PlayerId, ServerId},
+    protocol::{RequestError, message::RESPONSE, read_response},
+    room::{
+        Effect, RoomHooks, RoomRequest,
+        requests::{OpenRequest, Outcome, RemoteRequest, Request, ReturnAddress, read_outcome},
+    },
+};
+
+type Answer = Result<Value, RequestError>;
+
+/// What is on its way to and from a test's room.
+#[derive(Debug, Default)]
+pub(in crate::game) struct TestRequests {
+    last_id: u64,
+    /// The room's answers that the test has not taken yet, with their ids.
+    answers: Vec<(u64, Answer)>,
+    /// The room's requests, with the times at which they time out.
+    open: Vec<(OpenRequest, Duration)>,
+}
+
+impl TestRequests {
+    /// Takes a request or answer of the room; ignores other effects.
+    pub(in crate::game) fn add(&mut self, effect: Effect, now: Duration) {
+        match effect {
+            Effect::Answer(answer) => self.answers.push((answer.address.ticket, read_outcome(answer.outcome))),
+            Effect::Request(request) => {
+                let deadline = now + request.timeout;
+                self.open.push((*request, deadline));
+            }
+            _ => {}
+        }
+    }
+
+    /// What the test keeps when the room restarts: the room's requests come from its saved state.
+    pub(super) fn restarted(&mut self) -> Self {
+        Self { open: Vec::new(), ..std::mem::take(self) }
+    }
+}
+
+impl<R: Room> TestRoom<R> {
+    /// A player makes a request.
+    ///
+    /// # Errors
+    /// The room's refusal. [`RequestError::TimedOut`] if it has not answered yet: see [`late_answers`](Self::late_answers).
+    pub fn request(&mut self, player: &PlayerId, input: R::Input) -> Result<Value, RequestError> {
+        let (player, id) = (self.player(player), self.next_id());
+        let message = json!({ "id": id, "type": "" });
+        self.call(|hosted, ctx| {
+            ctx.handle_request(&player, message, |ctx, _, _| hosted.room.on_request(ctx, &player, input));
+        });
+        self.take_answer(id)
+    }
+
+    /// A program makes a request, as another room would.
+    ///
+    /// # Errors
+    /// As [`request`](Self::request).
+    pub fn remote_request(&mut self, request_type: &str, data: impl Serialize) -> Result<Value, RequestError> {
+        let id = self.next_id();
+        let request =
+            Request::new(self.context().id().as_str(), request_type, &data)?.numbered("test".to_owned(), id, 0);
+        let Ok(server) = ServerId::new("test") else { unreachable!("the name is valid") };
+        let address = ReturnAddress { server, ticket: id };
+        let message = json!(RemoteRequest { request, sender: None, address, remaining_ms: u64::MAX });
+        self.call(|hosted, ctx| {
+            ctx.handle_remote_request(message, |ctx, request| hosted.room.on_remote_request(ctx, request));
+        });
+        self.take_answer(id)
+    }
+
+    /// The answers that the room has [given later](crate::room::RoomContext::answer_later) since the last call, in the order
+    /// of their requests.
+    pub fn late_answers(&mut self) -> Vec<Result<Value, RequestError>> {
+        self.collect_responses();
+        self.requests.answers.sort_by_key(|(id, _)| *id);
+        self.requests.answers.drain(..).map(|(_, answer)| answer).collect()
+    }
+
+    /// The room's own unanswered requests, oldest first. They time out in [`advance`](Self::advance).
+    pub fn open_requests(&self) -> Vec<RoomRequest> {
+        self.requests.open.iter().map(|(open, _)| open.for_hook(self.context())).collect()
+    }
+
+    /// Answers the room's oldest open request of this type.
+    ///
+    /// # Panics
+    /// If there is none.
+    pub fn answer(&mut self, request_type: &str, answer: Result<Value, RequestError>) {
+        let open = self.open_requests();
+        let Some(index) = open.iter().position(|request| request.request_type() == request_type) else {
+            panic!("the room has no open request of type {request_type:?}, only {open:?}")
+        };
+        self.close(index, answer.map(|answer| answer.to_string()));
+    }
+
+    pub(super) fn time_out_requests(&mut self) {
+        let now = self.context().clock().boot();
+        // Not those that the room makes in response: they may have no time either.
+        for _ in 0..self.requests.open.len() {
+            let Some(index) = self.requests.open.iter().position(|(_, deadline)| *deadline <= now) else { return };
+            self.close(index, Err(RequestError::TimedOut("the test has not answered it".to_owned())));
+        }
+    }
+
+    fn close(&mut self, index: usize, outcome: Outcome) {
+        let (open, _) = self.requests.open.remove(index);
+        if self.ended().is_none() {
+            self.report(|hosted, ctx| {
+                let done = ctx.close_request(open, outcome);
+                hosted.on_work_done(ctx, done)
+            });
+        }
+    }
+
+    fn next_id(&mut self) -> u64 {
+        self.requests.last_id += 1;
+        self.requests.last_id
+    }
+
+    fn take_answer(&mut self, id: u64) -> Answer {
+        self.collect_responses();
+        match self.requests.answers.iter().position(|(answered, _)| *answered == id) {
+            Some(index) => self.requests.answers.remove(index).1,
+            None => Err(RequestError::TimedOut("the room has not answered yet: see `late_answers`".to_owned())),
+        }
+    }
+
+    pub(super) fn collect_responses(&mut self) {
+        for seen in self.players.values_mut() {
+            seen.read();
+            for (_, response) in seen.heard.extract_if(.., |(message_type, _)| message_type == RESPONSE) {
+                self.requests.answers.push((response["id"].as_u64().unwrap_or_default(), read_response(response)));
+            }
+        }
+    }
+}

@@ -1,0 +1,523 @@
+//! A room on its own, for tests of its rules: no server, no time.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    ops::{Deref, DerefMut},
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use futures_util::{FutureExt, task::noop_waker};
+use serde_json::Value;
+
+use super::{requests::TestRequests, seen::Seen, warnings::Warnings};
+use crate::{
+    clock::Clock,
+    game::{Room, hosted::Hosted, saved},
+    model::{KeptLogin, Login, Metadata, PlayerId, PlayerSnapshot, SavedLogins},
+    room::{
+        Effect, HookWork, Player, Problem, RoomContext, RoomError, RoomHooks, SharedValues, Stage, connect,
+        left_message,
+    },
+};
+
+/// The time at which a test begins.
+pub(super) const START_MS: u64 = 1_000_000;
+
+/// A room and its players without a server, whose time passes only in [`advance`](Self::advance).
+///
+/// It is the room: `room.score` is the room's field. Hooks are called as a server calls them, messages and the shown state
+/// take the same way. Whatever cannot happen to a room on a server fails the test.
+///
+/// ```
+/// # use std::time::Duration;
+/// # use roomraft::{game::TestRoom, prelude::*};
+/// #[derive(Default, Serialize, Deserialize)]
+/// struct Countdown {
+///     left: f32,
+/// }
+///
+/// impl Room for Countdown {
+///     type Input = ();
+///     const CONFIG: RoomConfig = RoomConfig::new().tick_rate(20);
+///
+///     fn on_create(&mut self, _: &mut RoomContext, _: Value) -> Result<(), RoomError> {
+///         self.left = 10.0;
+///         Ok(())
+///     }
+///
+///     fn on_tick(&mut self, ctx: &mut RoomContext, dt: f32) {
+///         self.left -= dt;
+///         if self.left <= 0.0 {
+///             ctx.dispose("the time is over");
+///         }
+///     }
+/// }
+///
+/// let mut room = TestRoom::<Countdown>::new().strict();
+/// let ada = room.join("ada");
+/// room.advance(Duration::from_secs(9));
+/// assert!(room.left < 1.1 && room.ended().is_none());
+/// assert!(room.sees(&ada)["left"].as_f64() < Some(1.1));
+/// room.advance(Duration::from_secs(2));
+/// assert_eq!(room.ended(), Some("the time is over"));
+/// ```
+pub struct TestRoom<R: Room> {
+    hosted: Hosted<R>,
+    stage: Stage,
+    clock: Clock,
+    shared: Arc<SharedValues>,
+    pub(in crate::game) players: BTreeMap<PlayerId, Seen>,
+    /// For joins, by name.
+    logins: BTreeMap<String, Login>,
+    pub(in crate::game) requests: TestRequests,
+    work: Vec<HookWork>,
+    since_tick: Duration,
+    ended: Option<String>,
+    warnings: Warnings,
+}
+
+impl<R: Room> Default for TestRoom<R> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<R: Room> TestRoom<R> {
+    /// A new room.
+    ///
+    /// # Panics
+    /// If the room's `CONFIG` is not valid, or `on_create` refuses.
+    pub fn new() -> Self {
+        Self::create(Value::Null)
+    }
+
+    /// A new room whose `on_create` gets these options.
+    ///
+    /// # Panics
+    /// As [`new`](Self::new).
+    pub fn create(options: Value) -> Self {
+        Self::create_with(options, None)
+    }
+
+    /// A new room that a [queue](crate::guide::matchmaking) has made for these teams. Let them in with
+    /// [`try_join_team`](Self::try_join_team).
+    ///
+    /// # Panics
+    /// As [`new`](Self::new).
+    pub fn of_queue(queue: &str, teams: &[&[&str]]) -> Self {
+        let (options, label) =
+            (serde_json::json!({ "queue": queue, "teams": teams }), serde_json::json!({ "queue": queue }));
+        Self::create_with(options, Some(label))
+    }
+
+    fn create_with(options: Value, match_label: Option<Value>) -> Self {
+        let mut room = Self::bare(Arc::default(), Clock::manual(START_MS));
+        room.stage.set_metadata(room.stage.context.metadata().with_match_label(match_label));
+        let created = room.call(|hosted, ctx| now(hosted.on_create(ctx, options)));
+        assert!(created.is_ok(), "on_create refused: {created:?}");
+        room
+    }
+
+    pub(super) fn bare(shared: Arc<SharedValues>, clock: Clock) -> Self {
+        let problem = R::CONFIG.problem();
+        assert_eq!(problem, None, "the room's CONFIG is not valid");
+        let Ok(stage) = Stage::new(R::CONFIG, clock.clone(), Arc::clone(&shared)) else {
+            unreachable!("the names of a test's room are valid")
+        };
+        Self {
+            hosted: Hosted::default(),
+            stage,
+            clock,
+            shared,
+            players: BTreeMap::new(),
+            logins: BTreeMap::new(),
+            requests: TestRequests::default(),
+            work: Vec::new(),
+            since_tick: Duration::ZERO,
+            ended: None,
+            warnings: Warnings::default(),
+        }
+    }
+
+    /// Lets each [warning](Self::warnings) fail the test, such as that of a state which a server could not save.
+    ///
+    /// # Panics
+    /// If there is one already.
+    #[must_use]
+    pub fn strict(mut self) -> Self {
+        self.warnings.make_strict();
+        self
+    }
+
+    /// Gives the room a value, as [`share`](crate::room::DistributedRoomManager::share) does.
+    pub fn share<T: Send + Sync + 'static>(&mut self, value: T) {
+        self.shared.insert(value);
+    }
+
+    /// Sets the [login](Player::login) with which the player of this name joins from now on. By default it is anonymous.
+    pub fn set_login(&mut self, name: &str, login: Login) {
+        self.logins.insert(name.to_owned(), login);
+    }
+
+    /// A player joins.
+    ///
+    /// # Panics
+    /// If the room refuses it: see [`try_join`](Self::try_join).
+    pub fn join(&mut self, name: &str) -> PlayerId {
+        match self.try_join(name, Value::Null) {
+            Ok(id) => id,
+            Err(error) => panic!("{name} was refused: {error}"),
+        }
+    }
+
+    /// A player joins with its data, if the room lets it in.
+    ///
+    /// # Errors
+    /// Why not: no free seat, a lock, or the error of `check_join` or `on_join`.
+    ///
+    /// # Panics
+    /// If the name is no valid player id, or that player is in the room already.
+    pub fn try_join(&mut self, name: &str, data: Value) -> Result<PlayerId, RoomError> {
+        self.enter(name, data, None)
+    }
+
+    /// The same for a player to whom a [queue](crate::guide::matchmaking) has given this team.
+    pub fn try_join_team(&mut self, name: &str, data: Value, team: usize) -> Result<PlayerId, RoomError> {
+        self.enter(name, data, Some(team))
+    }
+
+    fn enter(&mut self, name: &str, data: Value, team: Option<usize>) -> Result<PlayerId, RoomError> {
+        let Ok(id) = PlayerId::new(name) else { panic!("{name:?} is no valid player id") };
+        assert!(self.stage.context.player(&id).is_none(), "{name} is in the room already");
+        if self.stage.context.is_full() {
+            return Err("the room is full".into());
+        }
+        if self.stage.context.is_locked() {
+            return Err("the room is locked".into());
+        }
+        let (player, queue) = self.stage.enter(id.clone(), data, team);
+        player.set_login(match self.logins.get(name) {
+            Some(Login::User(profile)) => KeptLogin::user(&id, profile),
+            Some(Login::Anonymous) | None => KeptLogin::Anonymous,
+            Some(Login::Unknown) => KeptLogin::Unknown,
+        });
+        self.players.insert(id.clone(), Seen::new(queue));
+        assert_eq!(self.ended, None, "the room has ended");
+        let before = self.fingerprint();
+        let joined = self.stage.join(|ctx| now(self.hosted.on_join(ctx, &player)));
+        if joined.is_err() {
+            self.stage.remove(&id);
+            self.players.remove(&id);
+            if self.fingerprint() != before {
+                let advice = "the change stays and `on_leave` is not called, so refuse in `check_join`";
+                self.warnings.add(format!("`on_join` changed the state and then refused the player: {advice}"));
+            }
+        }
+        self.settle_and_check();
+        joined.map(|()| id)
+    }
+
+    /// A player says something. If `on_input` gives an error, the player [hears](Self::heard) it as `$error`.
+    pub fn say(&mut self, player: &PlayerId, input: R::Input) {
+        let player = self.player(player);
+        self.call(|hosted, ctx| hosted.take_input(ctx, &player, Ok(input)));
+    }
+
+    /// A player leaves for good.
+    pub fn leave(&mut self, player: &PlayerId) {
+        self.remove(player, "left");
+        self.settle_and_check();
+    }
+
+    /// A player's connection ends. Its seat is kept: it does not fall free by itself here.
+    pub fn disconnect(&mut self, player: &PlayerId) {
+        let player = self.player(player);
+        player.disconnect();
+        self.report(|hosted, ctx| now(hosted.on_player_disconnected(ctx, &player)));
+    }
+
+    /// A player comes back.
+    pub fn reconnect(&mut self, id: &PlayerId) {
+        let player = self.player(id);
+        let queue = connect(&player);
+        self.players.insert(id.clone(), Seen::new(queue));
+        self.report(|hosted, ctx| now(hosted.on_player_reconnected(ctx, &player)));
+    }
+
+    /// Time passes, with all its ticks.
+    pub fn advance(&mut self, time: Duration) {
+        let mut left = time;
+        if let Some(period) = Duration::from_secs(1).checked_div(R::CONFIG.tick_rate) {
+            while self.ended.is_none() && self.since_tick + left >= period {
+                let step = period.saturating_sub(self.since_tick);
+                self.clock.advance(step);
+                left -= step;
+                self.since_tick = Duration::ZERO;
+                self.hosted.room.on_tick(&mut self.stage.context, period.as_secs_f32());
+                self.settle();
+                self.time_out_requests();
+            }
+            self.since_tick += left;
+        }
+        self.clock.advance(left);
+        self.time_out_requests();
+        self.settle_and_check();
+    }
+
+    /// The room moves to another server: it is saved and restored, and its players come back.
+    ///
+    /// # Panics
+    /// If the state cannot be saved or restored.
+    pub fn restart(&mut self) {
+        let saved = self.saved();
+        let mut next = Self::bare(Arc::clone(&self.shared), self.clock.clone());
+        self.warnings.check_saving(&self.hosted.room);
+        next.warnings = std::mem::take(&mut self.warnings);
+        self.collect_responses();
+        next.requests = self.requests.restarted();
+        next.stage.set_metadata(self.stage.context.metadata());
+        if self.stage.context.is_locked() {
+            next.stage.context.lock();
+        }
+        next.logins = std::mem::take(&mut self.logins);
+        let players = self.stage.context.players();
+        next.restore(saved, players.iter().map(Player::snapshot).collect(), &Player::logins(&players));
+        *self = next;
+    }
+
+    /// Restores a saved state, and brings its players back.
+    pub(in crate::game) fn restore(&mut self, saved: Value, players: Vec<PlayerSnapshot>, logins: &SavedLogins) {
+        for PlayerSnapshot { id, seat_id, data } in players {
+            let (player, queue) = self.stage.enter(id.clone(), data, seat_id.team());
+            self.players.insert(id, Seen::new(queue));
+            player.set_login(logins.on_seat(seat_id));
+            player.disconnect();
+            player.await_return();
+        }
+        let players = self.stage.context.players();
+        let restored = self.call(|hosted, ctx| now(hosted.restore(ctx, saved)));
+        restored.unwrap_or_else(|error| panic!("the saved state cannot be restored: {error}"));
+        for player in &players {
+            self.reconnect(player.id());
+        }
+    }
+
+    /// The messages that a player got since the last call, by type and content, without the room's state.
+    pub fn heard(&mut self, player: &PlayerId) -> Vec<(String, Value)> {
+        self.collect_responses();
+        let Some(seen) = self.players.get_mut(player) else { return Vec::new() };
+        seen.read();
+        std::mem::take(&mut seen.heard)
+    }
+
+    /// The same for binary messages.
+    pub fn heard_binary(&mut self, player: &PlayerId) -> Vec<Vec<u8>> {
+        let Some(seen) = self.players.get_mut(player) else { return Vec::new() };
+        seen.read();
+        std::mem::take(&mut seen.binary)
+    }
+
+    /// The room's state as a player sees it; null for one who is not in the room.
+    pub fn sees(&mut self, player: &PlayerId) -> &Value {
+        self.seen(player, |seen| &seen.shown.state)
+    }
+
+    /// What this player alone sees: [`view_for`](Room::view_for).
+    pub fn sees_alone(&mut self, player: &PlayerId) -> &Value {
+        self.seen(player, |seen| &seen.shown.own)
+    }
+
+    /// What would go wrong on a server or in a browser: a refused join that changed the state, an integer that JavaScript
+    /// rounds, a NaN, a state that cannot be saved, an exceeded limit. Each is also printed to standard error, and fails
+    /// a [`strict`](Self::strict) test.
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings.texts
+    }
+
+    /// Why the room has ended, if it has.
+    pub fn ended(&self) -> Option<&str> {
+        self.ended.as_deref()
+    }
+
+    /// What the room's hooks get: its players, its attributes, whether it is locked.
+    pub fn context(&self) -> &RoomContext {
+        &self.stage.context
+    }
+
+    fn seen(&mut self, player: &PlayerId, part: fn(&Seen) -> &Value) -> &Value {
+        static NOTHING: Value = Value::Null;
+        let Some(seen) = self.players.get_mut(player) else { return &NOTHING };
+        seen.read();
+        part(seen)
+    }
+
+    pub(in crate::game) fn player(&self, id: &PlayerId) -> Player {
+        match self.stage.context.player(id) {
+            Some(player) => player,
+            None => panic!("{id} is not in the room"),
+        }
+    }
+
+    /// Calls a hook, then does what it has asked for.
+    pub(super) fn call<T>(&mut self, hook: impl FnOnce(&mut Hosted<R>, &mut RoomContext) -> T) -> T {
+        assert_eq!(self.ended, None, "the room has ended");
+        let outcome = hook(&mut self.hosted, &mut self.stage.context);
+        self.settle_and_check();
+        outcome
+    }
+
+    /// The same for hooks that give no errors of the game.
+    pub(in crate::game) fn report(
+        &mut self,
+        hook: impl FnOnce(&mut Hosted<R>, &mut RoomContext) -> Result<(), RoomError>,
+    ) {
+        let outcome = self.call(hook);
+        assert!(outcome.is_ok(), "a hook has failed: {outcome:?}");
+    }
+
+    /// What a refused join should leave as it is.
+    fn fingerprint(&self) -> (Option<Value>, bool, Metadata) {
+        (serde_json::to_value(&self.hosted.room).ok(), self.context().is_locked(), self.context().metadata())
+    }
+
+    fn settle_and_check(&mut self) {
+        self.settle();
+        self.warnings.check_saving(&self.hosted.room);
+    }
+
+    fn settle(&mut self) {
+        if self.ended.is_some() {
+            return;
+        }
+        self.stage.context.answers_queued();
+        while let Some(effect) = self.stage.effect() {
+            match effect {
+                Effect::Remove { player_id, reason } => {
+                    self.tell(&player_id, &reason);
+                    self.remove(&player_id, &reason);
+                }
+                Effect::Dispose { reason } | Effect::Lost { reason } => {
+                    self.report_last(reason);
+                    return;
+                }
+                Effect::Save => {
+                    let saved = saved::saved(&self.hosted.room).map(|saved| saved.value);
+                    let restored = saved.and_then(saved::restored::<R>).map(drop);
+                    assert!(restored.is_ok(), "the state cannot be saved and restored: {restored:?}");
+                }
+                Effect::Work(work) => self.work.push(work),
+                Effect::Request(_) | Effect::Answer(_) => self.requests.add(effect, self.clock.boot()),
+                Effect::Report(problem, error) => {
+                    self.warnings.add(error.to_string());
+                    if problem != Problem::UnsafeInteger {
+                        self.hosted.room.on_error(&mut self.stage.context, &error);
+                    }
+                }
+                // The room itself knows its changes already, and there is no other room to send anything to.
+                Effect::Update(_) | Effect::SendToRoom(_) | Effect::SaveAgain => {}
+            }
+        }
+        if self.do_work() {
+            return self.settle();
+        }
+        self.show();
+        if self.stage.has_effects() {
+            self.settle();
+        }
+    }
+
+    fn show(&mut self) {
+        let shown = self.hosted.show_state(&mut self.stage.context, false);
+        assert!(shown.is_ok(), "the state cannot be shown: {shown:?}");
+    }
+
+    fn report_last(&mut self, reason: String) {
+        self.show();
+        let players = self.stage.context.players();
+        for player in &players {
+            self.tell(player.id(), &reason);
+        }
+        for player in &players {
+            self.let_go(player.id(), &reason);
+        }
+        let ended = now(self.hosted.on_dispose(&mut self.stage.context));
+        assert!(ended.is_ok(), "on_dispose has failed: {ended:?}");
+        while let Some(effect) = self.stage.effect() {
+            self.requests.add(effect, self.clock.boot());
+        }
+        self.ended = Some(reason);
+    }
+
+    /// Goes on with work that hooks have handed over; whether some of it is done.
+    fn do_work(&mut self) -> bool {
+        let waker = noop_waker();
+        let mut is_done = false;
+        for mut work in std::mem::take(&mut self.work) {
+            match work.0.as_mut().poll(&mut Context::from_waker(&waker)) {
+                Poll::Pending => self.work.push(work),
+                Poll::Ready(outcome) => {
+                    let done = self.hosted.on_work_done(&mut self.stage.context, outcome);
+                    assert!(done.is_ok(), "{done:?}");
+                    is_done = true;
+                }
+            }
+        }
+        is_done
+    }
+
+    /// Tells a player that it is out of the room.
+    fn tell(&self, id: &PlayerId, reason: &str) {
+        if let Some(player) = self.stage.context.player(id) {
+            player.send_outgoing(&left_message(player.room_id(), reason, false));
+        }
+    }
+
+    fn remove(&mut self, id: &PlayerId, reason: &str) {
+        if let Some(seen) = self.players.get_mut(id) {
+            seen.leave();
+        }
+        self.let_go(id, reason);
+    }
+
+    fn let_go(&mut self, id: &PlayerId, reason: &str) {
+        if let Some(player) = self.stage.remove(id) {
+            let left = now(self.hosted.on_leave(&mut self.stage.context, &player, reason));
+            assert!(left.is_ok(), "on_leave has failed: {left:?}");
+        }
+    }
+}
+
+/// The outcome of a hook, none of which waits in a game's room.
+fn now<T>(hook: impl Future<Output = T>) -> T {
+    match hook.now_or_never() {
+        Some(outcome) => outcome,
+        None => unreachable!("the hooks of a game's room do not wait"),
+    }
+}
+
+impl<R: Room> Deref for TestRoom<R> {
+    type Target = R;
+
+    fn deref(&self) -> &R {
+        &self.hosted.room
+    }
+}
+
+impl<R: Room> DerefMut for TestRoom<R> {
+    fn deref_mut(&mut self) -> &mut R {
+        &mut self.hosted.room
+    }
+}
+
+impl<R: Room + fmt::Debug> fmt::Debug for TestRoom<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TestRoom").field("room", &self.hosted.room).field("ended", &self.ended).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+#[path = "room_tests.rs"]
+mod tests;

@@ -1,0 +1,49 @@
+//! Saved states in a [`TestRoom`]: to check that a new release of a game reads those of earlier ones.
+
+use std::{fmt::Display, sync::Arc};
+
+use serde_json::{Value, json};
+
+use super::room::START_MS;
+use crate::{
+    clock::Clock,
+    game::{Room, TestRoom, saved},
+    model::{RoomSnapshot, SavedLogins},
+    protocol::lenient,
+};
+
+impl<R: Room> TestRoom<R> {
+    /// A room that is restored as on a server, with `upgrade` and `on_restore`. `json` is a [`Value`] or JSON text:
+    ///
+    /// - what [`saved`](Self::saved) has returned;
+    /// - a whole snapshot, from the operators' route `/admin/state`. Its players are back in the room, with unknown
+    ///   logins;
+    /// - only the room's fields, which count as the present `state_version`.
+    ///
+    /// # Panics
+    /// If it cannot be restored. The message names the field.
+    pub fn from_saved(json: impl Display) -> Self {
+        let json = lenient::parse(json.to_string().as_bytes());
+        let json = json.unwrap_or_else(|error| panic!("the saved state is not JSON: {error}"));
+        let (state, players) = match serde_json::from_value::<RoomSnapshot>(json.clone()) {
+            Ok(snapshot) => (snapshot.state, snapshot.players),
+            Err(_) if json.get("stateVersion").is_some() && json.get("readableBy").is_some() => (json, Vec::new()),
+            Err(_) => {
+                let version = R::CONFIG.state_version;
+                (json!({ "stateVersion": version, "readableBy": version, "state": json }), Vec::new())
+            }
+        };
+        let mut room = Self::bare(Arc::default(), Clock::manual(START_MS));
+        room.restore(state, players, &SavedLogins::default());
+        room
+    }
+
+    /// The room's state as a server saves it, with its version. Keep it in a file for [`from_saved`](Self::from_saved).
+    ///
+    /// # Panics
+    /// If the state cannot be saved.
+    pub fn saved(&self) -> Value {
+        let saved = self.context().with_saved_requests(|requests| saved::with_requests(&**self, requests));
+        saved.unwrap_or_else(|error| panic!("the state cannot be saved: {error}")).value
+    }
+}

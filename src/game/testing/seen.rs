@@ -1,0 +1,63 @@
+//! What a player of a test has seen and heard.
+
+use serde_json::Value;
+
+use crate::{
+    protocol::{
+        Packet, ShownState, StateUpdate, Taken,
+        message::{BOTH, REDIRECT},
+    },
+    room::{LEFT_MESSAGE, Outgoing, SendQueue},
+};
+
+/// What one player has been sent.
+pub(in crate::game) struct Seen {
+    pub(super) queue: SendQueue,
+    /// Messages by type and content, without the room's state.
+    pub(super) heard: Vec<(String, Value)>,
+    pub(super) binary: Vec<Vec<u8>>,
+    pub(in crate::game) shown: ShownState,
+    /// Whether the player was told that its room goes on elsewhere.
+    pub(super) has_moved: bool,
+}
+
+impl Seen {
+    pub(in crate::game) fn new(queue: SendQueue) -> Self {
+        let (heard, binary) = (Vec::new(), Vec::new());
+        Self { queue, heard, binary, shown: ShownState::default(), has_moved: false }
+    }
+
+    /// Takes in what has come.
+    pub(in crate::game) fn read(&mut self) {
+        while let Ok(message) = self.queue.try_recv() {
+            self.take(message);
+        }
+    }
+
+    /// Nothing is shown to one who has left; what it has heard stays.
+    pub(super) fn leave(&mut self) {
+        self.read();
+        self.shown = ShownState::default();
+    }
+
+    pub(in crate::game) fn take(&mut self, message: Outgoing) {
+        let text = match message {
+            Outgoing::Binary(bytes) => return self.binary.push(bytes.to_vec()),
+            Outgoing::Text(text) => text,
+        };
+        let Ok(Packet::Message { name, data: mut packet }) = Packet::decode(text.as_bytes()) else { return };
+        self.shown.observe(&name);
+        if name == BOTH {
+            return;
+        }
+        let (message_type, data) = (packet["type"].as_str().unwrap_or_default().to_owned(), packet["data"].take());
+        let is_left = message_type == LEFT_MESSAGE && data["canReconnect"] == true;
+        if name == REDIRECT || is_left {
+            self.has_moved = true;
+            return;
+        }
+        if let Taken::Other(data) = self.shown.take_in(&message_type, data, StateUpdate::of(&packet)) {
+            self.heard.push((message_type, data));
+        }
+    }
+}

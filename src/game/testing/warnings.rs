@@ -1,0 +1,65 @@
+//! The warnings of a [`TestRoom`](crate::game::TestRoom): what passes a test, but goes wrong on a server or in a browser.
+
+use std::{collections::BTreeSet, io::Write as _};
+
+use serde_json::Value;
+
+use crate::{
+    adapter::SnapshotTerms,
+    game::{Room, saved},
+    protocol::check_readable,
+    room::Problem,
+};
+
+#[derive(Debug, Default)]
+pub(in crate::game) struct Warnings {
+    pub(super) texts: Vec<String>,
+    problems: BTreeSet<Problem>,
+    is_strict: bool,
+}
+
+impl Warnings {
+    /// From now on a warning fails the test, and so do those that there are.
+    pub(super) fn make_strict(&mut self) {
+        assert!(self.texts.is_empty(), "a strict TestRoom has warnings: {}", self.texts.join("; "));
+        self.is_strict = true;
+    }
+
+    pub(in crate::game) fn add(&mut self, text: String) {
+        assert!(!self.is_strict, "a strict TestRoom has a warning: {text}");
+        if !self.texts.contains(&text) {
+            // The test harness hides `eprintln!` in tests that pass.
+            let _ = writeln!(std::io::stderr(), "warning: TestRoom: {text}");
+            self.texts.push(text);
+        }
+    }
+
+    /// Warns if a snapshot would fail now, or differ from the state.
+    pub(super) fn check_saving(&mut self, room: &impl Room) {
+        match saved::saved(room) {
+            Ok(saved) => {
+                self.add_first(Problem::NonFinite, saved.warning);
+                self.add_first(Problem::Snapshot, exceeded_limit(&saved.value));
+            }
+            Err(error) => self.add_first(Problem::Snapshot, Some(error.to_string())),
+        }
+    }
+
+    fn add_first(&mut self, problem: Problem, text: Option<String>) {
+        if let Some(text) = text
+            && self.problems.insert(problem)
+        {
+            self.add(text);
+        }
+    }
+}
+
+fn exceeded_limit(state: &Value) -> Option<String> {
+    // The snapshot adds one level.
+    let text = format!("[{state}]");
+    let (bytes, limit) = (text.len(), SnapshotTerms::default().bytes_max);
+    if bytes > limit {
+        return Some(format!("the state has {bytes} bytes: above {limit}, saving needs `--room-snapshot-bytes-max`"));
+    }
+    check_readable(text.as_bytes()).err().map(|problem| format!("the state cannot be saved: {problem}"))
+}

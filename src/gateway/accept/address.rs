@@ -1,0 +1,200 @@
+//! Whose connection it is: the player's network address, behind proxies that the operator trusts.
+
+use std::{
+    net::{IpAddr, SocketAddr},
+    str::FromStr,
+};
+
+use axum::http::HeaderMap;
+use sha2::{Digest, Sha256};
+
+use crate::util::customer_address::customer_address;
+
+/// Headers that show that a request came through a proxy.
+const PROXY_HEADERS: [&str; 6] =
+    ["x-forwarded-for", "forwarded", "via", "x-real-ip", "cf-connecting-ip", "true-client-ip"];
+/// Headers that are the same whenever the same program connects, and differ between programs.
+const SOFTWARE_HEADERS: [&str; 7] = [
+    "user-agent",
+    "accept-language",
+    "accept-encoding",
+    "origin",
+    "sec-ch-ua",
+    "sec-websocket-extensions",
+    "sec-websocket-protocol",
+];
+
+/// A range of network addresses, written as `10.0.0.0/8`, or as one address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AddressRange {
+    /// Any address in the range.
+    address: IpAddr,
+    /// How many bits all its addresses have in common.
+    bits: u8,
+}
+
+impl AddressRange {
+    /// Whether an address is in the range.
+    pub fn contains(&self, address: IpAddr) -> bool {
+        let differ = match (self.address, address.to_canonical()) {
+            (IpAddr::V4(ours), IpAddr::V4(theirs)) => {
+                u128::from(ours.to_bits() ^ theirs.to_bits()) << (u128::BITS - u32::BITS)
+            }
+            (IpAddr::V6(ours), IpAddr::V6(theirs)) => ours.to_bits() ^ theirs.to_bits(),
+            _ => return false,
+        };
+        differ.leading_zeros() >= u32::from(self.bits)
+    }
+}
+
+impl FromStr for AddressRange {
+    type Err = String;
+    fn from_str(text: &str) -> Result<Self, String> {
+        let parsed = || {
+            let (address, bits) = text.split_once('/').map_or((text, None), |(address, bits)| (address, Some(bits)));
+            let address = address.parse::<IpAddr>().ok()?;
+            let most = if address.is_ipv4() { 32 } else { 128 };
+            let bits = bits.map_or(Some(most), |bits| bits.parse().ok()).filter(|bits| *bits <= most)?;
+            Some(Self { address, bits })
+        };
+        parsed().ok_or_else(|| format!("{text:?} is no range of addresses: write one such as 10.0.0.0/8 or 10.0.0.7"))
+    }
+}
+
+/// Who sent a request, as far as it can be known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::gateway) struct Sender {
+    /// The nearest address that is no trusted proxy; without a port if a header named it.
+    pub(in crate::gateway) address: SocketAddr,
+    /// Whether this is the player's own address, and not that of a proxy or of a whole network behind one.
+    pub(in crate::gateway) is_own: bool,
+}
+
+/// Finds the sender of a request that came from `remote`.
+pub(super) fn sender(remote: SocketAddr, headers: &HeaderMap, trusted: &[AddressRange]) -> Sender {
+    let is_trusted = |address| trusted.iter().any(|range| range.contains(address));
+    if !is_trusted(remote.ip()) {
+        return Sender { address: remote, is_own: !PROXY_HEADERS.iter().any(|name| headers.contains_key(*name)) };
+    }
+    // Each proxy adds the address from which it got the request at the end; what is further left may be made up.
+    let lines = headers.get_all("x-forwarded-for").iter().filter_map(|line| line.to_str().ok());
+    let mut hops: Vec<&str> = lines.flat_map(|line| line.split(',')).collect();
+    let mut address = remote;
+    while let Some(hop) = hops.pop().and_then(hop_address) {
+        address = hop;
+        if !is_trusted(hop.ip()) {
+            return Sender { address, is_own: hops.is_empty() };
+        }
+    }
+    Sender { address, is_own: false }
+}
+
+/// An address as proxies write it: with or without a port.
+pub(in crate::gateway) fn hop_address(text: &str) -> Option<SocketAddr> {
+    let text = text.trim().trim_matches('"');
+    let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
+    bare.parse().map(|address| SocketAddr::new(address, 0)).or_else(|_| text.parse()).ok()
+}
+
+/// By this number an old client that has lost its reservation is known again, on all servers of the cluster: a hash of
+/// its address and of the headers that its software sends. 0 if its own address is not known.
+pub(in crate::gateway) fn client_hash(sender: Sender, headers: &HeaderMap) -> u64 {
+    if !sender.is_own {
+        return 0;
+    }
+    let mut hash = Sha256::new();
+    hash.update(sender.address.ip().to_canonical().to_string());
+    for name in SOFTWARE_HEADERS {
+        for value in headers.get_all(name) {
+            hash.update([0]);
+            hash.update(name);
+            hash.update([b':']);
+            hash.update(value.as_bytes());
+        }
+    }
+    // The registry lets only clients with an even number take up a seat that is held for it.
+    (first_bytes(hash) & !1).max(2)
+}
+
+/// By this number the seats are counted that one address holds for players who have not come: a hash of the address
+/// alone, and always odd. 0 = not counted: this machine, and addresses that may be those of many players.
+pub(in crate::gateway) fn address_hash(sender: Sender) -> u64 {
+    let address = customer_address(sender.address.ip());
+    if !sender.is_own || address.is_loopback() {
+        return 0;
+    }
+    first_bytes(Sha256::new_with_prefix(address.to_string())) | 1
+}
+
+fn first_bytes(hash: Sha256) -> u64 {
+    let digest = hash.finalize();
+    u64::from_be_bytes(std::array::from_fn(|place| digest[place]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ranges(texts: &[&str]) -> Vec<AddressRange> {
+        texts.iter().map(|text| text.parse().unwrap()).collect()
+    }
+
+    fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
+        pairs.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect()
+    }
+
+    fn found(remote: &str, forwarded: &[&str], trusted: &[&str]) -> (String, bool) {
+        let mut map = HeaderMap::new();
+        for line in forwarded {
+            map.append("x-forwarded-for", line.parse().unwrap());
+        }
+        let Sender { address, is_own } = sender(SocketAddr::new(remote.parse().unwrap(), 9), &map, &ranges(trusted));
+        (address.ip().to_string(), is_own)
+    }
+
+    #[test]
+    fn a_range_contains_its_addresses_and_no_others() {
+        for (range, inside, outside) in [
+            ("10.0.0.0/8", "10.255.0.1", "11.0.0.0"),
+            ("10.1.2.3", "10.1.2.3", "10.1.2.2"),
+            ("10.1.2.3/31", "::ffff:10.1.2.2", "10.1.2.4"),
+            ("0.0.0.0/0", "255.255.255.255", "::1"),
+            ("fd00::/8", "fdff::1", "fe00::"),
+            ("::/0", "ffff::", "1.1.1.1"),
+        ] {
+            let parsed: AddressRange = range.parse().unwrap();
+            assert!(parsed.contains(inside.parse().unwrap()), "{range} {inside}");
+            assert!(!parsed.contains(outside.parse().unwrap()), "{range} {outside}");
+        }
+        for wrong in ["", "10.0.0.0/33", "10.0.0.0/-1", "10.0.0/8", "proxy", "::/129", "10.0.0.0/"] {
+            assert!(wrong.parse::<AddressRange>().is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn only_trusted_proxies_are_believed_and_only_their_own_part() {
+        let own = |address: &str| (address.to_owned(), true);
+        let shared = |address: &str| (address.to_owned(), false);
+        let trusted = ["10.0.0.0/8", "::1"];
+        assert_eq!(found("5.5.5.5", &[], &trusted), own("5.5.5.5"));
+        assert_eq!(found("5.5.5.5", &["6.6.6.6"], &trusted), shared("5.5.5.5"), "a stranger's header");
+        assert_eq!(found("10.0.0.1", &["6.6.6.6"], &trusted), own("6.6.6.6"));
+        assert_eq!(found("10.0.0.1", &["6.6.6.6, 10.0.0.2"], &trusted), own("6.6.6.6"));
+        assert_eq!(found("10.0.0.1", &["6.6.6.6", "7.7.7.7"], &trusted), shared("7.7.7.7"), "the first is made up");
+        assert_eq!(found("10.0.0.1", &["6.6.6.6:4711"], &trusted), own("6.6.6.6"));
+        assert_eq!(found("::1", &["[2001:db8::7]:80"], &trusted), own("2001:db8::7"));
+        assert_eq!(found("10.0.0.1", &[], &trusted), shared("10.0.0.1"), "the proxy's own question");
+        assert_eq!(found("10.0.0.1", &["6.6.6.6, unknown"], &trusted), shared("10.0.0.1"));
+    }
+
+    #[test]
+    fn a_client_is_known_by_its_address_and_its_software() {
+        let at = |address: &str, is_own| Sender { address: SocketAddr::new(address.parse().unwrap(), 1), is_own };
+        let fox = headers(&[("user-agent", "fox"), ("x-other", "1")]);
+        let hash = client_hash(at("5.5.5.5", true), &fox);
+        assert_eq!(hash, client_hash(at("::ffff:5.5.5.5", true), &headers(&[("user-agent", "fox")])));
+        assert_ne!(hash, client_hash(at("5.5.5.6", true), &fox));
+        assert_ne!(hash, client_hash(at("5.5.5.5", true), &headers(&[("user-agent", "owl")])));
+        assert_eq!(client_hash(at("5.5.5.5", false), &fox), 0, "the address of a proxy is that of many");
+    }
+}

@@ -1,0 +1,69 @@
+//! The HTTP side of the WebSocket handshake (RFC 6455, section 4.2).
+
+use axum::{
+    body::Body,
+    extract::Request,
+    http::{HeaderMap, HeaderValue, StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use tokio_tungstenite::tungstenite::{Error, error::ProtocolError, handshake::server::create_response_with_body};
+
+/// Subprotocol names that describe what the gateway speaks.
+const PREFERRED_SUBPROTOCOLS: [&str; 2] = ["roomraft", "json"];
+
+/// What a request asks for.
+pub(in crate::gateway) enum Handshake {
+    /// A WebSocket, which this response opens.
+    Valid(Response),
+    /// A WebSocket, but the request is faulty.
+    Invalid(StatusCode, &'static str),
+    /// No WebSocket.
+    PlainHttp,
+}
+
+impl Handshake {
+    pub(in crate::gateway) fn of(request: &Request) -> Self {
+        match create_response_with_body(request, Body::empty) {
+            Ok(mut response) => {
+                if let Some(name) = subprotocol(request.headers()) {
+                    response.headers_mut().insert(header::SEC_WEBSOCKET_PROTOCOL, name);
+                }
+                Self::Valid(response)
+            }
+            Err(Error::Protocol(ProtocolError::MissingSecWebSocketVersionHeader)) => {
+                Self::Invalid(StatusCode::UPGRADE_REQUIRED, "Sec-WebSocket-Version must be 13")
+            }
+            Err(Error::Protocol(ProtocolError::MissingSecWebSocketKey)) => {
+                Self::Invalid(StatusCode::BAD_REQUEST, "the header Sec-WebSocket-Key is missing")
+            }
+            Err(_) => Self::PlainHttp,
+        }
+    }
+}
+
+/// An error response that closes the connection, with the headers that RFC 9110 requires for its status.
+pub(in crate::gateway) fn refusal(status: StatusCode, text: &str) -> Response {
+    let body = format!("{text}\n");
+    match status {
+        StatusCode::UPGRADE_REQUIRED => {
+            let headers = [
+                (header::CONNECTION, "upgrade, close"),
+                (header::UPGRADE, "websocket"),
+                (header::SEC_WEBSOCKET_VERSION, "13"),
+            ];
+            (status, headers, body).into_response()
+        }
+        StatusCode::UNAUTHORIZED => {
+            let challenge = (header::WWW_AUTHENTICATE, "Bearer realm=\"roomraft\"");
+            (status, [(header::CONNECTION, "close"), challenge], body).into_response()
+        }
+        _ => (status, [(header::CONNECTION, "close")], body).into_response(),
+    }
+}
+
+/// Browsers fail the connection unless the server selects one of their subprotocols, and some engines always request one.
+fn subprotocol(headers: &HeaderMap) -> Option<HeaderValue> {
+    let lines = headers.get_all(header::SEC_WEBSOCKET_PROTOCOL).iter().filter_map(|line| line.to_str().ok());
+    let names = lines.flat_map(|line| line.split(',')).map(str::trim).filter(|name| !name.is_empty());
+    names.min_by_key(|name| !PREFERRED_SUBPROTOCOLS.contains(name))?.parse().ok()
+}

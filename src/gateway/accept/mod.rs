@@ -1,0 +1,299 @@
+//! Accepts connections and upgrades them to WebSockets. Each counts from the moment when it is accepted.
+
+pub(super) mod address;
+pub(super) mod address_limit;
+pub(super) mod certificate;
+mod handshake;
+pub(super) mod proxy_header;
+pub(super) mod web_origin;
+
+use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+
+use axum::{
+    Extension, Router,
+    body::Body,
+    extract::{Query, Request, State},
+    http::{StatusCode, header},
+    response::Response,
+};
+use futures_util::future::join;
+use hyper::{server::conn::http1, service::Service, upgrade::OnUpgrade};
+use hyper_util::{
+    rt::{TokioIo, TokioTimer},
+    service::TowerToHyperService,
+};
+use metrics::counter;
+use parking_lot::Mutex;
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::{TcpListener, TcpStream},
+    sync::{OwnedSemaphorePermit, Semaphore},
+    time::timeout,
+};
+use tokio_tungstenite::{
+    WebSocketStream,
+    tungstenite::protocol::{Role, WebSocketConfig},
+};
+use tokio_util::sync::CancellationToken;
+
+use self::{
+    address::{Sender, address_hash, client_hash, sender},
+    address_limit::Counted,
+    certificate::Certificate,
+    handshake::Handshake,
+};
+use super::{
+    AuthError, AuthRequest, GatewayConfig, User, connection,
+    shared::{Shared, Visitor},
+    socket::{PlayerSocket, Socket, transfer::Transfers},
+    web,
+};
+use crate::util::open_files::{Shares, pause_after};
+
+/// How many bytes are read of a player at once. Each connection keeps such a buffer, and the library clears it before every
+/// read: with 8 KiB that alone empties the processor's caches. Most packets are small; larger ones take several reads.
+const READ_BYTES: usize = 1024;
+
+/// What is known of a connection when its request arrives.
+#[derive(Clone)]
+struct Accepted {
+    remote: SocketAddr,
+    /// The connection's place, which the WebSocket takes over.
+    place: Arc<Mutex<Place>>,
+}
+
+enum Place {
+    Free(Permit),
+    /// Why there is none.
+    Refused(StatusCode, String),
+}
+
+/// A place among the connections of the gateway, and among those of its address.
+struct Permit {
+    _of_all: OwnedSemaphorePermit,
+    /// None if the connection is not counted, or came from a trusted proxy: then the request shows the address.
+    of_address: Option<Counted>,
+}
+
+/// Accepts connections until `stopping`.
+pub(super) async fn accept_all(
+    listener: TcpListener,
+    certificate: Option<Certificate>,
+    shared: Arc<Shared>,
+    stopping: CancellationToken,
+) {
+    let refusals = Arc::new(Semaphore::new(Shares::of_this_process().refusals));
+    let router = Router::new().fallback(upgrade).with_state(Arc::clone(&shared));
+    let accept = async {
+        loop {
+            let (stream, remote) = match listener.accept().await {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    pause_after(&error, "the gateway").await;
+                    continue;
+                }
+            };
+            let place = place(&shared, remote);
+            let is_refused = matches!(place, Place::Refused(..));
+            let refusal = if is_refused { Arc::clone(&refusals).try_acquire_owned().ok() } else { None };
+            if is_refused && refusal.is_none() {
+                count_refused();
+                continue;
+            }
+            let accepted = Accepted { remote, place: Arc::new(Mutex::new(place)) };
+            let (router, certificate, shared) = (router.clone(), certificate.clone(), Arc::clone(&shared));
+            tokio::spawn(async move {
+                // What breaks before there is a WebSocket concerns nobody else.
+                let _ = answer(stream, certificate, router, accepted, &shared).await;
+                drop(refusal);
+            });
+        }
+    };
+    stopping.run_until_cancelled(join(accept, shared.room_quota.clean_up())).await;
+}
+
+fn place(shared: &Shared, remote: SocketAddr) -> Place {
+    let Ok(of_all) = Arc::clone(&shared.permits).try_acquire_owned() else {
+        let text = "this gateway is full or stopping: try another one";
+        return Place::Refused(StatusCode::SERVICE_UNAVAILABLE, text.to_owned());
+    };
+    let of_address = if shared.is_proxy(remote) { Ok(None) } else { shared.address_limit.enter(remote.ip()) };
+    match of_address {
+        Ok(of_address) => Place::Free(Permit { _of_all: of_all, of_address }),
+        Err(problem) => Place::Refused(StatusCode::TOO_MANY_REQUESTS, problem),
+    }
+}
+
+async fn answer(
+    mut stream: TcpStream,
+    certificate: Option<Certificate>,
+    router: Router,
+    mut accepted: Accepted,
+    shared: &Shared,
+) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    let limit = shared.config.handshake_timeout;
+    if shared.is_proxy(accepted.remote)
+        && let Some(source) = timeout(limit, proxy_header::read(&mut stream)).await??
+    {
+        accepted.remote = source;
+    }
+    let service = router.layer(Extension(accepted));
+    match certificate {
+        None => serve_request(stream, service, limit).await,
+        Some(certificate) => {
+            let encrypted = timeout(limit, certificate.acceptor().accept(stream)).await??;
+            serve_request(encrypted, service, limit).await;
+        }
+    }
+    Ok(())
+}
+
+/// Answers the request, which ends the connection unless it is upgraded; an upgraded connection goes on in a task of its own.
+async fn serve_request(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, service: Router, limit: Duration) {
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(limit)
+        .serve_connection(TokioIo::new(stream), TowerToHyperService::new(service));
+    // TCP health checks reset their connections or leave them idle, which is an error too.
+    if connection.with_upgrades().await.is_err_and(|error| error.is_parse()) {
+        count_refused();
+    }
+}
+
+async fn upgrade(
+    State(shared): State<Arc<Shared>>,
+    Extension(Accepted { remote, place }): Extension<Accepted>,
+    mut request: Request,
+) -> Response {
+    let response = match Handshake::of(&request) {
+        Handshake::Valid(response) => response,
+        Handshake::Invalid(status, problem) => return refuse(status, problem),
+        Handshake::PlainHttp => return answer_page(&shared, request).await,
+    };
+    let sender = sender(remote, request.headers(), &shared.config.trusted_proxies);
+    let permit = match take_place(&shared, &place, sender) {
+        Ok(permit) => permit,
+        Err((status, problem)) => return refuse(status, &problem),
+    };
+    let page = request.headers().get(header::ORIGIN);
+    if let Some(page) = page
+        && !shared.config.origins.is_empty()
+        && !shared.config.origins.iter().any(|origin| origin.is(page.as_bytes()))
+    {
+        let text = "this gateway does not serve players of this web page: its operator can add the page to --origins";
+        return refuse(StatusCode::FORBIDDEN, text);
+    }
+    let mut visitor = Visitor {
+        remote: sender.address,
+        client_hash: client_hash(sender, request.headers()),
+        address_hash: address_hash(sender),
+        token_refusal: None,
+    };
+    let upgrade = hyper::upgrade::on(&mut request);
+    let token = shared.authenticator.accepts_url_token().then(|| url_token(&request)).flatten();
+    let request = auth_request(&request, sender.address);
+    let asked = timeout(shared.config.handshake_timeout, shared.authenticator.connect(&request)).await;
+    let asked = asked.unwrap_or_else(|_| Err(AuthError::late()));
+    let mut user = match asked.and_then(|user| user.map(User::checked).transpose()) {
+        Ok(user) => user,
+        Err(refusal) => return refuse(StatusCode::UNAUTHORIZED, &refusal.to_string()),
+    };
+    if let Some(token) = token.filter(|_| user.is_none()) {
+        let asked = timeout(shared.config.handshake_timeout, shared.authenticator.authenticate(&token)).await;
+        match asked.unwrap_or_else(|_| Err(AuthError::late())).and_then(User::checked) {
+            Ok(known) => user = Some(known),
+            // Browsers hide the reason for a refused handshake, and `ReconnectRoom` must work after the token has expired.
+            Err(refusal) => visitor.token_refusal = Some(refusal),
+        }
+    }
+    tokio::spawn(async move {
+        // Otherwise the player was gone before the answer.
+        if let Some(socket) = upgraded(upgrade, &shared.config).await {
+            let tasks = shared.tasks.clone();
+            tasks.track_future(connection::serve(socket, visitor, user, shared)).await;
+        }
+        drop(permit);
+    });
+    response
+}
+
+/// Answers what is no WebSocket.
+async fn answer_page(shared: &Shared, request: Request) -> Response {
+    if let Some(file) = web::file(&request) {
+        return file;
+    }
+    let prefixed = web_file_under_prefix(&request);
+    let Some(routes) = shared.routes.clone() else {
+        let text = "this is a roomraft gateway: connect with a WebSocket, from a page with the client at /roomraft.js. \
+                    A proxy must use HTTP/1.1 and forward the headers Upgrade and Connection";
+        // Unlike a health check, a player whose proxy has dropped `Upgrade` still sends this header.
+        if request.headers().contains_key(header::SEC_WEBSOCKET_KEY) {
+            count_refused();
+        }
+        return prefixed.unwrap_or_else(|| handshake::refusal(StatusCode::UPGRADE_REQUIRED, text));
+    };
+    // A router always has an answer.
+    let response = TowerToHyperService::new(routes).call(request).await.unwrap_or_else(|never| match never {});
+    prefixed.filter(|_| response.status() == StatusCode::NOT_FOUND).unwrap_or(response)
+}
+
+/// The browser client at a path such as `/game/roomraft.js`, for proxies that do not strip their prefix.
+fn web_file_under_prefix(request: &Request) -> Option<Response> {
+    let path = request.uri().path();
+    let name = &path[path.rfind("/roomraft.")?..];
+    let mut stripped = Request::builder().method(request.method()).uri(name).body(Body::empty()).ok()?;
+    stripped.headers_mut().clone_from(request.headers());
+    web::file(&stripped)
+}
+
+/// The WebSocket, once the answer to its request is sent.
+async fn upgraded(upgrade: OnUpgrade, config: &GatewayConfig) -> Option<Box<PlayerSocket>> {
+    let (stream, read) = Socket::of(upgrade.await.ok()?, Arc::new(Transfers::new(config.ping_interval)))?;
+    let bytes_max = config.message_bytes_max;
+    let config = WebSocketConfig::default()
+        .max_message_size(Some(bytes_max))
+        .max_frame_size(Some(bytes_max))
+        .read_buffer_size(READ_BYTES);
+    // A copy: the WebSocket keeps the memory that it gets, and these few bytes are part of 8 KiB.
+    Some(Box::new(WebSocketStream::from_partially_read(stream, read.to_vec(), Role::Server, Some(config)).await))
+}
+
+/// Takes the connection's place; one that came through a trusted proxy is now counted for the player's address.
+fn take_place(shared: &Shared, place: &Mutex<Place>, sender: Sender) -> Result<Permit, (StatusCode, String)> {
+    let taken = Place::Refused(StatusCode::BAD_REQUEST, "one connection carries one WebSocket".to_owned());
+    match std::mem::replace(&mut *place.lock(), taken) {
+        Place::Free(mut permit) => {
+            if permit.of_address.is_none() && !shared.is_proxy(sender.address) {
+                let of_address = shared.address_limit.enter(sender.address.ip());
+                permit.of_address = of_address.map_err(|problem| (StatusCode::TOO_MANY_REQUESTS, problem))?;
+            }
+            Ok(permit)
+        }
+        Place::Refused(status, problem) => Err((status, problem)),
+    }
+}
+
+fn refuse(status: StatusCode, text: &str) -> Response {
+    count_refused();
+    handshake::refusal(status, text)
+}
+
+fn count_refused() {
+    counter!("roomraft_gateway_connections_refused_total").increment(1);
+}
+
+fn url_token(request: &Request) -> Option<String> {
+    let Query(parameters) = Query::<Vec<(String, String)>>::try_from_uri(request.uri()).ok()?;
+    parameters.into_iter().find_map(|(name, value)| (name == "token").then_some(value))
+}
+
+fn auth_request(request: &Request, remote: SocketAddr) -> AuthRequest {
+    let text = |(name, value): (&axum::http::HeaderName, &axum::http::HeaderValue)| {
+        // Not `to_str`, which would drop all cookies if one of them is not ASCII.
+        Some((name.as_str().to_owned(), str::from_utf8(value.as_bytes()).ok()?.to_owned()))
+    };
+    let headers = request.headers().iter().filter_map(text).collect();
+    let target = request.uri().path_and_query().map_or_else(|| "/".to_owned(), ToString::to_string);
+    AuthRequest { target, headers, remote }
+}

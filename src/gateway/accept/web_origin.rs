@@ -1,0 +1,55 @@
+//! The web pages whose players a gateway serves.
+
+use std::str::FromStr;
+
+/// The origin of web pages, such as `https://play.example.com`: scheme, host and port. `null` stands for all
+/// local files and sandboxed frames, and any web page can create such a frame.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WebOrigin(String);
+
+impl WebOrigin {
+    /// Whether it is the one in a browser's `Origin` header.
+    pub(in crate::gateway) fn is(&self, header: &[u8]) -> bool {
+        std::str::from_utf8(header).is_ok_and(|text| text.parse() == Ok(self.clone()))
+    }
+}
+
+impl FromStr for WebOrigin {
+    type Err = String;
+    fn from_str(text: &str) -> Result<Self, String> {
+        let origin = text.trim().to_ascii_lowercase();
+        if origin == "null" {
+            return Ok(Self(origin));
+        }
+        let origin = origin.strip_suffix('/').unwrap_or(&origin);
+        let (scheme, host) = origin.split_once("://").unwrap_or_default();
+        if scheme.is_empty() || host.is_empty() || host.contains(|c: char| c == '/' || c == '*' || c.is_whitespace()) {
+            return Err(format!("{text:?} is no origin of web pages: write one such as https://play.example.com"));
+        }
+        let default_port = match scheme {
+            "http" => ":80",
+            "https" => ":443",
+            _ => "",
+        };
+        Ok(Self(format!("{scheme}://{}", host.strip_suffix(default_port).unwrap_or(host))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_origin_is_the_same_however_it_is_written() {
+        let page: WebOrigin = "https://Play.example.com:443/".parse().unwrap();
+        assert!(page.is(b"https://play.example.com"));
+        for other in ["http://play.example.com", "https://play.example.com.evil.net", "https://example.com", "null", ""]
+        {
+            assert!(!page.is(other.as_bytes()), "{other}");
+        }
+        assert!("capacitor://localhost".parse::<WebOrigin>().unwrap().is(b"capacitor://localhost"));
+        for wrong in ["play.example.com", "https://a/b", "https://*.a", "https://", "*"] {
+            assert!(wrong.parse::<WebOrigin>().is_err(), "{wrong}");
+        }
+    }
+}

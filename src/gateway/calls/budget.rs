@@ -1,0 +1,112 @@
+//! Limits the calls that make a server search, wait for the cluster or run the game's login, for each network address.
+//!
+//! The limit on packets holds for one connection, and an address can open many, one after the other too.
+
+use std::{collections::HashMap, net::IpAddr, time::Duration};
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::{gateway::socket::packets::Call, protocol::CallId, util::customer_address::customer_address};
+
+/// Of naming a room that is not there, which may be a guess at a private room's code.
+pub(super) const MISS_PRICE: u32 = 20;
+const CALL_PRICE: u32 = 2;
+const LISTED_ROOMS_PER_POINT: usize = 100;
+/// An address gets one point a second for each connection that it may have, and at least this many.
+const POINTS_PER_SECOND_MIN: u32 = 100;
+/// It may spend the points of this time at once: all players of a school come back after an outage.
+const BURST: Duration = Duration::from_secs(30);
+
+/// The points that all addresses have spent.
+pub(in crate::gateway) struct CallBudget {
+    points_per_second: u32,
+    spent: Mutex<Spent>,
+}
+
+#[derive(Default)]
+struct Spent {
+    /// When each address has all its points again.
+    repaid_at: HashMap<IpAddr, Instant>,
+    next_cleanup: Option<Instant>,
+}
+
+/// What a call costs before it is carried out; `None` if it is not limited here.
+pub(super) fn price(call: &Call) -> Option<(&CallId, u32)> {
+    match call {
+        Call::List { id, .. }
+        | Call::WatchRooms { id, .. }
+        | Call::Info { id, .. }
+        | Call::FindMatch { id, .. }
+        | Call::Authenticate { id, .. } => Some((id, CALL_PRICE)),
+        // Only a miss costs, but a guess that is right must be refused as well.
+        Call::Join { id, input, .. } => input.room_id.is_some().then_some((id, 0)),
+        // A made-up session token names a room too.
+        Call::Reconnect { id, .. } => Some((id, 0)),
+        Call::Leave { .. } | Call::LeaveQueue { .. } | Call::RoomMessage(_) => None,
+    }
+}
+
+/// What a list of this many rooms costs besides.
+pub(super) fn list_price(rooms: usize) -> u32 {
+    u32::try_from(rooms / LISTED_ROOMS_PER_POINT).unwrap_or(u32::MAX)
+}
+
+impl CallBudget {
+    pub(in crate::gateway) fn new(connections_per_address: usize) -> Self {
+        let points_per_second = u32::try_from(connections_per_address).unwrap_or(u32::MAX).max(POINTS_PER_SECOND_MIN);
+        Self { points_per_second, spent: Mutex::default() }
+    }
+
+    /// # Errors
+    /// For the player, if its address has no points left.
+    pub(in crate::gateway) fn check(&self, address: IpAddr, now: Instant) -> Result<(), String> {
+        if self.spent.lock().repaid_at.get(&customer_address(address)).is_some_and(|at| *at > now + BURST) {
+            return Err(
+                "too many lists, lookups, tickets or logins from your network address: slow down, then try again"
+                    .to_owned(),
+            );
+        }
+        Ok(())
+    }
+
+    /// This machine's own calls are free.
+    pub(in crate::gateway) fn charge(&self, address: IpAddr, points: u32, now: Instant) {
+        let address = customer_address(address);
+        if points == 0 || address.is_loopback() {
+            return;
+        }
+        let mut spent = self.spent.lock();
+        if spent.next_cleanup.is_none_or(|due| due <= now) {
+            spent.repaid_at.retain(|_, at| *at > now);
+            spent.next_cleanup = Some(now + BURST);
+        }
+        let repaid_at = spent.repaid_at.entry(address).or_insert(now);
+        *repaid_at = now.max(*repaid_at) + Duration::from_secs(points.into()) / self.points_per_second;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_school_fits_and_a_greedy_address_gets_the_steady_rate() {
+        let (budget, start) = (CallBudget::new(1000), Instant::now());
+        let (school, greedy) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
+        let spend =
+            |address, points, now| budget.check(address, now).map(|()| budget.charge(address, points, now)).is_ok();
+        let mut guesses = 0;
+        for ms in 0..60_000 {
+            guesses += u32::from(spend(greedy, MISS_PRICE, start + Duration::from_millis(ms)));
+        }
+        assert_eq!(guesses, (30 + 60) * 1000 / MISS_PRICE);
+
+        let now = start + Duration::from_mins(1);
+        let each_pupil = [CALL_PRICE, CALL_PRICE + list_price(200), MISS_PRICE, CALL_PRICE];
+        assert!((0..1000).all(|_| each_pupil.iter().all(|points| spend(school, *points, now))));
+
+        budget.charge(school, 1, now + Duration::from_mins(1));
+        assert_eq!(budget.spent.lock().repaid_at.len(), 1, "nothing is kept of an address that has repaid");
+    }
+}

@@ -1,0 +1,313 @@
+//! `JoinRoom` and `ReconnectRoom`: checks a player's call, hands it to the manager, and answers.
+
+use std::time::Duration;
+
+use metrics::{counter, histogram};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::{Caller, budget::MISS_PRICE, room_info::refusal_reason, route::Route, seat::Seat};
+use crate::{
+    gateway::{
+        config::DuplicateJoinPolicy,
+        socket::packets::{JoinCheck, check_join},
+    },
+    model::{KeptLogin, PlayerId, Public, RoomId, RoomType},
+    protocol::{
+        CallId, ErrorCode, JoinRoomInput, JoinRoomOutput, Packet, ReconnectRoomInput, RedirectMessage, RefusalReason,
+        check_kept, message, values,
+    },
+    registry::{METADATA_BYTES_MAX, OPTIONS_BYTES_MAX},
+    room::{
+        EntryRequest, Join, JoinError, JoinRequest, JoinTarget, Redirect, Responder, RoomBudget, joined_response,
+        left_message,
+    },
+};
+
+/// Player data may have one value for this many bytes of its limit: small objects take far more memory than text.
+const PLAYER_DATA_VALUE_BYTES: usize = 8;
+/// How many rooms a player may name that are not there before each further answer takes a while, so that nobody finds a
+/// private room by guessing.
+const MISSES_MAX: u32 = 5;
+const MISS_PAUSE: Duration = Duration::from_secs(1);
+
+impl Caller {
+    pub(in crate::gateway) async fn join(&mut self, id: CallId, mut input: JoinRoomInput) {
+        let began = Instant::now();
+        self.registered = self.registration();
+        if let Err(problem) = check_size(&input, self.shared.config.player_data_bytes_max) {
+            return self.fail(id, ErrorCode::InvalidRequest, &problem);
+        }
+        let (policy, login) = (self.shared.config.duplicate_join_policy, self.shared.authenticator.is_required());
+        let displaces = match self.displaces(&input).await {
+            Ok(displaces) => displaces,
+            Err(error) => return self.answer(id, Err(error), RefusalReason::Unknown),
+        };
+        let is_in_room = if displaces { self.is_in_room() } else { self.has_seat() };
+        match check_join(is_in_room, policy, self.user.as_ref(), login) {
+            JoinCheck::Allow => {}
+            JoinCheck::LeaveFirst => self.leave_other_room(&input, displaces).await,
+            JoinCheck::InRoom => {
+                if let (Some(room_id), Some(seat_id)) = (&input.room_id, input.reservation) {
+                    self.shared.manager.free_held_seat(room_id, seat_id).await;
+                }
+                return self.fail(id, ErrorCode::InvalidRequest, "you are in a room already: leave it first");
+            }
+            JoinCheck::NoLogin => {
+                return self.fail(id, ErrorCode::Unauthorized, &self.visitor.login_required());
+            }
+        }
+        if let Some(user) = &self.user {
+            // The player may have authenticated while it was in a room under a random id.
+            self.player_id = user.player_id.clone();
+            // Without the registry nobody joins anyway.
+            if let Some(problem) = self.ban_of(&self.player_id).await {
+                return self.fail(id, ErrorCode::Unauthorized, &problem);
+            }
+        }
+        let before = self.set_seat_aside(input.room_id.as_ref()).filter(|_| is_in_room);
+        let names_room = input.room_id.is_some();
+        // A join by id can create a room only with a reservation, which may have expired.
+        let may_create = !input.watch && (!names_room || input.reservation.is_some());
+        let wanted_room = input.room_id.clone().or_else(|| input.room_type.as_ref().map(RoomType::as_room_id));
+        let watches = input.watch;
+        let admission =
+            if may_create { Some(self.shared.room_quota.admit(self.visitor.remote.ip()).await) } else { None };
+        let budget = admission.as_ref().map_or(RoomBudget::Unlimited, |admission| admission.budget.clone());
+        let reserved_in = input.room_id.clone().filter(|_| input.reservation.is_some());
+        self.drop_risky_reservation(&mut input, &budget).await;
+        let outcome = match self.join_request(id.clone(), input, budget.clone()) {
+            Ok(mut join) => {
+                join.is_side_seat = Some(!displaces);
+                Route::new(self, Some(&id)).enter(EntryRequest::join(join)).await
+            }
+            Err(error) => Err(error),
+        };
+        if let Some(found) = self.room_of(&outcome).filter(|found| reserved_in.is_some_and(|asked| asked != **found)) {
+            // The server of the reserved room may have created this one.
+            budget.record(found);
+        }
+        drop(admission);
+        match &outcome {
+            Ok(_) => {
+                self.visitor.client_hash = 0;
+                histogram!("roomraft_gateway_join_seconds").record(began.elapsed());
+            }
+            Err(JoinError::NotFound(_)) if names_room => self.missed().await,
+            Err(_) => {}
+        }
+        let reason = match (&outcome, wanted_room) {
+            (Err(JoinError::NotFound(_)), Some(room_id)) if id.wants_reason => {
+                refusal_reason(&self.shared.manager, &room_id, watches).await
+            }
+            _ => RefusalReason::Unknown,
+        };
+        self.answer(id, outcome, reason);
+        self.settle_seats(before).await;
+    }
+
+    /// Needs no login: the session token proves who the player is. If this connection already has a seat,
+    /// `duplicate_join_policy` applies as in a second join.
+    pub(super) async fn reconnect(&mut self, id: CallId, input: ReconnectRoomInput) {
+        // By another connection it may be in the very room that it comes back to.
+        if self.has_seat() && self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::Reject {
+            return self.fail(id, ErrorCode::InvalidRequest, "you are in a room already: leave it first");
+        }
+        self.connection.set_reads_compact(input.compact_state);
+        // The player may have had a login when it joined.
+        self.connection.set_login(self.login().unwrap_or(KeptLogin::Unknown));
+        self.set_follows_redirects(input.reservations || input.unreachable.is_some());
+        let (connection, respond) = (self.connection.clone(), responder(id.clone()));
+        let request = EntryRequest::reconnect(input.session_token, input.unreachable, connection, respond);
+        let before = self.set_seat_aside(request.room_id().as_ref());
+        self.registered = self.registration();
+        let outcome = Route::new(self, Some(&id)).enter(request).await;
+        if matches!(outcome, Err(JoinError::NotFound(_))) {
+            self.charge(MISS_PRICE);
+        }
+        let is_seated = matches!(outcome, Ok(None));
+        self.answer(id, outcome, RefusalReason::Unknown);
+        self.settle_seats(before).await;
+        if is_seated {
+            self.turn_out_if_banned().await;
+        }
+    }
+
+    /// If a reservation has expired, its room's server finds or creates another room, and knows of no limit. So an address
+    /// that may create none asks another server for the named room alone.
+    async fn drop_risky_reservation(&self, input: &mut JoinRoomInput, budget: &RoomBudget) {
+        if let (Some(room_id), Some(seat_id)) = (&input.room_id, input.reservation)
+            && budget.check().is_err()
+            && seat_id.team().is_none()
+            && self.shared.manager.redirect_to_owner(room_id).await.is_some()
+        {
+            input.reservation = None;
+        }
+    }
+
+    /// The room that a join has led to.
+    fn room_of<'a>(&'a self, outcome: &'a Result<Option<Redirect>, JoinError>) -> Option<&'a RoomId> {
+        match outcome.as_ref().ok()? {
+            Some(redirect) => Some(&redirect.room_id),
+            None => Some(&self.seat.as_ref()?.joined.room_id),
+        }
+    }
+
+    /// Takes this connection's seat out of use while it asks for one in `room_id`.
+    fn set_seat_aside(&mut self, room_id: Option<&RoomId>) -> Option<Seat> {
+        self.seat.take().inspect(|seat| seat.set_reentering(Some(&seat.joined.room_id) == room_id))
+    }
+
+    /// Leaves this connection with one seat: the new one if it has got one, else the one that was set aside.
+    async fn settle_seats(&mut self, before: Option<Seat>) {
+        let Some(mut before) = before else { return };
+        let Some(seat) = &mut self.seat else {
+            before.set_reentering(false);
+            return self.seat = Some(before);
+        };
+        let (old, new) = (&before.joined, &seat.joined);
+        if !old.is_watching() && old.room_id == new.room_id && old.player_id == new.player_id {
+            seat.resend(before.drain().await, &self.shared.manager).await;
+        } else {
+            before.leave("took another seat", &self.shared.manager).await;
+        }
+    }
+
+    /// Whether a join costs the player a seat that it has by another connection.
+    async fn displaces(&self, input: &JoinRoomInput) -> Result<bool, JoinError> {
+        Ok(!input.watch
+            && !self.shared.manager.gives_side_seat(input.room_id.as_ref(), input.room_type.as_ref()).await?)
+    }
+
+    /// Gives up the player's seat before a join, unless it is in the room that the join names.
+    async fn leave_other_room(&mut self, input: &JoinRoomInput, displaces: bool) {
+        let keeps_id = self.user.as_ref().is_none_or(|user| user.player_id == self.player_id);
+        let kept = input.room_id.as_ref().filter(|_| keeps_id && !input.watch);
+        if self.seat.as_ref().is_some_and(|seat| seat.joined.is_watching() || Some(&seat.joined.room_id) != kept) {
+            self.leave("joined another room").await;
+        }
+        if displaces {
+            self.shared.manager.displace(&self.player_id, self.connection.id(), kept).await;
+        }
+    }
+
+    /// The request for the manager.
+    fn join_request(&mut self, id: CallId, input: JoinRoomInput, budget: RoomBudget) -> Result<Join, JoinError> {
+        self.connection.set_reads_compact(input.compact_state);
+        self.connection.set_login(self.login().unwrap_or(KeptLogin::Anonymous));
+        let keeps_reservations = input.reservations || input.reservation.is_some();
+        self.set_follows_redirects(keeps_reservations);
+        // A client that is relayed needs not be known again: this gateway keeps its reservation.
+        let is_known = keeps_reservations || self.connection.is_carried();
+        let address_hash = if is_known { self.visitor.address_hash } else { self.visitor.client_hash };
+        let query = input.query.unwrap_or_default();
+        let by_type = input.room_type.map(|room_type| {
+            let (options, metadata) = (input.options, query.metadata);
+            if input.private {
+                JoinTarget::Private { room_type, options, metadata }
+            } else {
+                JoinTarget::Type { room_type, options, metadata }
+            }
+        });
+        // Who was redirected to a room and also names the type wants any room of that type.
+        let wanted = by_type.clone().filter(|_| input.room_id.is_none() || input.reservation.is_some());
+        let target = input.room_id.map(JoinTarget::Room).or(by_type);
+        let mut join = Join::parse(JoinRequest {
+            target: target.ok_or_else(|| JoinError::Invalid("JoinRoom needs a roomType or a roomId".to_owned()))?,
+            reservation: input.reservation,
+            player_id: self.player_id.clone(),
+            player_data: input.player_data,
+            connection: self.connection.clone(),
+            respond: responder(id),
+            address_hash,
+            preferences: input.preferences,
+            watches: input.watch,
+        })?;
+        join.may_rejoin = self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::AutoLeave;
+        (join.budget, join.wanted) = (budget, wanted.map(Public::parse).transpose()?);
+        Ok(join)
+    }
+
+    fn login(&self) -> Option<KeptLogin> {
+        self.user.as_ref().map(|user| KeptLogin::user(&user.player_id, &user.profile))
+    }
+
+    /// Why a player may join no room, if it may not.
+    pub(super) async fn ban_of(&self, player_id: &PlayerId) -> Option<String> {
+        let left = self.shared.manager.banned_for(player_id).await.ok()??;
+        Some(format!("you may join no room for another {} s", left.as_secs() + 1))
+    }
+
+    /// A seat may have been reserved for a player who is banned, or have waited for it while its room had no server.
+    pub(super) async fn turn_out_if_banned(&mut self) {
+        let Some(reason) = self.ban_of(&self.player_id).await else { return };
+        if let Some(seat) = &self.seat {
+            self.connection.send(left_message(&seat.joined.room_id, &reason, false));
+        }
+        self.leave("banned").await;
+    }
+
+    /// The player has named a room that is not there.
+    pub(super) async fn missed(&mut self) {
+        self.charge(MISS_PRICE);
+        self.misses += 1;
+        if self.misses > MISSES_MAX {
+            sleep(MISS_PAUSE).await;
+        }
+    }
+
+    /// Notes whether the client follows redirects. The gateway brings others back to their rooms by itself.
+    fn set_follows_redirects(&mut self, follows: bool) {
+        self.follows_redirects = follows;
+        let relay = self.shared.relay.as_ref();
+        let carried = relay.is_some_and(|relay| !self.shared.config.redirect.redirects(follows, relay.is_public()));
+        self.connection.set_carried(carried);
+    }
+
+    /// Sends a redirect or an error. The response to a successful join is sent by the room.
+    fn answer(&self, id: CallId, outcome: Result<Option<Redirect>, JoinError>, reason: RefusalReason) {
+        let failure = match outcome {
+            Ok(None) => return counter!("roomraft_gateway_joins_total").increment(1),
+            Ok(Some(redirect)) => return self.redirect(id, redirect),
+            Err(failure) => failure,
+        };
+        let code = match &failure {
+            JoinError::NotFound(message) => return self.not_found(id, message, reason),
+            JoinError::Unavailable(_) => ErrorCode::Unavailable,
+            JoinError::Invalid(_) | JoinError::Refused { .. } => ErrorCode::InvalidRequest,
+            JoinError::Internal(_) => ErrorCode::InternalError,
+        };
+        self.fail(id, code, &failure.to_string());
+    }
+
+    fn redirect(&self, id: CallId, redirect: Redirect) {
+        let (address, room_id, reservation) =
+            (redirect.address.clone(), redirect.room_id.clone(), redirect.reservation);
+        self.tell_redirect(redirect);
+        self.respond(id, &JoinRoomOutput::Redirect { redirect: address, room_id, reservation });
+    }
+
+    /// Tells the player to which server it must go.
+    pub(super) fn tell_redirect(&self, redirect: Redirect) {
+        counter!("roomraft_gateway_redirects_total").increment(1);
+        let Redirect { server_id: _, address, room_type, room_id, reservation, session_token } = redirect;
+        let room_type = room_type.defined();
+        let redirect = RedirectMessage { address, room_type, room_id, reservation, session_token };
+        self.send(&Packet::Message { name: message::REDIRECT.to_owned(), data: json!(redirect) });
+    }
+}
+
+/// Checks what a join would have the cluster keep, before anything is asked of the cluster.
+fn check_size(input: &JoinRoomInput, player_data_bytes_max: usize) -> Result<(), String> {
+    check_kept("playerData", &input.player_data, player_data_bytes_max)?;
+    let (count, most) = (values(&input.player_data), player_data_bytes_max / PLAYER_DATA_VALUE_BYTES);
+    if count > most {
+        return Err(format!("playerData has {count} values, at most {most} are allowed: send less, or a text"));
+    }
+    check_kept("options", &input.options, OPTIONS_BYTES_MAX)?;
+    input.query.as_ref().map_or(Ok(()), |query| check_kept("metadata", &query.metadata, METADATA_BYTES_MAX))
+}
+
+fn responder(id: CallId) -> Responder {
+    Box::new(move |joined| Some(joined_response(id, joined, false)))
+}

@@ -1,0 +1,80 @@
+//! The response to `ListRooms`, in pages that fit a message.
+
+use serde::Serialize;
+
+use crate::{
+    adapter::AdapterResult,
+    model::RoomQuery,
+    protocol::{ListRoomsInput, MESSAGE_BYTES_MAX, RoomInfo, json_bytes},
+    room::DistributedRoomManager,
+};
+
+/// The maximum number of rooms in one response.
+const ROOMS_MAX: usize = 10_000;
+/// The maximum size of these rooms as JSON.
+const BYTES_MAX: usize = MESSAGE_BYTES_MAX - 1024;
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(in crate::gateway) struct Page {
+    rooms: Vec<RoomInfo>,
+    /// Where to continue, if the server's limits have cut the list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_offset: Option<usize>,
+}
+
+impl Page {
+    pub(in crate::gateway) fn len(&self) -> usize {
+        self.rooms.len()
+    }
+}
+
+pub(in crate::gateway) async fn list(manager: &DistributedRoomManager, input: ListRoomsInput) -> AdapterResult<Page> {
+    // One room beyond the limit shows that the list is cut.
+    let limit = Some(input.limit.unwrap_or(usize::MAX).min(ROOMS_MAX + 1));
+    let query = RoomQuery { limit, ..RoomQuery::from(input) };
+    let found = manager.query_distributed_rooms(&query).await?;
+    let count = found.len();
+    let rooms = fitting(found.into_iter().take(ROOMS_MAX).map(RoomInfo::from), BYTES_MAX);
+    let next_offset = (rooms.len() < count).then(|| query.offset.unwrap_or(0) + rooms.len());
+    Ok(Page { rooms, next_offset })
+}
+
+/// The first rooms that take no more than `bytes_max` as JSON.
+fn fitting(rooms: impl Iterator<Item = RoomInfo>, bytes_max: usize) -> Vec<RoomInfo> {
+    let mut left = bytes_max;
+    let fits = |room: &RoomInfo| {
+        // With the comma after it.
+        let rest = json_bytes(room).ok().and_then(|bytes| left.checked_sub(bytes + 1));
+        left = rest.unwrap_or(0);
+        rest.is_some()
+    };
+    rooms.take_while(fits).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::model::{Metadata, RoomId};
+
+    #[test]
+    fn a_list_of_rooms_is_never_larger_than_a_message() {
+        let room = |number: u32| RoomInfo {
+            room_id: RoomId::new(format!("arena-{number}")).unwrap(),
+            room_type: "arena".try_into().unwrap(),
+            player_count: 1,
+            max_players: 4,
+            locked: false,
+            metadata: Metadata::default(),
+            players: None,
+        };
+        for bytes_max in [0, 100, 5000, 1_000_000] {
+            let rooms = fitting((0..1000).map(room), bytes_max);
+            let shown = json!(rooms).to_string().len();
+            assert!(shown <= bytes_max + 2, "{shown} of {bytes_max}");
+            assert!(rooms.len() == 1000 || shown + 200 > bytes_max, "{shown} of {bytes_max}");
+        }
+    }
+}

@@ -1,0 +1,285 @@
+//! Executes the calls of one connection, in the order in which they arrived.
+
+pub(super) mod budget;
+mod joining;
+mod listing;
+mod queueing;
+mod returning;
+mod room_info;
+pub(super) mod room_quota;
+mod route;
+pub(super) mod seat;
+
+use std::sync::{Arc, atomic::AtomicBool};
+
+use metrics::counter;
+use serde::Serialize;
+use serde_json::json;
+use tokio::{
+    sync::OwnedSemaphorePermit,
+    time::{Instant, timeout},
+};
+
+use self::{
+    budget::{list_price, price},
+    listing::list,
+    room_info::room_info,
+    seat::Seat,
+};
+use super::{
+    config::DuplicateJoinPolicy,
+    login::{AuthError, User},
+    room_lists::ListWatch,
+    shared::{Shared, Visitor},
+    socket::{
+        packets::Call,
+        state::{ConnectionState, send, send_with_reason},
+    },
+};
+use crate::{
+    adapter::AdapterError,
+    matchmaking::TicketGuard,
+    model::{Epoch, PlayerId, RoomId, RoomQuery},
+    protocol::{
+        AuthenticateInput, AuthenticateOutput, CallId, ErrorCode, LeaveRoomOutput, ListRoomsInput, Packet,
+        RefusalReason, RoomMessage, check_kept,
+    },
+    registry::METADATA_BYTES_MAX,
+    room::{Connection, PlayerMessage},
+};
+
+/// One connection and its player; executes the player's calls.
+pub(super) struct Caller {
+    pub(super) shared: Arc<Shared>,
+    pub(super) connection: Connection,
+    /// Where the player comes from. Its `client_hash` is 0 after a join that gave a seat or a redirect: an old client
+    /// opens a new connection to follow a redirect, so this one no longer needs it.
+    pub(super) visitor: Visitor,
+    pub(super) user: Option<User>,
+    /// The player's id in rooms: the user's id or a random one; after a join, the id of the seat's player.
+    pub(super) player_id: PlayerId,
+    /// Its seat; `None` before it has joined, and after it has left.
+    pub(super) seat: Option<Seat>,
+    /// The list of rooms that it watches.
+    pub(super) list_watch: Option<ListWatch>,
+    /// Its place in a queue, if it has entered one.
+    pub(super) ticket: Option<TicketGuard>,
+    /// Whether its client follows redirects, as it said with its last join.
+    pub(super) follows_redirects: bool,
+    /// How many rooms the player has named that are not there.
+    pub(super) misses: u32,
+    /// This server's registration when the player was last known to live.
+    pub(super) registered: Option<Epoch>,
+    /// Set when the connection is closed because no server has taken over the player's room.
+    pub(super) room_lost: Arc<AtomicBool>,
+    pub(super) state: Arc<ConnectionState>,
+}
+
+impl Caller {
+    /// `memory`: what the call takes of its connection's memory, until it is carried out and its room has handled it.
+    pub(super) async fn carry_out(&mut self, call: Call, memory: OwnedSemaphorePermit) {
+        if self.connection.is_closed()
+            && !matches!(call, Call::Leave { .. } | Call::LeaveQueue { .. } | Call::RoomMessage(_))
+        {
+            // The player is gone: do not take a seat for it, and make no answers that nobody reads.
+            return;
+        }
+        if let Some((id, points)) = price(&call) {
+            if let Err(problem) = self.shared.call_budget.check(self.visitor.remote.ip(), Instant::now()) {
+                return self.fail(id.clone(), ErrorCode::RateLimited, &problem);
+            }
+            self.charge(points);
+        }
+        match call {
+            Call::Join { id, input, .. } => {
+                let mut input = input.into_inner();
+                if let (Some(typed), None) = (&input.room_id, input.reservation) {
+                    match self.shared.manager.resolve_code(typed).await {
+                        Ok(room_id) => input.room_id = Some(room_id),
+                        Err(failure) => return self.fail(id, ErrorCode::Unavailable, &failure.to_string()),
+                    }
+                }
+                self.join(id, input).await;
+            }
+            Call::Reconnect { id, input, .. } => self.reconnect(id, input).await,
+            Call::Leave { id } => self.leave_room(id).await,
+            Call::List { id, input } => match list(&self.shared.manager, input.into_inner()).await {
+                Ok(page) => {
+                    self.charge(list_price(page.len()));
+                    self.respond(id, &page);
+                }
+                Err(failure) => self.fail_adapter(id, &failure),
+            },
+            Call::WatchRooms { id, input, .. } => self.watch_rooms(id, input.into_inner()).await,
+            Call::Info { id, input } => match self.shared.manager.resolve_code(&input.room_id).await {
+                Ok(room_id) => self.info(id, &room_id).await,
+                Err(failure) => self.fail_adapter(id, &failure),
+            },
+            Call::FindMatch { id, input, .. } => self.find_match(id, input.into_inner()).await,
+            Call::LeaveQueue { id } => self.leave_queue(id),
+            Call::Authenticate { id, input } => self.authenticate(id, &input).await,
+            Call::RoomMessage(message) => self.forward_to_room(message, memory).await,
+        }
+    }
+
+    /// Takes points from the budget of the player's address.
+    pub(super) fn charge(&self, points: u32) {
+        self.shared.call_budget.charge(self.visitor.remote.ip(), points, Instant::now());
+    }
+
+    /// Tells the player's room that the connection has ended.
+    pub(super) fn report_disconnect(&mut self) {
+        // What was sent to a server that was cut off is old, and the player may have gone on elsewhere.
+        if let Some(seat) = self.seat.take().filter(|_| self.registered == self.registration()) {
+            seat.hang_up(&self.shared.manager);
+        }
+        self.connection.set_drained();
+        self.shared.manager.disconnected(&self.player_id, self.connection.id());
+    }
+
+    /// This server's present registration in the cluster. A new one means that it was cut off: others have taken its rooms,
+    /// and its players may have gone there.
+    pub(super) fn registration(&self) -> Option<Epoch> {
+        self.shared.manager.server_epoch().map(|server| server.epoch)
+    }
+
+    /// Whether the player is in a room: by this connection, or on this server by another one and not with a side seat.
+    pub(super) fn is_in_room(&self) -> bool {
+        self.has_seat() || self.shared.manager.sessions().room(&self.player_id).is_some()
+    }
+
+    /// Whether this connection has a seat, or watches.
+    pub(super) fn has_seat(&self) -> bool {
+        let sessions = self.shared.manager.sessions();
+        let is_known = |Seat { joined, .. }: &Seat| {
+            sessions
+                .room(&joined.player_id)
+                .or_else(|| sessions.room_by_id(&joined.player_id, &joined.room_id))
+                .is_some()
+        };
+        self.seat.as_ref().is_some_and(|seat| seat.is_its_own() || is_known(seat))
+    }
+
+    async fn leave_room(&mut self, id: CallId) {
+        let is_by_another = self.seat.is_none();
+        self.leave("left").await;
+        let manager = &self.shared.manager;
+        if is_by_another && self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::Reject {
+            // Nothing else frees a seat that the player has by a lost connection.
+            if self.is_in_room() {
+                manager.displace(&self.player_id, self.connection.id(), None).await;
+            } else if self.user.is_some()
+                && !self.connection.is_closed()
+                && let Err(failure) = manager.leave_elsewhere(&self.player_id).await
+            {
+                return self.fail_adapter(id, &failure);
+            }
+        }
+        self.respond(id, &LeaveRoomOutput { success: true });
+    }
+
+    /// Gives up this connection's seat, if it has one.
+    pub(super) async fn leave(&mut self, reason: &str) {
+        if let Some(seat) = self.seat.take() {
+            seat.leave(reason, &self.shared.manager).await;
+        }
+    }
+
+    pub(super) fn send(&self, packet: &Packet) {
+        send(&self.connection, packet);
+    }
+
+    async fn watch_rooms(&mut self, id: CallId, input: ListRoomsInput) {
+        let manager = &self.shared.manager;
+        if let Err(problem) = check_kept("metadata", &input.metadata, METADATA_BYTES_MAX) {
+            return self.fail(id, ErrorCode::InvalidRequest, &problem);
+        }
+        if !manager.is_serving() {
+            return self.fail(id, ErrorCode::Unavailable, "this server takes no players now: connect to another one");
+        }
+        // This also limits the number of types that are polled.
+        if let Some(room_type) = &input.room_type {
+            match manager.is_served(room_type).await {
+                Ok(true) => {}
+                Ok(false) => {
+                    let problem = format!("room type {room_type} is not served by any server");
+                    return self.not_found(id, &problem, RefusalReason::Unknown);
+                }
+                Err(failure) => return self.fail_adapter(id, &failure),
+            }
+        }
+        self.list_watch = None;
+        let query = RoomQuery { limit: None, offset: None, ..RoomQuery::from(input) };
+        match self.shared.room_lists.subscribe(manager, query, self.visitor.remote.ip()) {
+            Ok(subscription) => {
+                self.respond(id, &json!({}));
+                self.list_watch = Some(subscription.send_to(self.connection.clone()));
+            }
+            Err(problem) => self.fail(id, ErrorCode::InvalidRequest, &problem),
+        }
+    }
+
+    async fn info(&mut self, id: CallId, room_id: &RoomId) {
+        match room_info(&self.shared.manager, room_id).await {
+            Ok(Some(info)) => self.respond(id, &info),
+            Ok(None) => {
+                self.missed().await;
+                self.not_found(id, &format!("room {room_id} does not exist"), RefusalReason::Unknown);
+            }
+            Err(failure) => self.fail_adapter(id, &failure),
+        }
+    }
+
+    async fn authenticate(&mut self, id: CallId, input: &AuthenticateInput) {
+        let limit = self.shared.config.handshake_timeout;
+        let asked = timeout(limit, self.shared.authenticator.authenticate(&input.token)).await;
+        let output = match asked.unwrap_or_else(|_| Err(AuthError::late())).and_then(User::checked) {
+            Ok(user) => {
+                if !self.is_in_room() {
+                    self.player_id = user.player_id.clone();
+                }
+                let profile = user.profile.clone();
+                self.user = Some(user);
+                AuthenticateOutput { success: true, user: Some(profile), error: None }
+            }
+            Err(refusal) => AuthenticateOutput { success: false, user: None, error: Some(refusal.to_string()) },
+        };
+        self.respond(id, &output);
+    }
+
+    async fn forward_to_room(&mut self, message: RoomMessage, memory: OwnedSemaphorePermit) {
+        let in_room = match &mut self.seat {
+            Some(seat) => seat.send(PlayerMessage::new(message, Some(memory)), &self.shared.manager).await,
+            None => false,
+        };
+        if !in_room {
+            counter!("roomraft_gateway_packets_dropped_total", "reason" => "no room").increment(1);
+        }
+    }
+
+    pub(super) fn respond(&self, id: CallId, output: &impl Serialize) {
+        match serde_json::to_value(output) {
+            Ok(output) => self.send(&id.response(output)),
+            Err(failure) => self.fail(id, ErrorCode::InternalError, &failure.to_string()),
+        }
+    }
+
+    pub(super) fn fail(&self, id: CallId, code: ErrorCode, message: &str) {
+        self.send(&id.error(code, message));
+    }
+
+    pub(super) fn not_found(&self, id: CallId, message: &str, reason: RefusalReason) {
+        let reason = id.wants_reason.then_some(reason);
+        send_with_reason(&self.connection, &id.error(ErrorCode::NotFound, message), reason);
+    }
+
+    fn fail_adapter(&self, id: CallId, failure: &AdapterError) {
+        let code = match failure {
+            AdapterError::Rejected(_) => ErrorCode::InvalidRequest,
+            AdapterError::Timeout(_) => ErrorCode::Timeout,
+            AdapterError::Damaged(_) => ErrorCode::InternalError,
+            _ => ErrorCode::Unavailable,
+        };
+        self.fail(id, code, &failure.to_string());
+    }
+}

@@ -1,0 +1,105 @@
+//! Brings a player back to its room when that has moved or has lost its server. Its socket stays open.
+//!
+//! Meanwhile the player's calls wait in the connection's queue: when that is full, its socket is not read.
+
+use std::{sync::atomic::Ordering, time::Duration};
+
+use tokio::time::{sleep, timeout};
+
+use super::{Caller, route::Route, seat::Seat};
+use crate::{
+    model::ServerId,
+    registry::MOVE_GRACE_MS,
+    relay::RelayHost,
+    room::{EntryRequest, Join, JoinError, JoinRequest, JoinTarget, JoinedRoom, SeatEnd, left_message},
+};
+
+/// How long a room without a server is waited for; then the connection is closed. So long the player's seat is kept: on a
+/// busy machine another server may have the room only after several seconds.
+const SEARCH_MAX: Duration = Duration::from_millis(MOVE_GRACE_MS);
+/// How long an attempt that is under way may go on after the connection has ended.
+const LAST_ATTEMPT_MAX: Duration = Duration::from_secs(2);
+
+impl Caller {
+    /// Returns once the player's seat is over and something must be done about it.
+    pub(in crate::gateway) async fn seat_ended(&self) -> SeatEnd {
+        match &self.seat {
+            Some(seat) => seat.ended().await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Does what the end of the player's seat asks for.
+    pub(in crate::gateway) async fn after_seat(&mut self, end: SeatEnd) {
+        let Some(seat) = self.seat.take() else { return };
+        match end {
+            SeatEnd::Left => {}
+            SeatEnd::Replaced => self.connection.close(),
+            SeatEnd::RoomMoved => self.return_to_room(None, seat).await,
+            SeatEnd::Lost => self.return_to_room(seat.host.clone(), seat).await,
+        }
+    }
+
+    async fn return_to_room(&mut self, lost: Option<RelayHost>, mut former: Seat) {
+        let (connection, manager) = (self.connection.clone(), self.shared.manager.clone());
+        let owner = former.host.as_ref().map_or(&manager.options().server_id, |host| &host.server_id);
+        let moved_from = lost.is_none().then(|| owner.clone());
+        let unhandled = former.end_session();
+        connection.defer_disconnect();
+        // The new owner drops forwarded messages of a player who is back, so the outcome of the last attempt matters.
+        let abandoned = async {
+            connection.closed().await;
+            sleep(LAST_ATTEMPT_MAX).await;
+        };
+        let found = tokio::select! {
+            found = timeout(SEARCH_MAX, self.search(&former.joined, lost, moved_from)) => found,
+            () = abandoned => Ok(Ok(())),
+        };
+        if self.seat.is_none() && connection.is_closed() {
+            // What was said to a server that was cut off is old, and the player may have gone on elsewhere.
+            if self.registered == self.registration() && !former.joined.is_watching() {
+                self.seat.insert(former).resend(unhandled, &manager).await;
+            }
+            return;
+        }
+        match found {
+            Ok(Ok(())) => {
+                if let Some(seat) = &mut self.seat {
+                    seat.resend(unhandled, &manager).await;
+                }
+                self.turn_out_if_banned().await;
+            }
+            Ok(Err(error)) => _ = connection.send(left_message(&former.joined.room_id, &error.to_string(), false)),
+            Err(_) => {
+                tracing::debug!(room = %former.joined.room_id, "no server has taken over a player's room in time");
+                self.room_lost.store(true, Ordering::Release);
+                connection.close();
+            }
+        }
+    }
+
+    /// Looks for the room until the player has its seat again or hangs up. The error says why it will not get it.
+    async fn search(
+        &mut self,
+        joined: &JoinedRoom,
+        lost: Option<RelayHost>,
+        moved_from: Option<ServerId>,
+    ) -> Result<(), JoinError> {
+        let JoinedRoom { room_id, player_id, session_token, .. } = joined.clone();
+        let mut request = if joined.is_watching() {
+            let request = JoinRequest::new(JoinTarget::Room(room_id), player_id, self.connection.clone());
+            EntryRequest::join(Join::parse(JoinRequest { watches: true, ..request })?)
+        } else {
+            EntryRequest::reconnect(session_token, None, self.connection.clone(), Box::new(|_| None))
+        };
+        (request.is_return, request.moved_from) = (true, moved_from);
+        let mut route = Route::new(self, None);
+        if route.wait_to_return(&joined.room_id, lost).await
+            && let Some(redirect) = route.enter(request).await?
+        {
+            // That server takes no relayed players.
+            self.tell_redirect(redirect);
+        }
+        Ok(())
+    }
+}

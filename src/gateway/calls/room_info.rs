@@ -1,0 +1,58 @@
+//! Describes a room on any server: the response to `GetRoomInfo`, and the reason of a refused join.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use tokio::time::timeout;
+
+use crate::{
+    adapter::{AdapterResult, Consistency},
+    model::{PlayerId, RoomId, RoomRegistration},
+    protocol::{PlayerInfo, RefusalReason, RoomInfo},
+    room::DistributedRoomManager,
+};
+
+/// How long to wait for the current record. Without a majority, this server's copy is the best there is.
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// `None` if the room does not exist.
+pub(in crate::gateway) async fn room_info(
+    manager: &DistributedRoomManager,
+    room_id: &RoomId,
+) -> AdapterResult<Option<RoomInfo>> {
+    let (adapter, running) = (manager.adapter(), manager.room(room_id));
+    // A local read may miss a join or a leave that another server has already answered.
+    let consistency = if running.is_some() { Consistency::Local } else { Consistency::Linearizable };
+    let Some(record) = read(manager, room_id, consistency).await? else { return Ok(None) };
+    let players: BTreeSet<PlayerId> = match running {
+        Some(room) => room.players().iter().map(|player| player.id().clone()).collect(),
+        None => adapter.players(room_id).await?.into_iter().collect(),
+    };
+    // The record may be older than the list.
+    let player_count = u32::try_from(players.len()).unwrap_or(u32::MAX);
+    let players = Some(players.into_iter().map(|id| PlayerInfo { id }).collect());
+    Ok(Some(RoomInfo { player_count, players, ..RoomInfo::from(record) }))
+}
+
+/// Why a player did not get into a room. The error itself does not say: it may come from a server of an older release.
+pub(super) async fn refusal_reason(manager: &DistributedRoomManager, room_id: &RoomId, watches: bool) -> RefusalReason {
+    match read(manager, room_id, Consistency::Linearizable).await {
+        Ok(Some(record)) if record.is_locked && !watches => RefusalReason::Locked,
+        Ok(Some(_)) => RefusalReason::Full,
+        Ok(None) | Err(_) => RefusalReason::Unknown,
+    }
+}
+
+async fn read(
+    manager: &DistributedRoomManager,
+    room_id: &RoomId,
+    consistency: Consistency,
+) -> AdapterResult<Option<RoomRegistration>> {
+    let adapter = manager.adapter();
+    match timeout(READ_TIMEOUT, adapter.room(room_id, consistency)).await {
+        Ok(Ok(record)) => Ok(record),
+        _ => match adapter.room(room_id, Consistency::Local).await? {
+            None => adapter.room(room_id, Consistency::Linearizable).await,
+            record => Ok(record),
+        },
+    }
+}

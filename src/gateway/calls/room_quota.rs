@@ -1,0 +1,251 @@
+//! Limits the rooms that one network address creates through this gateway, on whichever server they run.
+//!
+//! A new match counts for the address of each of its players. A waiting ticket counts as its part of the smallest match.
+//!
+//! A room counts until it ends or is parked, also after its creator has gone. Not every backend tells a gateway when a room
+//! ends elsewhere, so rooms are looked up: when their address is at its limit, and once a minute to free memory.
+
+use std::{
+    collections::{HashMap, HashSet},
+    hash::{BuildHasher, RandomState},
+    net::IpAddr,
+    sync::Arc,
+    time::Duration,
+};
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep},
+};
+
+use crate::{
+    adapter::{AdapterResult, Consistency},
+    matchmaking::Deposit,
+    model::{RoomId, RoomRegistration, RoomState},
+    room::{DistributedRoomManager, RoomBudget},
+    util::{customer_address::customer_address, log_limit::log_limited},
+};
+
+const CLEANUP_INTERVAL: Duration = Duration::from_mins(1);
+/// How many rooms are looked up concurrently.
+const LOOKUP_BATCH: usize = 32;
+/// The pause before the next refresh, for each room that still exists: bounds the lookups that refused joins cause.
+const PAUSE_PER_ROOM: Duration = Duration::from_millis(1);
+/// Usage is counted in parts of a room, this many for a whole one.
+const ROOM: usize = 10_000;
+
+/// The rooms of all addresses.
+pub(in crate::gateway) struct RoomQuota {
+    limit: usize,
+    manager: DistributedRoomManager,
+    /// By a hash of the address, since a queue's server gets the number with a ticket.
+    accounts: Mutex<HashMap<u64, Arc<Account>>>,
+    hasher: RandomState,
+}
+
+/// The rooms of one address.
+#[derive(Default)]
+struct Account {
+    usage: Mutex<Usage>,
+    join_finished: Notify,
+    /// The earliest time for the next refresh. Locked while a join is admitted, so that joins wait in order.
+    next_refresh: tokio::sync::Mutex<Option<Instant>>,
+}
+
+#[derive(Default)]
+struct Usage {
+    rooms: HashSet<RoomId>,
+    /// Joins in progress, each of which may create a room.
+    joins: usize,
+    /// The parts of rooms that its waiting tickets stand for.
+    tickets: usize,
+}
+
+/// What an address wants to begin.
+#[derive(Clone, Copy)]
+enum Claim {
+    Join,
+    Ticket { parts: usize },
+}
+
+/// A claim that is counted until this is dropped.
+struct Granted {
+    account: Arc<Account>,
+    claim: Claim,
+}
+
+/// One join in progress. The rooms that it has created are counted when this is dropped.
+pub(in crate::gateway) struct Admission {
+    pub(in crate::gateway) budget: RoomBudget,
+    granted: Option<Granted>,
+}
+
+impl RoomQuota {
+    pub(in crate::gateway) fn new(limit: usize, manager: DistributedRoomManager) -> Self {
+        Self { limit, manager, accounts: Mutex::default(), hasher: RandomState::new() }
+    }
+
+    /// Decides whether a join may create a room.
+    pub(in crate::gateway) async fn admit(&self, address: IpAddr) -> Admission {
+        let Some(number) = self.account_number(address) else {
+            return Admission { budget: RoomBudget::Unlimited, granted: None };
+        };
+        let granted = self.grant(address, number, Claim::Join).await;
+        let budget =
+            if granted.is_some() { RoomBudget::Counted(Arc::default()) } else { RoomBudget::Exhausted(self.limit) };
+        Admission { budget, granted }
+    }
+
+    /// Decides whether an address may enter a queue whose smallest match has this many players. No deposit if it is not
+    /// limited.
+    ///
+    /// # Errors
+    /// For the player, if the address is at its limit.
+    pub(super) async fn admit_ticket(&self, address: IpAddr, players_min: usize) -> Result<Option<Deposit>, String> {
+        let Some(number) = self.account_number(address) else { return Ok(None) };
+        match self.grant(address, number, Claim::Ticket { parts: ROOM / players_min }).await {
+            Some(granted) => Ok(Some(Deposit::new(number, granted))),
+            None => Err(format!(
+                "the rooms, matches and tickets of your network address have reached the limit of {} rooms \
+                 (--rooms-per-address): wait until one ends",
+                self.limit
+            )),
+        }
+    }
+
+    /// Counts a match that a queue has made for a ticket. The ticket may be gone by now.
+    pub(in crate::gateway) fn charge(&self, number: u64, room_id: RoomId) {
+        self.accounts.lock().entry(number).or_default().usage.lock().rooms.insert(room_id);
+    }
+
+    /// Regularly forgets rooms that have ended, and addresses without rooms. Never returns.
+    pub(in crate::gateway) async fn clean_up(&self) {
+        loop {
+            sleep(CLEANUP_INTERVAL).await;
+            let accounts: Vec<_> = self.accounts.lock().values().cloned().collect();
+            for account in accounts {
+                self.refresh(&account).await;
+                tokio::task::yield_now().await;
+            }
+            self.accounts
+                .lock()
+                .retain(|_, account| Arc::strong_count(account) > 1 || account.usage.lock().total() > 0);
+        }
+    }
+
+    /// `None` if the address is not limited.
+    fn account_number(&self, address: IpAddr) -> Option<u64> {
+        let address = customer_address(address);
+        (self.limit > 0 && !address.is_loopback()).then(|| self.hasher.hash_one(address))
+    }
+
+    /// `None` at the limit. If that depends on joins of the address that are in progress, it waits for them.
+    async fn grant(&self, address: IpAddr, number: u64, claim: Claim) -> Option<Granted> {
+        let account = Arc::clone(self.accounts.lock().entry(number).or_default());
+        let limit = self.limit.saturating_mul(ROOM);
+        let mut next_refresh = account.next_refresh.lock().await;
+        if account.usage.lock().total() + claim.parts() > limit && next_refresh.is_none_or(|due| due <= Instant::now())
+        {
+            self.refresh(&account).await;
+            let rooms = u32::try_from(account.usage.lock().rooms.len()).unwrap_or(u32::MAX);
+            *next_refresh = Some(Instant::now() + PAUSE_PER_ROOM * rooms);
+        }
+        if account.begin(claim, limit).await {
+            return Some(Granted { account: Arc::clone(&account), claim });
+        }
+        log_limited!(
+            warn, address = %customer_address(address), limit = self.limit,
+            "an address has reached --rooms-per-address. If it is a proxy, list it in --trusted-proxies"
+        );
+        None
+    }
+
+    async fn refresh(&self, account: &Account) {
+        let mut rooms: Vec<_> = account.usage.lock().rooms.iter().cloned().collect();
+        rooms.retain(|room_id| self.manager.room(room_id).is_none());
+        for batch in rooms.chunks(LOOKUP_BATCH) {
+            let records = join_all(batch.iter().map(|room_id| self.record(room_id))).await;
+            let mut usage = account.usage.lock();
+            for (room_id, record) in batch.iter().zip(records) {
+                // During an outage each further batch would wait for its timeout.
+                let Ok(record) = record else { return };
+                if record.is_none_or(|room| room.state == RoomState::Parked) {
+                    usage.rooms.remove(room_id);
+                }
+            }
+        }
+    }
+
+    async fn record(&self, room_id: &RoomId) -> AdapterResult<Option<RoomRegistration>> {
+        let adapter = self.manager.adapter();
+        match adapter.room(room_id, Consistency::Local).await? {
+            // The news of a match may be here before its record.
+            None if adapter.remote_registry().is_none() => adapter.room(room_id, Consistency::Linearizable).await,
+            record => Ok(record),
+        }
+    }
+}
+
+impl Account {
+    /// Counts a claim; `false` if the limit has no place for it even without the joins in progress.
+    async fn begin(&self, claim: Claim, limit: usize) -> bool {
+        loop {
+            {
+                let mut usage = self.usage.lock();
+                if usage.lasting() + claim.parts() > limit {
+                    return false;
+                }
+                if usage.total() + claim.parts() <= limit {
+                    match claim {
+                        Claim::Join => usage.joins += 1,
+                        Claim::Ticket { parts } => usage.tickets += parts,
+                    }
+                    return true;
+                }
+            }
+            self.join_finished.notified().await;
+        }
+    }
+}
+
+impl Usage {
+    fn lasting(&self) -> usize {
+        self.rooms.len() * ROOM + self.tickets
+    }
+
+    fn total(&self) -> usize {
+        self.lasting() + self.joins * ROOM
+    }
+}
+
+impl Claim {
+    fn parts(self) -> usize {
+        match self {
+            Self::Join => ROOM,
+            Self::Ticket { parts } => parts,
+        }
+    }
+}
+
+impl Drop for Granted {
+    fn drop(&mut self) {
+        let mut usage = self.account.usage.lock();
+        match self.claim {
+            Claim::Join => {
+                usage.joins -= 1;
+                self.account.join_finished.notify_one();
+            }
+            Claim::Ticket { parts } => usage.tickets -= parts,
+        }
+    }
+}
+
+impl Drop for Admission {
+    fn drop(&mut self) {
+        if let (Some(granted), RoomBudget::Counted(created)) = (&self.granted, &self.budget) {
+            granted.account.usage.lock().rooms.extend(created.lock().drain(..));
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Reads the key that verifies players' tokens: a public key, a certificate, a key set or a shared secret.
+//!
+//! Any text can be a shared secret, but a public key that is mistaken for one lets everybody sign tokens. So text is a
+//! secret only if it shows no trace of a key.
+
+mod der;
+mod json;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use jsonwebtoken::{
+    Algorithm::{self, ES256, ES384, EdDSA, HS256, PS256, PS384, PS512, RS256, RS384, RS512},
+    DecodingKey,
+};
+
+use crate::util::saved_text;
+
+/// The shortest secret for HS256: as long as its hash (RFC 7518, 3.2).
+const SECRET_BYTES_MIN: usize = 32;
+
+const PRIVATE: &str = "it is a private key: give the public one, and keep this where tokens are signed";
+const DAMAGED: &str = "it looks like a public key or certificate, but is damaged, incomplete or commented out";
+const UNSUPPORTED: &str = "it is no public key of RSA, ECDSA (P-256, P-384) or Ed25519";
+const SSH: &str = "it is an OpenSSH key: convert it to PEM, for example with `ssh-keygen -e -m PKCS8 -f FILE`";
+const URL: &str = "it holds a URL, not a key: give the key, or give --jwt-key the URL in place of a file";
+const ERROR_PAGE: &str = "it is a web page or an error response, not a key: check the URL of the download";
+
+/// Marks of public text that holds no readable key, each with the reason for its refusal.
+const TRACES: &[(&str, &str)] = &[
+    ("ssh-rsa", SSH),
+    ("ssh-dss", SSH),
+    ("ssh-ed25519", SSH),
+    ("ecdsa-sha2-", SSH),
+    ("SSH2 PUBLIC KEY", SSH),
+    ("RSAKeyValue", "it is an XML key: convert it to PEM"),
+    ("Public-Key:", "it is OpenSSL's description of a key: give the key as PEM"),
+    ("jwks_uri", "it is an OpenID configuration: use the key set that its jwks_uri names"),
+    ("</html>", ERROR_PAGE),
+    ("</HTML>", ERROR_PAGE),
+    ("\"error\":", ERROR_PAGE),
+    ("\"message\":", ERROR_PAGE),
+    ("https://", URL),
+    ("http://", URL),
+    ("--BEGIN", DAMAGED),
+    ("PUBLIC KEY", DAMAGED),
+];
+
+/// What a key file holds.
+pub(in crate::gateway) struct KeyFile {
+    pub(super) keys: Vec<Key>,
+    /// Providers sign the tokens of many applications with one key set, so a set needs an audience.
+    pub(super) is_set: bool,
+    /// What the operator may not have intended.
+    pub(in crate::gateway) warning: Option<String>,
+}
+
+/// One key, and the algorithms that it may verify.
+#[derive(Clone)]
+pub(in crate::gateway) struct Key {
+    /// Its `kid` in a key set.
+    pub(in crate::gateway) id: Option<String>,
+    pub(super) verifier: DecodingKey,
+    pub(super) algorithms: Vec<Algorithm>,
+}
+
+impl KeyFile {
+    /// The error names the cause, and never quotes the file.
+    pub(in crate::gateway) fn parse(bytes: &[u8]) -> Result<Self, String> {
+        if let Some(found) = Self::public(bytes) {
+            return found;
+        }
+        let text = saved_text::normalize(bytes);
+        for decoded in text::encoded_values(&saved_text::unescape(&saved_text::without_comments(&text))) {
+            if der::is_private_key(&decoded) {
+                // Unlike a public key it is secret, and some applications do use one for HS256.
+                let warning =
+                    Some("the login key looks like a private key, and is used as a shared secret for HS256".to_owned());
+                return Self::secret(bytes).map(|file| Self { warning, ..file });
+            }
+            if let Some(found) = Self::public(&decoded) {
+                return found;
+            }
+        }
+        let fragments = text::encoded_fragments(&saved_text::unescape(&text));
+        let problem = trace(bytes).or_else(|| trace(text.as_bytes()));
+        match problem.or_else(|| fragments.iter().find_map(|fragment| trace(fragment))) {
+            Some(problem) => Err(problem.to_owned()),
+            None => Self::secret(bytes),
+        }
+    }
+
+    /// As [`parse`](Self::parse), for what anybody can read: that is never a secret.
+    #[cfg(feature = "cli")]
+    pub(in crate::gateway) fn parse_public(bytes: &[u8]) -> Result<Self, String> {
+        Self::public(bytes).unwrap_or_else(|| Err(trace(bytes).unwrap_or("it holds no public key").to_owned()))
+    }
+
+    /// Reads DER, JSON or PEM; `None` if it is none of them.
+    fn public(bytes: &[u8]) -> Option<Result<Self, String>> {
+        let text = saved_text::normalize(bytes);
+        if text.contains("PRIVATE KEY") || der::is_private_key(bytes) {
+            return Some(Err(PRIVATE.to_owned()));
+        }
+        let binary = der::public_key(bytes).map(|key| key.map(Self::single));
+        binary.or_else(|| json::keys(&text)).or_else(|| Self::pem(&text))
+    }
+
+    fn pem(text: &str) -> Option<Result<Self, String>> {
+        let text = saved_text::unescape(&saved_text::without_comments(text));
+        let key = der::public_key(&text::first_pem_block(&text)?)?;
+        let warning = (text.matches("-----BEGIN").count() > 1).then(|| {
+            "only the first PEM block of the login key is used: give several keys as a key set (JWKS)".to_owned()
+        });
+        Some(key.map(|key| Self { warning, ..Self::single(key) }))
+    }
+
+    fn secret(bytes: &[u8]) -> Result<Self, String> {
+        let secret = str::from_utf8(bytes).map_err(|_| "it is no public key, and a secret must be UTF-8 text")?.trim();
+        if secret.len() < SECRET_BYTES_MIN {
+            return Err("a secret for HS256 must have 32 bytes or more".to_owned());
+        }
+        let is_one_word = !secret.contains(char::is_whitespace);
+        let flaw = secret.lines().find_map(|line| saved_text::flaw::of_secret_line(line, is_one_word));
+        let warning =
+            flaw.map(|flaw| format!("a line of the login secret {flaw}: tokens must be signed with the whole text"));
+        Ok(Self { warning, ..Self::single(Key::new(DecodingKey::from_secret(secret.as_bytes()), &[HS256])) })
+    }
+
+    fn single(key: Key) -> Self {
+        Self { keys: vec![Key { id: None, ..key }], is_set: false, warning: None }
+    }
+}
+
+impl Key {
+    fn new(verifier: DecodingKey, algorithms: &[Algorithm]) -> Self {
+        Self { id: None, verifier, algorithms: algorithms.to_vec() }
+    }
+
+    fn rsa(modulus: &[u8], exponent: &[u8]) -> Result<Self, String> {
+        // Some providers publish the modulus with a sign byte, which ring rejects.
+        let modulus = modulus.strip_prefix(&[0]).unwrap_or(modulus);
+        let bits = modulus.len() * 8;
+        if !(2048..=8192).contains(&bits) {
+            return Err(format!("the RSA key has {bits} bits, but 2048 to 8192 are needed"));
+        }
+        let verifier = DecodingKey::from_rsa_raw_components(modulus, exponent);
+        Ok(Self::new(verifier, &[RS256, RS384, RS512, PS256, PS384, PS512]))
+    }
+
+    /// `curve` is its name in a JWK.
+    fn on_curve(curve: &str, point: &[u8]) -> Result<Self, String> {
+        match (curve, point.len()) {
+            ("P-256", 65) => Ok(Self::new(DecodingKey::from_ec_der(point), &[ES256])),
+            ("P-384", 97) => Ok(Self::new(DecodingKey::from_ec_der(point), &[ES384])),
+            ("Ed25519", 32) => Ok(Self::new(DecodingKey::from_ed_der(point), &[EdDSA])),
+            ("P-256" | "P-384" | "Ed25519", _) => Err(format!("the {curve} key is compressed or incomplete")),
+            _ => Err(UNSUPPORTED.to_owned()),
+        }
+    }
+}
+
+/// The algorithm that an `alg` names. `Ed25519` is the fully specified name of `EdDSA` on that curve (RFC 9864).
+pub(super) fn algorithm(name: &str) -> Option<Algorithm> {
+    if name == "Ed25519" { Some(EdDSA) } else { name.parse().ok() }
+}
+
+/// Why these bytes cannot be a secret, if they have a trace of a key.
+fn trace(bytes: &[u8]) -> Option<&'static str> {
+    let named = TRACES.iter().find(|(mark, _)| contains(bytes, mark.as_bytes()));
+    named.map(|(_, problem)| *problem).or_else(|| der::has_trace(bytes).then_some(DAMAGED))
+}
+
+fn contains(bytes: &[u8], part: &[u8]) -> bool {
+    bytes.windows(part.len()).any(|window| window == part)
+}

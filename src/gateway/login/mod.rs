@@ -1,0 +1,101 @@
+//! Authentication of players.
+
+mod key;
+pub(super) mod signed_tokens;
+mod token_header;
+
+use std::{fmt, net::SocketAddr};
+
+use async_trait::async_trait;
+use serde_json::Value;
+
+use crate::{model::PlayerId, protocol::is_reserved};
+
+/// A player that the game's own login has accepted.
+#[derive(Debug, Clone, PartialEq)]
+pub struct User {
+    /// The player's id in every room.
+    pub player_id: PlayerId,
+    /// What the answer to `Authenticate` tells the client about the player. Rooms get it from
+    /// [`Player::login`](crate::room::Player::login).
+    pub profile: Value,
+}
+
+/// What is known about a connection before the WebSocket is opened.
+#[derive(Debug, Clone)]
+pub struct AuthRequest {
+    /// The path and query of the request, such as `/play?token=…`.
+    pub target: String,
+    /// The headers that are text, with names in lower case.
+    pub headers: Vec<(String, String)>,
+    /// The client's network address, as in [`ConnectionInfo`](super::ConnectionInfo).
+    pub remote: SocketAddr,
+}
+
+impl AuthRequest {
+    /// The value of one header; `name` in lower case.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
+    }
+}
+
+/// Why a player was refused; the text is sent to the client.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct AuthError(pub String);
+
+impl User {
+    /// Refuses an id that games could not keep as the key of a map.
+    pub(super) fn checked(self) -> Result<Self, AuthError> {
+        if is_reserved(self.player_id.as_str().as_bytes()) {
+            return Err(AuthError("this player id cannot be kept: choose another one".to_owned()));
+        }
+        Ok(self)
+    }
+}
+
+impl AuthError {
+    /// The [`Authenticator`] did not answer within the handshake's time limit.
+    pub(super) fn late() -> Self {
+        Self("the login took too long: try again".to_owned())
+    }
+}
+
+/// A game's own login: authenticates players.
+#[async_trait]
+pub trait Authenticator: Send + Sync + fmt::Debug + 'static {
+    /// Checks a connection before the WebSocket is opened. `None`: the user is not known yet. An error refuses it.
+    async fn connect(&self, _request: &AuthRequest) -> Result<Option<User>, AuthError> {
+        Ok(None)
+    }
+
+    /// Checks the token of an `Authenticate` call. It may take as long as the handshake
+    /// ([`handshake_timeout`](super::GatewayConfig::handshake_timeout)).
+    async fn authenticate(&self, token: &str) -> Result<User, AuthError>;
+
+    /// Whether `?token=…` in the URL is passed to [`authenticate`](Self::authenticate) if [`connect`](Self::connect) finds no
+    /// user. A refused token leaves the connection open, without a login. Default `false`.
+    fn accepts_url_token(&self) -> bool {
+        false
+    }
+
+    /// Whether a join needs a user. Default `true`: without one, joins fail with `UNAUTHORIZED`.
+    fn is_required(&self) -> bool {
+        true
+    }
+}
+
+/// No login: every player may join, under a random id.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct NoLogin;
+
+#[async_trait]
+impl Authenticator for NoLogin {
+    async fn authenticate(&self, _token: &str) -> Result<User, AuthError> {
+        Err(AuthError("this server has no login: join without one".to_owned()))
+    }
+
+    fn is_required(&self) -> bool {
+        false
+    }
+}

@@ -1,0 +1,306 @@
+//! A login by tokens that the game's own accounts have signed (JWT, RFC 7519).
+
+use std::fmt;
+
+use async_trait::async_trait;
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use jsonwebtoken::{DecodingKey, Validation, decode, errors::ErrorKind};
+use serde::de::IgnoredAny;
+use serde_json::Value;
+
+use super::{
+    key::{Key, KeyFile},
+    token_header::{NO_TOKEN, signed_payload},
+};
+use crate::{
+    gateway::{AuthError, Authenticator, User},
+    model::PlayerId,
+    protocol::lenient,
+};
+
+/// Lets players in who show a token that was signed with the key of the game's accounts, in the call `Authenticate` or as
+/// `?token=…` in the URL.
+///
+/// The token's `sub` is the player's id, and it must have an end (`exp`, with a minute's tolerance). A player who is in stays
+/// so when the token ends. What else the token says comes back in the answer to `Authenticate`.
+#[derive(Clone)]
+pub struct SignedTokens {
+    keys: Vec<Key>,
+    audiences: Vec<String>,
+    issuers: Vec<String>,
+    key_warning: Option<String>,
+}
+
+/// Why a key cannot be used.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidKey(String);
+
+impl SignedTokens {
+    /// Accepts tokens for any audience. `key` is a public key or certificate (RSA, ECDSA with P-256 or P-384, Ed25519) as
+    /// PEM, base64 or JWK, or a secret for HS256 of 32 bytes or more.
+    ///
+    /// The raw numbers of a key, such as the 32 bytes of Ed25519, cannot be told from a secret: convert them to PEM.
+    ///
+    /// # Errors
+    /// [`InvalidKey`] for a key that is private, damaged or unsupported, a short secret, or a key set.
+    pub fn new(key: &str) -> Result<Self, InvalidKey> {
+        Self::for_audiences(key, None::<String>)
+    }
+
+    /// Accepts only tokens whose `aud` is one of `audiences`, unless there are none. `key` is as for [`new`](Self::new), or
+    /// DER, or a key set (JWKS), from which a token's `kid` chooses the key.
+    ///
+    /// # Errors
+    /// [`InvalidKey`] for a key that cannot be used, or a key set without an audience.
+    pub fn for_audiences(
+        key: impl AsRef<[u8]>,
+        audiences: impl IntoIterator<Item = impl Into<String>>,
+    ) -> Result<Self, InvalidKey> {
+        let file = KeyFile::parse(key.as_ref()).map_err(InvalidKey)?;
+        let audiences: Vec<String> = audiences.into_iter().map(Into::into).collect();
+        if file.is_set && audiences.is_empty() {
+            let problem = "a key set needs an audience, or tokens for other applications of the provider would be accepted: \
+                           set --jwt-audience (in Rust, use SignedTokens::for_audiences)";
+            return Err(InvalidKey(problem.to_owned()));
+        }
+        Ok(Self { keys: file.keys, audiences, issuers: Vec::new(), key_warning: file.warning })
+    }
+
+    /// Accepts only tokens whose `iss` is exactly one of `issuers`, unless there are none.
+    #[must_use]
+    pub fn issued_by(self, issuers: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        Self { issuers: issuers.into_iter().map(Into::into).collect(), ..self }
+    }
+
+    /// What works but may not be intended, as lines for the log. A node logs them when it starts.
+    pub fn warnings(&self) -> impl Iterator<Item = &str> {
+        let unchecked =
+            "tokens for any audience are accepted: set --jwt-audience if the key signs for other applications";
+        self.key_warning.as_deref().into_iter().chain(self.audiences.is_empty().then_some(unchecked))
+    }
+
+    /// The same checks with the new content of the key file.
+    #[cfg(feature = "cli")]
+    pub(crate) fn with_key(&self, key: &[u8]) -> Result<Self, InvalidKey> {
+        let new = Self::for_audiences(key, &self.audiences)?.issued_by(&self.issuers);
+        let is_secret = |key: &Key| key.algorithms.contains(&jsonwebtoken::Algorithm::HS256);
+        // A failed download can leave any error text in the file, and anybody could sign tokens with that.
+        if new.keys.iter().any(is_secret) && !self.keys.iter().any(is_secret) {
+            return Err(InvalidKey("it no longer holds a public key".to_owned()));
+        }
+        Ok(new)
+    }
+
+    /// Refuses every token until it gets [keys](Self::with_public_keys).
+    #[cfg(feature = "cli")]
+    pub(crate) fn without_keys(audiences: Vec<String>) -> Self {
+        Self { keys: Vec::new(), audiences, issuers: Vec::new(), key_warning: None }
+    }
+
+    /// The same checks with keys that were downloaded.
+    #[cfg(feature = "cli")]
+    pub(crate) fn with_public_keys(&self, keys: &[u8]) -> Result<Self, InvalidKey> {
+        let file = KeyFile::parse_public(keys).map_err(InvalidKey)?;
+        Ok(Self { keys: file.keys, key_warning: file.warning, ..self.clone() })
+    }
+
+    /// Whether the token's `kid` names a key that it does not have.
+    #[cfg(feature = "cli")]
+    pub(crate) fn lacks_key_of(&self, token: &str) -> bool {
+        let header = super::token_header::TokenHeader::of(token);
+        header.is_some_and(|header| !self.keys.iter().any(|key| header.chooses(key)))
+    }
+
+    /// For a token whose signature is verified.
+    fn claim_rules(&self) -> Validation {
+        let mut accepted = Validation::default();
+        accepted.insecure_disable_signature_validation();
+        accepted.validate_nbf = true;
+        accepted.validate_aud = !self.audiences.is_empty();
+        // The library compares a claim only if the token has it.
+        let mut required = vec!["exp", "sub"];
+        if !self.audiences.is_empty() {
+            accepted.set_audience(&self.audiences);
+            required.push("aud");
+        }
+        if !self.issuers.is_empty() {
+            accepted.set_issuer(&self.issuers);
+            required.push("iss");
+        }
+        accepted.set_required_spec_claims(&required);
+        accepted
+    }
+
+    fn verified_claims(&self, token: &str) -> Result<Value, String> {
+        if self.keys.is_empty() {
+            return Err("this server could not download the login's keys yet: try again later".to_owned());
+        }
+        let payload = signed_payload(token, &self.keys)?;
+        // The library checks claims only as part of a token, and may not know the algorithm of this one.
+        let unsigned = format!("{}.{payload}.", URL_SAFE_NO_PAD.encode(r#"{"alg":"HS256"}"#));
+        decode::<IgnoredAny>(&unsigned, &DecodingKey::from_secret(&[]), &self.claim_rules())
+            .map_err(|error| problem(error.kind()))?;
+        claims(payload).ok_or_else(|| NO_TOKEN.to_owned())
+    }
+
+    fn user(&self, token: &str) -> Result<User, AuthError> {
+        let claims = self.verified_claims(token).map_err(AuthError)?;
+        // The library passes over a time that is no number.
+        if !(claims["nbf"].is_null() || claims["nbf"].is_number()) {
+            return Err(AuthError("the token's nbf is no time".to_owned()));
+        }
+        let player_id = PlayerId::new(claims["sub"].as_str().unwrap_or_default());
+        let player_id = player_id.map_err(|error| AuthError(format!("the token's sub is no player id: {error}")))?;
+        Ok(User { player_id, profile: claims })
+    }
+}
+
+/// The payload of a verified token. A name may end in half an emoji; the library has read `sub`, `aud` and `iss` strictly.
+fn claims(payload: &str) -> Option<Value> {
+    lenient::parse(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()
+}
+
+fn problem(kind: &ErrorKind) -> String {
+    match kind {
+        ErrorKind::ExpiredSignature => "the token has ended: get a new one".to_owned(),
+        ErrorKind::ImmatureSignature => "the token is not valid yet".to_owned(),
+        ErrorKind::InvalidAudience => "the token's aud is not this game's audience".to_owned(),
+        ErrorKind::InvalidIssuer => "the token's iss is not this game's issuer".to_owned(),
+        ErrorKind::MissingRequiredClaim(name) => format!("the token has no {name}"),
+        _ => NO_TOKEN.to_owned(),
+    }
+}
+
+#[async_trait]
+impl Authenticator for SignedTokens {
+    async fn authenticate(&self, token: &str) -> Result<User, AuthError> {
+        self.user(token)
+    }
+
+    fn accepts_url_token(&self) -> bool {
+        true
+    }
+}
+
+impl fmt::Debug for SignedTokens {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SignedTokens")
+            .field("audiences", &self.audiences)
+            .field("issuers", &self.issuers)
+            .finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use jsonwebtoken::{
+        Algorithm::{ES256, ES384, EdDSA, HS256},
+        EncodingKey, Header, encode, get_current_timestamp,
+    };
+    use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ED25519};
+    use serde_json::json;
+
+    use super::*;
+
+    const SECRET: &str = "a secret of the game's own accounts";
+
+    fn signed(claims: &Value) -> String {
+        encode(&Header::new(HS256), claims, &EncodingKey::from_secret(SECRET.as_bytes())).expect("a token")
+    }
+
+    #[test]
+    fn a_signed_token_says_who_the_player_is() {
+        let (tokens, end) = (SignedTokens::new(SECRET).expect("a key"), get_current_timestamp() + 60);
+        let claims = json!({ "sub": "ada", "exp": end, "name": "Ada", "aud": "game" });
+        let user = tokens.user(&signed(&claims)).expect("she may come in");
+        assert_eq!((user.player_id.as_str(), user.profile), ("ada", claims));
+    }
+
+    #[test]
+    fn any_other_token_is_refused_with_the_reason() {
+        let (tokens, now) = (SignedTokens::new(SECRET).expect("a key"), get_current_timestamp());
+        let unsigned = "eyJhbGciOiJub25lIn0.eyJzdWIiOiJhZGEiLCJleHAiOjk5OTk5OTk5OTl9.";
+        let foreign = encode(
+            &Header::new(HS256),
+            &json!({ "sub": "ada", "exp": now + 60 }),
+            &EncodingKey::from_secret(b"another secret"),
+        );
+        let cases = [
+            (signed(&json!({ "sub": "ada", "exp": now - 120 })), "has ended"),
+            (signed(&json!({ "sub": "ada" })), "no exp"),
+            (signed(&json!({ "sub": "ada", "exp": "never" })), "exp"),
+            (signed(&json!({ "exp": now + 60 })), "no sub"),
+            (signed(&json!({ "sub": "", "exp": now + 60 })), "player id"),
+            (signed(&json!({ "sub": "ada", "exp": now + 600, "nbf": now + 300 })), "not valid yet"),
+            (signed(&json!({ "sub": "ada", "exp": now + 600, "nbf": "later" })), "nbf"),
+            (foreign.expect("a token"), "not signed"),
+            (unsigned.to_owned(), "its alg is \"none\""),
+            ("hello".to_owned(), "no token"),
+        ];
+        for (token, reason) in cases {
+            let refused = tokens.user(&token).expect_err(&token);
+            assert!(refused.0.contains(reason), "{token}: {refused}");
+        }
+    }
+
+    #[test]
+    fn audience_and_issuer_must_be_present_and_match_once_they_are_set() {
+        let tokens = SignedTokens::for_audiences(SECRET, ["game"]).expect("a key").issued_by(["accounts"]);
+        let good =
+            json!({ "sub": "ada", "exp": get_current_timestamp() + 60, "aud": ["shop", "game"], "iss": "accounts" });
+        assert!(tokens.user(&signed(&good)).is_ok());
+        for claim in ["aud", "iss"] {
+            for wrong in [json!("other"), json!([]), Value::Null] {
+                let mut claims = good.clone();
+                claims[claim] = wrong;
+                assert!(tokens.user(&signed(&claims)).unwrap_err().0.contains(claim), "{claims}");
+            }
+        }
+        assert_eq!(tokens.warnings().count(), 0);
+        assert_eq!(SignedTokens::new(SECRET).expect("a key").warnings().count(), 1);
+    }
+
+    #[test]
+    fn a_key_set_needs_an_audience_and_the_kid_chooses_the_key() {
+        let [old, new] = [(); 2].map(|()| KeyPair::generate().expect("a key"));
+        let jwk = |kid, pair: &KeyPair| {
+            let [x, y] = [1..33, 33..65].map(|part| URL_SAFE_NO_PAD.encode(&pair.public_key_raw()[part]));
+            json!({ "kty": "EC", "crv": "P-256", "kid": kid, "x": x, "y": y })
+        };
+        let set = json!({ "keys": [jwk("old", &old), jwk("new", &new)] }).to_string();
+        assert!(SignedTokens::new(&set).unwrap_err().0.contains("--jwt-audience"));
+        let tokens = SignedTokens::for_audiences(set, ["game"]).expect("a key set");
+        let login = |kid: Option<&str>, pair: &KeyPair| {
+            let header = Header { kid: kid.map(str::to_owned), ..Header::new(ES256) };
+            let claims = json!({ "sub": "ada", "exp": get_current_timestamp() + 60, "aud": "game" });
+            tokens.user(&encode(&header, &claims, &EncodingKey::from_ec_der(&pair.serialize_der())).expect("a token"))
+        };
+        assert!(login(Some("old"), &old).is_ok() && login(Some("new"), &new).is_ok() && login(None, &new).is_ok());
+        assert!(login(Some("old"), &new).unwrap_err().0.contains("not signed"));
+        assert!(login(Some("next"), &new).unwrap_err().0.contains("kid"));
+    }
+
+    #[test]
+    fn a_public_key_checks_what_its_private_one_signed_and_nothing_else() {
+        let claims = json!({ "sub": "ada", "exp": get_current_timestamp() + 60 });
+        let kinds = [(&PKCS_ECDSA_P256_SHA256, ES256), (&PKCS_ECDSA_P384_SHA384, ES384), (&PKCS_ED25519, EdDSA)];
+        for (kind, algorithm) in kinds {
+            let pair = KeyPair::generate_for(kind).expect("a key");
+            let tokens = SignedTokens::new(&pair.public_key_pem()).expect("a public key");
+            let der = pair.serialize_der();
+            let private =
+                if algorithm == EdDSA { EncodingKey::from_ed_der(&der) } else { EncodingKey::from_ec_der(&der) };
+            let token = encode(&Header::new(algorithm), &claims, &private).expect("a token");
+            assert_eq!(tokens.user(&token).map(|user| user.player_id.to_string()), Ok("ada".to_owned()));
+            // The public key is no secret: who signs with it as one must not get in.
+            let forged = EncodingKey::from_secret(pair.public_key_pem().as_bytes());
+            let forged = encode(&Header::new(HS256), &claims, &forged).expect("a token");
+            assert!(tokens.user(&forged).is_err());
+            let refused = SignedTokens::new(&pair.serialize_pem()).expect_err("a private key");
+            assert!(refused.to_string().contains("private"));
+        }
+        assert!(SignedTokens::new("short").is_err());
+        assert!(SignedTokens::new("-----BEGIN PUBLIC KEY-----\nbm8=\n-----END PUBLIC KEY-----").is_err());
+    }
+}

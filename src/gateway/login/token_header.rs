@@ -1,0 +1,56 @@
+//! The header of a signed token, and the check of its signature (RFC 7515).
+//!
+//! The library reads neither the algorithm `Ed25519` nor `crit`, so it gets only the signature and the claims.
+
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use jsonwebtoken::crypto;
+use serde::{Deserialize, de::IgnoredAny};
+
+use super::key::{Key, algorithm};
+
+pub(super) const NO_TOKEN: &str = "this is no token";
+const NOT_SIGNED: &str = "the token is not signed with this game's key";
+/// The most characters of an `alg` that an error repeats.
+const ALG_CHARS_MAX: usize = 16;
+
+#[derive(Deserialize)]
+pub(in crate::gateway) struct TokenHeader {
+    alg: String,
+    kid: Option<String>,
+    /// Extensions that a recipient must understand. None is understood here.
+    crit: Option<IgnoredAny>,
+}
+
+impl TokenHeader {
+    pub(in crate::gateway) fn of(token: &str) -> Option<Self> {
+        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split_once('.')?.0).ok()?).ok()
+    }
+
+    /// Whether the `kid` allows this key.
+    pub(super) fn chooses(&self, key: &Key) -> bool {
+        key.id.is_none() || self.kid.is_none() || key.id == self.kid
+    }
+}
+
+/// The encoded claims of a token that one of the keys has signed. The error is for the client.
+pub(super) fn signed_payload<'t>(token: &'t str, keys: &[Key]) -> Result<&'t str, String> {
+    let header = TokenHeader::of(token).ok_or(NO_TOKEN)?;
+    let (message, signature) = token.rsplit_once('.').ok_or(NO_TOKEN)?;
+    let (_, payload) = message.split_once('.').filter(|(_, payload)| !payload.contains('.')).ok_or(NO_TOKEN)?;
+    if header.crit.is_some() {
+        return Err("the token's crit header names an extension that is not supported".to_owned());
+    }
+    let alg: String = header.alg.chars().take(ALG_CHARS_MAX).collect();
+    let mut chosen: Vec<&Key> = keys.iter().filter(|key| header.chooses(key)).collect();
+    let Some(&first) = chosen.first() else {
+        return Err(format!("the token's kid names no key of this game's key set; its alg is {alg:?}"));
+    };
+    let is_allowed = |used: &_| chosen.iter().any(|key| key.algorithms.contains(used));
+    let Some(used) = algorithm(&header.alg).filter(is_allowed) else {
+        return Err(format!("{NOT_SIGNED}: its alg is {alg:?}, and the key is for {:?}", first.algorithms));
+    };
+    // The library would use a public key as the secret of HS256.
+    chosen.retain(|key| key.algorithms.contains(&used));
+    let has_signed = |key: &Key| crypto::verify(signature, message.as_bytes(), &key.verifier, used).unwrap_or(false);
+    if chosen.into_iter().any(has_signed) { Ok(payload) } else { Err(NOT_SIGNED.to_owned()) }
+}

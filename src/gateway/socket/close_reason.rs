@@ -1,0 +1,55 @@
+//! Why a connection ends, and the close frame that says so.
+
+use tokio_tungstenite::tungstenite::{self, error::ProtocolError, protocol::frame::coding::CloseCode};
+
+/// Why a connection ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::gateway) enum CloseReason {
+    /// The network failed.
+    Gone,
+    /// The player closed it.
+    Left,
+    /// The server closed it: another connection has the seat.
+    Closed,
+    /// The server stops: the player can go to another one.
+    Stopping,
+    /// The player read too slowly, and its send queue was full.
+    Slow,
+    Silent,
+    Oversize,
+    Malformed,
+    /// A frame violates RFC 6455.
+    InvalidFrame,
+    InvalidUtf8,
+    /// No server has taken over the player's room.
+    RoomLost,
+}
+
+impl CloseReason {
+    pub(super) fn of_read_error(error: &tungstenite::Error) -> Self {
+        match error {
+            tungstenite::Error::Capacity(_) => Self::Oversize,
+            tungstenite::Error::Utf8(_) => Self::InvalidUtf8,
+            tungstenite::Error::Protocol(violation) if *violation != ProtocolError::ResetWithoutClosingHandshake => {
+                Self::InvalidFrame
+            }
+            _ => Self::Gone,
+        }
+    }
+
+    /// The WebSocket close code and the reason. The metric of dropped connections uses the same reason.
+    pub(in crate::gateway) fn code_and_text(self) -> Option<(CloseCode, &'static str)> {
+        match self {
+            Self::Gone | Self::Left => None,
+            Self::Closed => Some((CloseCode::Normal, "closed")),
+            Self::Stopping => Some((CloseCode::Restart, "stopping")),
+            Self::Slow => Some((CloseCode::Policy, "slow")),
+            Self::Silent => Some((CloseCode::Policy, "silent")),
+            Self::Oversize => Some((CloseCode::Size, "oversize")),
+            Self::Malformed => Some((CloseCode::Policy, "malformed")),
+            Self::InvalidFrame => Some((CloseCode::Protocol, "invalid frame")),
+            Self::InvalidUtf8 => Some((CloseCode::Invalid, "invalid UTF-8")),
+            Self::RoomLost => Some((CloseCode::Again, "room lost")),
+        }
+    }
+}

@@ -1,0 +1,280 @@
+//! Decides what to do with the packets of one connection. Pure: no I/O and no clock.
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::{
+    gateway::{DuplicateJoinPolicy, User},
+    model::{InternalName, Names, PlayerId, Preferences, Public},
+    protocol::{
+        AuthenticateInput, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput, JoinRoomInput, ListRoomsInput, Packet,
+        PacketError, ReconnectRoomInput, RoomMessage, WANTS_ADDRESSES, WANTS_REASONS, call, call_id, is_message,
+        lenient, message, settle_names,
+    },
+};
+
+/// What to do with a packet.
+#[derive(Debug, Clone, PartialEq)]
+pub(in crate::gateway) enum Action {
+    /// Ignore it, for this reason.
+    Ignore(&'static str),
+    /// Send this back.
+    Reply(Packet),
+    /// Send this back, if anything, and close the connection: too many packets were malformed.
+    GiveUp(Option<Packet>),
+    /// Put this call into the connection's queue.
+    Call(Call),
+}
+
+/// A player's call, or its message to its room.
+#[derive(Debug, Clone, PartialEq)]
+pub(in crate::gateway) enum Call {
+    Join { id: CallId, input: Box<Public<JoinRoomInput>>, wants_addresses: bool },
+    Reconnect { id: CallId, input: ReconnectRoomInput, wants_addresses: bool },
+    Leave { id: CallId },
+    List { id: CallId, input: Public<ListRoomsInput> },
+    WatchRooms { id: CallId, input: Public<ListRoomsInput>, wants_addresses: bool },
+    Info { id: CallId, input: Public<GetRoomInfoInput> },
+    FindMatch { id: CallId, input: Box<Public<FindMatchInput>>, wants_addresses: bool },
+    LeaveQueue { id: CallId },
+    Authenticate { id: CallId, input: AuthenticateInput },
+    RoomMessage(RoomMessage),
+}
+
+/// Sorts the packets of one connection.
+#[derive(Debug)]
+pub(in crate::gateway) struct Sorter {
+    malformed: u32,
+    malformed_max: u32,
+}
+
+impl Sorter {
+    pub(in crate::gateway) fn new(malformed_max: u32) -> Self {
+        Self { malformed: 0, malformed_max }
+    }
+
+    /// Decides what to do with a message from the player.
+    pub(in crate::gateway) fn sort(&mut self, text: &[u8]) -> Action {
+        match Packet::decode(text) {
+            Ok(Packet::Heartbeat) => Action::Reply(Packet::Heartbeat),
+            Ok(Packet::Request { id, name, input }) => {
+                parse_call(id, &name, input).map_or_else(Action::Reply, Action::Call)
+            }
+            Ok(Packet::Message { name, data }) if name == message::ROOM_MESSAGE => match serde_json::from_value(data) {
+                Ok(content) => Action::Call(Call::RoomMessage(content)),
+                Err(_) => self.refuse(text, "a RoomMessage is {type, data}, and its type is a string"),
+            },
+            // Other messages, and responses without a request, may belong to another version: ignore them.
+            Ok(_) => Action::Ignore("no use"),
+            Err(PacketError { problem, .. }) if is_message(text) => self.refuse(text, &problem),
+            Err(PacketError { id, problem }) => self.malformed(id, &problem),
+        }
+    }
+
+    /// Refuses a message that cannot be parsed, or costs too much.
+    pub(in crate::gateway) fn refuse(&mut self, text: &[u8], problem: &str) -> Action {
+        let reply = call_id(text).map_or_else(
+            || error_message(&json!({ "message": problem })),
+            |id| error(id, ErrorCode::InvalidRequest, problem),
+        );
+        self.count_malformed(Some(reply))
+    }
+
+    fn malformed(&mut self, id: Option<Value>, problem: &str) -> Action {
+        self.count_malformed(id.map(|id| error(id, ErrorCode::InvalidRequest, problem)))
+    }
+
+    fn count_malformed(&mut self, reply: Option<Packet>) -> Action {
+        self.malformed += 1;
+        match reply {
+            reply if self.malformed > self.malformed_max => Action::GiveUp(reply),
+            Some(reply) => Action::Reply(reply),
+            None => Action::Ignore("malformed"),
+        }
+    }
+}
+
+fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
+    let fields = input
+        .as_object_mut()
+        .filter(|_| matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM | call::WATCH_ROOMS | call::FIND_MATCH));
+    let wants_addresses = fields.and_then(|fields| fields.remove(WANTS_ADDRESSES)) == Some(Value::Bool(true));
+    let wants_reason = input.as_object_mut().and_then(|fields| fields.remove(WANTS_REASONS)) == Some(Value::Bool(true));
+    let id = CallId { id, unknown_fields: settle_names(name, &mut input), wants_reason };
+    Ok(match name {
+        call::JOIN_ROOM => {
+            // On their own first: serde loses the names of flattened fields.
+            parse::<Preferences>(&id, &mut input)?;
+            let input: Public<JoinRoomInput> = parse_public(&id, &mut input)?;
+            if input.room_id.is_none() && input.room_type.is_none() {
+                return Err(id.error(ErrorCode::InvalidRequest, "JoinRoom needs a roomType or a roomId"));
+            }
+            Call::Join { id, input: Box::new(input), wants_addresses }
+        }
+        call::RECONNECT_ROOM => Call::Reconnect { input: parse(&id, &mut input)?, id, wants_addresses },
+        call::LEAVE_ROOM => Call::Leave { id },
+        call::LIST_ROOMS => Call::List { input: parse_public(&id, &mut input)?, id },
+        call::WATCH_ROOMS => Call::WatchRooms { input: parse_public(&id, &mut input)?, id, wants_addresses },
+        call::GET_ROOM_INFO => Call::Info { input: parse_public(&id, &mut input)?, id },
+        call::FIND_MATCH => Call::FindMatch { input: Box::new(parse_public(&id, &mut input)?), id, wants_addresses },
+        call::LEAVE_QUEUE => Call::LeaveQueue { id },
+        call::AUTHENTICATE => Call::Authenticate { input: parse(&id, &mut input)?, id },
+        unknown => {
+            let message = format!("there is no call {:?}", unknown.chars().take(64).collect::<String>());
+            return Err(error(id.id, ErrorCode::NotFound, &message));
+        }
+    })
+}
+
+fn parse_public<T: DeserializeOwned + Names>(id: &CallId, input: &mut Value) -> Result<Public<T>, Packet> {
+    Public::parse(parse(id, input)?).map_err(|name| {
+        let code = if name == InternalName::MatchLabel { ErrorCode::InvalidRequest } else { ErrorCode::NotFound };
+        id.clone().error(code, &name.to_string())
+    })
+}
+
+fn parse<T: DeserializeOwned>(id: &CallId, input: &mut Value) -> Result<T, Packet> {
+    if input.is_null() {
+        *input = json!({});
+    }
+    lenient::read(input).map_err(|problem| {
+        // The client may have used either name.
+        let alias = if problem.starts_with("type: ") { "roomType or " } else { "" };
+        id.clone().error(ErrorCode::InvalidRequest, &format!("{alias}{problem}"))
+    })
+}
+
+/// The `$error` for a packet that has no id to respond to.
+pub(super) fn error_message(data: &Value) -> Packet {
+    Packet::Message { name: message::ROOM_MESSAGE.to_owned(), data: json!({ "type": message::ERROR, "data": data }) }
+}
+
+fn error(id: Value, code: ErrorCode, message: &str) -> Packet {
+    Packet::Error { id, code, message: message.to_owned() }
+}
+
+/// Whether a player may join, and what to do about the room that it is in.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::gateway) enum JoinCheck {
+    /// The player may join.
+    Allow,
+    /// The player must leave its room first.
+    LeaveFirst,
+    /// Refuse: the player is in a room.
+    InRoom,
+    /// Refuse: the player has not authenticated.
+    NoLogin,
+}
+
+pub(in crate::gateway) fn check_join(
+    in_room: bool,
+    policy: DuplicateJoinPolicy,
+    user: Option<&User>,
+    login: bool,
+) -> JoinCheck {
+    match (in_room, policy) {
+        _ if login && user.is_none() => JoinCheck::NoLogin,
+        (true, DuplicateJoinPolicy::AutoLeave) => JoinCheck::LeaveFirst,
+        (true, DuplicateJoinPolicy::Reject) => JoinCheck::InRoom,
+        (false, _) => JoinCheck::Allow,
+    }
+}
+
+/// The id of a player without a login, from a random number.
+pub(in crate::gateway) fn anonymous_id(random: u128) -> Option<PlayerId> {
+    PlayerId::new(format!("p-{random:032x}")).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn sort(sorter: &mut Sorter, text: &str) -> Action {
+        sorter.sort(text.as_bytes())
+    }
+
+    fn code(action: &Action) -> Option<&ErrorCode> {
+        match action {
+            Action::Reply(Packet::Error { code, .. }) | Action::GiveUp(Some(Packet::Error { code, .. })) => Some(code),
+            _ => None,
+        }
+    }
+
+    #[test]
+    fn wrong_calls_have_their_codes() {
+        let mut sorter = Sorter::new(9);
+        let codes = [
+            (r#"[0,1,"Fly",{}]"#, ErrorCode::NotFound),
+            (r#"[0,1,"JoinRoom",{}]"#, ErrorCode::InvalidRequest),
+            (r#"[0,1,"JoinRoom",{"roomType":7}]"#, ErrorCode::InvalidRequest),
+            (r#"[0,1,"ReconnectRoom",{}]"#, ErrorCode::InvalidRequest),
+            (r#"[0,1,"JoinRoom",5]"#, ErrorCode::InvalidRequest),
+            ("[0,1]", ErrorCode::InvalidRequest),
+        ];
+        for (text, expected) in codes {
+            assert_eq!(code(&sort(&mut sorter, text)), Some(&expected), "{text}");
+        }
+        assert_eq!(sort(&mut sorter, "[9]"), Action::Reply(Packet::Heartbeat));
+    }
+
+    #[test]
+    fn too_much_that_is_no_packet_ends_the_connection() {
+        let mut sorter = Sorter::new(2);
+        assert_eq!(sort(&mut sorter, "nonsense"), Action::Ignore("malformed"));
+        assert!(matches!(sort(&mut sorter, r#"[3,"RoomMessage",7]"#), Action::Reply(_)));
+        assert_eq!(sort(&mut sorter, "nonsense"), Action::GiveUp(None));
+    }
+
+    #[test]
+    fn what_costs_too_much_is_refused_where_the_player_can_see_it() {
+        let mut sorter = Sorter::new(2);
+        assert_eq!(code(&sorter.refuse(b"[0,1,[[[[", "too deep")), Some(&ErrorCode::InvalidRequest));
+        let Action::Reply(Packet::Message { data, .. }) = sorter.refuse(b"[3,[[[[", "too deep") else {
+            panic!("silent")
+        };
+        assert_eq!(data, json!({ "type": "$error", "data": { "message": "too deep" } }));
+        assert!(matches!(sorter.refuse(b"[3,[[[[", "too deep"), Action::GiveUp(Some(_))));
+    }
+
+    #[test]
+    fn fields_that_nobody_knows_are_named_in_the_answer() {
+        let Action::Reply(Packet::Error { message, .. }) =
+            sort(&mut Sorter::new(2), r#"[0,1,"JoinRoom",{"roomtype":"a"}]"#)
+        else {
+            panic!("no error")
+        };
+        assert!(message.ends_with("unknown fields: roomtype"), "{message}");
+        let id = |unknown_fields| CallId { id: json!(1), unknown_fields, wants_reason: false };
+        let answer = id(vec!["colour".to_owned()]).response(json!({ "success": true }));
+        assert_eq!(answer.encode(), r#"[1,1,{"success":true,"unknownFields":["colour"]}]"#);
+        assert_eq!(id(Vec::new()).response(json!({})).encode(), "[1,1,{}]");
+    }
+
+    #[test]
+    fn a_list_without_input_lists_everything() {
+        let action = sort(&mut Sorter::new(2), r#"[0,"a","ListRooms",null]"#);
+        let id = CallId { id: json!("a"), unknown_fields: Vec::new(), wants_reason: false };
+        assert_eq!(action, Action::Call(Call::List { id, input: Public::parse(ListRoomsInput::default()).unwrap() }));
+    }
+
+    #[test]
+    fn a_second_join_follows_the_policy() {
+        use DuplicateJoinPolicy::{AutoLeave, Reject};
+        assert_eq!(check_join(true, AutoLeave, None, false), JoinCheck::LeaveFirst);
+        assert_eq!(check_join(true, Reject, None, false), JoinCheck::InRoom);
+        assert_eq!(check_join(false, Reject, None, false), JoinCheck::Allow);
+        assert_eq!(check_join(false, Reject, None, true), JoinCheck::NoLogin);
+    }
+
+    proptest! {
+        #[test]
+        fn every_message_leads_somewhere(texts in prop::collection::vec(r#"[\[\]{}0-9",a-zA-Z:]*"#, 0..20)) {
+            let mut sorter = Sorter::new(5);
+            for text in texts {
+                let _ = sort(&mut sorter, &text);
+            }
+        }
+    }
+}

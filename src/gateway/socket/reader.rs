@@ -1,0 +1,218 @@
+//! Reads what one player sends. Messages go straight to the player's room; calls, and what must wait, go to a queue.
+
+use std::{
+    pin::pin,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures_util::stream::SplitStream;
+use metrics::counter;
+use serde_json::json;
+use tokio::{
+    sync::{Semaphore, mpsc},
+    time::{Instant, sleep_until, timeout},
+};
+use tokio_tungstenite::tungstenite::Message;
+
+use super::{
+    PlayerSocket,
+    byte_rate::ByteRate,
+    close_reason::CloseReason,
+    packet_rate::PacketRate,
+    packets::{Action, Call, Sorter},
+    state::{ConnectionState, Waiting, send},
+    transfer::Incoming,
+};
+use crate::{
+    gateway::shared::Shared,
+    protocol::{MESSAGE_BYTES_MAX, Packet, check_message, message},
+    room::Connection,
+};
+
+/// The memory that the calls of one connection may take while they wait, here or in a room's mailbox, roughly; a single
+/// one may take more.
+const WAITING_BYTES_MAX: usize = 1024 * 1024;
+/// What a parsed value takes beside its text, roughly: a small object is the worst.
+const VALUE_BYTES: usize = 320;
+/// How often a player is told that nothing is read from it: clients give up a server that is silent for 3 s.
+const BUSY_EVERY: Duration = Duration::from_secs(1);
+
+/// The reading side of a connection.
+pub(in crate::gateway) struct Reader {
+    shared: Arc<Shared>,
+    connection: Connection,
+    calls: mpsc::Sender<Waiting>,
+    state: Arc<ConnectionState>,
+    sorter: Sorter,
+    packet_rate: PacketRate,
+    byte_rate: ByteRate,
+    memory: Arc<Semaphore>,
+}
+
+impl Reader {
+    pub(in crate::gateway) fn new(
+        shared: Arc<Shared>,
+        connection: Connection,
+        calls: mpsc::Sender<Waiting>,
+        state: Arc<ConnectionState>,
+    ) -> Self {
+        let sorter = Sorter::new(shared.config.malformed_max);
+        let (packet_rate, byte_rate) = (PacketRate::new(&shared.config), ByteRate::new(&shared.config, Instant::now()));
+        let memory = Arc::new(Semaphore::new(WAITING_BYTES_MAX));
+        Self { shared, connection, calls, state, sorter, packet_rate, byte_rate, memory }
+    }
+
+    /// Reads until the player's side of the connection ends.
+    pub(in crate::gateway) async fn read(mut self, mut stream: Incoming<SplitStream<PlayerSocket>>) -> CloseReason {
+        let end = loop {
+            let Some(message) = stream.next(|now| self.state.hear(now)).await else { break CloseReason::Gone };
+            let now = Instant::now();
+            self.state.hear(now);
+            let bytes = match message {
+                Ok(Message::Text(text)) => text.into(),
+                Ok(Message::Binary(bytes)) => bytes,
+                Ok(Message::Pong(answer)) => {
+                    if answer == self.state.question() {
+                        self.state.answered.notify_waiters();
+                    }
+                    continue;
+                }
+                Ok(Message::Ping(_) | Message::Frame(_)) => continue,
+                Ok(Message::Close(_)) => break CloseReason::Left,
+                Err(error) => break CloseReason::of_read_error(&error),
+            };
+            if self.connection.is_closed() {
+                // The server has ended this connection: its player may be on another one by now.
+                continue;
+            }
+            let pause = self.byte_rate.take(bytes.len(), now);
+            if let Some(end) = self.take(bytes).await {
+                break end;
+            }
+            if let Some(until) = pause {
+                self.without_reading(sleep_until(until)).await;
+            }
+        };
+        self.shared.turn_to_end().await;
+        end
+    }
+
+    /// Reads nothing until something has come. Meanwhile neither side must take the other for gone.
+    async fn without_reading<T>(&self, awaited: impl Future<Output = T>) -> T {
+        *self.state.heard.lock() = None;
+        let mut awaited = pin!(awaited);
+        let found = loop {
+            match timeout(BUSY_EVERY, &mut awaited).await {
+                Ok(found) => break found,
+                Err(_) => send(&self.connection, &busy()),
+            }
+            // Who waits for a sign of life may be what this waits for.
+            self.state.answered.notify_waiters();
+        };
+        self.state.hear(Instant::now());
+        found
+    }
+
+    /// Handles one message; `Some` if it was the last one.
+    async fn take(&mut self, bytes: Bytes) -> Option<CloseReason> {
+        self.shared.messages.increment(1);
+        if !self.packet_rate.admit() {
+            let refusal = self.packet_rate.refusal(&bytes, Instant::now());
+            if !matches!(refusal, Some(Packet::Error { .. })) {
+                count_dropped("rate");
+            }
+            if let Some(refusal) = refusal {
+                send(&self.connection, &refusal);
+            }
+            return None;
+        }
+        let shape = check_message(&bytes);
+        let action = match &shape {
+            Ok(_) => self.sorter.sort(&bytes),
+            Err(problem) => self.sorter.refuse(&bytes, problem),
+        };
+        match action {
+            Action::Ignore(reason) => count_dropped(reason),
+            // The answer to a heartbeat says that everything before it has arrived.
+            Action::Reply(Packet::Heartbeat) if self.state.is_unsure.load(Ordering::Acquire) => {
+                send(&self.connection, &busy());
+            }
+            Action::Reply(packet) => {
+                if matches!(packet, Packet::Message { .. }) {
+                    count_dropped("malformed");
+                }
+                send(&self.connection, &packet);
+            }
+            Action::GiveUp(packet) => {
+                if let Some(packet) = packet {
+                    send(&self.connection, &packet);
+                }
+                return Some(CloseReason::Malformed);
+            }
+            Action::Call(call) => {
+                self.announce_limits(&call);
+                self.announce_addresses(&call);
+                let values = shape.map_or(0, |shape| shape.values);
+                let cost = (bytes.len() + values * VALUE_BYTES).min(WAITING_BYTES_MAX);
+                // The call may have to wait, its text need not.
+                drop(bytes);
+                return self.hand_on(call, u32::try_from(cost).unwrap_or(u32::MAX)).await;
+            }
+        }
+        None
+    }
+
+    fn announce_addresses(&self, call: &Call) {
+        if let Call::Join { wants_addresses: true, .. }
+        | Call::Reconnect { wants_addresses: true, .. }
+        | Call::WatchRooms { wants_addresses: true, .. }
+        | Call::FindMatch { wants_addresses: true, .. } = call
+        {
+            let addresses = self.shared.other_servers.sample();
+            if !addresses.is_empty() {
+                let data = json!({ "addresses": addresses });
+                send(&self.connection, &Packet::Message { name: message::ADDRESSES.to_owned(), data });
+            }
+        }
+    }
+
+    /// Lets a client avoid oversize messages, which end its connection. A minimal client takes the first packet for the
+    /// response to its join, so it is not told.
+    fn announce_limits(&self, call: &Call) {
+        let (compact_state, reservations) = match call {
+            Call::Join { input, .. } => (input.compact_state, input.reservations),
+            Call::Reconnect { input, .. } => (input.compact_state, input.reservations),
+            _ => return,
+        };
+        if compact_state || (reservations && self.shared.config.message_bytes_max != MESSAGE_BYTES_MAX) {
+            let data = json!({ "messageBytes": self.shared.config.message_bytes_max });
+            send(&self.connection, &Packet::Message { name: message::LIMITS.to_owned(), data });
+        }
+    }
+
+    /// Hands a call on; `Some` if nobody takes it any more.
+    async fn hand_on(&self, mut call: Call, cost: u32) -> Option<CloseReason> {
+        if let Call::RoomMessage(message) = call {
+            let memory = Arc::clone(&self.memory).try_acquire_many_owned(cost).ok();
+            call = Call::RoomMessage(self.state.say(message, memory)?);
+        }
+        let space = async {
+            let memory = Arc::clone(&self.memory).acquire_many_owned(cost).await.ok()?;
+            Some((memory, self.calls.reserve().await.ok()?))
+        };
+        let Some((memory, place)) = self.without_reading(space).await else { return Some(CloseReason::Closed) };
+        self.state.queue(place, Box::new((call, memory)));
+        None
+    }
+}
+
+/// A sign of life that promises nothing.
+fn busy() -> Packet {
+    Packet::Message { name: message::BUSY.to_owned(), data: json!({}) }
+}
+
+fn count_dropped(reason: &'static str) {
+    counter!("roomraft_gateway_packets_dropped_total", "reason" => reason).increment(1);
+}

@@ -1,0 +1,173 @@
+//! Tells a slow connection from a dead one while a large message is in transit.
+//!
+//! Pings, pongs and heartbeats queue up behind such a message, so both sides appear silent. The gateway sees the progress of
+//! an upload. Socket buffers and proxies hide that of a download, so a download gets extra time according to its size.
+//! A browser sees neither, so `$busy` tells it of both.
+
+use std::{
+    future::poll_fn,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::Poll,
+    time::Duration,
+};
+
+use futures_util::{Stream, StreamExt};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+use tokio_tungstenite::tungstenite::{self, Message};
+
+use crate::{
+    protocol::{Packet, message},
+    room::{Connection, Outgoing},
+};
+
+/// Smaller messages get no extra time, so that ordinary traffic does not delay the detection of a dead connection.
+const LARGE_BYTES: usize = 16 * 1024;
+/// The slowest supported download: 64 kbit/s with the default ping interval.
+const BYTES_PER_PING_INTERVAL: u32 = 80_000;
+/// Consecutive downloads add up to the time for this many bytes at most.
+const BACKLOG_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// How often the progress of an upload is reported.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The transfers of one connection.
+pub(in crate::gateway) struct Transfers {
+    ping_interval: Duration,
+    /// Whether bytes have arrived since the stream was last polled.
+    has_read: AtomicBool,
+    downloads: Mutex<Downloads>,
+    connection: OnceLock<Connection>,
+}
+
+struct Downloads {
+    /// When the slowest supported line has delivered all large messages.
+    deadline: Instant,
+    /// That deadline when the oldest unanswered ping was sent. Later messages do not delay its pong.
+    at_ping: Option<Instant>,
+    bytes_since_ping: usize,
+}
+
+impl Transfers {
+    pub(in crate::gateway) fn new(ping_interval: Duration) -> Self {
+        Self {
+            ping_interval,
+            has_read: AtomicBool::new(false),
+            downloads: Mutex::new(Downloads { deadline: Instant::now(), at_ping: None, bytes_since_ping: 0 }),
+            connection: OnceLock::new(),
+        }
+    }
+
+    /// Sets where `$busy` is sent. The socket exists before its connection does.
+    pub(in crate::gateway) fn attach(&self, connection: &Connection) {
+        self.connection.get_or_init(|| connection.clone());
+    }
+
+    /// The packet that goes directly before a large message. Only clients that read compact states get it: a minimal client
+    /// may take the packet after its call for the response.
+    pub(in crate::gateway) fn announcement(&self, message: &Outgoing) -> Option<Outgoing> {
+        let bytes = message.bytes();
+        (bytes >= LARGE_BYTES && self.connection.get()?.reads_compact()).then(|| busy(json!({ "bytes": bytes })))
+    }
+
+    pub(super) fn record_read(&self) {
+        self.has_read.store(true, Ordering::Relaxed);
+    }
+
+    pub(in crate::gateway) fn record_write(&self, bytes: usize) {
+        if bytes >= LARGE_BYTES {
+            let (now, mut downloads) = (Instant::now(), self.downloads.lock());
+            let backlog = downloads.deadline.saturating_duration_since(now) + self.download_time(bytes);
+            let backlog = backlog.min(self.download_time(bytes.max(BACKLOG_BYTES_MAX)));
+            downloads.deadline = downloads.deadline.max(now + backlog);
+            downloads.bytes_since_ping = downloads.bytes_since_ping.saturating_add(bytes);
+        }
+    }
+
+    /// The periodic ping. Only the oldest unanswered one is empty, so that its pong can be recognised.
+    pub(in crate::gateway) fn ping(&self) -> Message {
+        let mut downloads = self.downloads.lock();
+        if downloads.at_ping.is_some() {
+            return Message::Ping("again".into());
+        }
+        (downloads.at_ping, downloads.bytes_since_ping) = (Some(downloads.deadline), 0);
+        Message::Ping(Vec::new().into())
+    }
+
+    /// Everything before the empty ping has arrived.
+    fn record_pong(&self) {
+        let mut downloads = self.downloads.lock();
+        if downloads.at_ping.take().is_some() {
+            let rest = self.download_time(downloads.bytes_since_ping);
+            downloads.deadline = downloads.deadline.min(Instant::now() + rest);
+        }
+    }
+
+    /// When the connection counts as dead, if nothing arrives after `last_heard`.
+    pub(in crate::gateway) fn silence_deadline(&self, last_heard: Instant) -> Instant {
+        let downloads = self.downloads.lock();
+        last_heard.max(downloads.at_ping.unwrap_or(downloads.deadline)) + self.ping_interval.mul_f32(2.5)
+    }
+
+    fn download_time(&self, bytes: usize) -> Duration {
+        (self.ping_interval / BYTES_PER_PING_INTERVAL).saturating_mul(u32::try_from(bytes).unwrap_or(u32::MAX))
+    }
+}
+
+/// The messages from a player.
+pub(in crate::gateway) struct Incoming<S> {
+    pub(in crate::gateway) stream: S,
+    pub(in crate::gateway) transfers: Arc<Transfers>,
+}
+
+impl<S: Stream<Item = tungstenite::Result<Message>> + Unpin> Incoming<S> {
+    /// The next message. While its bytes keep arriving, the player is told so and `on_progress` is called, once a second.
+    pub(in crate::gateway) async fn next(
+        &mut self,
+        on_progress: impl Fn(Instant),
+    ) -> Option<tungstenite::Result<Message>> {
+        let mut reported = None;
+        poll_fn(move |context| {
+            let polled = self.stream.poll_next_unpin(context);
+            if matches!(&polled, Poll::Ready(Some(Ok(Message::Pong(payload)))) if payload.is_empty()) {
+                self.transfers.record_pong();
+            }
+            if self.transfers.has_read.swap(false, Ordering::Relaxed) && polled.is_pending() {
+                let now = Instant::now();
+                if now - *reported.get_or_insert(now) >= PROGRESS_INTERVAL.min(self.transfers.ping_interval) {
+                    reported = Some(now);
+                    on_progress(now);
+                    if let Some(connection) = self.transfers.connection.get() {
+                        connection.send(busy(json!({ "receiving": true })));
+                    }
+                }
+            }
+            polled
+        })
+        .await
+    }
+}
+
+fn busy(data: Value) -> Outgoing {
+    Outgoing::Text(Packet::Message { name: message::BUSY.to_owned(), data }.encode().into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_unconfirmed_messages_ahead_of_a_ping_get_extra_time() {
+        let (transfers, now) = (Transfers::new(Duration::from_secs(10)), Instant::now());
+        let seconds = || (transfers.silence_deadline(now) - now).as_secs();
+        transfers.record_write(400_000);
+        transfers.ping();
+        transfers.record_write(80_000);
+        assert_eq!(seconds(), 25 + 50);
+        transfers.record_pong();
+        assert_eq!(seconds(), 25 + 10);
+    }
+}

@@ -1,0 +1,43 @@
+//! The Pub/Sub channels. Scripts build the same names.
+//!
+//! | channel | carries | subscribers |
+//! |---|---|---|
+//! | `C` | every event | handles whose program asks for events of all rooms or players; all handles while the fleet has one of format 5 |
+//! | `C:fleet` | events of servers and of the application | every handle |
+//! | `C:NODE` | messages to the node's rooms | that node |
+//! | `C:NODE:rooms` | events of the node's rooms, requests to claim rooms or to send a heartbeat, answers to its requests and tickets | that node |
+//! | `C:NODE:{SHARD}` | the last two, from one shard | that node, on a Redis Cluster |
+//!
+//! A Redis Cluster copies a plain `PUBLISH` to all its nodes. So scripts prefer the sharded channel there, and publish
+//! events of rooms and players on `C` only while somebody subscribes to it.
+
+use crate::{
+    model::NodeId,
+    redis::{keys::ShardName, options::RedisOptions},
+};
+
+/// The channels of one handle.
+#[derive(Debug)]
+pub(in crate::redis) struct Channels {
+    pub(in crate::redis) all: String,
+    pub(in crate::redis) fleet: String,
+    pub(super) messages: String,
+    pub(in crate::redis) rooms: String,
+}
+
+impl Channels {
+    pub(in crate::redis) fn new(options: &RedisOptions) -> Self {
+        let all = format!("{}{}", options.prefix, options.channel);
+        let messages = format!("{all}:{}", options.node_id);
+        Self { fleet: format!("{all}:fleet"), rooms: format!("{messages}:rooms"), all, messages }
+    }
+
+    /// The channel `rooms` of any node.
+    pub(in crate::redis) fn rooms_of(&self, node: NodeId) -> String {
+        format!("{}:{node}:rooms", self.all)
+    }
+
+    pub(super) fn sharded(&self, shard: &ShardName) -> String {
+        format!("{}:{{{shard}}}", self.messages)
+    }
+}

@@ -1,0 +1,155 @@
+//! Sorts the events that arrive from Redis into a handle's two queues.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use serde_json::Value;
+
+use crate::{
+    adapter::{CLAIM_REQUEST, EventFilter, EventHub},
+    model::{DistributedEvent, EventKind, EventPayload, Revision},
+};
+
+/// The field that marks an event on the channel of all events which is also sent to those whom it concerns.
+pub(in crate::redis) const ROUTED: &str = "routed";
+
+/// The kind of channel on which a message has arrived.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::redis) enum Source {
+    All,
+    Fleet,
+    Node,
+}
+
+/// A queue of events whose revisions only grow.
+#[derive(Debug, Default)]
+pub(in crate::redis) struct Queue {
+    pub(in crate::redis) hub: EventHub,
+    last: Mutex<Revision>,
+}
+
+impl Queue {
+    fn push(&self, mut event: DistributedEvent) {
+        let mut last = self.last.lock();
+        if let Some(revision) = event.revision {
+            *last = next_revision(*last, revision);
+            event.revision = Some(*last);
+        }
+        self.hub.publish([event]);
+    }
+
+    /// Tells subscribers that events are missing, also those that resume from a revision before `until`.
+    pub(super) fn lag(&self, until: Revision) {
+        let mut last = self.last.lock();
+        *last = next_revision(*last, until);
+        self.hub.lag(*last);
+    }
+}
+
+/// A handle's events.
+#[derive(Debug, Default)]
+pub(in crate::redis) struct Inbox {
+    /// Every event, while the handle subscribes to all.
+    pub(in crate::redis) all: Queue,
+    /// The events of servers, of the application, and of this node's rooms.
+    pub(in crate::redis) own: Queue,
+    server_changes: AtomicU64,
+    gaps: AtomicU64,
+}
+
+impl Inbox {
+    /// Whether the queue `own` has all events that pass a filter.
+    pub(in crate::redis) fn own_covers(filter: &EventFilter) -> bool {
+        matches!(filter, EventFilter::Kind(kind)
+            if is_of_server(kind) || matches!(kind, EventKind::RoomMessage | EventKind::Custom(_)))
+    }
+
+    pub(super) fn receive(&self, source: Source, payload: &[u8]) {
+        if payload == b"claim" {
+            return self.own.push(claim_request());
+        }
+        let json: Value = serde_json::from_slice(payload).unwrap_or_default();
+        let Ok(event) = DistributedEvent::from_json(&json) else {
+            tracing::warn!(bytes = payload.len(), "ignored a message on a channel of events that is not an event");
+            return;
+        };
+        if is_of_server(&event.kind) {
+            self.server_changes.fetch_add(1, Ordering::Relaxed);
+        }
+        match source {
+            Source::All if json[ROUTED] == true => self.all.push(event),
+            Source::Node if event.kind != EventKind::RoomMessage => self.own.push(event),
+            Source::Fleet => self.own.push(event),
+            Source::All | Source::Node => {
+                if event.kind == EventKind::ServerOffline {
+                    // A handle of format 5 has orphaned the rooms, and asks nobody to claim them.
+                    self.own.push(claim_request());
+                }
+                self.all.push(event.clone());
+                self.own.push(event);
+            }
+        }
+    }
+
+    /// Tells all subscribers that they may have missed events.
+    pub(super) fn lag(&self) {
+        self.invalidate();
+        self.all.lag(Revision::default());
+        self.own.lag(Revision::default());
+    }
+
+    /// Makes caches read everything again: Redis may have lost data, or changed it without a record.
+    pub(in crate::redis) fn invalidate(&self) {
+        self.gaps.fetch_add(1, Ordering::Relaxed);
+        self.server_changes.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Grows whenever a server may have registered or changed its status.
+    pub(in crate::redis) fn server_changes(&self) -> u64 {
+        self.server_changes.load(Ordering::Relaxed)
+    }
+
+    /// Grows with each [`invalidate`](Self::invalidate).
+    pub(in crate::redis) fn gaps(&self) -> u64 {
+        self.gaps.load(Ordering::Relaxed)
+    }
+
+    pub(in crate::redis) fn hubs(&self) -> [&EventHub; 2] {
+        [&self.all.hub, &self.own.hub]
+    }
+}
+
+fn is_of_server(kind: &EventKind) -> bool {
+    matches!(kind, EventKind::ServerOnline | EventKind::ServerDraining | EventKind::ServerOffline)
+}
+
+fn claim_request() -> DistributedEvent {
+    let (kind, payload) = (EventKind::from_name(CLAIM_REQUEST), EventPayload::None);
+    DistributedEvent { kind, server_id: None, room_id: None, payload, timestamp: 0, revision: None }
+}
+
+/// The revision of an event that arrived after `last`. It is the event's own, or the next one after `last` if that is
+/// larger, as can happen after a failover or between shards: revisions only grow on a handle.
+fn next_revision(last: Revision, revision: Revision) -> Revision {
+    if revision > last {
+        return revision;
+    }
+    match last.ordinal.checked_add(1) {
+        Some(ordinal) => Revision { ordinal, ..last },
+        None => Revision { index: last.index + 1, ordinal: 0 },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn revisions_only_grow() {
+        let at = |index, ordinal| Revision { index, ordinal };
+        assert_eq!(next_revision(at(5, 0), at(7, 2)), at(7, 2));
+        assert_eq!(next_revision(at(5, 0), at(5, 1)), at(5, 1));
+        assert_eq!(next_revision(at(5, 3), at(4, 9)), at(5, 4));
+        assert_eq!(next_revision(at(5, u32::MAX), at(5, 0)), at(6, 0));
+    }
+}

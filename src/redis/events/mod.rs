@@ -1,0 +1,265 @@
+//! A handle's subscription to the plain [channels](self::channels).
+//!
+//! Events are delivered at most once. If the subscription is lost, the bus subscribes again, on the next
+//! node of a cluster, and tells the subscribers that they may have missed events. It publishes none.
+//! Outside a cluster, it also subscribes again when requests go to another server, as after a failover.
+
+pub(super) mod channels;
+pub(super) mod inbox;
+pub(super) mod shard_bus;
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use futures_util::StreamExt;
+use parking_lot::Mutex;
+use redis::{
+    Msg, RedisError, RedisResult,
+    aio::{PubSubSink, PubSubStream},
+};
+use tokio::{
+    sync::{mpsc, oneshot, watch},
+    time::{Instant, sleep, timeout},
+};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use self::inbox::Source;
+use super::{
+    core::Core,
+    link::{Link, access::Access, failure::Failure},
+};
+use crate::{adapter::AdapterResult, model::Revision};
+
+/// How long all events are still received after the last subscriber to them has left, so that it can resume.
+const ALL_LINGER: Duration = Duration::from_mins(1);
+/// The first pause between attempts to subscribe again; it doubles.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+/// The longest such pause.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// How often in a row a subscription is moved to find the master. Limited, since a proxy may not count subscribers.
+const MOVES_MAX: usize = 30;
+
+/// The beginning of a marker: a message that a handle sends to itself, to learn how far it has read.
+const MARKER: &str = "here:";
+/// How long a new subscriber waits at most for events that were published before it.
+const CATCH_UP: Duration = Duration::from_secs(1);
+
+/// A handle's subscription to events in Redis. Dropping it unsubscribes.
+#[derive(Debug)]
+pub(super) struct Bus {
+    own_channel: String,
+    waiting: MarkerWaiters,
+    requests_for_all: mpsc::UnboundedSender<oneshot::Sender<()>>,
+    _stop: DropGuard,
+}
+
+/// The calls that wait for their marker, by its text.
+type MarkerWaiters = Arc<Mutex<BTreeMap<String, oneshot::Sender<()>>>>;
+
+impl Bus {
+    /// Subscribes; returns once the subscription is active.
+    pub(super) async fn open(core: Arc<Core>) -> AdapterResult<Self> {
+        let (own_channel, waiting) = (core.channels.messages.clone(), MarkerWaiters::default());
+        let (requests_for_all, requests) = mpsc::unbounded_channel();
+        let deadline = Instant::now() + core.options.call_max;
+        let mut listener = Listener {
+            access: core.link()?.access(),
+            reconnections: core.link()?.reconnections(),
+            has_legacy: core.census().has_legacy(),
+            core,
+            waiting: Arc::clone(&waiting),
+            requests,
+            turn: 0,
+            needs_check: false,
+            moves: 0,
+            all_wanted_at: None,
+        };
+        let subscription = loop {
+            match listener.subscribe().await {
+                Ok(subscription) => break subscription,
+                Err(error) => {
+                    let failure = Failure::of_connecting(&error);
+                    if failure.is_denied() || Instant::now() + PAUSE_MIN >= deadline {
+                        return Err(failure.into_error(false));
+                    }
+                }
+            }
+            sleep(PAUSE_MIN).await;
+        };
+        let stop = CancellationToken::new();
+        let stopped = stop.clone();
+        tokio::spawn(async move { stopped.run_until_cancelled(listener.run(subscription)).await });
+        Ok(Self { own_channel, waiting, requests_for_all, _stop: stop.drop_guard() })
+    }
+
+    /// Subscribes to the channel of all events. If that takes too long, subscribers get `Lagged` once it is done.
+    pub(super) async fn receive_all(&self, link: &Link) {
+        let (done, subscribed) = oneshot::channel();
+        if self.requests_for_all.send(done).is_ok() {
+            let _ = timeout(link.access().attempt, subscribed).await;
+        }
+    }
+
+    /// Waits until all events have arrived that were published before, so that a new subscriber does not get them. If
+    /// that takes too long, the subscriber may get older events, which does no harm.
+    pub(super) async fn catch_up(&self, link: &Link) {
+        let name = format!("{MARKER}{:032x}", rand::random::<u128>());
+        let (came, coming) = oneshot::channel();
+        self.waiting.lock().insert(name.clone(), came);
+        if link.publish(&[&self.own_channel], &name).await.is_ok() {
+            // A timeout does no harm.
+            let _ = timeout(CATCH_UP, coming).await;
+        }
+        self.waiting.lock().remove(&name);
+    }
+}
+
+struct Listener {
+    core: Arc<Core>,
+    access: Arc<Access>,
+    reconnections: watch::Receiver<()>,
+    waiting: MarkerWaiters,
+    requests: mpsc::UnboundedReceiver<oneshot::Sender<()>>,
+    /// The number of attempts to subscribe; it chooses the next node.
+    turn: usize,
+    /// Whether the subscription may be on another server than the requests.
+    needs_check: bool,
+    /// How many checks in a row have found it there.
+    moves: usize,
+    /// When the program last had a subscription that needs all events.
+    all_wanted_at: Option<Instant>,
+    has_legacy: bool,
+}
+
+struct Subscription {
+    sink: PubSubSink,
+    stream: PubSubStream,
+    /// Whether it includes the channel of all events.
+    has_all: bool,
+}
+
+impl Listener {
+    async fn subscribe(&mut self) -> RedisResult<Subscription> {
+        let client = self.access.client(self.turn)?;
+        self.turn += 1;
+        let (mut sink, stream) = self.access.in_time(client.get_async_pubsub()).await?.split();
+        let has_all = self.needs_all();
+        let channels = &self.core.channels;
+        let mut names = vec![&channels.fleet, &channels.messages, &channels.rooms];
+        names.extend(has_all.then_some(&channels.all));
+        self.access.in_time(sink.subscribe(names)).await?;
+        Ok(Subscription { sink, stream, has_all })
+    }
+
+    async fn run(mut self, mut subscription: Subscription) {
+        loop {
+            let Err(error) = self.step(&mut subscription).await else { continue };
+            tracing::warn!(%error, "the subscription to Redis's events was lost; events may be missed");
+            let mut pause = PAUSE_MIN;
+            subscription = loop {
+                match self.subscribe().await {
+                    Ok(subscription) => break subscription,
+                    Err(error) => tracing::debug!(%error, "no subscription to Redis's events yet"),
+                }
+                sleep(pause).await;
+                pause = (pause * 2).min(PAUSE_MAX);
+            };
+            self.needs_check = !self.access.is_cluster() && self.moves < MOVES_MAX;
+            if subscription.has_all {
+                self.core.request_all_events().await;
+            }
+            self.core.inbox.lag();
+            tracing::info!("subscribed to Redis's events again");
+        }
+    }
+
+    /// Handles one message or request, or tests a silent subscription. Fails if the subscription is lost.
+    async fn step(&mut self, subscription: &mut Subscription) -> RedisResult<()> {
+        let mut request = None;
+        tokio::select! {
+            message = subscription.stream.next() => {
+                let broken = || RedisError::from(std::io::Error::from(std::io::ErrorKind::BrokenPipe));
+                self.receive(&message.ok_or_else(broken)?);
+            }
+            Some(done) = self.requests.recv() => {
+                self.all_wanted_at = Some(Instant::now());
+                request = Some(done);
+            }
+            Ok(()) = self.reconnections.changed(), if !self.access.is_cluster() => self.check_server().await?,
+            () = sleep(self.core.census().ping_interval()) => {
+                self.access.in_time(subscription.sink.ping::<redis::Value>()).await?;
+                if self.needs_check {
+                    self.check_server().await?;
+                }
+            }
+        }
+        self.adjust(subscription).await?;
+        if let Some(done) = request {
+            // The caller may have timed out.
+            let _ = done.send(());
+        }
+        Ok(())
+    }
+
+    /// Fails if the server that gets the requests does not have this subscription. A demoted master keeps its
+    /// subscribers, and gives them no events while it does not replicate.
+    async fn check_server(&mut self) -> RedisResult<()> {
+        let Ok(link) = self.core.link() else { return Ok(()) };
+        let receivers = link.try_query(&redis::Cmd::publish(&self.core.channels.messages, MARKER)).await;
+        self.needs_check = receivers.is_none();
+        if receivers == Some(redis::Value::Int(0)) {
+            self.moves += 1;
+            return Err(std::io::Error::other("another server has become the master").into());
+        }
+        self.moves = 0;
+        Ok(())
+    }
+
+    fn needs_all(&mut self) -> bool {
+        if self.core.inbox.all.hub.has_subscribers() {
+            self.all_wanted_at = Some(Instant::now());
+        }
+        self.has_legacy || self.all_wanted_at.is_some_and(|time| time.elapsed() < ALL_LINGER)
+    }
+
+    /// Subscribes to the channel of all events, or unsubscribes from it, as needed.
+    async fn adjust(&mut self, subscription: &mut Subscription) -> RedisResult<()> {
+        let had_legacy = std::mem::replace(&mut self.has_legacy, self.core.census().has_legacy());
+        let needs_all = self.needs_all();
+        let (inbox, channel) = (&self.core.inbox, &self.core.channels.all);
+        if had_legacy != self.has_legacy {
+            inbox.invalidate();
+        }
+        if needs_all && !subscription.has_all {
+            self.access.in_time(subscription.sink.subscribe(channel)).await?;
+            // The index of a revision is its time in microseconds.
+            inbox.all.lag(Revision { index: self.core.options.clock.wall_ms() * 1_000, ordinal: 0 });
+            if self.has_legacy {
+                inbox.own.lag(Revision::default());
+            }
+        } else if !needs_all && subscription.has_all {
+            self.access.in_time(subscription.sink.unsubscribe(channel)).await?;
+        }
+        subscription.has_all = needs_all;
+        Ok(())
+    }
+
+    fn receive(&self, message: &Msg) {
+        let (payload, channels) = (message.get_payload_bytes(), &self.core.channels);
+        if payload.starts_with(MARKER.as_bytes()) {
+            let waiting = std::str::from_utf8(payload).ok().and_then(|name| self.waiting.lock().remove(name));
+            if let Some(waiting) = waiting {
+                // The waiting call may have timed out.
+                let _ = waiting.send(());
+            }
+        } else if payload == b"legacy" {
+            self.core.census.lock().legacy_at = Some(Instant::now());
+        } else {
+            let source = match message.get_channel_name() {
+                name if name == channels.all => Source::All,
+                name if name == channels.fleet => Source::Fleet,
+                _ => Source::Node,
+            };
+            self.core.inbox.receive(source, payload);
+        }
+    }
+}

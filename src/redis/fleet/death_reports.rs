@@ -1,0 +1,42 @@
+//! Ends a registration when two witnesses report it.
+//!
+//! Redis is a second way to reach the suspect: each witness first asks it for a heartbeat, and its report counts only if
+//! none comes. The witness whose report completes the count frees the rooms and asks for claims, without waiting for a tick.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::servers::server_arguments;
+use crate::{
+    adapter::{AdapterResult, DeathReport, REPORT_LIFETIME, WITNESSED, WITNESSES},
+    clock::millis,
+    redis::{core::Core, scripts::arguments::arguments},
+};
+
+/// How long a live server may take to send the heartbeat, beside the time on the network.
+const ANSWER_MIN: Duration = Duration::from_millis(50);
+
+impl Core {
+    pub(in crate::redis) async fn report_death(&self, report: &DeathReport) -> AdapterResult<()> {
+        let began = Instant::now();
+        let asked_ms = self.servers_call(&server_arguments("suspect", &report.server)).await?.text()?;
+        if asked_ms.is_empty() {
+            return Ok(());
+        }
+        // The suspect is no farther from Redis than by way of this witness.
+        sleep(ANSWER_MIN + (began.elapsed() + report.round_trip) * 2).await;
+        let mut call = server_arguments("witness", &report.server);
+        call.extend(arguments!({
+            "witness": report.witness, "asked": asked_ms, "needed": WITNESSES,
+            "lifetime_ms": millis(REPORT_LIFETIME), "reason": WITNESSED,
+        }));
+        if self.servers_call(&call).await?.text()? != "ended" {
+            return Ok(());
+        }
+        // Rooms in the shards that answer do not wait for the others.
+        let freed = self.finish_of(&report.server.server_id).await;
+        let (_, shards) = self.record_of(&report.server.server_id).await?;
+        freed.and(self.in_shards(&shards, arguments!({ "op": "claim_round" })).await)
+    }
+}

@@ -1,0 +1,11 @@
+//! The servers in Redis: their records and leases, what each knows of the others, and the periodic work that they share.
+
+mod capacity;
+pub(super) mod census;
+mod death_reports;
+pub(super) mod directory;
+mod pending;
+pub(super) mod server_cache;
+mod servers;
+pub(super) mod ticks;
+pub(super) mod view;

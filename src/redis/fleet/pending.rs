@@ -1,0 +1,162 @@
+//! Finishes changes of servers that concern several slots.
+//!
+//! Such a change is done in steps, and each step may be repeated. The first one writes the server's record and a note
+//! of the remaining work. Then the shards are changed. The last step removes the note and publishes the event. Any
+//! handle that finds a note finishes the work, so a process that dies between two steps blocks nothing.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::join_all;
+use serde::Deserialize;
+
+use crate::{
+    adapter::{AdapterError, AdapterResult},
+    model::{Epoch, RoomType, RoomTypeSpec, ServerId},
+    redis::{
+        core::Core,
+        keys::ShardName,
+        scripts::{
+            self,
+            answer::{Fields, field, parsed},
+            arguments::arguments,
+            records,
+        },
+    },
+};
+
+/// A note of remaining work, in the servers' slot.
+#[derive(Debug, Clone, Deserialize)]
+pub(in crate::redis) struct Pending {
+    pub(in crate::redis) server: ServerId,
+    epoch: String,
+    version: String,
+    /// Set if a registration has ended: `true` to dispose of its rooms, `false` to orphan them. `None` if the server's
+    /// record is to be copied into the shards.
+    dispose: Option<bool>,
+}
+
+impl Pending {
+    pub(in crate::redis) fn parse(text: &str) -> AdapterResult<Self> {
+        serde_json::from_str(text).map_err(|error| AdapterError::Damaged(format!("pending work in Redis: {error}")))
+    }
+}
+
+impl Core {
+    /// Finishes this work as far as the shards answer; the error is that of any shard that does not. The work of one
+    /// server never waits for that of another.
+    pub(in crate::redis) async fn finish(&self, work: &[Pending]) -> AdapterResult<()> {
+        let mut of_servers: BTreeMap<&ServerId, Vec<&Pending>> = BTreeMap::new();
+        for one in work {
+            of_servers.entry(&one.server).or_default().push(one);
+        }
+        all_of(join_all(of_servers.values().map(|work| self.finish_one_server(work, of_servers.len()))).await)
+    }
+
+    /// Ended registrations come first: a server is announced as offline before it is online again.
+    async fn finish_one_server(&self, work: &[&Pending], together: usize) -> AdapterResult<()> {
+        let (ended, changed): (Vec<&Pending>, Vec<&Pending>) = work.iter().partition(|one| one.dispose.is_some());
+        let swept = all_of(join_all(ended.into_iter().map(|one| self.sweep(one, together))).await);
+        let announces = swept.is_ok();
+        swept.and(all_of(join_all(changed.into_iter().map(|one| self.copy_to_shards(one, announces))).await))
+    }
+
+    /// Finishes the pending work of one server.
+    pub(super) async fn finish_of(&self, server_id: &ServerId) -> AdapterResult<()> {
+        let listing = self.list(Some(&[])).await?;
+        let of_server: Vec<Pending> = listing.pending.into_iter().filter(|one| one.server == *server_id).collect();
+        self.finish(&of_server).await
+    }
+
+    /// A server's record and the shards that have, or had, a copy of it.
+    pub(super) async fn record_of(&self, server_id: &ServerId) -> AdapterResult<(Fields, Vec<ShardName>)> {
+        let mut answer = self.servers_call(&arguments!({ "op": "pending", "caller": server_id })).await?;
+        let (record, shards) = (answer.fields()?, answer.texts()?);
+        Ok((record, shards.iter().map(|name| ShardName::stored(name)).collect()))
+    }
+
+    /// `together`: how many servers this handle sweeps at the same time.
+    async fn sweep(&self, work: &Pending, together: usize) -> AdapterResult<()> {
+        let (_, shards) = self.record_of(&work.server).await?;
+        let call = || {
+            arguments!({
+                "op": "sweep", "caller": work.server, "epoch": work.epoch, "version": work.version,
+                "dispose": work.dispose, "together": together,
+            })
+        };
+        let sweeps = shards.iter().map(|shard| async move {
+            while !self.shard_plain(&scripts::COPIES, shard, call()).await?.text()?.is_empty() {}
+            AdapterResult::Ok(())
+        });
+        all_of(join_all(sweeps).await)?;
+        let done = arguments!({ "op": "swept", "caller": work.server, "epoch": work.epoch });
+        self.servers_call(&done).await.map(|_| ())
+    }
+
+    /// Copies a server's record into its shards. Unless it `announces` that, the note of this work stays.
+    async fn copy_to_shards(&self, work: &Pending, announces: bool) -> AdapterResult<()> {
+        let (record, shards) = self.record_of(&work.server).await?;
+        if record.is_empty() {
+            return Ok(());
+        }
+        let types = records::room_types(&record)?;
+        all_of(join_all(shards.iter().map(|shard| self.put_copy(shard, &work.server, &record, &types))).await)?;
+        if !announces {
+            return Ok(());
+        }
+        let (epoch, version) = (field(&record, "epoch")?, field(&record, "version")?);
+        let done = arguments!({ "op": "copied", "caller": work.server, "epoch": epoch, "version": version });
+        self.servers_call(&done).await.map(|_| ())
+    }
+
+    async fn put_copy(
+        &self,
+        shard: &ShardName,
+        server_id: &ServerId,
+        record: &Fields,
+        types: &BTreeMap<RoomType, RoomTypeSpec>,
+    ) -> AdapterResult<()> {
+        let mut copy = arguments!({
+            "version": field(record, "version")?,
+            "status": field(record, "status")?,
+            "capacity": field(record, "capacity")?,
+            "address": format!("{}:{}", field(record, "address")?, field(record, "port")?),
+            "node": field(record, "node")?,
+            "serves": "0",
+            "release": records::release(record)?,
+        });
+        if let Some((_, spec)) = types.iter().find(|(room_type, _)| shard.is_of_type(room_type)) {
+            copy.insert("serves".to_owned(), "1".into());
+            copy.extend(records::spec(spec)?);
+        }
+        let epoch = field(record, "epoch")?;
+        let mut from: u64 = 0;
+        loop {
+            let call = arguments!({ "op": "put", "caller": server_id, "epoch": epoch, "copy": copy, "from": from });
+            let next = self.shard_plain(&scripts::COPIES, shard, call).await?.text()?;
+            match next.parse() {
+                Ok(next) => from = next,
+                Err(_) => return Ok(()),
+            }
+        }
+    }
+
+    /// Copies a server's record into one shard and returns its epoch; `None` if there is no such record.
+    pub(in crate::redis) async fn copy_into(
+        &self,
+        shard: &ShardName,
+        server_id: &ServerId,
+    ) -> AdapterResult<Option<Epoch>> {
+        let call = arguments!({ "op": "locate", "caller": server_id, "shards": [shard.as_str()] });
+        let record = self.servers_call(&call).await?.fields()?;
+        if record.is_empty() {
+            return Ok(None);
+        }
+        self.put_copy(shard, server_id, &record, &records::room_types(&record)?).await?;
+        Ok(Some(Epoch(parsed(&record, "epoch")?)))
+    }
+}
+
+/// The first error of several steps, each of which was carried out as far as possible.
+fn all_of(outcomes: Vec<AdapterResult<()>>) -> AdapterResult<()> {
+    outcomes.into_iter().collect()
+}

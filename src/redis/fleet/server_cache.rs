@@ -1,0 +1,101 @@
+//! The last list of servers that a handle has read, and the last counts of each shard.
+
+use std::{collections::HashMap, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+
+use crate::{
+    adapter::AdapterResult,
+    model::ServerRegistration,
+    redis::{keys::ShardName, scripts::answer::Answer},
+};
+
+/// The most counts that are remembered.
+const COUNTS_KEPT: usize = 65_536;
+
+/// A server, and how many rooms are offered to it.
+#[derive(Debug, Clone)]
+pub(in crate::redis) struct ServerView {
+    pub(in crate::redis) registration: ServerRegistration,
+    /// Rooms of other servers that are offered to it.
+    pub(in crate::redis) offered: u32,
+}
+
+impl ServerView {
+    pub(in crate::redis) fn rooms_left(&self) -> u32 {
+        self.registration.capacity.saturating_sub(self.registration.room_count).saturating_sub(self.offered)
+    }
+}
+
+/// Rooms, seats, players and offers of one registration in one shard, or in all.
+#[derive(Debug, Clone, Copy, Default)]
+pub(in crate::redis) struct Counts {
+    pub(in crate::redis) rooms: u32,
+    pub(in crate::redis) seats: u32,
+    pub(in crate::redis) players: u32,
+    pub(in crate::redis) offered: u32,
+}
+
+impl Counts {
+    pub(in crate::redis) fn read(answer: &mut Answer) -> AdapterResult<Self> {
+        let mut part = answer.list()?;
+        let (rooms, seats, players, offered) = (part.number()?, part.number()?, part.number()?, part.number()?);
+        Ok(Self { rooms, seats, players, offered })
+    }
+
+    pub(super) fn write_to(self, server: &mut ServerRegistration) {
+        (server.room_count, server.seat_count, server.player_count) = (self.rooms, self.seats, self.players);
+    }
+
+    pub(in crate::redis) fn add(&mut self, other: Self) {
+        self.rooms = self.rooms.saturating_add(other.rooms);
+        self.seats = self.seats.saturating_add(other.seats);
+        self.players = self.players.saturating_add(other.players);
+        self.offered = self.offered.saturating_add(other.offered);
+    }
+}
+
+/// What was read last.
+#[derive(Debug, Default)]
+pub(in crate::redis) struct ServerCache {
+    /// The list of servers.
+    pub(in crate::redis) newest: tokio::sync::Mutex<Option<Cached<ServerView>>>,
+    /// The counts of registrations in the shards.
+    counts: Mutex<HashMap<(ShardName, String), Counts>>,
+}
+
+impl ServerCache {
+    /// Remembers the counts of these registrations in a shard, and gives them back.
+    pub(super) fn remember(&self, shard: &ShardName, registrations: &[String], counts: Vec<Counts>) -> Vec<Counts> {
+        let mut kept = self.counts.lock();
+        if kept.len() > COUNTS_KEPT {
+            // Mostly of registrations that have ended.
+            kept.clear();
+        }
+        kept.extend(registrations.iter().map(|name| (shard.clone(), name.clone())).zip(counts.iter().copied()));
+        counts
+    }
+
+    /// The last known counts of these registrations in a shard; zero where none are known.
+    pub(super) fn recall(&self, shard: &ShardName, registrations: &[String]) -> Vec<Counts> {
+        let kept = self.counts.lock();
+        let last = |name: &String| kept.get(&(shard.clone(), name.clone())).copied().unwrap_or_default();
+        registrations.iter().map(last).collect()
+    }
+}
+
+/// The outcome of reading a list.
+#[derive(Debug)]
+pub(in crate::redis) struct Cached<T> {
+    /// When the read began.
+    pub(super) read_at: Duration,
+    pub(in crate::redis) outcome: AdapterResult<Arc<Vec<T>>>,
+}
+
+impl<T> Cached<T> {
+    /// Whether it answers a caller that accepts a list of this age. One read serves all callers that asked before it
+    /// began, and so does its failure: callers do not queue up.
+    pub(super) fn serves(&self, asked_at: Duration, age_max: Duration) -> bool {
+        self.read_at >= if self.outcome.is_ok() { asked_at.saturating_sub(age_max) } else { asked_at }
+    }
+}

@@ -1,0 +1,141 @@
+//! The periodic work for the whole registry: ended leases, pending work, deadlines, rooms without an owner, unused ids.
+//!
+//! In each turn a few servers do it, chosen by chance, so no failure of a particular server stops it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures_util::future::{join, join_all};
+use rand::seq::IteratorRandom;
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+
+use super::{pending::Pending, view::PART_MAX};
+use crate::{
+    adapter::AdapterResult,
+    model::{RoomId, ServerId},
+    redis::{
+        core::Core,
+        keys::ShardName,
+        names::NAMING_MS,
+        scripts::{
+            self,
+            arguments::{Arguments, arguments},
+        },
+    },
+};
+
+/// The longest time between two checks for deadlines that have passed.
+const TICK_MAX: Duration = Duration::from_secs(1);
+/// The most ticks under way.
+const TICKS_MAX: usize = 8;
+/// A third of the time for which a shard remembers a request for all events.
+const REQUEST_PERIOD: Duration = Duration::from_secs(5);
+/// Of how many servers one tick finishes the pending work. Heartbeats must get through when hundreds die at once.
+const FINISHED_SERVERS_MAX: usize = 32;
+
+/// Ticks for ever. After an error it tries again the next time. A tick that waits for a part of Redis that does not answer
+/// holds up no later one.
+pub(in crate::redis) async fn keep_ticking(core: Arc<Core>) {
+    let turn = (core.options.server_ttl / 4).clamp(Duration::from_millis(10), TICK_MAX);
+    let patience = core.options.server_ttl.saturating_add(core.options.call_max);
+    let mut ticks = JoinSet::new();
+    loop {
+        sleep(turn).await;
+        while ticks.try_join_next().is_some() {}
+        if ticks.len() < TICKS_MAX && rand::random_bool(core.census().tick_probability(patience)) {
+            let core = Arc::clone(&core);
+            ticks.spawn(async move {
+                if let Err(error) = core.tick().await {
+                    tracing::debug!(%error, "passed deadlines in Redis are not handled yet");
+                }
+            });
+        }
+    }
+}
+
+/// Repeats the request for all events while the program subscribes to them. Ticks do not count subscribers on a node of a
+/// Redis Cluster that has no slots.
+pub(in crate::redis) async fn keep_requesting_events(core: Arc<Core>) {
+    loop {
+        sleep(REQUEST_PERIOD).await;
+        if core.inbox.all.hub.has_subscribers() {
+            core.request_all_events().await;
+        }
+    }
+}
+
+/// The work of some servers, chosen at random so that concurrent ticks seldom do the same.
+fn some_of(mut work: Vec<Pending>) -> Vec<Pending> {
+    let servers: BTreeSet<ServerId> = work.iter().map(|one| one.server.clone()).collect();
+    let chosen = servers.into_iter().choose_multiple(&mut rand::rng(), FINISHED_SERVERS_MAX);
+    work.retain(|one| chosen.contains(&one.server));
+    work
+}
+
+impl Core {
+    async fn tick(&self) -> AdapterResult<()> {
+        let listing = self.list(Some(&[])).await?;
+        let work = some_of(listing.pending);
+        let finish = async {
+            if work.is_empty() {
+                return Ok(());
+            }
+            self.finish(&work).await?;
+            // Asks at once for claims of the rooms that have just lost their owner.
+            self.tick_shards(&listing.shards, None).await
+        };
+        let tick = async { self.tick_shards(&listing.shards, self.audience().await).await };
+        let (finished, ticked) = join(finish, tick).await;
+        finished.and(ticked)
+    }
+
+    async fn tick_shards(&self, shards: &[ShardName], audience: Option<&str>) -> AdapterResult<()> {
+        let ticks = shards.iter().map(|shard| self.tick_shard(shard, audience));
+        join_all(ticks).await.into_iter().collect()
+    }
+
+    /// Also frees the ids of rooms that have ended. One that is not freed costs a hundred bytes.
+    async fn tick_shard(&self, shard: &ShardName, audience: Option<&str>) -> AdapterResult<()> {
+        let call = arguments!({ "op": "tick", "audience": audience, "naming_ms": NAMING_MS });
+        let mut answer = self.shard_plain(&scripts::READS, shard, call).await?;
+        let unused = answer.list()?.each(|name| Ok(RoomId::new(name.text()?)?))?;
+        join_all(unused.iter().map(|room_id| self.free_name(room_id, shard))).await.into_iter().collect()
+    }
+
+    pub(super) async fn in_shards(&self, shards: &[ShardName], call: Arguments) -> AdapterResult<()> {
+        let calls = shards.iter().map(|shard| self.shard_plain(&scripts::READS, shard, call.clone()));
+        join_all(calls).await.into_iter().try_for_each(|answer| answer.map(drop))
+    }
+
+    /// On a Redis Cluster: whether any client subscribes to all events, on any node. In doubt, one does.
+    async fn audience(&self) -> Option<&'static str> {
+        let link = self.link().ok().filter(|link| link.access().is_cluster())?;
+        if self.census().has_legacy() {
+            return Some("some");
+        }
+        let mut ask = redis::cmd("PUBSUB");
+        let answer = timeout(PART_MAX, link.try_query(ask.arg("NUMSUB").arg(&self.channels.all))).await.ok().flatten();
+        let counts = answer.and_then(|answer| redis::from_redis_value::<BTreeMap<String, u64>>(answer).ok());
+        Some(if counts.is_some_and(|counts| counts.get(&self.channels.all) == Some(&0)) { "none" } else { "some" })
+    }
+
+    /// Makes the shards of a Redis Cluster publish all events now, and not only from the next tick on.
+    pub(in crate::redis) async fn request_all_events(&self) {
+        let Some(access) = self.link().ok().map(|link| link.access()).filter(|access| access.is_cluster()) else {
+            return;
+        };
+        let request = async {
+            let shards = self.list(Some(&[])).await?.shards;
+            self.in_shards(&shards, arguments!({ "op": "audience", "audience": "some" })).await
+        };
+        if !matches!(timeout(access.opening, request).await, Ok(Ok(()))) {
+            tracing::debug!("a shard has not confirmed that it publishes all events");
+        }
+    }
+}

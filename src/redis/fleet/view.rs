@@ -1,0 +1,182 @@
+//! Reads servers: their records, with the counts of all shards.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures_util::future::join_all;
+use serde_json::json;
+use tokio::time::timeout;
+
+use super::{
+    census::LOCAL_AGE,
+    pending::Pending,
+    server_cache::{Cached, Counts, ServerView},
+};
+use crate::{
+    adapter::{AdapterError, AdapterResult, Consistency},
+    clock::Clock,
+    model::{ServerId, ServerRegistration, ServerStatus},
+    redis::{
+        core::Core,
+        keys::ShardName,
+        scripts::{
+            self,
+            answer::{Answer, Fields},
+            arguments::{Arguments, arguments},
+            records,
+        },
+    },
+};
+
+/// How long a read waits for one shard, or for pending work: the other shards must not wait for one that is silent.
+pub(in crate::redis) const PART_MAX: Duration = Duration::from_secs(1);
+
+/// What is in the servers' slot: records, pending work, and the names of all shards.
+#[derive(Debug, Default)]
+pub(in crate::redis) struct Listing {
+    pub(in crate::redis) servers: Vec<ServerRecord>,
+    pub(in crate::redis) pending: Vec<Pending>,
+    pub(in crate::redis) shards: Vec<ShardName>,
+}
+
+#[derive(Debug)]
+pub(in crate::redis) struct ServerRecord {
+    pub(in crate::redis) server_id: ServerId,
+    pub(in crate::redis) fields: Fields,
+    pub(in crate::redis) shards: Vec<ShardName>,
+}
+
+impl ServerRecord {
+    pub(in crate::redis) fn read(answer: &mut Answer) -> AdapterResult<Self> {
+        let mut record = answer.list()?;
+        let (server_id, fields, shards) = (record.text()?, record.fields()?, record.texts()?);
+        Ok(Self { server_id: server_id.parse()?, fields, shards: stored(&shards) })
+    }
+
+    /// The name under which a shard counts the rooms of this registration.
+    pub(in crate::redis) fn registration(&self) -> String {
+        let epoch = self.fields.get("epoch").map_or("0", String::as_str);
+        format!("{}@{epoch}", self.server_id)
+    }
+}
+
+impl Core {
+    /// The records of these servers, or of all, with the pending work and the shards of all.
+    pub(in crate::redis) async fn list(&self, servers: Option<&[&ServerId]>) -> AdapterResult<Listing> {
+        let mut call: Arguments = arguments!({ "op": "list" });
+        if let Some(servers) = servers {
+            call.insert("servers".to_owned(), json!(servers));
+        }
+        let mut answer = self.servers_call(&call).await?;
+        let servers = answer.list()?.each(ServerRecord::read)?;
+        let pending = answer.texts()?.iter().map(|text| Pending::parse(text)).collect::<AdapterResult<_>>()?;
+        let shards = stored(&answer.texts()?);
+        self.note_census(&mut answer)?;
+        Ok(Listing { servers, pending, shards })
+    }
+
+    /// The records of these servers.
+    pub(in crate::redis) async fn records(&self, servers: &[&ServerId]) -> AdapterResult<Vec<ServerRecord>> {
+        self.servers_call(&arguments!({ "op": "records", "servers": servers })).await?.list()?.each(ServerRecord::read)
+    }
+
+    /// All servers in any status, in order of their ids. A linearizable read first finishes pending work, so that no
+    /// server looks offline while its rooms look owned.
+    pub(in crate::redis) async fn server_views(&self, consistency: Consistency) -> AdapterResult<Arc<Vec<ServerView>>> {
+        let clock = Clock::system();
+        let asked_at = clock.boot();
+        let mut newest = self.cache.newest.lock().await;
+        let age_max = if consistency == Consistency::Local { LOCAL_AGE } else { Duration::ZERO };
+        if let Some(cached) = newest.as_ref().filter(|cached| cached.serves(asked_at, age_max)) {
+            return cached.outcome.clone();
+        }
+        let read_at = clock.boot();
+        let outcome = self.read_server_views().await;
+        *newest = Some(Cached { read_at, outcome: outcome.clone() });
+        outcome
+    }
+
+    pub(in crate::redis) async fn online_servers(
+        &self,
+        consistency: Consistency,
+    ) -> AdapterResult<Vec<ServerRegistration>> {
+        let servers = self.server_views(consistency).await?;
+        let all = servers.iter().map(|server| &server.registration);
+        Ok(all.filter(|server| server.status == ServerStatus::Online).cloned().collect())
+    }
+
+    async fn read_server_views(&self) -> AdapterResult<Arc<Vec<ServerView>>> {
+        let listing = self.settled_list(None).await?;
+        Ok(Arc::new(self.with_counts(listing.servers).await?))
+    }
+
+    /// One server.
+    pub(in crate::redis) async fn server_view(&self, server_id: &ServerId) -> AdapterResult<Option<ServerView>> {
+        let listing = self.settled_list(Some(&[server_id])).await?;
+        Ok(self.with_counts(listing.servers).await?.pop())
+    }
+
+    /// Records after pending work is finished. If that fails, since a part of Redis does not answer, they are returned
+    /// anyway.
+    async fn settled_list(&self, servers: Option<&[&ServerId]>) -> AdapterResult<Listing> {
+        let mut listing = self.list(servers).await?;
+        listing.pending.retain(|work| servers.is_none_or(|servers| servers.contains(&&work.server)));
+        if listing.pending.is_empty() {
+            return Ok(listing);
+        }
+        match timeout(PART_MAX, self.finish(&listing.pending)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => tracing::debug!(%error, "pending work in Redis could not be finished"),
+            Err(_) => tracing::debug!("pending work in Redis could not be finished in time"),
+        }
+        self.list(servers).await
+    }
+
+    async fn with_counts(&self, servers: Vec<ServerRecord>) -> AdapterResult<Vec<ServerView>> {
+        let counts = self.counts(&servers, None).await?;
+        let views = servers.into_iter().map(|record| {
+            let counts = counts.get(&record.server_id).copied().unwrap_or_default();
+            let mut registration = records::server(record.server_id.as_str(), &record.fields)?;
+            counts.write_to(&mut registration);
+            Ok(ServerView { registration, offered: counts.offered })
+        });
+        views.collect()
+    }
+
+    /// Each server's counts over all shards, without the shard `except`. For a shard that does not answer they are those
+    /// of its last answer: while it is silent, no room there begins or ends.
+    pub(super) async fn counts(
+        &self,
+        servers: &[ServerRecord],
+        except: Option<&ShardName>,
+    ) -> AdapterResult<BTreeMap<ServerId, Counts>> {
+        let shards: BTreeSet<&ShardName> = servers.iter().flat_map(|record| &record.shards).collect();
+        let reads = shards.into_iter().filter(|shard| Some(*shard) != except).map(|shard| async move {
+            let there: Vec<&ServerRecord> = servers.iter().filter(|record| record.shards.contains(shard)).collect();
+            let names: Vec<String> = there.iter().map(|record| record.registration()).collect();
+            let call = arguments!({ "op": "counts", "registrations": &names });
+            let answer = timeout(PART_MAX, self.shard_plain(&scripts::READS, shard, call)).await;
+            let counts = match answer {
+                Ok(Ok(mut answer)) => self.cache.remember(shard, &names, answer.list()?.each(Counts::read)?),
+                Ok(Err(AdapterError::Disconnected)) => return Err(AdapterError::Disconnected),
+                Ok(Err(_)) | Err(_) => self.cache.recall(shard, &names),
+            };
+            let ids = there.into_iter().map(|record| record.server_id.clone());
+            AdapterResult::Ok(ids.zip(counts).collect::<Vec<_>>())
+        });
+        let mut sums: BTreeMap<ServerId, Counts> = BTreeMap::new();
+        for part in join_all(reads).await {
+            for (server_id, counts) in part? {
+                sums.entry(server_id).or_default().add(counts);
+            }
+        }
+        Ok(sums)
+    }
+}
+
+pub(in crate::redis) fn stored(names: &[String]) -> Vec<ShardName> {
+    names.iter().map(|name| ShardName::stored(name)).collect()
+}

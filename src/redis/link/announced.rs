@@ -1,0 +1,104 @@
+//! Checks the addresses that a Redis Cluster or a Sentinel announces.
+//!
+//! By default they are IP addresses, while certificates usually contain only names. Such a node is reached by the host
+//! name of a URL that resolves to its address. The certificate is always verified.
+
+use std::{
+    collections::{HashMap, HashSet},
+    net::IpAddr,
+};
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use redis::{ConnectionInfo, cluster::NodeAddress};
+use tokio::{net::lookup_host, time::timeout};
+
+use super::{access::Access, failure::Failure};
+
+const NAME_ADVICE: &str = "Give a URL with each node's own host name, or make Redis announce host names \
+    (cluster-announce-hostname and cluster-preferred-endpoint-type; on Sentinels, announce-hostnames)";
+
+/// The results of [`check`].
+#[derive(Debug, Default)]
+pub(in crate::redis) struct AnnouncedNodes {
+    /// Those that were reached as announced.
+    direct: Mutex<HashSet<NodeAddress>>,
+    names: Mutex<HashMap<NodeAddress, NodeAddress>>,
+}
+
+impl AnnouncedNodes {
+    /// What to connect to instead of an announced address.
+    pub(in crate::redis) fn names(&self) -> HashMap<NodeAddress, NodeAddress> {
+        self.names.lock().clone()
+    }
+}
+
+/// The address that the node `asked` means. As in the client library, a missing or wildcard host is that node's own.
+pub(in crate::redis) fn address(asked: &ConnectionInfo, host: &str, port: u16) -> Option<NodeAddress> {
+    match host {
+        "?" => None,
+        "" | "0.0.0.0" | "::" => Some(NodeAddress::new(NodeAddress::try_from(asked.addr()).ok()?.host(), port)),
+        _ => Some(NodeAddress::new(host, port)),
+    }
+}
+
+/// Connects to a node that was not reached before, and records its name if it needs one.
+pub(in crate::redis) async fn check(access: &Access, address: &NodeAddress) -> Result<(), Failure> {
+    let known = &access.announced;
+    if known.direct.lock().contains(address) {
+        return Ok(());
+    }
+    // The name may lead to another node by now.
+    let former_name = known.names.lock().get(address).cloned();
+    if former_name.is_some() && former_name == name_of(access, address).await {
+        return Ok(());
+    }
+    let outcome = match access.connect(access.endpoint_at(address)).await {
+        Ok(_) => {
+            known.names.lock().remove(address);
+            known.direct.lock().insert(address.clone());
+            Ok(())
+        }
+        Err(mismatch) if mismatch.is_name_mismatch() => check_by_name(access, address, mismatch).await,
+        Err(failure) => Err(failure),
+    };
+    outcome.map_err(|failure| failure.reworded(|problem| format!("at the announced address {address}: {problem}")))
+}
+
+async fn check_by_name(access: &Access, address: &NodeAddress, mismatch: Failure) -> Result<(), Failure> {
+    let name = name_of(access, address).await;
+    let name = name.ok_or_else(|| mismatch.reworded(|problem| format!("{problem}. {NAME_ADVICE}")))?;
+    access.connect(access.endpoint_at(&name)).await?;
+    access.announced.names.lock().insert(address.clone(), name);
+    Ok(())
+}
+
+/// The address with the host of a URL in place of its IP address. URLs with the same port come first.
+async fn name_of(access: &Access, address: &NodeAddress) -> Option<NodeAddress> {
+    let ip = address.host().parse().ok()?;
+    let urls = access.endpoints.iter().filter_map(|endpoint| NodeAddress::try_from(endpoint.addr()).ok());
+    let lookups = urls.map(|url| async move {
+        let resolved = timeout(access.opening / 2, lookup_host((url.host(), 0))).await.ok()?.ok()?;
+        is_only(ip, resolved.map(|socket| socket.ip())).then(|| url.clone())
+    });
+    let url = join_all(lookups).await.into_iter().flatten().min_by_key(|url| url.port() != address.port())?;
+    Some(NodeAddress::new(url.host(), address.port()))
+}
+
+/// Whether `ip` is the only resolved address of its family. A name with several would lead to any of those nodes.
+fn is_only(ip: IpAddr, resolved: impl Iterator<Item = IpAddr>) -> bool {
+    resolved.filter(|other| other.is_ipv4() == ip.is_ipv4()).collect::<HashSet<_>>() == HashSet::from([ip])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_for_several_nodes_replaces_no_address() {
+        let replaces = |all: &[&str]| is_only([10, 0, 0, 1].into(), all.iter().map(|ip| ip.parse().unwrap()));
+        assert!(replaces(&["10.0.0.1", "fd00::1", "10.0.0.1"]));
+        assert!(!replaces(&["10.0.0.1", "10.0.0.2"]));
+        assert!(!replaces(&["fd00::1"]));
+    }
+}

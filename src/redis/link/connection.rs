@@ -1,0 +1,223 @@
+//! One connection to a Redis server or a Redis Cluster. It is opened at its first use, and again after a failure.
+
+use std::{
+    fmt,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use parking_lot::Mutex;
+use redis::{
+    Cmd, ErrorKind, Pipeline, RedisError, RedisResult, ServerErrorKind, Value, aio::MultiplexedConnection,
+    cluster::NodeAddress, cluster_async::ClusterConnection,
+};
+use tokio::{runtime::Handle, sync::watch, time::timeout};
+
+use super::{access::Access, announced, cluster, failure::Failure, mode::is_cluster_node};
+use crate::{redis::scripts::Script, util::log_limit::log_limited};
+
+/// A connection to a cluster is not replaced before it has this age.
+const CLUSTER_AGE_MIN: Duration = Duration::from_millis(500);
+
+/// To which nodes a [`SharedConnection`] leads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::redis) enum Reach {
+    /// To all that the URLs name: one server, or every node of a cluster.
+    All,
+    /// To one node; after a failure to the next one.
+    OneNode,
+}
+
+#[derive(Clone)]
+pub(in crate::redis) enum Connection {
+    Single(MultiplexedConnection),
+    Cluster(ClusterConnection),
+}
+
+/// What is sent to Redis.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::redis) enum Request<'a> {
+    Command(&'a Cmd),
+    Pipeline(&'a Pipeline),
+    /// A script, to run on the node that has the keys beginning with `base`.
+    Script {
+        script: &'a Script,
+        base: &'a str,
+        args: &'a [Vec<u8>],
+    },
+}
+
+impl Connection {
+    async fn open(access: &Access, reach: Reach, turn: usize) -> Result<Self, Failure> {
+        if let Some(master) = access.master() {
+            announced::check(access, &master).await?;
+        }
+        if reach == Reach::All && access.nodes().len() > 1 {
+            return cluster::connect(access).await.map(Self::Cluster);
+        }
+        let mut connection = access.connect(access.node(turn)).await?;
+        if reach == Reach::OneNode || !is_cluster_node(&mut connection).await? {
+            return Ok(Self::Single(connection));
+        }
+        match cluster::connect(access).await {
+            // A cluster with one shard works without `CLUSTER SLOTS`.
+            Err(failure) if failure.lacks_permission() => {
+                log_limited!(warn, problem = failure.problem(), "using only one node of the Redis Cluster");
+                Ok(Self::Single(connection))
+            }
+            outcome => outcome.map(Self::Cluster),
+        }
+    }
+
+    pub(in crate::redis) async fn send(mut self, request: Request<'_>) -> RedisResult<Value> {
+        match request {
+            Request::Command(command) => self.query(command).await,
+            Request::Pipeline(commands) => match &mut self {
+                Self::Single(connection) => commands.query_async(connection).await,
+                Self::Cluster(connection) => commands.query_async(connection).await,
+            },
+            Request::Script { script, base, args } => {
+                let answer = self.query(&script_call("EVALSHA", &script.hash, base, args)).await;
+                match answer {
+                    // The code is sent with the keys, and not loaded before: Redis may redirect the call once more.
+                    Err(error) if error.kind() == ErrorKind::Server(ServerErrorKind::NoScript) => {
+                        self.query(&script_call("EVAL", &script.code, base, args)).await
+                    }
+                    answer => answer,
+                }
+            }
+        }
+    }
+
+    async fn query(&mut self, command: &Cmd) -> RedisResult<Value> {
+        match self {
+            Self::Single(connection) => command.query_async(connection).await,
+            Self::Cluster(connection) => command.query_async(connection).await,
+        }
+    }
+}
+
+/// The command that runs a script, given by its hash or its code.
+///
+/// It names two keys that never exist. While a Redis Cluster moves their slot to another node, it therefore refuses the
+/// call (`TRYAGAIN`). With one key it would run the script on the new node, which does not have all data yet.
+fn script_call(command: &str, script: &str, base: &str, args: &[Vec<u8>]) -> Cmd {
+    let mut call = redis::cmd(command);
+    call.arg(script).arg(2).arg(base).arg(format!("{base}-")).arg(args);
+    call
+}
+
+/// A connection that several callers share. It is opened at its first use, and again after a failure.
+#[derive(Clone)]
+pub(in crate::redis) struct SharedConnection {
+    access: Arc<Access>,
+    reach: Reach,
+    /// Where its tasks run.
+    runtime: Handle,
+    state: Arc<Mutex<State>>,
+    opened: watch::Sender<()>,
+}
+
+#[derive(Default)]
+struct State {
+    present: Option<OpenConnection>,
+    /// The outcome of the current attempt to connect.
+    opening: Option<watch::Receiver<Option<Result<OpenConnection, Failure>>>>,
+    /// With Sentinels: the master to which both lead.
+    master: Option<NodeAddress>,
+    /// How many attempts to connect there were.
+    turn: usize,
+}
+
+impl fmt::Debug for SharedConnection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SharedConnection").field("reach", &self.reach).finish_non_exhaustive()
+    }
+}
+
+#[derive(Clone)]
+pub(in crate::redis) struct OpenConnection {
+    pub(in crate::redis) connection: Connection,
+    turn: usize,
+    since: Instant,
+}
+
+impl SharedConnection {
+    pub(in crate::redis) fn new(access: Arc<Access>, reach: Reach, runtime: Handle) -> Self {
+        Self { access, reach, runtime, state: Arc::default(), opened: watch::Sender::new(()) }
+    }
+
+    /// Changes each time the connection is opened.
+    pub(in crate::redis) fn reconnections(&self) -> watch::Receiver<()> {
+        self.opened.subscribe()
+    }
+
+    /// The connection, opened if there is none.
+    pub(in crate::redis) async fn connection(&self) -> Result<OpenConnection, Failure> {
+        let mut opening = {
+            let mut state = self.state.lock();
+            let master = self.access.master();
+            if state.master != master {
+                *state = State { master, turn: state.turn, ..State::default() };
+            }
+            if let Some(present) = &state.present {
+                return Ok(present.clone());
+            }
+            match &state.opening {
+                Some(opening) => opening.clone(),
+                None => self.open(&mut state),
+            }
+        };
+        let outcome = opening.wait_for(Option::is_some).await.map(|outcome| outcome.clone());
+        outcome.ok().flatten().unwrap_or_else(|| Err(Failure::no_connection()))
+    }
+
+    /// Opens the connection in a task of its own, since a caller may be dropped or not polled while others wait.
+    fn open(&self, state: &mut State) -> watch::Receiver<Option<Result<OpenConnection, Failure>>> {
+        let (tell, opening) = watch::channel(None);
+        let turn = state.turn;
+        state.turn += 1;
+        state.opening = Some(opening.clone());
+        let shared = self.clone();
+        self.runtime.spawn(async move {
+            let access = &shared.access;
+            // The handshake is a few commands, each with its own timeout.
+            let outcome = match timeout(access.opening * 4, Connection::open(access, shared.reach, turn)).await {
+                Ok(opened) => opened.map(|connection| OpenConnection { connection, turn, since: Instant::now() }),
+                Err(_) => Err(Failure::no_connection()),
+            };
+            let mut state = shared.state.lock();
+            // A change of the master starts a new attempt without waiting for this one.
+            if state.turn == turn + 1 {
+                state.opening = None;
+                if let Ok(opened) = &outcome {
+                    state.present = Some(opened.clone());
+                    shared.opened.send_replace(());
+                }
+            }
+            tell.send_replace(Some(outcome));
+        });
+        opening
+    }
+
+    /// Has a connection that failed replaced. One to a cluster is used until the new one is open: perhaps only one node
+    /// does not answer, and the calls to all others must go on.
+    pub(super) fn discard(&self, failed: &OpenConnection) {
+        let mut state = self.state.lock();
+        if state.present.as_ref().is_none_or(|present| present.turn != failed.turn) {
+            return;
+        }
+        match failed.connection {
+            Connection::Single(_) => state.present = None,
+            Connection::Cluster(_) if state.opening.is_none() && failed.since.elapsed() >= CLUSTER_AGE_MIN => {
+                self.open(&mut state);
+            }
+            Connection::Cluster(_) => {}
+        }
+    }
+}
+
+/// The error for a response that did not come in time.
+pub(super) fn no_response() -> RedisError {
+    std::io::Error::new(std::io::ErrorKind::TimedOut, "no response in time").into()
+}

@@ -1,0 +1,49 @@
+//! Warns where Redis is set to remove data while its memory is full: locks would be given out twice, and rooms vanish.
+
+use redis::Value;
+
+use super::Link;
+
+/// Looks at the setting of each node.
+pub(in crate::redis) async fn warn_of_eviction(link: &Link) {
+    let mut command = redis::cmd("INFO");
+    command.arg("memory");
+    let Some(answer) = link.try_query(&command).await else {
+        tracing::info!("Redis does not answer INFO, so its maxmemory-policy is not checked: it must be noeviction");
+        return;
+    };
+    if let Some(policy) = evicting_policy(&answer) {
+        tracing::warn!(
+            policy,
+            "Redis removes data when its memory is full, and with it rooms and locks that are in use: set its maxmemory-policy to noeviction"
+        );
+    }
+}
+
+/// The policy of the first node that removes data. Of a cluster, the answer has a text for each node.
+fn evicting_policy(answer: &Value) -> Option<&str> {
+    let text = match answer {
+        Value::BulkString(bytes) => std::str::from_utf8(bytes).ok()?,
+        Value::SimpleString(text) | Value::VerbatimString { text, .. } => text,
+        Value::Array(answers) => return answers.iter().find_map(evicting_policy),
+        Value::Map(answers) => return answers.iter().find_map(|(_, answer)| evicting_policy(answer)),
+        _ => return None,
+    };
+    let policy = text.lines().find_map(|line| line.strip_prefix("maxmemory_policy:"))?;
+    (policy != "noeviction").then_some(policy)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_node_that_removes_data_is_found() {
+        let info = |policy: &str| Value::BulkString(format!("maxmemory:0\r\nmaxmemory_policy:{policy}\r\n").into());
+        assert_eq!(evicting_policy(&info("noeviction")), None);
+        assert_eq!(evicting_policy(&info("volatile-lru")), Some("volatile-lru"));
+        let node = |name: &str, policy| (Value::SimpleString(name.to_owned()), info(policy));
+        let cluster = Value::Map(vec![node("a:1", "noeviction"), node("b:1", "allkeys-lru")]);
+        assert_eq!(evicting_policy(&cluster), Some("allkeys-lru"));
+    }
+}

@@ -1,0 +1,202 @@
+//! Sends requests to Redis, each with a deadline, on connections that reconnect by themselves.
+//!
+//! If no response comes, the request is sent again until the deadline. Queries and scripts may be
+//! repeated: scripts recognise a repetition by the ids in their arguments. Events are never sent twice.
+
+pub(super) mod access;
+mod announced;
+mod cluster;
+mod connection;
+mod connection_thread;
+pub(super) mod eviction;
+pub(super) mod failure;
+mod mode;
+pub(super) mod permissions;
+mod sentinel;
+
+use std::{sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use redis::{Cmd, Value};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout_at},
+};
+
+use self::{
+    access::Access,
+    connection::{Reach, Request, SharedConnection, no_response},
+    connection_thread::ConnectionThread,
+    failure::{Failure, FailureKind},
+    mode::reject_sentinel,
+    sentinel::Sentinels,
+};
+use super::{
+    keys::servers_base,
+    options::RedisOptions,
+    scripts::{self, Script},
+};
+use crate::{
+    adapter::{AdapterError, AdapterResult},
+    util::log_limit::log_limited,
+};
+
+/// The pause after the first failed attempt; it doubles.
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+/// The longest pause between attempts.
+const PAUSE_MAX: Duration = Duration::from_millis(250);
+/// If nothing was published for this long, the connection is tested with a ping before the next event.
+const TRUSTED: Duration = Duration::from_secs(1);
+
+/// A handle's connections for requests to Redis. Cheap to clone.
+#[derive(Debug, Clone)]
+pub(super) struct Link {
+    inner: Arc<Inner>,
+}
+
+#[derive(Debug)]
+struct Inner {
+    call_max: Duration,
+    access: Arc<Access>,
+    calls: SharedConnection,
+    /// In a cluster: to one node only, so that the events of one handle keep their order.
+    publishing: SharedConnection,
+    /// The key for the script that publishes: some services refuse a script without one.
+    publishing_key: String,
+    /// When an event was last published successfully.
+    published: Mutex<Option<Instant>>,
+    _thread: ConnectionThread,
+}
+
+/// Whether a request that may have been carried out is sent again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Repeat {
+    Always,
+    Never,
+}
+
+impl Link {
+    /// Connects to Redis; fails if it does not answer a ping.
+    pub(super) async fn open(options: &RedisOptions) -> AdapterResult<Self> {
+        let access = Arc::new(Access::new(options)?);
+        let thread = ConnectionThread::start()?;
+        let calls = SharedConnection::new(Arc::clone(&access), Reach::All, thread.handle());
+        if let Some(sentinels) = Sentinels::new(options, &access) {
+            sentinels.start(calls.clone(), &thread.handle()).await.map_err(|failure| failure.into_error(false))?;
+        }
+        let inner = Inner {
+            call_max: options.call_max,
+            calls,
+            publishing: SharedConnection::new(Arc::clone(&access), Reach::OneNode, thread.handle()),
+            publishing_key: servers_base(&options.prefix),
+            access,
+            published: Mutex::default(),
+            _thread: thread,
+        };
+        let link = Self { inner: Arc::new(inner) };
+        let pong = link.query(&redis::cmd("PING")).await;
+        if matches!(pong, Err(AdapterError::Startup(_))) {
+            reject_sentinel(&link.inner.access).await.map_err(|failure| failure.into_error(false))?;
+        }
+        pong.map(|_| link)
+    }
+
+    /// Changes each time the connection for requests is opened, possibly to another server.
+    pub(super) fn reconnections(&self) -> watch::Receiver<()> {
+        self.inner.calls.reconnections()
+    }
+
+    /// The nodes that it connects to.
+    pub(super) fn access(&self) -> Arc<Access> {
+        Arc::clone(&self.inner.access)
+    }
+
+    /// Runs a script on the node that has the keys beginning with `base`.
+    pub(super) async fn script(&self, script: &Script, base: &str, args: &[Vec<u8>]) -> AdapterResult<Value> {
+        self.call(&self.inner.calls, Repeat::Always, Request::Script { script, base, args }).await
+    }
+
+    /// Runs a command that may be repeated without harm.
+    pub(super) async fn query(&self, command: &Cmd) -> AdapterResult<Value> {
+        self.call(&self.inner.calls, Repeat::Always, Request::Command(command)).await
+    }
+
+    /// Tries a command once, and keeps the connection if it fails: one dead replica fails a command to all nodes.
+    pub(super) async fn try_query(&self, command: &Cmd) -> Option<Value> {
+        let open = self.inner.calls.connection().await.ok()?;
+        self.inner.access.in_time(open.connection.send(Request::Command(command))).await.ok()
+    }
+
+    /// Publishes on channels, at most once; in order if the caller awaits each call before the next.
+    pub(super) async fn publish(&self, channels: &[&str], payload: &str) -> AdapterResult<()> {
+        let is_cluster = self.inner.access.is_cluster();
+        let shared = if is_cluster { &self.inner.publishing } else { &self.inner.calls };
+        let trusted = self.inner.published.lock().is_some_and(|last| last.elapsed() < TRUSTED);
+        if !trusted {
+            self.call(shared, Repeat::Always, Request::Command(&redis::cmd("PING"))).await?;
+        }
+        let outcome = if is_cluster {
+            // Any node of a cluster passes events on to all others, also a replica.
+            let mut commands = redis::pipe();
+            for channel in channels {
+                commands.publish(channel, payload);
+            }
+            self.call(shared, Repeat::Never, Request::Pipeline(&commands)).await
+        } else {
+            let args: Vec<_> = [payload].iter().chain(channels).map(|text| text.as_bytes().to_vec()).collect();
+            let request = Request::Script { script: &scripts::PUBLISH, base: &self.inner.publishing_key, args: &args };
+            self.call(shared, Repeat::Never, request).await
+        };
+        *self.inner.published.lock() = outcome.is_ok().then(Instant::now);
+        outcome.map(|_| ())
+    }
+
+    async fn call(&self, shared: &SharedConnection, repeat: Repeat, request: Request<'_>) -> AdapterResult<Value> {
+        let deadline = Instant::now() + self.inner.call_max;
+        let mut pause = PAUSE_MIN;
+        let mut unknown = false;
+        let mut previous = None;
+        loop {
+            let failure = match self.attempt(shared, request, deadline).await {
+                Ok(value) => return Ok(value),
+                // The deadline has cut this attempt short, so the one before says more about the cause.
+                Err(failure) if failure.kind == FailureKind::Temporary && Instant::now() >= deadline => {
+                    previous.unwrap_or(failure)
+                }
+                Err(failure) => failure,
+            };
+            unknown |= failure.kind == FailureKind::Lost;
+            let hopeless = matches!(failure.kind, FailureKind::Denied | FailureKind::Refused | FailureKind::Broken);
+            let forbidden = unknown && repeat == Repeat::Never;
+            if failure.kind == FailureKind::Refused {
+                // Leases go on while Redis is full, so nothing else may speak of it.
+                log_limited!(warn, problem = failure.problem(), "Redis has refused to save something");
+            }
+            if hopeless || forbidden || Instant::now() + pause >= deadline {
+                return Err(failure.into_error(unknown));
+            }
+            previous = Some(failure);
+            sleep(pause).await;
+            pause = (pause * 2).min(PAUSE_MAX);
+        }
+    }
+
+    async fn attempt(
+        &self,
+        shared: &SharedConnection,
+        request: Request<'_>,
+        deadline: Instant,
+    ) -> Result<Value, Failure> {
+        let present =
+            timeout_at(deadline, shared.connection()).await.unwrap_or_else(|_| Err(Failure::no_connection()))?;
+        let end = deadline.min(Instant::now() + self.inner.call_max / 2);
+        let answer = timeout_at(end, present.connection.clone().send(request)).await;
+        answer.unwrap_or_else(|_| Err(no_response())).map_err(|error| {
+            let failure = Failure::of(&error);
+            if matches!(failure.kind, FailureKind::Lost | FailureKind::Temporary | FailureKind::Denied) {
+                shared.discard(&present);
+            }
+            failure
+        })
+    }
+}

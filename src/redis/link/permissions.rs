@@ -1,0 +1,60 @@
+//! Finds the commands that the user's ACL lacks. A script that fails on one keeps its earlier writes, and the error of
+//! Redis 7.0 does not name the command.
+
+use serde_json::Value;
+
+use crate::redis::{core::Core, keys::servers_base, scripts};
+
+/// The required commands, after their arguments. `KEY` and `CHANNEL` stand for names with the prefix.
+const COMMANDS: [(&str, &str); 6] = [
+    ("", "TIME"),
+    ("KEY", "DEL EXISTS GET HGETALL HKEYS HVALS MGET SCARD SMEMBERS SRANDMEMBER ZCARD"),
+    ("KEY 0", "HDEL HEXISTS HGET HMGET PEXPIRE SADD SET SISMEMBER SREM ZREM"),
+    ("KEY 0 0", "HINCRBY HSET HSETNX ZADD ZCOUNT ZLEXCOUNT ZRANGE ZRANGEBYLEX ZRANGEBYSCORE ZREMRANGEBYSCORE"),
+    ("CHANNEL", "SUBSCRIBE UNSUBSCRIBE"),
+    ("CHANNEL 0", "PUBLISH"),
+];
+
+/// A message that names the missing commands; `None` if there are none, or if Redis does not tell.
+pub(in crate::redis) async fn missing_permissions(core: &Core) -> Option<String> {
+    let prefix = &core.options.prefix;
+    let base = servers_base(prefix);
+    let reply = core.link().ok()?.script(&scripts::PERMISSIONS, &base, &samples(&base, &core.channels.fleet)).await;
+    let missing = redis::from_redis_value::<Vec<String>>(reply.ok()?).ok()?.join(", ");
+    let advice = format!("allow that in its ACL, with all keys and channels that begin with {prefix:?}");
+    (!missing.is_empty()).then(|| format!("the Redis user may not run {missing}: {advice}"))
+}
+
+/// One call of each command, as a JSON array.
+fn samples(key: &str, channel: &str) -> Vec<Vec<u8>> {
+    let mut samples = Vec::new();
+    for (arguments, names) in COMMANDS {
+        let arguments = arguments.split_whitespace().map(|argument| match argument {
+            "KEY" => key,
+            "CHANNEL" => channel,
+            other => other,
+        });
+        for name in names.split(' ') {
+            let command: Value = std::iter::once(name).chain(arguments.clone()).collect();
+            samples.push(command.to_string().into_bytes());
+        }
+    }
+    samples
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_command_of_the_scripts_is_checked() {
+        let checked: Vec<&str> = COMMANDS.iter().flat_map(|(_, names)| names.split(' ')).collect();
+        for file in std::fs::read_dir("src/redis/scripts").unwrap() {
+            let code = std::fs::read_to_string(file.unwrap().path()).unwrap();
+            for call in code.split("redis.call('").skip(1) {
+                let name = call.split('\'').next().unwrap();
+                assert!(checked.contains(&name), "{name}");
+            }
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! The arguments of the scripts.
+
+use serde_json::{Map, Value};
+
+/// The longest duration that is sent, in milliseconds: added to the current time, it is still exact in Lua.
+const TIME_MAX: u64 = 1 << 51;
+
+/// A script's arguments by their names.
+pub(in crate::redis) type Arguments = Map<String, Value>;
+
+/// A script's arguments from a JSON object.
+macro_rules! arguments {
+    ($($json:tt)*) => {
+        match serde_json::json!($($json)*) {
+            serde_json::Value::Object(arguments) => arguments,
+            _ => serde_json::Map::new(),
+        }
+    };
+}
+pub(in crate::redis) use arguments;
+
+/// A duration in milliseconds as an argument, at most [`TIME_MAX`].
+pub(in crate::redis) fn time(ms: u64) -> u64 {
+    ms.min(TIME_MAX)
+}
+
+/// An epoch or another large number as an argument. It is sent as text, since Lua's numbers have only 53 bits.
+pub(in crate::redis) fn number(number: u64) -> String {
+    number.to_string()
+}
+
+/// A random name for one call, by which a script recognises a repetition.
+pub(in crate::redis) fn call_name() -> String {
+    format!("{:032x}", rand::random::<u128>())
+}

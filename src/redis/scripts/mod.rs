@@ -1,0 +1,67 @@
+//! The Lua scripts. Each begins with the limits that it uses and the files whose functions it needs.
+
+pub(super) mod answer;
+pub(super) mod arguments;
+pub(super) mod records;
+
+use std::sync::LazyLock;
+
+use super::keys::NUMBER_LENGTH;
+use crate::{model, registry};
+
+/// The limits that the scripts share with Rust, by their names in Lua.
+const LIMITS: [(&str, u64); 13] = [
+    ("ATTEMPTS_MAX", registry::ATTEMPTS_MAX as u64),
+    ("COMBINED_MAX", registry::COMBINED_MAX as u64),
+    ("INDEXED_MAX", registry::INDEXED_MAX as u64),
+    ("MOVE_GRACE_MS", registry::MOVE_GRACE_MS),
+    ("NUMBER_LENGTH_MIN", *NUMBER_LENGTH.start() as u64),
+    ("OFFLINE_MS", registry::OFFLINE_MS),
+    ("ORPHAN_MS", registry::ORPHAN_MS),
+    ("PARKED_GRACE_MS", registry::PARKED_GRACE_MS),
+    ("PASSED_OVER_MAX", registry::PASSED_OVER_MAX as u64),
+    ("REPAIRED_GRACE_MS", registry::REPAIRED_GRACE_MS),
+    ("SAFE_INTEGER_MAX", model::SAFE_INTEGER_MAX),
+    ("SEATS_KEPT_MS", registry::SEATS_KEPT_MS),
+    ("SHARE_MS", registry::SHARE_MS),
+];
+
+/// A script, and the hash by which Redis finds it once it has run there.
+#[derive(Debug)]
+pub(super) struct Script {
+    pub(super) code: String,
+    pub(super) hash: String,
+}
+
+impl Script {
+    fn new(head: &str, body: &str) -> Self {
+        let used = LIMITS.iter().filter(|(name, _)| body.contains(name));
+        let limits: Vec<String> = used.map(|(name, value)| format!("local {name} = {value}\n")).collect();
+        let code = [head, &limits.concat(), body].concat();
+        Self { hash: redis::Script::new(&code).get_hash().to_owned(), code }
+    }
+}
+
+/// `even if full`: Redis runs it when its memory is full too. Leases and locks must go on then, and what is over must go.
+macro_rules! script {
+    ($name:ident, even if full, $($file:literal),+) => { script!($name, "#!lua flags=allow-oom\n", [$($file),+]); };
+    ($name:ident, $($file:literal),+) => { script!($name, "", [$($file),+]); };
+    ($name:ident, $head:literal, [$($file:literal),+]) => {
+        pub(super) static $name: LazyLock<Script> =
+            LazyLock::new(|| Script::new($head, concat!($(include_str!(concat!($file, ".lua")), "\n"),+)));
+    };
+}
+
+script!(JOIN, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "join");
+script!(SEATS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "seat_ops");
+script!(NEW_DATA, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "room_ops");
+script!(ROOMS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "room_ops");
+script!(CLAIMS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "claim_ops");
+script!(COPIES, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "shard_servers");
+script!(READS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "shard_reads");
+script!(SERVERS, even if full, "base", "servers");
+script!(NAMES, "base", "names");
+script!(NEW_LOCK, "base", "locks");
+script!(LOCKS, even if full, "base", "locks");
+script!(PUBLISH, even if full, "publish");
+script!(PERMISSIONS, even if full, "permissions");

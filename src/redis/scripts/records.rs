@@ -1,0 +1,186 @@
+//! Converts records between their text in Redis and the types of [`model`](crate::model).
+
+use std::collections::BTreeMap;
+
+use super::{
+    answer::{Answer, Fields, field, optional, parsed},
+    arguments::{Arguments, arguments, number, time},
+};
+use crate::{
+    adapter::{AdapterError, AdapterResult},
+    model::{
+        Epoch, Metadata, MigrationStage, NodeId, PlayerId, RoomFailure, RoomMigration, RoomRegistration, RoomState,
+        RoomType, RoomTypeSpec, Seat, SeatGrant, SeatId, SeatState, ServerRegistration, ServerStatus, TokenHash,
+    },
+    protocol::check_readable,
+    registry::Rejection,
+};
+
+fn damaged(what: &str, problem: impl std::fmt::Display) -> AdapterError {
+    AdapterError::Damaged(format!("{what} in Redis: {problem}"))
+}
+
+/// Reads a value of the model whose JSON form is a single word.
+fn word<T: serde::de::DeserializeOwned>(fields: &Fields, name: &str) -> AdapterResult<T> {
+    let text = field(fields, name)?;
+    serde_json::from_value(text.into()).map_err(|error| damaged(name, error))
+}
+
+/// Metadata as an object of texts, each the JSON of one value. The values stay text, since Lua's JSON would change
+/// numbers and empty lists.
+///
+/// # Errors
+/// `Invalid` for values that could not be read again: nobody could list the rooms any more.
+pub(in crate::redis) fn metadata_text(metadata: &Metadata) -> AdapterResult<BTreeMap<&str, String>> {
+    let texts = metadata.entries().iter().map(|(key, value)| {
+        let text = value.to_string();
+        match check_readable(text.as_bytes()) {
+            Ok(()) => Ok((key.as_str(), text)),
+            Err(problem) => Err(Rejection::Invalid(format!("the metadata `{key}` cannot be kept: {problem}")).into()),
+        }
+    });
+    texts.collect()
+}
+
+pub(in crate::redis) fn json_text(value: &impl serde::Serialize) -> AdapterResult<String> {
+    serde_json::to_string(value).map_err(|error| damaged("a value that cannot be written as JSON", error))
+}
+
+fn metadata(text: &str) -> AdapterResult<Metadata> {
+    let texts: BTreeMap<String, String> = serde_json::from_str(text).map_err(|error| damaged("metadata", error))?;
+    let values = texts.into_iter().map(|(key, text)| serde_json::from_str(&text).map(|value| (key, value)));
+    let values: Result<Vec<(String, serde_json::Value)>, _> = values.collect();
+    Ok(values.map_err(|error| damaged("metadata", error))?.into_iter().collect())
+}
+
+fn migration(fields: &Fields) -> AdapterResult<Option<RoomMigration>> {
+    if !fields.contains_key("mig_stage") {
+        return Ok(None);
+    }
+    Ok(Some(RoomMigration {
+        from: parsed(fields, "mig_from")?,
+        to: parsed(fields, "mig_to")?,
+        stage: word::<MigrationStage>(fields, "mig_stage")?,
+        version: parsed(fields, "mig_version")?,
+        deadline_ms: parsed(fields, "mig_deadline")?,
+    }))
+}
+
+/// The fields that a room takes over from the settings of its type.
+pub(in crate::redis) fn spec(spec: &RoomTypeSpec) -> AdapterResult<Arguments> {
+    Ok(arguments!({
+        "max": spec.max_players.to_string(),
+        "grace": number(time(spec.reconnect_grace_ms)),
+        "meta": json_text(&metadata_text(&spec.metadata)?)?,
+    }))
+}
+
+fn failure(fields: &Fields) -> AdapterResult<Option<RoomFailure>> {
+    if !fields.contains_key("f_count") {
+        return Ok(None);
+    }
+    let tried = field(fields, "f_tried")?.split(',').filter_map(|epoch| epoch.parse().ok()).map(Epoch).collect();
+    let (attempts, release) = (parsed(fields, "f_count")?, parsed(fields, "f_release")?);
+    Ok(Some(RoomFailure { attempts, reason: field(fields, "f_reason")?.to_owned(), release, tried }))
+}
+
+/// A room from its fields.
+pub(in crate::redis) fn room(fields: &Fields) -> AdapterResult<RoomRegistration> {
+    Ok(RoomRegistration {
+        room_id: parsed(fields, "id")?,
+        room_type: parsed(fields, "type")?,
+        server_id: optional(fields, "owner")?,
+        server_address: field(fields, "address")?.to_owned(),
+        player_count: parsed(fields, "players")?,
+        max_players: parsed(fields, "max")?,
+        is_locked: field(fields, "locked")? == "1",
+        metadata: metadata(field(fields, "meta")?)?,
+        created_at: parsed(fields, "created")?,
+        updated_at: parsed(fields, "updated")?,
+        epoch: Epoch(parsed(fields, "epoch")?),
+        state: word::<RoomState>(fields, "state")?,
+        seat_count: parsed(fields, "seats")?,
+        snapshot_version: optional(fields, "snap")?,
+        options: field(fields, "options")?.to_owned(),
+        migration: migration(fields)?,
+        failure: failure(fields)?,
+    })
+}
+
+/// The number that rooms are ordered by, oldest first.
+pub(in crate::redis) fn room_number(fields: &Fields) -> AdapterResult<u64> {
+    parsed(fields, "number")
+}
+
+fn token(hex: &str) -> Option<TokenHash> {
+    let mut hash = [0; 32];
+    for (byte, digits) in hash.iter_mut().zip(hex.as_bytes().chunks_exact(2)) {
+        *byte = u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()?;
+    }
+    (hex.len() == 64).then_some(TokenHash(hash))
+}
+
+pub(in crate::redis) fn token_text(token: &TokenHash) -> String {
+    let digits = |byte: u8| char::from_digit(byte.into(), 16).unwrap_or('0');
+    token.0.iter().flat_map(|byte| [digits(byte >> 4), digits(byte & 15)]).collect()
+}
+
+/// A seat from its text: state, deadline, origin, token and player.
+fn seat(seat_id: SeatId, text: &str) -> AdapterResult<Seat> {
+    let parts: Vec<&str> = text.splitn(5, '|').collect();
+    let [state, deadline, origin, hash, player] = parts[..] else {
+        return Err(damaged("a seat", format!("it has {} parts", parts.len())));
+    };
+    let state = match state {
+        "h" => SeatState::Held,
+        "j" => SeatState::Joined,
+        "a" => SeatState::Away,
+        other => return Err(damaged("a seat", format!("its state is {other:?}"))),
+    };
+    Ok(Seat {
+        seat_id,
+        player_id: PlayerId::new(player)?,
+        token: token(hash),
+        state,
+        deadline_ms: deadline.parse().map_err(|error| damaged("a seat's deadline", error))?,
+        address_hash: origin.parse().map_err(|error| damaged("a seat's origin", error))?,
+    })
+}
+
+/// Reads a seat grant from a reply.
+pub(in crate::redis) fn grant(answer: &mut Answer) -> AdapterResult<SeatGrant> {
+    let created = answer.text()? == "1";
+    let seat_id: SeatId = answer.number()?;
+    let text = answer.text()?;
+    Ok(SeatGrant { seat: seat(seat_id, &text)?, room: room(&answer.fields()?)?, created })
+}
+
+/// A server from its fields. Its counts are 0 here; the real ones are in the shards.
+pub(in crate::redis) fn server(server_id: &str, fields: &Fields) -> AdapterResult<ServerRegistration> {
+    Ok(ServerRegistration {
+        server_id: server_id.parse()?,
+        address: field(fields, "address")?.to_owned(),
+        port: parsed(fields, "port")?,
+        room_count: 0,
+        player_count: 0,
+        capacity: parsed(fields, "capacity")?,
+        status: word::<ServerStatus>(fields, "status")?,
+        last_heartbeat: parsed(fields, "seen")?,
+        metadata: metadata(field(fields, "metadata")?)?,
+        epoch: Epoch(parsed(fields, "epoch")?),
+        seat_count: 0,
+        room_types: room_types(fields)?,
+        node_id: NodeId(parsed(fields, "node")?),
+    })
+}
+
+/// The release of the game that a server runs, as text; `0` if its attributes do not say.
+pub(in crate::redis) fn release(fields: &Fields) -> AdapterResult<String> {
+    let attributes = metadata(field(fields, "metadata")?)?;
+    Ok(number(attributes.entries().get("release").and_then(serde_json::Value::as_u64).unwrap_or(0)))
+}
+
+/// The room types that a server serves, from its fields.
+pub(in crate::redis) fn room_types(fields: &Fields) -> AdapterResult<BTreeMap<RoomType, RoomTypeSpec>> {
+    serde_json::from_str(field(fields, "types")?).map_err(|error| damaged("a server's room types", error))
+}

@@ -1,0 +1,175 @@
+//! The built-in room: relays messages and keeps a shared state, for games without Rust code of their own.
+
+use std::collections::BTreeMap;
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use super::{
+    Player, RoomContext, RoomError, RoomHooks, SaveConfig,
+    output::packets::{room_message, short_name, state_message},
+};
+use crate::protocol::message::{ERROR, STATE};
+
+/// The largest state: the size of its JSON text, in bytes.
+const STATE_BYTES_MAX: usize = 64 * 1024;
+
+const SET: &str = "$set";
+/// Message types that begin with this are the server's own.
+const OWN: char = '$';
+
+/// A room that relays: a player's message `{type, data}` goes to the other players as
+/// `{type, data: {from, data}}`.
+///
+/// `$set {key, value}` writes the shared state, 64 KiB in all, and all players get
+/// `$state {key: value}`; a null value deletes the key. A player that joins or reconnects gets the
+/// whole state as `$state` with `"whole": true` beside its content. If a `$set` is malformed or does not fit, only its sender gets
+/// `$error {message}`, and so it is with every other type that begins with `$`: those are the server's
+/// own. Snapshots save the state.
+#[derive(Debug, Default)]
+pub struct RelayRoom {
+    state: BTreeMap<String, Value>,
+    /// Size of the state's pairs as JSON, in bytes.
+    bytes: usize,
+    saving: SaveConfig,
+}
+
+#[derive(Deserialize, Serialize)]
+struct Setting {
+    key: String,
+    #[serde(default)]
+    value: Value,
+}
+
+impl RelayRoom {
+    /// An empty room that is copied and saved as often as `saving` says.
+    pub fn new(saving: SaveConfig) -> Self {
+        Self { saving, ..Self::default() }
+    }
+
+    fn set(&mut self, setting: Setting) -> Result<Value, String> {
+        let Setting { key, value } = setting;
+        let freed = self.state.get(&key).map_or(0, |present| pair_bytes(&key, present));
+        let added = if value.is_null() { 0 } else { pair_bytes(&key, &value) };
+        let bytes = self.bytes - freed + added;
+        // 2 for the braces. A change that shrinks the state is always allowed.
+        if bytes + 2 > STATE_BYTES_MAX && added > freed {
+            return Err(format!(
+                "the room's state would have {} bytes, at most {STATE_BYTES_MAX} are allowed: delete keys or send less",
+                bytes + 2
+            ));
+        }
+        self.bytes = bytes;
+        let change = json!({ key.as_str(): value });
+        if value.is_null() {
+            self.state.remove(&key);
+        } else {
+            self.state.insert(key, value);
+        }
+        Ok(change)
+    }
+
+    fn whole(&self) -> Value {
+        Value::Object(self.state.iter().map(|(key, value)| (key.clone(), value.clone())).collect::<Map<_, _>>())
+    }
+}
+
+/// Size of a pair in the state's JSON text: key, colon, value, comma.
+fn pair_bytes(key: &str, value: &Value) -> usize {
+    Value::from(key).to_string().len() + value.to_string().len() + 2
+}
+
+#[async_trait]
+impl RoomHooks for RelayRoom {
+    async fn on_join(&mut self, _ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
+        player.send_outgoing(&state_message(STATE, &self.whole().to_string()));
+        Ok(())
+    }
+
+    async fn on_player_reconnected(&mut self, _ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
+        player.send_outgoing(&state_message(STATE, &self.whole().to_string()));
+        Ok(())
+    }
+
+    async fn on_message(
+        &mut self,
+        ctx: &mut RoomContext,
+        player: &Player,
+        message_type: &str,
+        data: Value,
+    ) -> Result<(), RoomError> {
+        if message_type != SET && message_type.starts_with(OWN) {
+            let shown = short_name(message_type);
+            let message = format!("{shown} is a message of the server: choose a type that does not begin with {OWN}");
+            player.send(ERROR, &json!({ "message": message }));
+            return Ok(());
+        }
+        if message_type != SET {
+            let relayed = json!({ "from": player.id(), "data": data });
+            ctx.broadcast(message_type, &relayed, Some(player.id()));
+            return Ok(());
+        }
+        let setting = serde_json::from_value(data)
+            .map_err(|error| format!("$set needs {{key, value}} with a string as key: {error}"));
+        match setting.and_then(|setting| self.set(setting)) {
+            // Who is away gets the whole state when it is back.
+            Ok(change) => {
+                let everybody = ctx.players().into_iter().chain(ctx.watchers());
+                let connections = everybody.filter_map(|player| player.connection()).collect();
+                ctx.send_to(connections, &room_message(STATE, &change));
+            }
+            Err(message) => player.send(ERROR, &json!({ "message": message })),
+        }
+        Ok(())
+    }
+
+    fn save(&self) -> Option<Value> {
+        Some(self.whole())
+    }
+
+    fn write_copy(&self, _ctx: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
+        Ok(serde_json::to_writer(bytes, &self.state)?)
+    }
+
+    fn saving(&self) -> SaveConfig {
+        self.saving
+    }
+
+    async fn restore(&mut self, _ctx: &mut RoomContext, state: Value) -> Result<(), RoomError> {
+        self.state = serde_json::from_value(state)?;
+        self.bytes = self.state.iter().map(|(key, value)| pair_bytes(key, value)).sum();
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn set(room: &mut RelayRoom, key: &str, value: Value) -> Result<Value, String> {
+        room.set(Setting { key: key.to_owned(), value })
+    }
+
+    #[test]
+    fn the_state_has_a_limit_and_deleting_makes_room() {
+        let mut room = RelayRoom::default();
+        let half = "x".repeat(STATE_BYTES_MAX / 2);
+        assert!(set(&mut room, "a", json!(half)).is_ok());
+        let refused = set(&mut room, "b", json!(half)).expect_err("twice the half and the keys");
+        assert!(refused.contains("65536"), "{refused}");
+        assert_eq!(set(&mut room, "a", Value::Null), Ok(json!({ "a": null })));
+        assert!(set(&mut room, "b", json!(half)).is_ok());
+        assert!(room.whole().to_string().len() <= STATE_BYTES_MAX);
+        assert_eq!(room.bytes, pair_bytes("b", &json!(half)));
+    }
+
+    #[test]
+    fn a_key_set_anew_counts_once() {
+        let mut room = RelayRoom::default();
+        for round in 0..1_000 {
+            assert!(set(&mut room, "tick", json!(round)).is_ok());
+        }
+        assert_eq!(room.whole(), json!({ "tick": 999 }));
+    }
+}

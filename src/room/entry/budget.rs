@@ -1,0 +1,35 @@
+//! Lets the gateway limit and count the rooms that a join creates.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::{model::RoomId, room::JoinError};
+
+/// Whether a join may create a room.
+#[derive(Debug, Clone)]
+#[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways know addresses"))]
+pub(crate) enum RoomBudget {
+    Unlimited,
+    /// It may, and lists the room here.
+    Counted(Arc<Mutex<Vec<RoomId>>>),
+    /// It may only enter existing rooms: its address has reached this limit.
+    Exhausted(usize),
+}
+
+impl RoomBudget {
+    pub(crate) fn check(&self) -> Result<(), JoinError> {
+        let Self::Exhausted(limit) = self else { return Ok(()) };
+        // Not `Unavailable`, which clients retry.
+        Err(JoinError::Invalid(format!(
+            "your network address has {limit} rooms, with its matches and tickets, which is the limit (--rooms-per-address): \
+             join an existing room, or wait until one ends"
+        )))
+    }
+
+    pub(crate) fn record(&self, room_id: &RoomId) {
+        if let Self::Counted(created) = self {
+            created.lock().push(room_id.clone());
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! Join requests and their outcomes.
+
+#[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways relay players"))]
+pub(super) mod attempt;
+pub(super) mod budget;
+#[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways use sessions"))]
+pub(super) mod session;
+pub(super) mod token;
+
+use std::{collections::BTreeMap, fmt};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{Connection, JoinError, Outgoing};
+use crate::model::{InternalName, Metadata, Names, PlayerId, Preferences, RoomId, RoomType, SeatId, ServerId};
+
+/// A player's request to join a room.
+pub struct JoinRequest {
+    /// Which room it wants to join.
+    pub target: JoinTarget,
+    /// The reservation that it got with a redirect.
+    pub reservation: Option<SeatId>,
+    /// Its id. With a reservation, the player id of the reserved seat is used instead.
+    pub player_id: PlayerId,
+    /// The initial value of its [`data`](super::Player::data) in the room.
+    pub player_data: Value,
+    /// Its connection.
+    pub connection: Connection,
+    /// Builds the response packet.
+    pub respond: Responder,
+    /// A hash of its network address. It identifies an old client that lost its reservation in a
+    /// redirect. 0 for a client that keeps its reservations, and if the address is unknown.
+    pub address_hash: u64,
+    /// Which server it prefers.
+    pub preferences: Preferences,
+    /// Whether it only wants to watch. It then takes no seat, and its session token is empty.
+    pub watches: bool,
+}
+
+impl JoinRequest {
+    /// A join without data, reservation or preferences, and without a response packet.
+    pub fn new(target: JoinTarget, player_id: PlayerId, connection: Connection) -> Self {
+        Self {
+            target,
+            reservation: None,
+            player_id,
+            player_data: Value::Null,
+            connection,
+            respond: Box::new(|_| None),
+            address_hash: 0,
+            preferences: Preferences::default(),
+            watches: false,
+        }
+    }
+}
+
+/// Which room a player wants to join.
+#[derive(Debug, Clone, PartialEq)]
+pub enum JoinTarget {
+    /// Any open room of a type, else a new one.
+    Type {
+        /// The room type.
+        room_type: RoomType,
+        /// Passed to `on_create` of a new room; at most 16 KiB of JSON.
+        options: Value,
+        /// Only rooms with these attributes; a new room gets them.
+        metadata: Metadata,
+    },
+    /// The room with this id.
+    Room(RoomId),
+    /// A new private room: it is in no list, and other players find it only by its id, which ends in eight random letters
+    /// and digits.
+    Private {
+        /// The room type.
+        room_type: RoomType,
+        /// Passed to `on_create`; at most 16 KiB of JSON.
+        options: Value,
+        /// The room's attributes, besides those of its type.
+        metadata: Metadata,
+    },
+}
+
+impl JoinTarget {
+    /// The room, if it names one.
+    pub(crate) fn room_id(&self) -> Option<&RoomId> {
+        if let Self::Room(room_id) = self { Some(room_id) } else { None }
+    }
+
+    /// The type, if it names no room.
+    pub(crate) fn room_type(&self) -> Option<&RoomType> {
+        if let Self::Type { room_type, .. } | Self::Private { room_type, .. } = self { Some(room_type) } else { None }
+    }
+}
+
+impl Names for JoinTarget {
+    fn check_names(&self) -> Result<(), InternalName> {
+        match self {
+            Self::Room(room_id) => room_id.check_names(),
+            Self::Type { room_type, metadata, .. } | Self::Private { room_type, metadata, .. } => {
+                room_type.check_names().and(metadata.check_names())
+            }
+        }
+    }
+}
+
+impl Names for GroupRequest {
+    fn check_names(&self) -> Result<(), InternalName> {
+        self.room_type.check_names().and(self.metadata.check_names())
+    }
+}
+
+impl From<InternalName> for JoinError {
+    fn from(name: InternalName) -> Self {
+        match name {
+            InternalName::Type(_) | InternalName::Room(_) => Self::NotFound(name.to_string()),
+            InternalName::MatchLabel => Self::Invalid(name.to_string()),
+        }
+    }
+}
+
+/// Seats for several players at once, for [`reserve`](super::DistributedRoomManager::reserve).
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GroupRequest {
+    /// The room type.
+    pub room_type: RoomType,
+    /// The players, each once.
+    pub players: Vec<PlayerId>,
+    /// Passed to `on_create` of a new room; at most 16 KiB of JSON.
+    #[serde(default)]
+    pub options: Value,
+    /// Only rooms with these attributes; a new room gets them.
+    #[serde(default)]
+    pub metadata: Metadata,
+    /// Whether the group gets a new room in which nobody else is let, unless somebody tells its id.
+    #[serde(default)]
+    pub private: bool,
+    /// How long the seats are kept for players who have not come yet, in milliseconds; up to 10 minutes. Default 30 s.
+    #[serde(default = "default_hold_ms")]
+    pub hold_ms: u64,
+}
+
+fn default_hold_ms() -> u64 {
+    30_000
+}
+
+impl GroupRequest {
+    /// Seats in any room of a type, kept for 30 s.
+    pub fn new(room_type: RoomType, players: Vec<PlayerId>) -> Self {
+        let (options, metadata) = (Value::Null, Metadata::default());
+        Self { room_type, players, options, metadata, private: false, hold_ms: default_hold_ms() }
+    }
+}
+
+/// The seats of a group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GroupSeats {
+    /// The room.
+    pub room_id: RoomId,
+    /// Each player's session token: with it the player takes its seat by `ReconnectRoom`, through any server.
+    pub players: BTreeMap<PlayerId, String>,
+}
+
+/// Builds the response packet of a join; the room queues it before anything that `on_join` sent to the player.
+/// `None` if no packet is wanted.
+pub type Responder = Box<dyn FnOnce(&JoinedRoom) -> Option<Outgoing> + Send>;
+
+/// A player that has joined a room of this server.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JoinedRoom {
+    /// The room.
+    pub room_id: RoomId,
+    /// The player's id in the room.
+    pub player_id: PlayerId,
+    /// The session token, to reconnect with; valid until the player leaves or its grace period is over. Empty for a player
+    /// who only watches.
+    pub session_token: String,
+    /// Whether the room shows its state to its players; not known of rooms on other servers.
+    #[serde(skip)]
+    pub shows_state: bool,
+}
+
+/// Tells a player which server its room is on.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Redirect {
+    /// The server.
+    pub server_id: Option<ServerId>,
+    /// Where to connect to: `address:port`.
+    pub address: String,
+    /// The room type.
+    pub room_type: RoomType,
+    /// The room.
+    pub room_id: RoomId,
+    /// The seat that is held for the player there, for `JoinRoom`.
+    pub reservation: Option<SeatId>,
+    /// Instead of a reservation: the player's session token, for `ReconnectRoom`.
+    pub session_token: Option<String>,
+}
+
+/// The outcome of a join.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum JoinOutcome {
+    /// The player is in a room of this server; its response is queued.
+    Joined(JoinedRoom),
+    /// The player's room is on another server.
+    Redirect(Redirect),
+}
+
+impl fmt::Debug for JoinRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("JoinRequest")
+            .field("target", &self.target)
+            .field("player_id", &self.player_id)
+            .field("reservation", &self.reservation)
+            .finish_non_exhaustive()
+    }
+}
+
+impl JoinedRoom {
+    /// Whether the player only watches.
+    pub(crate) fn is_watching(&self) -> bool {
+        self.session_token.is_empty()
+    }
+}
+
+impl fmt::Debug for JoinedRoom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The token is a secret: logs name the room and the player only.
+        f.debug_struct("JoinedRoom")
+            .field("room_id", &self.room_id)
+            .field("player_id", &self.player_id)
+            .finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for Redirect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Redirect")
+            .field("server_id", &self.server_id)
+            .field("address", &self.address)
+            .field("room_id", &self.room_id)
+            .field("reservation", &self.reservation)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,80 @@
+//! Keeps a repeated request for a group's seats from giving its players second seats.
+//!
+//! The registry has only hashes of session tokens. The tokens themselves are known to the server that has issued them, for
+//! as long as it holds the seats, and to the room's server once the players are in.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use serde_json::json;
+use sha2::{Digest, Sha256};
+use tokio::time::sleep;
+
+use crate::{
+    adapter::Consistency,
+    model::{PlayerId, Preferences, Public, RoomId},
+    room::{
+        GroupRequest, GroupSeats, JoinError,
+        manager::{Inner, refusal::refusal},
+    },
+};
+
+/// Session tokens by player.
+pub(in crate::room::manager) type Tokens = BTreeMap<PlayerId, String>;
+
+/// The last response to each recent request, by the request's hash. Equal requests run one after the other.
+pub(in crate::room::manager) type RecentGroups = Mutex<HashMap<[u8; 32], Arc<tokio::sync::Mutex<Option<GroupSeats>>>>>;
+
+impl Inner {
+    /// Takes seats for a group, or returns those of an equal request whose hold time still runs.
+    pub(super) async fn reserve_group_once(
+        self: &Arc<Self>,
+        request: Public<GroupRequest>,
+        preferences: &[Preferences],
+    ) -> Result<GroupSeats, JoinError> {
+        let mut request = request.into_inner();
+        request.players.sort();
+        let key: [u8; 32] = Sha256::digest(json!(request).to_string()).into();
+        let entry = Arc::clone(self.recent_groups.lock().entry(key).or_default());
+        let mut earlier = entry.lock().await;
+        let seats = self.reserve_group(&request, preferences, earlier.as_ref()).await;
+        if let Ok(seats) = &seats {
+            *earlier = Some(seats.clone());
+        }
+        drop(earlier);
+        let kept = Duration::from_millis(if seats.is_ok() { request.hold_ms } else { 0 });
+        let inner = Arc::clone(self);
+        self.tasks.spawn(self.cancel.clone().run_until_cancelled_owned(async move {
+            sleep(kept).await;
+            let mut recent = inner.recent_groups.lock();
+            drop(entry);
+            if recent.get(&key).is_some_and(|entry| Arc::strong_count(entry) == 1) {
+                recent.remove(&key);
+            }
+        }));
+        seats
+    }
+
+    /// Those of `players` who are in a room, each with its token if the room runs here and knows it.
+    pub(in crate::room::manager) async fn seated(
+        &self,
+        room_id: &RoomId,
+        players: &[PlayerId],
+    ) -> Result<BTreeMap<PlayerId, Option<String>>, JoinError> {
+        let room = self.table.room(room_id);
+        if room.is_some() {
+            self.services.releases.flush().await;
+        } else {
+            // Brings this server's copy of the registry up to date.
+            self.adapter.room(room_id, Consistency::Linearizable).await.map_err(|error| refusal(&error))?;
+        }
+        let present = self.adapter.players(room_id).await.map_err(|error| refusal(&error))?;
+        let token = |player_id| room.as_ref()?.player(player_id)?.session_token();
+        let seated = players.iter().filter(|player_id| present.contains(player_id));
+        Ok(seated.map(|player_id| (player_id.clone(), token(player_id))).collect())
+    }
+}

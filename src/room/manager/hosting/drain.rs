@@ -1,0 +1,195 @@
+//! Draining: moves all rooms of this server to other servers.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use futures_util::{StreamExt, stream};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, timeout, timeout_at},
+};
+
+use crate::{
+    adapter::Consistency,
+    model::{RoomId, ServerId, ServerStatus, ServerUpdate},
+    room::{
+        DrainReport, DrainedRoom, MigrationError, RoomFate, RoomHandle,
+        actor::Stop,
+        core::Ended,
+        manager::{DistributedRoomManager, Inner, Phase},
+        migration::{RoomToMove, spread},
+    },
+    util::log_limit::log_limited,
+};
+
+/// How many rooms move at the same time, at least and at most; the others keep running until their turn. With fewer at a
+/// time each is silent for a shorter while.
+const PARALLEL: (usize, usize) = (2, 8);
+/// One more at a time for so many rooms, so that a full server is drained in time.
+const ROOMS_FOR_ONE_MORE: usize = 64;
+/// Then a room no longer waits for its turn: those before it wait for work of their hooks, or for a server that is silent.
+const TURN_MAX: Duration = Duration::from_secs(1);
+/// To how many servers a room is offered, one after the other, before it is parked.
+const ROUNDS: usize = 3;
+/// Time between attempts to tell the cluster that this server is draining.
+const RETRY: Duration = Duration::from_millis(250);
+
+impl DistributedRoomManager {
+    /// Moves all rooms of this server to other servers. Returns when none is left, or reports those that stayed.
+    ///
+    /// From now on this server takes no new players and no new rooms (`UNAVAILABLE`). It stays
+    /// registered as draining until it is [stopped](Self::stop). The rooms are spread evenly over
+    /// the servers that serve their type and have capacity. Several rooms move at a time, and each
+    /// move is limited by `migration_timeout`. A room that no server can take is saved and parked;
+    /// a room without a state to save is disposed of. Safe to call again: the report is empty if
+    /// this server has no rooms left, or does not run.
+    pub async fn drain(&self) -> DrainReport {
+        let _one_at_a_time = self.inner.draining.lock().await;
+        self.inner.drain().await
+    }
+}
+
+impl Inner {
+    pub(in crate::room::manager) async fn drain(&self) -> DrainReport {
+        let began = Instant::now();
+        self.turn(Phase::Running, Phase::Draining);
+        if *self.phase.borrow() != Phase::Draining {
+            return DrainReport::default();
+        }
+        self.announce_draining().await;
+        let mut drained = BTreeMap::new();
+        // A join that began before the phase changed may still start a room.
+        while self.table.len() > 0 {
+            self.move_rooms(&mut drained).await;
+            let left = self.table.rooms();
+            self.park_rooms(&left, &mut drained).await;
+            if left.iter().any(|room| !room.has_ended()) {
+                break;
+            }
+        }
+        DrainReport { rooms: drained.into_values().collect(), took: began.elapsed() }
+    }
+
+    /// Tells the cluster that this server is draining; tries for `migration_timeout` at most.
+    pub(in crate::room::manager) async fn announce_draining(&self) {
+        let update = ServerUpdate { status: Some(ServerStatus::Draining), ..ServerUpdate::default() };
+        let deadline = Instant::now() + self.options.migration_timeout;
+        loop {
+            let Some(server) = self.server.borrow().clone() else { return };
+            match self.unless_lease_lost(self.adapter.update_server(&server, update.clone())).await {
+                Ok(()) => return,
+                Err(error) if Instant::now() >= deadline => {
+                    return tracing::warn!(%error, "the cluster could not be told that this server is draining");
+                }
+                Err(_) => tokio::select! {
+                    () = tokio::time::sleep(RETRY) => {}
+                    () = self.lease_lost() => return,
+                },
+            }
+        }
+    }
+
+    /// Moves the rooms that other servers can take.
+    async fn move_rooms(&self, drained: &mut BTreeMap<RoomId, DrainedRoom>) {
+        let mut excluded: BTreeMap<RoomId, BTreeSet<ServerId>> = BTreeMap::new();
+        for _ in 0..ROUNDS {
+            let rooms: Vec<RoomHandle> = self.table.rooms().into_iter().filter(|room| !room.has_ended()).collect();
+            let servers = tokio::select! {
+                servers = self.adapter.servers(Consistency::Linearizable) => servers,
+                () = self.lease_lost() => return,
+            };
+            let servers = match servers {
+                Ok(servers) => servers,
+                Err(error) => return tracing::warn!(%error, "no room was moved: the servers could not be listed"),
+            };
+            let to_move = |room: &RoomHandle| RoomToMove {
+                room_type: room.room_type().clone(),
+                excluded: excluded.get(room.id()).cloned().unwrap_or_default(),
+            };
+            let rooms_to_move: Vec<RoomToMove> = rooms.iter().map(to_move).collect();
+            let targets = spread(&rooms_to_move, &servers, &self.options.server_id);
+            let plan: Vec<(RoomHandle, ServerId)> =
+                rooms.into_iter().zip(targets).filter_map(|(room, target)| Some((room, target?))).collect();
+            if plan.is_empty() {
+                return;
+            }
+            let parallel = (plan.len() / ROOMS_FOR_ONE_MORE).clamp(PARALLEL.0, PARALLEL.1);
+            let turns = &Semaphore::new(parallel);
+            let mut outcomes = stream::iter(plan)
+                .map(|(room, target)| async move {
+                    let _turn = timeout(TURN_MAX, turns.acquire()).await;
+                    let outcome = self.move_room(&room, &target).await;
+                    (room, target, outcome)
+                })
+                .buffer_unordered(PARALLEL.1);
+            while let Some((room, target, outcome)) = outcomes.next().await {
+                match outcome {
+                    Ok(moved) => {
+                        let fate = RoomFate::Moved { to: moved.to, frozen: moved.frozen };
+                        let entry = DrainedRoom { players: moved.players, fate, ..drained_room(&room) };
+                        drained.insert(moved.room_id, entry);
+                    }
+                    Err(error) => {
+                        log_limited!(info, room = %room.id(), %target, %error, "a room was not moved");
+                        let excluded = excluded.entry(room.id().clone()).or_default();
+                        excluded.insert(target);
+                        if !may_move_elsewhere(&error) {
+                            excluded.extend(servers.iter().map(|server| server.server_id.clone()));
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    /// Saves and parks rooms, and notes what became of each.
+    async fn park_rooms(&self, rooms: &[RoomHandle], drained: &mut BTreeMap<RoomId, DrainedRoom>) {
+        for room in rooms {
+            room.stop(Stop::Park);
+        }
+        let deadline = Instant::now() + self.options.migration_timeout;
+        for room in rooms {
+            let entry = drained.entry(room.id().clone()).or_insert_with(|| drained_room(room));
+            let over = async {
+                tokio::select! {
+                    biased;
+                    over = timeout_at(deadline, room.wait_until_ended()) => over.map_err(|_| "it did not end in time: a hook is still running, or the registry does not answer"),
+                    () = self.lease_lost() => Err("this server has lost its connection to the cluster"),
+                }
+            };
+            entry.fate = match over.await {
+                Ok(()) => fate(room),
+                Err(reason) => RoomFate::Stayed { reason: reason.to_owned() },
+            };
+        }
+    }
+}
+
+/// What became of a room that has ended on this server.
+fn fate(room: &RoomHandle) -> RoomFate {
+    match room.core().ended.get() {
+        Some(Ended::Parked | Ended::GivenUp(_)) => RoomFate::Parked,
+        Some(Ended::Disposed(reason) | Ended::Failed(reason)) => RoomFate::Disposed { reason: reason.clone() },
+        Some(Ended::Moved(owner)) if let Some(to) = owner.server_id.clone() => {
+            RoomFate::Moved { to, frozen: Duration::ZERO }
+        }
+        Some(Ended::Lost(reason) | Ended::Panicked(reason)) => RoomFate::Stayed { reason: reason.clone() },
+        Some(Ended::Moved(_)) | None => RoomFate::Stayed { reason: "its task was ended".to_owned() },
+    }
+}
+
+/// Whether another server may still take the room.
+fn may_move_elsewhere(error: &MigrationError) -> bool {
+    matches!(error, MigrationError::Refused(_) | MigrationError::NotTaken { .. })
+}
+
+fn drained_room(room: &RoomHandle) -> DrainedRoom {
+    DrainedRoom {
+        room_id: room.id().clone(),
+        room_type: room.room_type().clone(),
+        players: room.player_count(),
+        fate: RoomFate::Parked,
+    }
+}

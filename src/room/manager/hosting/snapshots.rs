@@ -1,0 +1,114 @@
+//! Creates, saves and restores single rooms on request, and replaces snapshots that the backend has lost.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use serde_json::Value;
+
+use super::options_text;
+use crate::{
+    adapter::{AdapterError, Consistency},
+    model::{NewRoom, RoomId, RoomRegistration, RoomType},
+    registry::Rejection,
+    room::{
+        Effect, JoinError, RoomError, RoomHandle,
+        core::Ended,
+        manager::{
+            DistributedRoomManager, Inner,
+            refusal::{refusal, room_not_open},
+        },
+    },
+};
+
+impl DistributedRoomManager {
+    /// Creates a room on this server and returns when `on_create` has run. The room is kept while
+    /// it is empty, until its first player has joined.
+    ///
+    /// # Errors
+    /// [`JoinError::NotFound`] if the type is not defined here, [`JoinError::Internal`] if
+    /// `on_create` failed (the room is removed), otherwise as for [`join`](Self::join).
+    pub async fn create(&self, room_type: &RoomType, options: Value) -> Result<RoomHandle, JoinError> {
+        let server = self.inner.require_accepting().await?;
+        let definition = self.inner.definition(room_type);
+        let config = definition.ok_or_else(|| not_defined(room_type))?.config;
+        if self.inner.is_reserving() && !room_type.is_single() {
+            return Err(refusal(&Rejection::ServerFull(server.server_id).into()));
+        }
+        let options = options_text(&options);
+        let room = NewRoom { options, ..NewRoom::new(room_type.clone(), config.spec()) };
+        let record = self.inner.adapter.register_room(&server, room).await.map_err(|error| refusal(&error))?;
+        let room = self.inner.ensure_running(&server, &record)?.ok_or_else(|| room_not_open(&record.room_id))?;
+        wait_until_running(&room).await?;
+        Ok(room)
+    }
+
+    /// Saves the current state of a room of this server. Returns the snapshot's version once the backend has it.
+    ///
+    /// # Errors
+    /// [`RoomError::Ended`] if it does not run here, [`RoomError::NothingToSave`], [`RoomError::Save`].
+    pub async fn save_snapshot(&self, room_id: &RoomId) -> Result<u64, RoomError> {
+        self.room(room_id).ok_or(RoomError::Ended)?.save().await
+    }
+
+    /// Restores a room without an owner on this server, from its snapshot. A room that runs here is not changed.
+    ///
+    /// # Errors
+    /// [`JoinError::NotFound`] if there is no such room or its type is not defined here,
+    /// [`JoinError::Unavailable`] if another server runs it or this one is full.
+    pub async fn restore_from_snapshot(&self, room_id: &RoomId) -> Result<RoomHandle, JoinError> {
+        let inner = &self.inner;
+        let server = inner.require_accepting().await?;
+        if let Some(room) = self.room(room_id) {
+            return Ok(room);
+        }
+        let record = inner.adapter.room(room_id, Consistency::Linearizable).await.map_err(|error| refusal(&error))?;
+        let record = record.ok_or_else(|| room_not_open(room_id))?;
+        if inner.definition(&record.room_type).is_none() {
+            return Err(not_defined(&record.room_type));
+        }
+        let record = match record.server_id.as_ref() {
+            Some(owner) if *owner == server.server_id => record,
+            Some(_) => return Err(refusal(&AdapterError::Rejected(Rejection::RoomOwned(room_id.clone())))),
+            None => inner.claim(&server, record.room_epoch()).await.map_err(|error| refusal(&error))?,
+        };
+        let room = Arc::clone(inner).ensure_running(&server, &record)?.ok_or_else(|| room_not_open(room_id))?;
+        wait_until_running(&room).await?;
+        Ok(room)
+    }
+}
+
+/// The running rooms, each with the version of its last acknowledged snapshot.
+pub(in crate::room::manager) struct SavedVersions(BTreeMap<RoomId, (u64, RoomHandle)>);
+
+impl Inner {
+    /// Empty unless the registry is remote: the others lose no acknowledged write.
+    pub(super) fn saved_versions(&self) -> SavedVersions {
+        let rooms = self.adapter.remote_registry().into_iter().flat_map(|_| self.table.rooms());
+        SavedVersions(rooms.map(|room| (room.id().clone(), (room.core().saved_version(), room))).collect())
+    }
+}
+
+impl SavedVersions {
+    /// Has each room save again whose record names an older snapshot. The records must be read after the versions.
+    pub(super) fn replace_lost(self, records: &[RoomRegistration]) {
+        for record in records {
+            if let Some((version, room)) = self.0.get(&record.room_id)
+                && record.snapshot_version.unwrap_or(0) < *version
+            {
+                room.core().ask(Effect::SaveAgain);
+            }
+        }
+    }
+}
+
+/// Returns once a room has started.
+async fn wait_until_running(room: &RoomHandle) -> Result<(), JoinError> {
+    match room.begun().await {
+        Ok(()) => Ok(()),
+        Err(Ended::Failed(reason)) => Err(JoinError::Internal(format!("the room could not be started: {reason}"))),
+        Err(_) => Err(JoinError::Unavailable("the room ended before it had started: try again".to_owned())),
+    }
+}
+
+fn not_defined(room_type: &RoomType) -> JoinError {
+    JoinError::NotFound(format!("room type {room_type} is not defined on this server"))
+}

@@ -1,0 +1,172 @@
+//! The rooms that run on this server.
+
+use std::{
+    collections::{BTreeMap, HashMap, VecDeque},
+    sync::Arc,
+};
+
+use parking_lot::Mutex;
+use tokio::task::AbortHandle;
+
+use crate::{
+    model::{Epoch, RoomEpoch, RoomId},
+    room::{
+        RoomHandle,
+        actor::Stop,
+        core::{Ended, RoomCore},
+        manager::join::waitlist::Waitlist,
+    },
+};
+
+/// How many ended rooms are remembered.
+const OVER_KEPT: usize = 4_096;
+
+/// The rooms of this server by id, and the ownerships that have ended here. So an outdated record
+/// does not start a room a second time.
+#[derive(Debug, Default)]
+pub(crate) struct RoomTable {
+    inner: Mutex<Inner>,
+}
+
+#[derive(Debug, Default)]
+struct Inner {
+    rooms: HashMap<RoomId, Entry>,
+    /// Each with whether the room is kept, for this server or another one.
+    over: HashMap<RoomEpoch, bool>,
+    over_in_order: VecDeque<RoomEpoch>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    handle: RoomHandle,
+    waitlist: Arc<Waitlist>,
+    /// None until its task has been spawned.
+    task: Option<AbortHandle>,
+}
+
+/// The result of [`RoomTable::admit`].
+pub(crate) enum Admission<T> {
+    /// The room already runs.
+    Running(RoomHandle),
+    /// The room is now in the table. The caller must spawn its task from what was prepared.
+    New(RoomHandle, T),
+    /// This ownership has ended here.
+    Over,
+    /// Nothing was prepared.
+    Refused,
+}
+
+impl RoomTable {
+    /// Returns the running room of this ownership, or adds a new one that `prepare` makes, if it makes one. The task
+    /// must not be spawned under the table's lock: a runtime that is shutting down drops the task
+    /// at once, and a dropped task removes its room from the table, which takes the lock.
+    pub(crate) fn admit<T>(&self, room: &RoomEpoch, prepare: impl FnOnce() -> Option<(RoomHandle, T)>) -> Admission<T> {
+        let mut inner = self.inner.lock();
+        if let Some(entry) = inner.rooms.get(&room.room_id)
+            && (entry.handle.epoch() >= room.epoch || entry.handle.core().is_moving())
+        {
+            return Admission::Running(entry.handle.clone());
+        }
+        if inner.over.contains_key(room) {
+            return Admission::Over;
+        }
+        let Some((handle, prepared)) = prepare() else { return Admission::Refused };
+        let entry = Entry { handle: handle.clone(), waitlist: Arc::default(), task: None };
+        if let Some(older) = inner.rooms.insert(room.room_id.clone(), entry) {
+            older.handle.stop(Stop::Abandon("this server has claimed the room again".to_owned()));
+        }
+        Admission::New(handle, prepared)
+    }
+
+    /// Stores the task of a new room, so that it can be aborted.
+    pub(crate) fn set_task(&self, handle: &RoomHandle, task: AbortHandle) {
+        let mut inner = self.inner.lock();
+        let entry = inner.rooms.get_mut(handle.id());
+        if let Some(entry) = entry.filter(|entry| std::ptr::eq(entry.handle.core(), handle.core())) {
+            entry.task = Some(task);
+        }
+    }
+
+    pub(crate) fn room(&self, room_id: &RoomId) -> Option<RoomHandle> {
+        self.inner.lock().rooms.get(room_id).map(|entry| entry.handle.clone())
+    }
+
+    pub(in crate::room::manager) fn waitlist(&self, room_id: &RoomId) -> Option<Arc<Waitlist>> {
+        self.inner.lock().rooms.get(room_id).map(|entry| Arc::clone(&entry.waitlist))
+    }
+
+    /// All rooms, in order of their ids.
+    pub(crate) fn rooms(&self) -> Vec<RoomHandle> {
+        let mut rooms: Vec<RoomHandle> = self.inner.lock().rooms.values().map(|entry| entry.handle.clone()).collect();
+        rooms.sort_by(|a, b| a.id().cmp(b.id()));
+        rooms
+    }
+
+    /// The present epoch of each room.
+    pub(crate) fn epochs(&self) -> BTreeMap<RoomId, Epoch> {
+        self.inner.lock().rooms.iter().map(|(room_id, entry)| (room_id.clone(), entry.handle.epoch())).collect()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.inner.lock().rooms.len()
+    }
+
+    /// Whether this ownership has ended here.
+    pub(crate) fn has_ended(&self, room_id: &RoomId, epoch: Epoch) -> bool {
+        self.inner.lock().over.contains_key(&RoomEpoch { room_id: room_id.clone(), epoch })
+    }
+
+    /// Whether this ownership has ended here, but not the room.
+    pub(crate) fn is_kept(&self, room: &RoomEpoch) -> bool {
+        self.inner.lock().over.get(room).is_some_and(|is_kept| *is_kept)
+    }
+
+    /// Aborts the tasks of all rooms without waiting for them.
+    pub(crate) fn abort_all(&self) {
+        let tasks: Vec<AbortHandle> = self.inner.lock().rooms.values().filter_map(|entry| entry.task.clone()).collect();
+        for task in tasks {
+            task.abort();
+        }
+    }
+
+    fn remove(&self, core: &RoomCore) {
+        let mut inner = self.inner.lock();
+        if inner.rooms.get(&core.room_id).is_some_and(|entry| std::ptr::eq(entry.handle.core(), core)) {
+            inner.rooms.remove(&core.room_id);
+        }
+        // A lost room is not remembered: it may start again under the same ownership, for example after its
+        // snapshot could not be read. Nor is one that a panic has ended.
+        if let Some(ended) = core.ended.get()
+            && !matches!(ended, Ended::Lost(_) | Ended::Panicked(_))
+        {
+            inner.remember(core.room_epoch(), ended.goes_on() || matches!(ended, Ended::GivenUp(_)));
+        }
+    }
+}
+
+impl Inner {
+    fn remember(&mut self, room: RoomEpoch, is_kept: bool) {
+        if self.over.insert(room.clone(), is_kept).is_none() {
+            self.over_in_order.push_back(room);
+        }
+        if self.over_in_order.len() > OVER_KEPT
+            && let Some(oldest) = self.over_in_order.pop_front()
+        {
+            self.over.remove(&oldest);
+        }
+    }
+}
+
+/// Removes a room from the table when its task ends, for whatever reason.
+#[derive(Debug)]
+pub(crate) struct ExitGuard {
+    pub(crate) table: Arc<RoomTable>,
+    pub(crate) core: Arc<RoomCore>,
+}
+
+impl Drop for ExitGuard {
+    fn drop(&mut self) {
+        self.table.remove(&self.core);
+        self.core.gone.cancel();
+    }
+}

@@ -1,0 +1,228 @@
+//! Joins: one attempt to get a seat in a room here, or a redirect.
+
+use serde_json::Value;
+
+use super::{
+    END_LIMIT, Round, in_a_room, room_ended,
+    seats::{Found, Owner, redirect, seat_target},
+    waitlist::PendingJoin,
+};
+use crate::{
+    adapter::Consistency,
+    clock::millis,
+    model::{Metadata, PlayerId, Preferences, RoomId, RoomQuery, RoomType, SeatId, SeatRequest, ServerEpoch},
+    room::{
+        Connection, GroupRequest, JoinError, JoinOutcome, JoinRequest, JoinTarget, RoomHandle,
+        actor::{Leaver, PlayerJoin, RoomCommand},
+        entry::{
+            attempt::{Attempt, Entered, EntryRequest, Join, Requester},
+            token::SessionToken,
+        },
+        manager::{DistributedRoomManager, Inner, refusal::refusal},
+    },
+};
+
+/// How many rooms may refuse a player who wants any room of a type, before it is told so.
+const REFUSALS_MAX: usize = 3;
+
+impl DistributedRoomManager {
+    /// Joins a player to a room of this server, or returns a redirect to the server that runs the room.
+    ///
+    /// If this future is dropped, the join still completes. A player whose connection is closed by
+    /// then counts as disconnected at once.
+    ///
+    /// # Errors
+    /// [`JoinError`]; a seat that was already taken is freed.
+    pub async fn join(&self, request: JoinRequest) -> Result<JoinOutcome, JoinError> {
+        self.enter_to_the_end(EntryRequest::join(Join::parse(request)?)).await
+    }
+
+    /// The redirect, without a reservation, to a room that another server runs.
+    #[cfg(feature = "gateway")]
+    pub(crate) async fn redirect_to_owner(&self, room_id: &RoomId) -> Option<crate::room::Redirect> {
+        let record = self.adapter().room(room_id, Consistency::Local).await.ok()??;
+        (*record.server_id.as_ref()? != self.options().server_id).then(|| redirect(&record, None))
+    }
+
+    /// Joins a player to an open room of a type, or to a new one created with `options`.
+    ///
+    /// # Errors
+    /// As [`join`](Self::join).
+    pub async fn join_or_create(
+        &self,
+        room_type: &RoomType,
+        player_id: PlayerId,
+        connection: Connection,
+        options: Value,
+    ) -> Result<JoinOutcome, JoinError> {
+        let metadata = Metadata::default();
+        let target = JoinTarget::Type { room_type: room_type.clone(), options, metadata };
+        self.join(JoinRequest::new(target, player_id, connection)).await
+    }
+
+    /// The same as [`join_or_create`](Self::join_or_create), under its name in the reference API:
+    /// every join searches the whole cluster.
+    ///
+    /// # Errors
+    /// As [`join`](Self::join).
+    pub async fn join_or_create_distributed(
+        &self,
+        room_type: &RoomType,
+        player_id: PlayerId,
+        connection: Connection,
+        options: Value,
+    ) -> Result<JoinOutcome, JoinError> {
+        self.join_or_create(room_type, player_id, connection, options).await
+    }
+
+    /// Joins a player to the room with this id.
+    ///
+    /// # Errors
+    /// As [`join`](Self::join).
+    pub async fn join_by_id(
+        &self,
+        room_id: &RoomId,
+        player_id: PlayerId,
+        connection: Connection,
+    ) -> Result<JoinOutcome, JoinError> {
+        self.join(JoinRequest::new(JoinTarget::Room(room_id.clone()), player_id, connection)).await
+    }
+
+    pub(super) async fn try_join(
+        &self,
+        join: &mut Join,
+        player: &Requester,
+        round: &mut Round,
+    ) -> Result<Attempt, JoinError> {
+        const ENDED: &str = "every room that was found had just ended: try again";
+        let inner = &self.inner;
+        inner.resolve_single(&mut join.request.target).await?;
+        let token = round
+            .left_behind
+            .as_ref()
+            .map_or_else(|| SessionToken::random(SeatId::random()), |(_, token)| token.clone());
+        let seat = SeatRequest {
+            seat_id: token.seat_id(),
+            player_id: join.request.player_id.clone(),
+            target: seat_target(&join.request.target),
+            caller: round.server.clone(),
+            token: token.hash(),
+            hold_ms: millis(inner.options.seat_hold),
+            address_hash: join.request.address_hash,
+        };
+        let mut found = inner.find_seat(&seat, join).await;
+        if let (Err(JoinError::NotFound(_)), JoinTarget::Room(room_id)) = (&found, &join.request.target)
+            && let Some(room) = inner.table.room(room_id)
+        {
+            // Boxed, so that ordinary joins do not carry these futures.
+            if let Some(token) = Box::pin(resumable_session(&room, &seat.player_id)).await {
+                return Box::pin(self.try_reconnect(&token, None, player, round)).await;
+            }
+            // A player who has lost its seat in a match gets no other one.
+            if join.request.reservation.and_then(SeatId::team).is_none() {
+                found = Box::pin(inner.wait_for_seat(&seat, &room)).await;
+            }
+        }
+        let found = found?;
+        round.left_behind = None;
+        let grant = match found {
+            Found::Elsewhere(redirect) => return Ok(Attempt::Entered(Entered::Redirected(redirect))),
+            Found::Here(grant) => grant,
+        };
+        if grant.seat.seat_id.team().is_none()
+            && let Err(error) = inner.check_open(&grant.room.room_type)
+        {
+            inner.give_back(grant.room.room_id, grant.seat.seat_id);
+            return Err(error);
+        }
+        // A seat that was held for the player keeps its id and the id of its player.
+        let (player_id, token) = (grant.seat.player_id.clone(), token.on_seat(grant.seat.seat_id));
+        if player_id != seat.player_id && inner.services.sessions.room(&player_id).is_some() {
+            inner.give_back(grant.room.room_id, grant.seat.seat_id);
+            return Err(in_a_room(&player_id));
+        }
+        let mut attempt = room_ended(ENDED);
+        if let Some(room) = inner.ensure_running(&round.server, &grant.room)? {
+            let _pending = inner.table.waitlist(room.id()).map(PendingJoin::new);
+            let (player_id, data) = (player_id.clone(), join.request.player_data.clone());
+            let command = |entry| RoomCommand::Join(Box::new(PlayerJoin { player_id, data, entry }));
+            attempt = self.enter_room(&room, player, token.clone(), command, ENDED).await?;
+        }
+        if matches!(attempt, Attempt::RoomEnded(_)) {
+            (join.request.player_id, join.request.reservation) = (player_id, None);
+            round.left_behind = Some((grant.room.room_id, token));
+        }
+        Ok(attempt)
+    }
+
+    /// Lets a player watch a room, or the oldest one of a type.
+    pub(super) async fn try_watch(
+        &self,
+        join: &mut Join,
+        player: &Requester,
+        server: &ServerEpoch,
+    ) -> Result<Attempt, JoinError> {
+        const ENDED: &str = "the room has just ended here: try again";
+        self.inner.resolve_single(&mut join.request.target).await?;
+        let room_id = match &join.request.target {
+            JoinTarget::Room(room_id) => {
+                self.inner.ensure_single(room_id).await?;
+                room_id.clone()
+            }
+            JoinTarget::Type { room_type, metadata, .. } => {
+                let query = RoomQuery {
+                    room_type: Some(room_type.clone()),
+                    metadata: metadata.clone(),
+                    ..RoomQuery::default()
+                };
+                let query = RoomQuery { limit: Some(1), is_private: Some(false), ..query };
+                let rooms = self.adapter().rooms(&query, Consistency::Local).await.map_err(|error| refusal(&error))?;
+                let none = || JoinError::NotFound(format!("there is no room of type {room_type} to watch"));
+                rooms.into_iter().next().ok_or_else(none)?.room_id
+            }
+            JoinTarget::Private { .. } => {
+                return Err(JoinError::Invalid("a new private room has nothing to watch: join it".to_owned()));
+            }
+        };
+        let record = match self.inner.owner(server, &room_id).await? {
+            Owner::Elsewhere(record) => return Ok(Attempt::Entered(Entered::Redirected(redirect(&record, None)))),
+            Owner::Here(record) => record,
+        };
+        let Some(room) = self.inner.ensure_running(server, &record)? else { return Ok(room_ended(ENDED)) };
+        let (player_id, data) = (join.request.player_id.clone(), join.request.player_data.clone());
+        let command = |entry| RoomCommand::Watch(Box::new(PlayerJoin { player_id, data, entry }));
+        self.enter_room(&room, player, SessionToken::random(SeatId::random()), command, ENDED).await
+    }
+}
+
+impl Inner {
+    /// Another room for a player who wants any one of a type and was refused: an open one, or else a new one.
+    pub(super) async fn other_room(&self, join: &mut Join, refused_by: &RoomId) -> Option<RoomId> {
+        let Some(JoinTarget::Type { room_type, options, metadata }) = join.wanted.as_deref() else { return None };
+        join.refused_by.push(refused_by.clone());
+        if join.refused_by.len() > REFUSALS_MAX || join.has_made_room {
+            return None;
+        }
+        let wanted = GroupRequest { metadata: metadata.clone(), ..GroupRequest::new(room_type.clone(), Vec::new()) };
+        if let Some(room) = self.room_for(&wanted, |room| !join.refused_by.contains(&room.room_id)).await.ok()? {
+            return Some(room.room_id);
+        }
+        join.budget.check().ok()?;
+        let room = self.place_room(&Preferences::default(), room_type, options, metadata, false).await.ok()?;
+        join.budget.record(&room.room_id);
+        join.has_made_room = true;
+        Some(room.room_id)
+    }
+}
+
+/// The session token of a player who is in this full or locked room. A restored room lacks the tokens of those who have
+/// not come back yet: such a player is removed, unless the room is locked, so that it can take its own seat again.
+async fn resumable_session(room: &RoomHandle, player_id: &PlayerId) -> Option<String> {
+    // A room that is being restored does not know its players yet.
+    tokio::time::timeout(END_LIMIT, room.begun()).await.ok()?.ok()?;
+    let token = room.player(player_id)?.session_token();
+    if token.is_none() && !room.is_locked() {
+        room.take_out(player_id, Leaver::Anybody, "joined again").await;
+    }
+    token
+}

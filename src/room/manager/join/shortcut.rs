@@ -1,0 +1,117 @@
+//! Saves a commit when a player is relayed to a distant server.
+//!
+//! Normally the gateway reserves a seat and the room's server confirms it: two commits. If the local registry shows which
+//! room the player would get, the gateway can relay it there at once, and that server takes the seat in one commit. A wrong
+//! guess costs more than a right one saves, so guessing pauses after each.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::seats::redirect;
+use crate::{
+    adapter::Consistency,
+    model::{PlayerId, Preferences, RoomQuery, RoutingRequest},
+    room::{
+        JoinError, JoinRequest, JoinTarget, Redirect,
+        entry::attempt::{Attempt, Entered, EntryRequest, Goal, PlayerGateway},
+        manager::Inner,
+    },
+    routing::Plan,
+};
+
+/// Between servers that are nearer than this, a commit is not worth a guess.
+const ROUND_TRIP_MIN: Duration = Duration::from_millis(25);
+/// A guess scans the rooms of a type, so there is none in a cluster with more rooms than this.
+const ROOMS_MAX: u64 = 5_000;
+/// How many rooms with free seats a guess considers: the oldest may be parked, or on a draining server.
+const OPEN_ROOMS_MAX: usize = 32;
+/// How long guessing pauses after a wrong guess, or after finding all servers near.
+const PAUSE: Duration = Duration::from_secs(5);
+
+/// When guessing was last paused.
+pub(in crate::room::manager) type ShortcutPause = Mutex<Option<Instant>>;
+
+impl Inner {
+    /// Has the player relayed to its most likely room; `None` if the usual way must be taken.
+    pub(super) async fn try_shortcut(
+        &self,
+        request: &mut EntryRequest,
+        gateway: &mut dyn PlayerGateway,
+    ) -> Option<Result<Attempt, JoinError>> {
+        let Goal::Join(join) = &request.goal else { return None };
+        let JoinRequest { target, player_id, preferences, watches: false, .. } = &join.request else { return None };
+        if !request.player.connection.is_carried() {
+            return None;
+        }
+        let room = self.guess(target, player_id, preferences).await?;
+        let attempt = gateway.relay(&mut request.goal, room).await;
+        let was_right = matches!(
+            attempt,
+            Ok(Attempt::Entered(Entered::Seated(..)) | Attempt::Elsewhere(Redirect { reservation: Some(_), .. }))
+                | Err(JoinError::Refused { .. })
+        );
+        if !was_right {
+            self.pause_shortcut();
+        }
+        was_right.then_some(attempt)
+    }
+
+    /// The open room on another server in which the registry would most likely seat this player.
+    async fn guess(&self, target: &JoinTarget, player_id: &PlayerId, preferences: &Preferences) -> Option<Redirect> {
+        let JoinTarget::Type { room_type, metadata, .. } = target else { return None };
+        if !self.is_worth_a_guess() {
+            return None;
+        }
+        // The usual path refuses a player who is in a room here, or is joining one.
+        let _joining = self.services.sessions.begin(player_id).ok()?;
+        let own = self.require_accepting().await.ok()?.server_id;
+        let servers = self.adapter.servers(Consistency::Local).await.ok()?;
+        if servers.iter().map(|server| u64::from(server.room_count)).sum::<u64>() > ROOMS_MAX {
+            return None;
+        }
+        let open = |server_id| RoomQuery {
+            room_type: Some(room_type.clone()),
+            server_id,
+            has_space: Some(true),
+            not_locked: Some(true),
+            is_private: Some(false),
+            metadata: metadata.clone(),
+            limit: Some(OPEN_ROOMS_MAX),
+            ..RoomQuery::default()
+        };
+        if !self.adapter.rooms(&open(Some(own)), Consistency::Local).await.ok()?.is_empty() {
+            return None;
+        }
+        let rooms = self.adapter.rooms(&open(None), Consistency::Local).await.ok()?;
+        let is_online = |owner| servers.iter().any(|server| server.server_id == owner);
+        let room = rooms.into_iter().find(|room| room.server_id.clone().is_some_and(is_online))?;
+        let routing = RoutingRequest {
+            room_type: Some(room_type.clone()),
+            preferences: preferences.clone(),
+            ..RoutingRequest::new(player_id.clone())
+        };
+        // A router that goes by nearness prefers a new room nearby to an open one far away.
+        if !matches!(self.plan(routing, &servers), Plan::Anywhere(_)) {
+            self.pause_shortcut();
+            return None;
+        }
+        Some(redirect(&room, None))
+    }
+
+    fn pause_shortcut(&self) {
+        *self.shortcut_pause.lock() = Some(Instant::now());
+    }
+
+    fn is_worth_a_guess(&self) -> bool {
+        if self.shortcut_pause.lock().is_some_and(|at| at.elapsed() < PAUSE) {
+            return false;
+        }
+        let is_distant = self.adapter.round_trips().values().any(|round_trip| *round_trip > ROUND_TRIP_MIN);
+        if !is_distant {
+            self.pause_shortcut();
+        }
+        is_distant
+    }
+}

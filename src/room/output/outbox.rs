@@ -1,0 +1,266 @@
+//! A room's outgoing messages, held back until its hook has returned, until the state that the hook has changed is sent,
+//! and until that state is saved if the hook has asked for it.
+//!
+//! ```text
+//! on_join ─► joining ─┐   state ─┐
+//! other hooks ────────┴► events ─┴► held ─► unsaved ─► connections
+//! ```
+
+use std::{collections::VecDeque, sync::Arc};
+
+use parking_lot::Mutex;
+
+use super::join_output::JoinAttempt;
+use crate::room::{Connection, ConnectionId, Outgoing, services::lease_deadline::LeaseDeadline};
+
+/// The most messages that wait for a hook to return. If a hook sends more, they are sent while it still runs; in a room
+/// with a state, as soon as it has returned.
+const HELD_MAX: usize = 65_536;
+/// Messages to one player are written together up to this size, so that one who reads slowly has them in the limited queue.
+const TOGETHER_BYTES: usize = 64 * 1024;
+
+/// The send queue of one room. While it is corked, messages wait in order. They are sent only while
+/// the server's lease runs, so that a room that another server has taken over sends nothing.
+#[derive(Debug)]
+pub(crate) struct Outbox {
+    lease: Arc<LeaseDeadline>,
+    queue: Mutex<Queue>,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    corked: bool,
+    order: Order,
+    /// The running `on_join`, and what it has sent.
+    joining: Option<(JoinAttempt, Messages)>,
+    /// Messages that the state may still overtake.
+    events: Messages,
+    /// The size of `events`.
+    event_bytes: usize,
+    /// How many of `events` are from hooks before the last one.
+    earlier: usize,
+    /// For each part of `unsaved`, copies of the events of earlier hooks that waited for a patch. They do not depend on its save.
+    before_save: VecDeque<Messages>,
+    /// Messages in their final order.
+    held: Messages,
+    /// What waits for a save: each part for one of its own, the first one for that which is being written.
+    unsaved: VecDeque<Messages>,
+    /// The size of `unsaved`.
+    unsaved_bytes: usize,
+}
+
+/// How events are ordered with the room's state.
+#[derive(Debug, Default, PartialEq, Eq)]
+enum Order {
+    #[default]
+    Stateless,
+    /// The room's task decides after each hook.
+    StateFirst,
+    /// They wait for the next patch.
+    AwaitingState,
+}
+
+type Messages = Vec<(Connection, Outgoing)>;
+
+impl Outbox {
+    pub(crate) fn new(lease: Arc<LeaseDeadline>) -> Self {
+        Self { lease, queue: Mutex::default() }
+    }
+
+    /// Sends a message, or holds it back while corked.
+    pub(crate) fn send(&self, connection: Connection, message: &Outgoing) {
+        self.send_all([connection], message);
+    }
+
+    /// Sends a message to several players, or holds it back while corked.
+    pub(crate) fn send_all(&self, connections: impl IntoIterator<Item = Connection>, message: &Outgoing) {
+        let mut queue = self.queue.lock();
+        let messages = connections.into_iter().map(|connection| (connection, message.clone()));
+        if let Some((_, sent)) = queue.joining.as_mut().filter(|(attempt, _)| attempt.is_caller()) {
+            return sent.extend(messages);
+        }
+        let before = queue.events.len();
+        queue.events.extend(messages);
+        queue.event_bytes += (queue.events.len() - before) * message.bytes();
+        let waits = queue.corked && (queue.order != Order::Stateless || before + queue.held.len() < HELD_MAX);
+        if !waits && self.lease.may_act() {
+            queue.flush();
+        }
+    }
+
+    /// Sends a state or a patch, ahead of the events that wait.
+    pub(crate) fn send_state(&self, connections: &[Connection], message: &Outgoing) {
+        let mut queue = self.queue.lock();
+        queue.held.extend(connections.iter().map(|connection| (connection.clone(), message.clone())));
+        if !queue.corked && self.lease.may_act() {
+            queue.flush();
+        }
+    }
+
+    /// Sets whether events wait for the next patch, even while uncorked. Only for rooms with a state.
+    pub(crate) fn set_awaiting_state(&self, awaits: bool) {
+        let mut queue = self.queue.lock();
+        queue.earlier = queue.events.len();
+        queue.order = if awaits { Order::AwaitingState } else { Order::StateFirst };
+    }
+
+    pub(crate) fn has_events(&self) -> bool {
+        !self.queue.lock().events.is_empty()
+    }
+
+    /// Whether too many events wait.
+    pub(crate) fn is_full(&self) -> bool {
+        self.queue.lock().events.len() >= HELD_MAX
+    }
+
+    /// Sets aside what the calling task sends, until [`end_join`](Self::end_join).
+    pub(crate) fn begin_join(&self) {
+        self.queue.lock().joining = Some((JoinAttempt::begin(), Messages::new()));
+    }
+
+    /// The `on_join` that the caller is in.
+    pub(crate) fn join_attempt(&self) -> Option<JoinAttempt> {
+        self.queue.lock().joining.as_ref().map(|(attempt, _)| attempt.clone()).filter(JoinAttempt::is_caller)
+    }
+
+    /// Queues or drops what `on_join` has sent.
+    pub(crate) fn end_join(&self, is_accepted: bool) {
+        let mut queue = self.queue.lock();
+        let Some((attempt, mut sent)) = queue.joining.take() else { return };
+        if is_accepted {
+            queue.event_bytes += bytes(&sent);
+            queue.events.append(&mut sent);
+        } else {
+            attempt.refuse();
+        }
+    }
+
+    /// Holds back what is sent from now on.
+    pub(crate) fn cork(&self) {
+        self.queue.lock().corked = true;
+    }
+
+    /// Sends what was held back, unless it waits for a patch or a save. The caller has just checked the lease.
+    pub(crate) fn uncork(&self) {
+        let mut queue = self.queue.lock();
+        queue.corked = false;
+        queue.flush();
+    }
+
+    /// Like [`uncork`](Self::uncork), but leaves what was held back for a later call, or for the next message that is sent
+    /// outside a hook. Returns whether anything waits for that. What waits for a save is not mixed with it.
+    pub(crate) fn uncork_later(&self) -> bool {
+        let mut queue = self.queue.lock();
+        queue.corked = false;
+        queue.release_events();
+        if !queue.unsaved.is_empty() {
+            queue.flush();
+        }
+        !queue.held.is_empty()
+    }
+
+    /// What is held back now, and all that comes after it, waits for one more save.
+    pub(crate) fn wait_for_save(&self) {
+        let mut queue = self.queue.lock();
+        let earlier = queue.events.iter().take(queue.earlier).cloned().collect();
+        queue.before_save.push_back(earlier);
+        queue.unsaved.push_back(Messages::new());
+    }
+
+    /// Sends what has waited for the save that is done now. The caller has just checked the lease.
+    pub(crate) fn saved(&self) {
+        let mut queue = self.queue.lock();
+        queue.before_save.pop_front();
+        let mut messages = queue.unsaved.pop_front().unwrap_or_default();
+        queue.unsaved_bytes -= bytes(&messages);
+        send(&mut messages);
+    }
+
+    /// The size of what waits for a save.
+    pub(crate) fn unsaved_bytes(&self) -> usize {
+        let queue = self.queue.lock();
+        queue.unsaved_bytes + queue.event_bytes
+    }
+
+    /// Drops what waits for a save; nothing waits for one any more.
+    pub(crate) fn drop_unsaved(&self) {
+        let mut queue = self.queue.lock();
+        if let Some(earlier) = std::mem::take(&mut queue.before_save).pop_front() {
+            queue.events = earlier;
+            (queue.event_bytes, queue.earlier) = (bytes(&queue.events), queue.events.len());
+        }
+        queue.unsaved.clear();
+        queue.unsaved_bytes = 0;
+    }
+
+    /// Drops the waiting messages of one connection.
+    pub(crate) fn discard(&self, connection: ConnectionId) {
+        let mut queue = self.queue.lock();
+        let Queue { joining, events, earlier, before_save, held, unsaved, .. } = &mut *queue;
+        *earlier = events.iter().take(*earlier).filter(|(to, _)| to.id() != connection).count();
+        for messages in
+            unsaved.iter_mut().chain(before_save).chain([events, held]).chain(joining.as_mut().map(|(_, sent)| sent))
+        {
+            messages.retain(|(to, _)| to.id() != connection);
+        }
+        queue.event_bytes = bytes(&queue.events);
+        queue.unsaved_bytes = queue.unsaved.iter().map(bytes).sum();
+    }
+
+    /// Drops what was held back and waits for no save, except the events of earlier hooks that wait for a patch.
+    pub(crate) fn drop_held(&self) {
+        let Queue { held, events, event_bytes, earlier, .. } = &mut *self.queue.lock();
+        held.clear();
+        events.truncate(*earlier);
+        *event_bytes = bytes(events);
+    }
+
+    /// Drops all waiting messages.
+    pub(crate) fn clear(&self) {
+        self.drop_unsaved();
+        let mut queue = self.queue.lock();
+        queue.held.clear();
+        queue.events.clear();
+        (queue.event_bytes, queue.earlier) = (0, 0);
+    }
+}
+
+impl Queue {
+    fn release_events(&mut self) {
+        if self.order != Order::AwaitingState {
+            self.held.append(&mut self.events);
+            (self.event_bytes, self.earlier) = (0, 0);
+        }
+    }
+
+    fn flush(&mut self) {
+        self.release_events();
+        let Some(last) = self.unsaved.back_mut() else {
+            return send(&mut self.held);
+        };
+        self.unsaved_bytes += bytes(&self.held);
+        last.append(&mut self.held);
+    }
+}
+
+fn bytes(messages: &Messages) -> usize {
+    messages.iter().map(|(_, message)| message.bytes()).sum()
+}
+
+/// Sends messages, those to one player together. Others stay in their order, in which they share a queue.
+fn send(messages: &mut Messages) {
+    messages.sort_by_key(|(connection, _)| connection.has_own_queue().then(|| connection.id()));
+    let mut together = Vec::new();
+    let mut bytes = 0;
+    let mut messages = messages.drain(..).peekable();
+    while let Some((connection, message)) = messages.next() {
+        bytes += message.bytes();
+        together.push(message);
+        let is_last = messages.peek().is_none_or(|(next, _)| next.id() != connection.id());
+        if is_last || bytes >= TOGETHER_BYTES {
+            connection.send_together(&together);
+            together.clear();
+            bytes = 0;
+        }
+    }
+}

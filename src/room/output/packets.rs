@@ -1,0 +1,133 @@
+//! The packets that rooms send to players.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::unsafe_integers;
+#[cfg(feature = "gateway")]
+use crate::protocol::{CallId, JoinRoomOutput};
+#[cfg(feature = "gateway")]
+use crate::room::JoinedRoom;
+use crate::{
+    model::{RoomId, RoomRegistration},
+    protocol::{
+        Packet, RedirectMessage,
+        message::{LEFT, REDIRECT, ROOM_MESSAGE},
+    },
+    room::{
+        Outgoing,
+        effect::{Effects, Problem},
+    },
+    state::Patch,
+};
+
+/// The largest message to a relayed player: a frame between servers, less room for its list of recipients.
+const RELAYED_BYTES_MAX: usize = 32 * 1024 * 1024 - 16 * 1024;
+
+/// A `RoomMessage` packet of the game. Problems are reported to the room.
+pub(crate) fn game_message(effects: &Effects, message_type: &str, data: &(impl Serialize + ?Sized)) -> Outgoing {
+    let report = |problem: String| {
+        let name = short_name(message_type);
+        effects.report(Problem::Message(name.clone()), || format!("message {name:?} {problem}"));
+    };
+    let (data, has_unsafe_integer) = unsafe_integers::to_json(data).unwrap_or_else(|error| {
+        report(format!("is sent with null, since its data cannot be written as JSON: {error}"));
+        ("null".to_owned(), false)
+    });
+    if has_unsafe_integer {
+        effects.report_unsafe_integer(|| format!("message {:?}", short_name(message_type)));
+    }
+    let message = written_message(message_type, &data, "");
+    check_relayable(&message).unwrap_or_else(report);
+    message
+}
+
+/// The same for a binary message.
+pub(crate) fn binary_message(effects: &Effects, data: Bytes) -> Outgoing {
+    let message = Outgoing::Binary(data);
+    if let Err(problem) = check_relayable(&message) {
+        effects.report(Problem::BinaryMessage, || format!("a binary message {problem}"));
+    }
+    message
+}
+
+/// The error continues a sentence that begins with the message's name.
+pub(in crate::room) fn check_relayable(message: &Outgoing) -> Result<(), String> {
+    match message.bytes() {
+        0..=RELAYED_BYTES_MAX => Ok(()),
+        bytes => Err(format!("cannot reach relayed players: it has {bytes} bytes, at most {RELAYED_BYTES_MAX} can")),
+    }
+}
+
+/// A message type for an error message.
+pub(in crate::room) fn short_name(message_type: &str) -> String {
+    message_type.chars().take(64).collect()
+}
+
+/// A `RoomMessage` packet of the server.
+pub(crate) fn room_message(message_type: &str, data: &Value) -> Outgoing {
+    written_message(message_type, &data.to_string(), "")
+}
+
+/// A `RoomMessage` packet with a whole state as JSON text.
+pub(crate) fn state_message(message_type: &str, data: &str) -> Outgoing {
+    written_message(message_type, data, r#","whole":true"#)
+}
+
+/// A `RoomMessage` packet with the changes of a state.
+pub(crate) fn patch_message(message_type: &str, patch: &Patch) -> Outgoing {
+    match &patch.nulls {
+        Some(nulls) => written_message(message_type, &patch.data, &format!(r#","patch":true,"nulls":{nulls}"#)),
+        None => written_message(message_type, &patch.data, r#","patch":true"#),
+    }
+}
+
+pub(in crate::room) fn written_message(message_type: &str, data: &str, fields: &str) -> Outgoing {
+    // Formatted as text, because building a `Value` would copy the data.
+    let message_type = Value::from(message_type);
+    Outgoing::Text(Arc::from(format!(r#"[3,"{ROOM_MESSAGE}",{{"type":{message_type},"data":{data}{fields}}}]"#)))
+}
+
+/// The message to a player that is out of its room. `can_reconnect`: its session token may still be valid elsewhere.
+pub(crate) fn left_message(room_id: &RoomId, reason: &str, can_reconnect: bool) -> Outgoing {
+    let data = json!({ "roomId": room_id, "reason": reason, "canReconnect": can_reconnect });
+    room_message(LEFT, &data)
+}
+
+/// The answer to a player's `JoinRoom` or `ReconnectRoom`: it is in the room.
+#[cfg(feature = "gateway")]
+pub(crate) fn joined_response(call: CallId, joined: &JoinedRoom, relayed: bool) -> Outgoing {
+    let JoinedRoom { room_id, player_id, session_token, shows_state: state } = joined.clone();
+    let output = json!(JoinRoomOutput::Joined { room_id, player_id, session_token, relayed, state });
+    Outgoing::Text(call.response(output).encode().into())
+}
+
+/// The message that redirects a player to the server that runs its room now.
+pub(crate) fn redirect_message(room: &RoomRegistration, session_token: String) -> Outgoing {
+    let redirect = RedirectMessage {
+        address: room.server_address.clone(),
+        room_type: room.room_type.defined(),
+        room_id: room.room_id.clone(),
+        reservation: None,
+        session_token: Some(session_token),
+    };
+    Outgoing::Text(Packet::Message { name: REDIRECT.to_owned(), data: json!(redirect) }.encode().into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::Packet;
+
+    #[test]
+    fn a_room_message_is_a_packet_of_the_protocol() {
+        let data = json!({ "text": "\"quoted\"\n" });
+        let Outgoing::Text(text) = room_message("a \"type\"", &data) else { panic!("not a text") };
+        let name = ROOM_MESSAGE.to_owned();
+        let expected = Packet::Message { name, data: json!({ "type": "a \"type\"", "data": data }) };
+        assert_eq!(Packet::decode(text.as_bytes()), Ok(expected));
+    }
+}

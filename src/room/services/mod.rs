@@ -1,0 +1,44 @@
+//! The services that all rooms of a server share.
+
+pub(super) mod lease_deadline;
+pub(super) mod releases;
+pub(super) mod restarts;
+pub(super) mod seated;
+pub(super) mod shared_values;
+#[cfg_attr(not(feature = "gateway"), allow(dead_code, reason = "without a relay, no copy is sent"))]
+pub(super) mod standby;
+pub(super) mod tally;
+pub(super) mod turns;
+
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use self::{
+    lease_deadline::LeaseDeadline, releases::Releases, restarts::Restarts, seated::Sessions,
+    shared_values::SharedValues, standby::Standby, tally::RoomTally, turns::Turns,
+};
+use super::requests::Dispatcher;
+use crate::{adapter::DistributedAdapter, clock::Clock};
+
+/// The parts of the server that its rooms use.
+#[derive(Debug)]
+pub(crate) struct Services {
+    pub(crate) adapter: Arc<dyn DistributedAdapter>,
+    pub(crate) clock: Clock,
+    pub(crate) lease: Arc<LeaseDeadline>,
+    pub(crate) sessions: Arc<Sessions>,
+    pub(crate) releases: Releases,
+    pub(crate) dispatcher: Dispatcher,
+    pub(crate) turns: Turns,
+    pub(crate) restarts: Restarts,
+    pub(crate) tally: RoomTally,
+    pub(crate) shared: Arc<SharedValues>,
+    /// Not set on a server without a relay.
+    pub(crate) standby: OnceLock<Arc<dyn Standby>>,
+    /// Time between periodic snapshots; zero = none.
+    pub(crate) snapshot_interval: Duration,
+    /// How long a room that is to be parked waits for the work of its hooks.
+    pub(crate) work_patience: Duration,
+}

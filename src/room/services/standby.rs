@@ -1,0 +1,114 @@
+//! What rooms know of their standby: another server that has a copy of each room's state.
+//!
+//! A copy counts only on top of a snapshot that it names. So any later save makes it void, whoever has made that.
+
+use std::{fmt, time::Duration};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize, de::IgnoredAny};
+use serde_json::{Value, ser::Formatter};
+use tokio::time::Instant;
+
+use crate::{
+    model::{KeptLogin, PlayerSnapshot, RoomEpoch, RoomId, RoomSnapshot, SavedLogins},
+    room::Player,
+};
+
+/// Carries the copies of this server's rooms to their standby, and fetches those of rooms that it takes over.
+#[async_trait]
+pub(crate) trait Standby: fmt::Debug + Send + Sync {
+    /// Whether there is another server to keep copies.
+    fn exists(&self) -> bool;
+    /// When a room that makes a copy in each `period` makes the next one. Rooms share these moments, and so a write.
+    fn next_moment(&self, room_id: &RoomId, period: Duration, earliest: Instant) -> Instant;
+    /// Replaces a room's copy. Returns `false` if it is the same as the last one.
+    fn put(&self, room: &RoomEpoch, copy: NewCopy) -> bool;
+    /// Has the standby delete a room's copy.
+    fn withdraw(&self, room: &RoomEpoch);
+    /// This server no longer runs the room. The copy stays for a while, for the next owner.
+    fn release(&self, room: &RoomEpoch);
+    /// The content of the newest copy on top of this snapshot. Each copy is handed out only once.
+    async fn fetch(&self, room_id: &RoomId, snapshot: SnapshotId) -> Option<Bytes>;
+}
+
+/// A room's state at one moment.
+#[derive(Debug, Clone)]
+pub(crate) struct NewCopy {
+    /// The snapshots that are older than it, one of which the registry has.
+    pub(crate) follows: Vec<SnapshotId>,
+    /// The JSON array `[state, players, wasJoined]`.
+    pub(crate) content: Bytes,
+    /// When the first hook ran whose changes the last copy lacks.
+    pub(crate) changed_at: Instant,
+}
+
+/// Identifies a snapshot. The version alone does not: a fenced owner and its successor may both use the next one, and so
+/// does a new room with the same id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SnapshotId {
+    pub(crate) version: u64,
+    pub(crate) timestamp: u64,
+}
+
+impl SnapshotId {
+    pub(crate) fn of(snapshot: &RoomSnapshot) -> Self {
+        Self { version: snapshot.version, timestamp: snapshot.timestamp }
+    }
+}
+
+/// A player in a copy. Older releases ignore its login.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct CopiedPlayer {
+    #[serde(flatten)]
+    player: PlayerSnapshot,
+    #[serde(default)]
+    login: KeptLogin,
+}
+
+impl CopiedPlayer {
+    pub(crate) fn all(players: &[Player]) -> Vec<Self> {
+        let logins = Player::logins(players);
+        players
+            .iter()
+            .map(|player| Self { player: player.snapshot(), login: logins.on_seat(player.seat_id()) })
+            .collect()
+    }
+
+    /// The logins in a copy; none if they cannot be read.
+    pub(crate) fn logins(content: &[u8]) -> SavedLogins {
+        let read = serde_json::from_slice::<(IgnoredAny, Vec<Self>, IgnoredAny)>(content);
+        let players = read.map(|(_, players, _)| players).unwrap_or_default();
+        SavedLogins::new(players.into_iter().map(|copied| (copied.player.seat_id, copied.login)))
+    }
+}
+
+/// Replaces a snapshot's content by that of a copy. After an error it is unchanged.
+pub(crate) fn read_copy(content: &[u8], snapshot: &mut RoomSnapshot) -> serde_json::Result<()> {
+    let read: (Value, Vec<PlayerSnapshot>, bool) = serde_json::from_slice(content)?;
+    (snapshot.state, snapshot.players, snapshot.was_joined) = read;
+    Ok(())
+}
+
+/// Appends the JSON text of what `serde_json::to_value` would give, without building that. Returns whether it has a null.
+pub(crate) fn write_json(value: &impl Serialize, bytes: &mut Vec<u8>) -> serde_json::Result<bool> {
+    let mut has_null = false;
+    value.serialize(&mut serde_json::Serializer::with_formatter(bytes, AsValue { has_null: &mut has_null }))?;
+    Ok(has_null)
+}
+
+struct AsValue<'a> {
+    has_null: &'a mut bool,
+}
+
+impl Formatter for AsValue<'_> {
+    fn write_null<W: ?Sized + std::io::Write>(&mut self, writer: &mut W) -> std::io::Result<()> {
+        *self.has_null = true;
+        writer.write_all(b"null")
+    }
+
+    /// It is read as an `f64`, which would round the shorter text of an `f32` a second time.
+    fn write_f32<W: ?Sized + std::io::Write>(&mut self, writer: &mut W, value: f32) -> std::io::Result<()> {
+        self.write_f64(writer, value.into())
+    }
+}

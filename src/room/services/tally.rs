@@ -1,0 +1,55 @@
+//! One log line for all rooms that began and ended on this server; what happens to a single one is logged at DEBUG.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::room::core::Ended;
+
+/// How many rooms have started and ended on this server since the last summary.
+#[derive(Debug, Default)]
+pub(crate) struct RoomTally {
+    started: AtomicU64,
+    disposed: AtomicU64,
+    moved: AtomicU64,
+    restarted: AtomicU64,
+    parked: AtomicU64,
+    lost: AtomicU64,
+    failed: AtomicU64,
+}
+
+impl RoomTally {
+    pub(crate) fn started(&self) {
+        self.started.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn ended(&self, ended: &Ended) {
+        let count = match ended {
+            Ended::Disposed(_) => &self.disposed,
+            Ended::Moved(_) => &self.moved,
+            Ended::Panicked(_) => &self.restarted,
+            Ended::Parked | Ended::GivenUp(_) => &self.parked,
+            Ended::Lost(_) => &self.lost,
+            Ended::Failed(_) => &self.failed,
+        };
+        count.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Writes one line for all that happened since the last call; none if nothing did.
+    pub(crate) fn summarise(&self) {
+        let counts =
+            [&self.started, &self.disposed, &self.moved, &self.restarted, &self.parked, &self.lost, &self.failed];
+        let [started, disposed, moved, restarted, parked, lost, failed] =
+            counts.map(|count| count.swap(0, Ordering::Relaxed));
+        if started + disposed + moved + restarted + parked + lost + failed > 0 {
+            tracing::info!(
+                started,
+                disposed,
+                moved,
+                restarted,
+                parked,
+                lost,
+                failed,
+                "rooms have started or ended here"
+            );
+        }
+    }
+}
