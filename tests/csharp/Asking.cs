@@ -229,6 +229,29 @@ static class Asking
         Items("FindMatch | JoinRoom", network.Sockets.SelectMany(socket => socket.Calls));
     }
 
+    public static void OnlyTheCallThatHasTakenASearchOverGetsItsNewsAndCanCancelIt()
+    {
+        var network = new Network();
+        network.Options.SingleSearch = true;
+        var client = network.Connect();
+        var told = new List<int>();
+        var cancellations = new[] { new CancellationTokenSource(), new CancellationTokenSource() };
+        var calls = cancellations.Select((cancellation, number) =>
+        {
+            var call = client.FindMatchAsync("tag", new MatchOptions { OnWait = _ => told.Add(number) }, cancellation.Token);
+            network.Advance(100);
+            return call;
+        }).ToArray();
+        cancellations[0].Cancel();
+        network.Last.Receive("[3, '$waiting', {'waitedMs': 0}]");
+        network.Advance(100);
+        client.Update();
+        Items("1", told);
+        cancellations[1].Cancel();
+        Throws<OperationCanceledException>(() => network.Run(calls[1]));
+        Items("FindMatch | LeaveQueue", network.Sockets.SelectMany(socket => socket.Calls));
+    }
+
     public static void ASearchNamesAMatchThatTheClientHasReconnectedToAndIsLeaving()
     {
         var network = new Network();

@@ -90,8 +90,8 @@ namespace Roomraft
             string queue, MatchOptions options = null, CancellationToken cancellationToken = default(CancellationToken))
         {
             _context.ThrowIfDisposed();
-            var ticket = new Ticket(_context, Input("queue", queue), options ?? new MatchOptions());
-            return _context.Call(ticket.FindMatch, ticket.Cancel, cancellationToken);
+            var call = new FindMatchCall(_context, Input("queue", queue), options ?? new MatchOptions());
+            return _context.Call(call.Start, call.Cancel, cancellationToken);
         }
 
         /// <summary>Lists the rooms of all servers, oldest first. A long list takes several requests.</summary>
@@ -2928,6 +2928,39 @@ namespace Roomraft.Internal
     }
 }
 
+// csharp/Internal/FindMatchCall.cs
+namespace Roomraft.Internal
+{
+    using System;
+    using System.Threading.Tasks;
+
+    /// <summary>One call of <see cref="Client.FindMatchAsync"/>. Its <see cref="Ticket"/> may outlive it.</summary>
+    sealed class FindMatchCall
+    {
+        public readonly Action<WaitInfo> OnWait;
+        public readonly Promise<Room> Result;
+
+        Ticket _ticket;
+
+        public FindMatchCall(Context context, JsonValue queue, MatchOptions options)
+        {
+            OnWait = options.OnWait;
+            Result = new Promise<Room>(context.Loop);
+            _ticket = new Ticket(context, queue, options);
+        }
+
+        /// <summary>Takes over an equal search if one is running, because its seat may be held or taken already.</summary>
+        public Task<Room> Start()
+        {
+            _ticket = _ticket.RunningEqual ?? _ticket;
+            _ticket.Attach(this);
+            return Result.Task;
+        }
+
+        public void Cancel() => _ticket.Cancel(this);
+    }
+}
+
 // csharp/Internal/Handlers.cs
 namespace Roomraft.Internal
 {
@@ -4916,12 +4949,8 @@ namespace Roomraft.Internal
         /// <summary>Set while it takes its seat.</summary>
         Promise<bool> _joinEnded;
         bool _isReplaced;
-        /// <summary>The search that this call waits for: its own, or one that it has taken over.</summary>
-        Ticket _followed;
-        /// <summary>The call that waits for this search.</summary>
-        Ticket _caller;
-        Promise<Room> _result;
-        volatile Action<WaitInfo> _onWait;
+        /// <summary>The call that gets the news and the result.</summary>
+        volatile FindMatchCall _caller;
 
         public Ticket(Context context, JsonValue queue, MatchOptions options)
         {
@@ -4929,8 +4958,7 @@ namespace Roomraft.Internal
             _line = new Line(context, Receive, _ => _next.Resolve(null));
             _backlog = new Backlog(this);
             _news = new Latest<WaitInfo>(_backlog);
-            _onWait = options.OnWait;
-            Action<WaitInfo> tell = news => _onWait?.Invoke(news);
+            Action<WaitInfo> tell = news => _caller.OnWait?.Invoke(news);
             _news.Add(tell, (news, _) => tell(news));
             _playerData = context.Optional(options.PlayerData);
             var party = options.Party;
@@ -4944,29 +4972,30 @@ namespace Roomraft.Internal
                 .With("reasons", true);
         }
 
+        /// <summary>A single search with the same input that is still running, or null.</summary>
+        public Ticket RunningEqual => Others.FirstOrDefault(other => !other._line.IsClosed && other.Key == Key);
+
+        string Key => $"{_input} {_playerData}";
+
         string Queue => _input["queue"].StringOrNull;
 
         /// <summary>The searches that this one may end, or must wait for.</summary>
         Ticket[] Others => _context.SingleSearches.Where(other => other != this).ToArray();
 
-        /// <summary>Takes over a running single search that is the same: its seat may be held or taken already.</summary>
-        public Task<Room> FindMatch()
+        /// <summary>The first call starts the search. A later one replaces the call before it.</summary>
+        public void Attach(FindMatchCall caller)
         {
-            _result = new Promise<Room>(_context.Loop);
-            _followed = Others.FirstOrDefault(other => !other._line.IsClosed && other.Key == Key) ?? this;
-            _followed._caller?._result.Reject(Replaced());
-            _followed._caller = this;
-            _followed._onWait = _onWait;
-            if (_followed == this) Run();
-            return _result.Task;
+            var former = _caller;
+            _caller = caller;
+            if (former == null) Run();
+            else former.Result.Reject(Replaced());
         }
 
-        public void Cancel()
+        /// <summary>Ends the search, unless another call has taken it over.</summary>
+        public void Cancel(FindMatchCall caller)
         {
-            if (_followed._caller == this) _followed.Dispose();
+            if (_caller == caller) Dispose();
         }
-
-        string Key => $"{_input} {_playerData}";
 
         static RoomraftException Replaced() => new RoomraftException(ErrorCodes.InvalidRequest,
             "another search of this client has replaced this one", RefusalReasons.Replaced);
@@ -4984,13 +5013,13 @@ namespace Roomraft.Internal
                     var match = await Wait(timeoutMs);
                     var room = match == null || _line.IsClosed ? null : await Join(match);
                     if (room == null) continue;
-                    _caller._result.Resolve(room);
+                    _caller.Result.Resolve(room);
                     return;
                 }
             }
             catch (Exception error)
             {
-                _caller._result.Reject(_isReplaced ? Replaced() : error);
+                _caller.Result.Reject(_isReplaced ? Replaced() : error);
             }
             finally
             {

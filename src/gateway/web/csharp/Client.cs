@@ -84,8 +84,8 @@ namespace Roomraft
             string queue, MatchOptions options = null, CancellationToken cancellationToken = default(CancellationToken))
         {
             _context.ThrowIfDisposed();
-            var ticket = new Ticket(_context, Input("queue", queue), options ?? new MatchOptions());
-            return _context.Call(ticket.FindMatch, ticket.Cancel, cancellationToken);
+            var call = new FindMatchCall(_context, Input("queue", queue), options ?? new MatchOptions());
+            return _context.Call(call.Start, call.Cancel, cancellationToken);
         }
 
         /// <summary>Lists the rooms of all servers, oldest first. A long list takes several requests.</summary>

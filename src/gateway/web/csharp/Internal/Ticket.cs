@@ -26,12 +26,8 @@ namespace Roomraft.Internal
         /// <summary>Set while it takes its seat.</summary>
         Promise<bool> _joinEnded;
         bool _isReplaced;
-        /// <summary>The search that this call waits for: its own, or one that it has taken over.</summary>
-        Ticket _followed;
-        /// <summary>The call that waits for this search.</summary>
-        Ticket _caller;
-        Promise<Room> _result;
-        volatile Action<WaitInfo> _onWait;
+        /// <summary>The call that gets the news and the result.</summary>
+        volatile FindMatchCall _caller;
 
         public Ticket(Context context, JsonValue queue, MatchOptions options)
         {
@@ -39,8 +35,7 @@ namespace Roomraft.Internal
             _line = new Line(context, Receive, _ => _next.Resolve(null));
             _backlog = new Backlog(this);
             _news = new Latest<WaitInfo>(_backlog);
-            _onWait = options.OnWait;
-            Action<WaitInfo> tell = news => _onWait?.Invoke(news);
+            Action<WaitInfo> tell = news => _caller.OnWait?.Invoke(news);
             _news.Add(tell, (news, _) => tell(news));
             _playerData = context.Optional(options.PlayerData);
             var party = options.Party;
@@ -54,29 +49,30 @@ namespace Roomraft.Internal
                 .With("reasons", true);
         }
 
+        /// <summary>A single search with the same input that is still running, or null.</summary>
+        public Ticket RunningEqual => Others.FirstOrDefault(other => !other._line.IsClosed && other.Key == Key);
+
+        string Key => $"{_input} {_playerData}";
+
         string Queue => _input["queue"].StringOrNull;
 
         /// <summary>The searches that this one may end, or must wait for.</summary>
         Ticket[] Others => _context.SingleSearches.Where(other => other != this).ToArray();
 
-        /// <summary>Takes over a running single search that is the same: its seat may be held or taken already.</summary>
-        public Task<Room> FindMatch()
+        /// <summary>The first call starts the search. A later one replaces the call before it.</summary>
+        public void Attach(FindMatchCall caller)
         {
-            _result = new Promise<Room>(_context.Loop);
-            _followed = Others.FirstOrDefault(other => !other._line.IsClosed && other.Key == Key) ?? this;
-            _followed._caller?._result.Reject(Replaced());
-            _followed._caller = this;
-            _followed._onWait = _onWait;
-            if (_followed == this) Run();
-            return _result.Task;
+            var former = _caller;
+            _caller = caller;
+            if (former == null) Run();
+            else former.Result.Reject(Replaced());
         }
 
-        public void Cancel()
+        /// <summary>Ends the search, unless another call has taken it over.</summary>
+        public void Cancel(FindMatchCall caller)
         {
-            if (_followed._caller == this) _followed.Dispose();
+            if (_caller == caller) Dispose();
         }
-
-        string Key => $"{_input} {_playerData}";
 
         static RoomraftException Replaced() => new RoomraftException(ErrorCodes.InvalidRequest,
             "another search of this client has replaced this one", RefusalReasons.Replaced);
@@ -94,13 +90,13 @@ namespace Roomraft.Internal
                     var match = await Wait(timeoutMs);
                     var room = match == null || _line.IsClosed ? null : await Join(match);
                     if (room == null) continue;
-                    _caller._result.Resolve(room);
+                    _caller.Result.Resolve(room);
                     return;
                 }
             }
             catch (Exception error)
             {
-                _caller._result.Reject(_isReplaced ? Replaced() : error);
+                _caller.Result.Reject(_isReplaced ? Replaced() : error);
             }
             finally
             {
