@@ -8,7 +8,6 @@ const globals = requireFromEslint("globals")
 const ARRAYS_ONLY = "Cocos builds with Babel's loose mode, where this works only for arrays. Use Array.from."
 
 module.exports = [
-  { ignores: ["src/gateway/web/roomraft.js"] },
   recommended,
   {
     languageOptions: { ecmaVersion: 2022 },
@@ -23,7 +22,7 @@ module.exports = [
     },
   },
   {
-    files: ["src/gateway/web/src/*.js"],
+    files: ["src/sdk/js/src/*.js"],
     // All that every runtime has. Anything else is optional, and read from `globalThis`.
     languageOptions: { globals: { setTimeout: false, clearTimeout: false, setInterval: false, clearInterval: false } },
     rules: {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
 import { Client } from "../../../src/gateway/web/roomraft.js"
-import { resolveAddress } from "../../../src/gateway/web/src/address.js"
+import { resolveAddress } from "../../../src/sdk/js/src/address.js"
 import { Network, onRequest } from "./network.mjs"
 
 const PAGE = "https://site/play/index.html"

@@ -14,7 +14,8 @@ use tokio::{
     time::timeout,
 };
 
-const CLIENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/gateway/web/Roomraft.cs");
+use crate::support::process::Node;
+
 const RUNTIME_CONFIG: &str =
     r#"{"runtimeOptions":{"rollForward":"Major","framework":{"name":"Microsoft.NETCore.App","version":"6.0.0"}}}"#;
 /// Longer than the programs' own timeouts, whose messages say more.
@@ -39,7 +40,7 @@ pub(crate) struct Program {
 impl Program {
     /// Compiles these source texts with `Roomraft.cs`; warnings are errors. Test processes share the result.
     pub(crate) async fn compile(runtime: Runtime, sources: &[&str], flags: &[&str]) -> Self {
-        let client = fs::read_to_string(CLIENT).expect("the client");
+        let client = served_client().await;
         let mut hasher = DefaultHasher::new();
         (runtime, &client, sources, flags).hash(&mut hasher);
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("csharp/{:016x}", hasher.finish()));
@@ -49,7 +50,9 @@ impl Program {
         let done = folder.join("done");
         if !done.exists() {
             let mut compiler = compiler(runtime).await;
-            compiler.current_dir(&folder).args(["-warnaserror", "-debug", "-out:program.exe"]).args(flags).arg(CLIENT);
+            compiler.current_dir(&folder).args(["-warnaserror", "-debug", "-out:program.exe"]).args(flags);
+            fs::write(folder.join("Roomraft.cs"), client).expect("written");
+            compiler.arg("Roomraft.cs");
             for (number, source) in sources.iter().enumerate() {
                 let name = format!("{number}.cs");
                 fs::write(folder.join(&name), source).expect("written");
@@ -97,6 +100,16 @@ impl Running {
         let input = self.child.stdin.as_mut().expect("a pipe");
         input.write_all(format!("{line}\n").as_bytes()).await.expect("the program reads");
     }
+}
+
+/// `Roomraft.cs` as users get it: only a server has the assembled file.
+async fn served_client() -> String {
+    let folder = tempfile::tempdir().expect("a throwaway folder");
+    let mut server = Node::new(folder.path(), "source").with(&["--adapter", "memory"]);
+    server.start();
+    server.ready().await;
+    let url = format!("http://{}/Roomraft.cs", server.gateway);
+    tokio::task::block_in_place(|| ureq::get(&url).call().expect("the file").body_mut().read_to_string().expect("text"))
 }
 
 /// For .NET, the compiler is called directly: `dotnet build` would download packages, and leave servers running.

@@ -17,8 +17,8 @@ import { warn } from "./runtime.js"
 import { Search } from "./search.js"
 import { Ticket } from "./ticket.js"
 
-/** @typedef {import("../roomraft.js").Client} PublicClient */
-/** @typedef {import("../roomraft.js").ClientOptions} ClientOptions */
+/** @typedef {import("roomraft").Client} PublicClient */
+/** @typedef {import("roomraft").ClientOptions} ClientOptions */
 /**
  * What the rooms and searches of one client share.
  * @typedef {object} Config

@@ -1,4 +1,4 @@
-/** @typedef {import("../roomraft.js").RoomraftError} PublicError */
+/** @typedef {import("roomraft").RoomraftError} PublicError */
 
 /** @implements {PublicError} */
 export class RoomraftError extends Error {

@@ -1,7 +1,7 @@
 import { PACKET, totalLength } from "./link.js"
 import { utf8Length } from "./utf8.js"
 
-/** @typedef {import("../roomraft.js").Message} Message */
+/** @typedef {import("roomraft").Message} Message */
 /** @typedef {import("./link.js").Link} Link */
 
 export const REQUEST = "$request"

@@ -12,9 +12,9 @@ import { defer } from "./runtime.js"
 import { Search } from "./search.js"
 import { Reader, updated } from "./state.js"
 
-/** @typedef {import("../roomraft.js").Room} PublicRoom */
-/** @typedef {import("../roomraft.js").Status} Status */
-/** @typedef {import("../roomraft.js").StatusDetail} StatusDetail */
+/** @typedef {import("roomraft").Room} PublicRoom */
+/** @typedef {import("roomraft").Status} Status */
+/** @typedef {import("roomraft").StatusDetail} StatusDetail */
 /** @typedef {import("./client.js").Config} Config */
 /** @typedef {import("./link.js").Link} Link */
 /** @typedef {import("./search.js").Call} Call */

@@ -1,7 +1,7 @@
 import { notify } from "./handlers.js"
 import { Search } from "./search.js"
 
-/** @typedef {import("../roomraft.js").RoomInfo} RoomInfo */
+/** @typedef {import("roomraft").RoomInfo} RoomInfo */
 /** @typedef {import("./client.js").Config} Config */
 /** @typedef {import("./link.js").Link} Link */
 

@@ -3,8 +3,8 @@ import { notify } from "./handlers.js"
 import { CAPABILITIES, Room } from "./room.js"
 import { Search } from "./search.js"
 
-/** @typedef {import("../roomraft.js").MatchOptions} MatchOptions */
-/** @typedef {import("../roomraft.js").Room & { team: number }} MatchRoom */
+/** @typedef {import("roomraft").MatchOptions} MatchOptions */
+/** @typedef {import("roomraft").Room & { team: number }} MatchRoom */
 /** @typedef {import("./client.js").Config} Config */
 /** @typedef {import("./link.js").Link} Link */
 /** @typedef {{ roomId: string, reservation: string, team: number }} MatchSeat */
