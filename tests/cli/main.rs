@@ -23,6 +23,7 @@ mod outcomes;
 mod pem_files;
 mod raft_node;
 mod reserve_body;
+mod sdk_packages;
 mod secrets;
 mod signals;
 mod variables;
