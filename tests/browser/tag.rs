@@ -7,6 +7,7 @@ use crate::{
     csharp::{
         game,
         program::{Program, Runtime},
+        served_client,
     },
     support::process::ARGUMENTS,
 };
@@ -43,7 +44,7 @@ async fn submit(page: &mut Page, input: &str, text: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium and mono"]
 async fn a_party_and_six_others_meet_in_chromium_and_in_mono_while_the_queue_loses_its_server() {
-    let program = Program::compile(Runtime::Mono, &[include_str!("tag.cs")], &[]).await;
+    let program = Program::compile(Runtime::Mono, &[&served_client().await, include_str!("tag.cs")], &[]).await;
     let mut cluster = game(3, "tag::serve", &[]).await;
     let (browser, gateways) = (Browser::start(), cluster.gateways());
     let mut ada = enter(&browser, &format!("http://{}/", gateways[0]), "Ada").await;

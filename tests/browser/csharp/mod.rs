@@ -57,7 +57,8 @@ on_both_runtimes! {
 async fn a_new_project_in_dotnet_gets_no_warnings() {
     let program =
         r#"System.Console.WriteLine(Roomraft.JsonValue.Parse("{\"by_id\": 3}").As<Hit>()); record Hit(int ById);"#;
-    let mut running = Program::compile(Runtime::NewestDotnet, &[program], &[]).await.start(&[]);
+    let client = served_client().await;
+    let mut running = Program::compile(Runtime::NewestDotnet, &[&client, program], &[]).await.start(&[]);
     assert_eq!(running.line().await.as_deref(), Some("Hit { ById = 3 }"));
 }
 
@@ -133,15 +134,26 @@ async fn the_samples_of_the_guide_compile_and_the_first_one_plays(runtime: Runti
     let page = read("src/guide/csharp.md");
     let samples: Vec<_> = page.split("```csharp\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     let stubs = read("tests/csharp/engines/Stubs.cs");
+    let client = served_client().await;
     for engine in ["-define:UNITY_5_3_OR_NEWER;UNITY_WEBGL;ENABLE_LEGACY_INPUT_MANAGER", "-define:GODOT"] {
         // With a file for documentation, the compiler checks the client's XML comments; the samples have none.
         let flags = [engine, "-doc:program.xml", "-nowarn:1591"];
-        Program::compile(runtime, &[&samples[..], &[&stubs]].concat(), &flags).await;
+        Program::compile(runtime, &[&samples[..], &[&stubs, &client]].concat(), &flags).await;
     }
     let cluster = game(1, "arena::serve", &["--bootstrap-expect", "1"]).await;
-    let mut player = Program::compile(runtime, &samples[..1], &[]).await.start(&[&cluster.any().gateway]);
+    let mut player = Program::compile(runtime, &[samples[0], &client], &[]).await.start(&[&cluster.any().gateway]);
     assert!(player.line().await.is_some_and(|line| line.starts_with("at the wall")));
     assert_eq!(player.line().await, None);
+}
+
+/// `Roomraft.cs` as users get it: only a server has the assembled file.
+pub(crate) async fn served_client() -> String {
+    let folder = tempfile::tempdir().expect("a throwaway folder");
+    let mut server = Node::new(folder.path(), "source").with(&["--adapter", "memory"]);
+    server.start();
+    server.ready().await;
+    let url = format!("http://{}/Roomraft.cs", server.gateway);
+    tokio::task::block_in_place(|| ureq::get(&url).call().expect("the file").body_mut().read_to_string().expect("text"))
 }
 
 /// Servers that run the game of an ignored test.
@@ -177,8 +189,12 @@ async fn run(runtime: Runtime, arguments: &[&str]) {
     assert_eq!(scenarios(runtime).await.start(arguments).line().await, None);
 }
 
+/// Compiled with the sources of the client, as in the Unity package.
 async fn scenarios(runtime: Runtime) -> Program {
-    let files = entries(&Path::new(ROOT).join("tests/csharp")).into_iter().filter(|path| path.is_file());
+    let client = Path::new(ROOT).join("src/sdk/csharp/Runtime");
+    let subfolders = entries(&client).into_iter().filter(|path| path.is_dir());
+    let folders = subfolders.chain([client, Path::new(ROOT).join("tests/csharp")]);
+    let files = folders.flat_map(|folder| entries(&folder)).filter(|path| path.extension() == Some("cs".as_ref()));
     // With this directive, errors name the real file.
     let sources: Vec<_> = files.map(|path| format!("#line 1 \"{}\"\n{}", path.display(), read(&path))).collect();
     Program::compile(runtime, &sources.iter().map(String::as_str).collect::<Vec<_>>(), &[]).await

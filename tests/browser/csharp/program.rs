@@ -1,4 +1,4 @@
-//! Compiles C# with the client, and runs it.
+//! Compiles C#, and runs it.
 
 use std::{
     fs::{self, File},
@@ -13,8 +13,6 @@ use tokio::{
     process::{Child, ChildStdout, Command},
     time::timeout,
 };
-
-use crate::support::process::Node;
 
 const RUNTIME_CONFIG: &str =
     r#"{"runtimeOptions":{"rollForward":"Major","framework":{"name":"Microsoft.NETCore.App","version":"6.0.0"}}}"#;
@@ -38,11 +36,10 @@ pub(crate) struct Program {
 }
 
 impl Program {
-    /// Compiles these source texts with `Roomraft.cs`; warnings are errors. Test processes share the result.
+    /// Compiles these source texts; warnings are errors. Test processes share the result.
     pub(crate) async fn compile(runtime: Runtime, sources: &[&str], flags: &[&str]) -> Self {
-        let client = served_client().await;
         let mut hasher = DefaultHasher::new();
-        (runtime, &client, sources, flags).hash(&mut hasher);
+        (runtime, sources, flags).hash(&mut hasher);
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("csharp/{:016x}", hasher.finish()));
         fs::create_dir_all(&folder).expect("a folder");
         let lock = File::create(folder.join("lock")).expect("a lock file");
@@ -51,8 +48,6 @@ impl Program {
         if !done.exists() {
             let mut compiler = compiler(runtime).await;
             compiler.current_dir(&folder).args(["-warnaserror", "-debug", "-out:program.exe"]).args(flags);
-            fs::write(folder.join("Roomraft.cs"), client).expect("written");
-            compiler.arg("Roomraft.cs");
             for (number, source) in sources.iter().enumerate() {
                 let name = format!("{number}.cs");
                 fs::write(folder.join(&name), source).expect("written");
@@ -100,16 +95,6 @@ impl Running {
         let input = self.child.stdin.as_mut().expect("a pipe");
         input.write_all(format!("{line}\n").as_bytes()).await.expect("the program reads");
     }
-}
-
-/// `Roomraft.cs` as users get it: only a server has the assembled file.
-async fn served_client() -> String {
-    let folder = tempfile::tempdir().expect("a throwaway folder");
-    let mut server = Node::new(folder.path(), "source").with(&["--adapter", "memory"]);
-    server.start();
-    server.ready().await;
-    let url = format!("http://{}/Roomraft.cs", server.gateway);
-    tokio::task::block_in_place(|| ureq::get(&url).call().expect("the file").body_mut().read_to_string().expect("text"))
 }
 
 /// For .NET, the compiler is called directly: `dotnet build` would download packages, and leave servers running.
