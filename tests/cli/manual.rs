@@ -50,9 +50,8 @@ fn the_monitoring_page_has_every_route() {
 
 #[test]
 fn links_and_source_paths_resolve() {
-    let pages = ["src", "examples", "bench", ".github"].into_iter().flat_map(|directory| files(directory, "md"));
     let mut broken = Vec::new();
-    for page in pages.chain([Path::new(ROOT).join("README.md")]) {
+    for page in pages() {
         let text: String = read(&page).split("```").step_by(2).collect();
         let definitions = text.lines().filter_map(|line| Some(line.strip_prefix('[')?.split_once("]: ")?.1));
         let links = between(&text, "](", ")").chain(definitions).filter(|link| !resolves(&page, link));
@@ -71,6 +70,35 @@ fn every_page_is_in_the_readme_and_in_the_guide_module() {
     assert_same(names(), between(&readme, "](src/guide/", ".md"));
     assert_same(names(), between(&module, "\npages! {", "}").flat_map(str::split_whitespace));
     assert!(readme.len() <= 6000, "the README has {} bytes: move details to a page", readme.len());
+}
+
+#[test]
+fn the_upgrades_page_lists_this_release_and_no_other_page_names_an_earlier_one() {
+    let upgrades = read("src/guide/upgrades.md");
+    let table = between(&upgrades, "| Release | Commit | Data format |\n|---|---|---|\n", "\n\n").next();
+    let (newest, earlier) = table.and_then(|rows| rows.split_once('\n')).expect("a table of releases");
+    assert_eq!(words(newest).next(), Some(env!("CARGO_PKG_VERSION")), "the first release in the table");
+
+    let versions = earlier.lines().filter_map(|row| words(row).next());
+    let names: BTreeSet<_> = versions.chain(between(earlier, "| `", "`")).collect();
+    let mut mentions = Vec::new();
+    for page in pages().filter(|page| !page.ends_with("src/guide/upgrades.md")) {
+        let text = read(&page);
+        let found = words(&text).filter(|word| names.contains(word));
+        mentions.extend(found.map(|name| format!("{}: {name}", page.display())));
+    }
+    assert!(mentions.is_empty(), "move these to upgrades.md: {mentions:#?}");
+}
+
+fn pages() -> impl Iterator<Item = PathBuf> {
+    let pages = ["src", "examples", "bench", ".github"].into_iter().flat_map(|directory| files(directory, "md"));
+    pages.chain([Path::new(ROOT).join("README.md")])
+}
+
+/// A version such as `1.2.3` is one word.
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split(|letter: char| !letter.is_alphanumeric() && letter != '.');
+    words.map(|word| word.trim_matches('.')).filter(|word| !word.is_empty())
 }
 
 fn resolves(page: &Path, link: &str) -> bool {
