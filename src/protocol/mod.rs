@@ -3,6 +3,9 @@
 //! The wire format of the `@esengine/rpc` 1.x packets in their JSON codec, with the room calls of
 //! `@esengine/server` 4.x. Pure: it turns text into packets and packets into text. The gateway
 //! executes the calls; the client decides about retries. The page for authors of other clients follows.
+//!
+//! [limits]: crate::guide::limits
+//!
 #![doc = include_str!("README.md")]
 
 #[cfg(feature = "gateway")]
