@@ -1,10 +1,14 @@
 //! The manual: one page for each topic.
 //!
-//! - **Write a game:** [`first_game`], [`rooms`], [`requests`], [`single_rooms`], [`room_lists`], [`matchmaking`], [`testing`], [`browser`], [`csharp`], [`logins`], [`protocol`](crate::protocol)
+//! - **Write a game:** [`first_game`], [`rooms`], [`requests`], [`single_rooms`], [`room_lists`], [`matchmaking`], [`logins`], [`testing`]
+//! - **Connect players:** [`browser`], [`csharp`], [`protocol`](crate::protocol)
 //! - **Use the library:** [`embedding`], [`own_adapter`]
 //! - **Plan a cluster:** [`guarantees`], [`fast_failover`], [`backends`], [`sizing`], [`routing`], [`limits`]
-//! - **Run it:** [`settings`], [`certificates`], [`deployment`], [`redis_setup`], [`operation`], [`monitoring`], [`emergencies`], [`upgrades`]
+//! - **Set it up:** [`settings`], [`deployment`], [`certificates`], [`redis_setup`]
+//! - **Run it:** [`operation`], [`monitoring`], [`emergencies`], [`upgrades`]
 //! - **Read the source:** [`architecture`]
+//!
+#![doc = include_str!("overview.svg")]
 
 /// Makes a module of each page.
 ///
