@@ -30,7 +30,7 @@ pub struct RoomConfig {
     pub auto_dispose: bool,
     /// How long a seat is kept for a player whose connection ended, up to [`RECONNECT_GRACE_LIMIT`];
     /// zero = not at all. After the loss of its server, and when the room moves, a seat is kept for 15 s at least. Default 20 s by [`new`](Self::new), zero by
-    /// `default()` as in the reference API.
+    /// `default()` as in `@esengine/server`.
     pub reconnect_grace: Duration,
     /// Attributes of each new room. Default none.
     pub metadata: Metadata,

@@ -19,7 +19,7 @@ use crate::{
     room::{Attempt, Entered, EntryRequest, Goal, JoinError, PlayerGateway, Redirect},
 };
 
-/// No attempt for a call begins later than this, so that the response beats the 30 s timeout of the reference's client.
+/// No attempt for a call begins later than this, so that the response beats the 30 s timeout of `@esengine/rpc`.
 const CALL_MAX: Duration = Duration::from_secs(20);
 /// The same while this server takes no players itself: longer than an election.
 const OWN_OUTAGE_MAX: Duration = Duration::from_secs(5);

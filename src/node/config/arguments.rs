@@ -60,8 +60,8 @@ pub(crate) struct NodeArguments {
     /// public address serves the whole cluster [default: auto]
     #[arg(long, env = "ROOMRAFT_REDIRECT", value_name = "WHEN")]
     pub(crate) redirect: Option<String>,
-    /// Address for player traffic relayed by other nodes (QUIC, UDP); on redis, requires a cluster secret [default: a
-    /// free port of the --listen address]
+    /// Address for relayed players and for the room copies that a standby keeps (QUIC, UDP); on redis, requires a
+    /// cluster secret [default: a free port of the --listen address]
     #[arg(long, env = "ROOMRAFT_RELAY", value_name = "IP:PORT")]
     pub(crate) relay: Option<String>,
     /// HTTP address for health checks, status and metrics [default: 127.0.0.1:9400]

@@ -60,7 +60,7 @@ impl DistributedRoomManager {
         self.join(JoinRequest::new(target, player_id, connection)).await
     }
 
-    /// The same as [`join_or_create`](Self::join_or_create), under its name in the reference API:
+    /// The same as [`join_or_create`](Self::join_or_create), under its name in `@esengine/server`:
     /// every join searches the whole cluster.
     ///
     /// # Errors
