@@ -1,7 +1,6 @@
 //! Certificates and keys that operators supply, for the cluster, the gateway and Redis.
 
 mod expiry;
-mod pem;
 mod warning;
 
 use std::{fmt, path::Path, time::Duration};
@@ -12,9 +11,15 @@ use rustls::{
 };
 use webpki::{EndEntityCert, KeyUsage};
 
+use self::expiry::Validity;
 pub(crate) use self::{expiry::ExpiryMonitor, warning::warn_once_a_day};
-use self::{expiry::Validity, pem::Parsed};
-use crate::util::{cryptography::provider, saved_text::shown_path};
+use crate::util::{
+    cryptography::provider,
+    saved_text::{
+        pem::{self, Parsed},
+        shown_path,
+    },
+};
 
 /// A PEM file with at least one certificate. Displayed as its flag and path.
 #[derive(Clone)]

@@ -28,9 +28,9 @@ mod listener;
 mod login;
 mod other_servers;
 mod room_lists;
+mod sdk_files;
 mod shared;
 mod socket;
-mod web;
 
 pub use accept::address::AddressRange;
 pub use accept::web_origin::WebOrigin;
@@ -39,6 +39,6 @@ pub use listener::{BoundGateway, Gateway, GatewayError};
 pub use login::signed_tokens::{InvalidKey, SignedTokens};
 pub use login::{AuthError, AuthRequest, Authenticator, NoLogin, User};
 pub(crate) use other_servers::publish_as_public;
-pub use shared::{ConnectionInfo, Hooks};
 #[cfg(feature = "cli")]
-pub(crate) use web::CLIENT as BROWSER_CLIENT;
+pub(crate) use sdk_files::CLIENT as BROWSER_CLIENT;
+pub use shared::{ConnectionInfo, Hooks};

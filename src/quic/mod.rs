@@ -19,7 +19,6 @@ mod name;
 mod own_certificate;
 mod peer;
 mod secret;
-mod secret_flaw;
 mod socket;
 mod tls;
 

@@ -8,8 +8,10 @@ use hkdf::Hkdf;
 use sha2::Sha256;
 use tokio::sync::watch;
 
-use super::secret_flaw::{SecretFlaw, checked_lines};
-use crate::util::saved_text::shown_path;
+use crate::util::saved_text::{
+    secret_flaw::{SecretFlaw, checked_lines},
+    shown_path,
+};
 
 /// The shortest secret in bytes.
 const SECRET_BYTES_MIN: usize = 16;

@@ -35,7 +35,7 @@ fn the_monitoring_page_has_every_metric() {
 
 #[test]
 fn the_monitoring_page_has_every_route() {
-    let (ops, web, page) = (read("src/ops/mod.rs"), read("src/gateway/web/mod.rs"), read("src/guide/monitoring.md"));
+    let (ops, web, page) = (read("src/ops/mod.rs"), read("src/gateway/sdk_files.rs"), read("src/guide/monitoring.md"));
     let routes = between(&ops, ".route(\"", "(").map(|route| route.split_once("\", ").expect("a path and a method"));
     let routes: Vec<_> = routes.chain(between(&web, "File::new(\"", "\"").map(|path| (path, "get"))).collect();
     for method in ["get", "post"] {

@@ -43,10 +43,9 @@ use self::{
     handshake::Handshake,
 };
 use super::{
-    AuthError, AuthRequest, GatewayConfig, User, connection,
+    AuthError, AuthRequest, GatewayConfig, User, connection, sdk_files,
     shared::{Shared, Visitor},
     socket::{PlayerSocket, Socket, transfer::Transfers},
-    web,
 };
 use crate::util::open_files::{Shares, pause_after};
 
@@ -220,7 +219,7 @@ async fn upgrade(
 
 /// Answers what is no WebSocket.
 async fn answer_page(shared: &Shared, request: Request) -> Response {
-    if let Some(file) = web::file(&request) {
+    if let Some(file) = sdk_files::file(&request) {
         return file;
     }
     let prefixed = web_file_under_prefix(&request);
@@ -244,7 +243,7 @@ fn web_file_under_prefix(request: &Request) -> Option<Response> {
     let name = &path[path.rfind("/roomraft.")?..];
     let mut stripped = Request::builder().method(request.method()).uri(name).body(Body::empty()).ok()?;
     stripped.headers_mut().clone_from(request.headers());
-    web::file(&stripped)
+    sdk_files::file(&stripped)
 }
 
 /// The WebSocket, once the answer to its request is sent.

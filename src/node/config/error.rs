@@ -4,10 +4,8 @@ use std::{fmt::Display, path::Path};
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-use super::{
-    environment::{leading_name, variable_of},
-    setting_flaw,
-};
+use super::environment::{leading_name, variable_of};
+use crate::util::saved_text::flaw;
 
 /// Why a configuration cannot be used, in one line: which flag or key, what is wrong with it, and how to fix it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -48,7 +46,7 @@ pub(crate) fn clap_line(error: &clap::Error) -> String {
     let variable = error.get(ContextKind::InvalidArg).zip(error.get(ContextKind::InvalidValue)).and_then(variable);
     let place = variable.map(|name| format!(" (from {name})")).unwrap_or_default();
     if let Some(ContextValue::String(value)) = error.get(ContextKind::InvalidValue)
-        && let Some(problem) = setting_flaw::problem(value)
+        && let Some(problem) = flaw::of_setting(value)
     {
         return format!("{body}{place}: it {problem}");
     }

@@ -7,9 +7,8 @@ use serde_json::{Map, Value};
 use super::{
     ConfigError, NodeArguments,
     environment::{flag_names, leading_name},
-    text_file,
 };
-use crate::util::saved_text::flaw::is_invisible;
+use crate::util::saved_text::{flaw::is_invisible, text_file};
 
 /// Reads the file and overrides its values with the flags.
 pub(super) fn merge_file(flags: &NodeArguments, path: &Path) -> Result<NodeArguments, ConfigError> {

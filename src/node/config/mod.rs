@@ -15,7 +15,6 @@ mod redis;
 mod redis_arguments;
 mod secret;
 mod setting_flaw;
-mod text_file;
 mod values;
 
 use std::{

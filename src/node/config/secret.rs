@@ -4,10 +4,13 @@
 
 use std::{io::ErrorKind, path::Path};
 
-use super::{ConfigError, setting_flaw, text_file};
+use super::ConfigError;
 use crate::{
     quic::{ClusterSecret, SecretError},
-    util::saved_text::flaw::of_secret_line,
+    util::saved_text::{
+        flaw::{of_secret_line, of_setting},
+        text_file,
+    },
 };
 
 /// The variable that may hold the secret itself.
@@ -86,7 +89,7 @@ pub(super) fn redis_password(file: Option<&Path>, warnings: &mut Vec<String>) ->
         (None, Some(password)) => (REDIS_PASSWORD_VARIABLE.to_owned(), password, None),
         (None, None) => return Ok(None),
     };
-    if let Some(flaw) = setting_flaw::problem(&password).or(flaw) {
+    if let Some(flaw) = of_setting(&password).or(flaw) {
         warnings
             .push(format!("the Redis password in {source} {flaw}: if Redis refuses it, give nothing but the password"));
     }

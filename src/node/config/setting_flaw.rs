@@ -43,8 +43,8 @@ impl SettingFlaw {
         let may_be_random = TOKENS.contains(&name) || name == "redis-url";
         let has_reference =
             value.starts_with(['$', '~']) && value.contains('/') || value.contains("${") || value.contains("$(");
-        let certain = problem(value).or((has_reference && !may_be_random).then_some(flaw::UNEXPANDED));
-        let problem = certain.or_else(|| possible_problem(value).filter(|_| !may_be_random))?;
+        let certain = flaw::of_setting(value).or((has_reference && !may_be_random).then_some(flaw::UNEXPANDED));
+        let problem = certain.or_else(|| flaw::possible_in_setting(value).filter(|_| !may_be_random))?;
         (!Path::new(value).is_file()).then(|| Self { name: name.to_owned(), problem, is_certain: certain.is_some() })
     }
 
@@ -109,37 +109,6 @@ impl fmt::Display for SettingFlaw {
         let Self { name, problem, .. } = self;
         let variable = variable_of(name);
         if self.is_token() { write!(f, "{variable} {problem}") } else { write!(f, "--{name} ({variable}) {problem}") }
-    }
-}
-
-/// What is wrong with a value that is used without trimming.
-pub(super) fn problem(value: &str) -> Option<&'static str> {
-    if value.contains("-----BEGIN") {
-        Some("holds PEM text instead of the name of a file")
-    } else if value.ends_with('\r') {
-        Some("ends with a carriage return (a Windows line ending), which counts as part of the value")
-    } else if value.ends_with('\n') {
-        Some("ends with a line break, which counts as part of the value")
-    } else if value.trim_start().starts_with("# ") {
-        Some(flaw::COMMENT)
-    } else if value.trim() != value {
-        Some("has white space around it, which counts as part of the value")
-    } else if value.trim_start_matches("export ").starts_with("ROOMRAFT_") && value.contains('=') {
-        Some(flaw::ASSIGNMENT)
-    } else if value.starts_with("[\"") || value.starts_with("['") {
-        Some("has brackets and quotes, which count as part of the value")
-    } else {
-        flaw::of_value(value)
-    }
-}
-
-/// `$NAME` or ` #comment` inside a value.
-fn possible_problem(value: &str) -> Option<&'static str> {
-    let has = |mark: &str, next: fn(char) -> bool| value.split(mark).skip(1).any(|rest| rest.starts_with(next));
-    if has("$", |c| c.is_ascii_uppercase() || c == '_') {
-        Some(flaw::UNEXPANDED)
-    } else {
-        (has(" #", char::is_alphabetic) || has("\t#", char::is_alphabetic)).then_some(flaw::TRAILING_COMMENT)
     }
 }
 

@@ -20,7 +20,6 @@
 //! | starting a room's task | `launch`, `table` |
 //! | orders of operators, kicks and bans | `operators` |
 
-mod codes;
 mod deaths;
 mod events;
 mod groups;
@@ -28,8 +27,6 @@ mod hosting;
 mod join;
 mod lease;
 mod lifecycle;
-#[cfg(feature = "gateway")]
-mod matches;
 mod operators;
 mod options;
 mod placement;
@@ -38,8 +35,6 @@ mod refusal;
 #[cfg(feature = "gateway")]
 mod remote_leave;
 mod requests;
-mod routes;
-mod single_rooms;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -56,11 +51,11 @@ use serde_json::Value;
 use tokio::sync::{Notify, broadcast, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
+#[cfg(feature = "gateway")]
+pub(crate) use groups::matches::{NewMatch, StartedMatch};
 use groups::repeated::RecentGroups;
 use hosting::table::RoomTable;
 use join::shortcut::ShortcutPause;
-#[cfg(feature = "gateway")]
-pub(crate) use matches::{NewMatch, StartedMatch};
 pub(super) use operators::ORDER;
 pub use operators::{OrderError, RoomOrder};
 pub use options::ManagerOptions;

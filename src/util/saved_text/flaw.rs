@@ -1,7 +1,7 @@
 //! Recognises what was saved along with a value by mistake. Each result completes a sentence, and never quotes the value.
 
-pub(crate) const COMMENT: &str = "is a comment, which counts as the value and can be guessed";
-pub(crate) const TRAILING_COMMENT: &str = "ends with a comment, which counts as part of the value";
+const COMMENT: &str = "is a comment, which counts as the value and can be guessed";
+const TRAILING_COMMENT: &str = "ends with a comment, which counts as part of the value";
 pub(crate) const ASSIGNMENT: &str = "begins with a variable name, which counts as part of the value";
 pub(crate) const UNEXPANDED: &str = "has shell syntax ($ or ~) that was not expanded";
 
@@ -13,6 +13,39 @@ pub(crate) fn of_secret_line(line: &str, is_only_word: bool) -> Option<&'static 
         return Some(COMMENT);
     }
     of_value(line).or_else(|| is_assignment(line).then_some(ASSIGNMENT))
+}
+
+/// What is wrong with a value that is used without trimming.
+#[cfg(feature = "cli")]
+pub(crate) fn of_setting(value: &str) -> Option<&'static str> {
+    if value.contains("-----BEGIN") {
+        Some("holds PEM text instead of the name of a file")
+    } else if value.ends_with('\r') {
+        Some("ends with a carriage return (a Windows line ending), which counts as part of the value")
+    } else if value.ends_with('\n') {
+        Some("ends with a line break, which counts as part of the value")
+    } else if value.trim_start().starts_with("# ") {
+        Some(COMMENT)
+    } else if value.trim() != value {
+        Some("has white space around it, which counts as part of the value")
+    } else if value.trim_start_matches("export ").starts_with("ROOMRAFT_") && value.contains('=') {
+        Some(ASSIGNMENT)
+    } else if value.starts_with("[\"") || value.starts_with("['") {
+        Some("has brackets and quotes, which count as part of the value")
+    } else {
+        of_value(value)
+    }
+}
+
+/// `$NAME` or ` #comment` inside a value.
+#[cfg(feature = "cli")]
+pub(crate) fn possible_in_setting(value: &str) -> Option<&'static str> {
+    let has = |mark: &str, next: fn(char) -> bool| value.split(mark).skip(1).any(|rest| rest.starts_with(next));
+    if has("$", |c| c.is_ascii_uppercase() || c == '_') {
+        Some(UNEXPANDED)
+    } else {
+        (has(" #", char::is_alphabetic) || has("\t#", char::is_alphabetic)).then_some(TRAILING_COMMENT)
+    }
 }
 
 /// The flaws that any value can have.

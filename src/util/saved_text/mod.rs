@@ -1,6 +1,15 @@
-//! Text as editors, shells and env files leave it.
+//! Secrets, keys, certificates and settings as editors, shells and env files leave them.
+//!
+//! PEM is repaired (`pem`, `encoded`). A secret or setting is never changed, since a running cluster may depend on it as it
+//! is: its flaw is only named (`flaw`, `secret_flaw`).
 
+#[cfg(feature = "gateway")]
+pub(crate) mod encoded;
 pub(crate) mod flaw;
+pub(crate) mod pem;
+pub(crate) mod secret_flaw;
+#[cfg(feature = "cli")]
+pub(crate) mod text_file;
 
 use std::path::Path;
 

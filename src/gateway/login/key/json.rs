@@ -2,8 +2,8 @@
 
 use serde_json::{Deserializer, Map, Value};
 
-use super::{DAMAGED, Key, KeyFile, PRIVATE, UNSUPPORTED, algorithm, text};
-use crate::util::saved_text;
+use super::{DAMAGED, Key, KeyFile, PRIVATE, UNSUPPORTED, algorithm};
+use crate::util::saved_text::{self, encoded};
 
 /// Field names that tell a JWK or a key set, also where it is not valid JSON.
 const MARKS: &[&str] = &["\"kty\"", "\"keys\"", "\"kty\\\"", "'kty'", " kty:", "{kty:", "kty: ", "\"AQAB\""];
@@ -64,7 +64,7 @@ fn jwk(jwk: &Value) -> Result<Key, String> {
         return Err("the JWK is for encryption, not for signatures".to_owned());
     }
     let field = |name| jwk[name].as_str().ok_or_else(|| format!("the JWK has no {name:?}"));
-    let bytes = |name| text::base64(field(name)?).ok_or_else(|| format!("the JWK's {name:?} is not base64"));
+    let bytes = |name| encoded::base64(field(name)?).ok_or_else(|| format!("the JWK's {name:?} is not base64"));
     let mut key = match field("kty")? {
         "RSA" => Key::rsa(&bytes("n")?, &bytes("e")?),
         // 4 marks an uncompressed point (SEC 1, 2.3.3).

@@ -7,14 +7,13 @@ mod der;
 mod json;
 #[cfg(test)]
 mod tests;
-mod text;
 
 use jsonwebtoken::{
     Algorithm::{self, ES256, ES384, EdDSA, HS256, PS256, PS384, PS512, RS256, RS384, RS512},
     DecodingKey,
 };
 
-use crate::util::saved_text;
+use crate::util::saved_text::{self, encoded};
 
 /// The shortest secret for HS256: as long as its hash (RFC 7518, 3.2).
 const SECRET_BYTES_MIN: usize = 32;
@@ -71,7 +70,7 @@ impl KeyFile {
             return found;
         }
         let text = saved_text::normalize(bytes);
-        for decoded in text::encoded_values(&saved_text::unescape(&saved_text::without_comments(&text))) {
+        for decoded in encoded::encoded_values(&saved_text::unescape(&saved_text::without_comments(&text))) {
             if der::is_private_key(&decoded) {
                 // Unlike a public key it is secret, and some applications do use one for HS256.
                 let warning =
@@ -82,7 +81,7 @@ impl KeyFile {
                 return found;
             }
         }
-        let fragments = text::encoded_fragments(&saved_text::unescape(&text));
+        let fragments = encoded::encoded_fragments(&saved_text::unescape(&text));
         let problem = trace(bytes).or_else(|| trace(text.as_bytes()));
         match problem.or_else(|| fragments.iter().find_map(|fragment| trace(fragment))) {
             Some(problem) => Err(problem.to_owned()),
@@ -108,7 +107,7 @@ impl KeyFile {
 
     fn pem(text: &str) -> Option<Result<Self, String>> {
         let text = saved_text::unescape(&saved_text::without_comments(text));
-        let key = der::public_key(&text::first_pem_block(&text)?)?;
+        let key = der::public_key(&encoded::first_pem_block(&text)?)?;
         let warning = (text.matches("-----BEGIN").count() > 1).then(|| {
             "only the first PEM block of the login key is used: give several keys as a key set (JWKS)".to_owned()
         });

@@ -4,6 +4,8 @@
 //! faster, those that were granted are given back, and a new room is made. Each player then has a session token for a seat
 //! from which it seems to be away; so it comes to its room as everybody comes back to one.
 
+#[cfg(feature = "gateway")]
+pub(super) mod matches;
 pub(super) mod repeated;
 pub(super) mod seats;
 
@@ -14,9 +16,9 @@ use serde_json::Value;
 use self::{repeated::Tokens, seats::preferring};
 use super::{
     DistributedRoomManager, Inner,
-    codes::private_id,
     hosting::options_text,
     join::{ATTEMPTS, seats::is_joined_here},
+    placement::codes::private_id,
     refusal::{is_room_closed, refusal},
 };
 use crate::{

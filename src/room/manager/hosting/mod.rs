@@ -7,6 +7,7 @@ pub(super) mod reconcile;
 mod snapshots;
 pub(super) mod stale_seats;
 pub(super) mod table;
+pub(super) mod waitlist;
 
 use std::{panic::AssertUnwindSafe, sync::Arc};
 

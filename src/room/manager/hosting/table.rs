@@ -8,13 +8,13 @@ use std::{
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
+use super::waitlist::Waitlist;
 use crate::{
     model::{Epoch, RoomEpoch, RoomId},
     room::{
         RoomHandle,
         actor::Stop,
         core::{Ended, RoomCore},
-        manager::join::waitlist::Waitlist,
     },
 };
 

@@ -5,7 +5,6 @@ use serde_json::Value;
 use super::{
     END_LIMIT, Round, in_a_room, room_ended,
     seats::{Found, Owner, redirect, seat_target},
-    waitlist::PendingJoin,
 };
 use crate::{
     adapter::Consistency,
@@ -18,7 +17,7 @@ use crate::{
             attempt::{Attempt, Entered, EntryRequest, Join, Requester},
             token::SessionToken,
         },
-        manager::{DistributedRoomManager, Inner, refusal::refusal},
+        manager::{DistributedRoomManager, Inner, hosting::waitlist::PendingJoin, refusal::refusal},
     },
 };
 

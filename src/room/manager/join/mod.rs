@@ -6,7 +6,6 @@ mod attempt;
 mod reconnect;
 pub(super) mod seats;
 pub(super) mod shortcut;
-pub(super) mod waitlist;
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 

@@ -9,18 +9,22 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
-use super::{DistributedRoomManager, Inner, groups::seats::preferring, refusal::refusal};
+use super::seats::preferring;
 use crate::{
     clock::millis,
     model::{
         Epoch, Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomState, RoomType, SeatId, SeatRequest,
         SeatState, SeatTarget, ServerRegistration,
     },
-    room::{JoinError, RoomHandle, entry::token::SessionToken},
+    room::{
+        JoinError, RoomHandle,
+        entry::token::SessionToken,
+        manager::{DistributedRoomManager, Inner, refusal::refusal},
+    },
 };
 
 /// For each queue, who is told of its matches that start on this server.
-pub(super) type MatchWatchers = Mutex<HashMap<String, mpsc::UnboundedSender<StartedMatch>>>;
+pub(in crate::room::manager) type MatchWatchers = Mutex<HashMap<String, mpsc::UnboundedSender<StartedMatch>>>;
 
 /// A match that has started on this server.
 pub(crate) struct StartedMatch {
@@ -124,7 +128,7 @@ impl DistributedRoomManager {
 }
 
 impl Inner {
-    pub(super) fn announce_if_match(&self, record: &RoomRegistration, room: &RoomHandle) {
+    pub(in crate::room::manager) fn announce_if_match(&self, record: &RoomRegistration, room: &RoomHandle) {
         if let Some(queue) = record.metadata.queue()
             && let Some(watcher) = self.match_watchers.lock().get(queue)
         {

@@ -1,9 +1,9 @@
 //! Says where a player should go, without reserving a seat.
 
-use super::DistributedRoomManager;
 use crate::{
     adapter::{AdapterResult, Consistency, Freshness, server_list},
     model::{RoomQuery, RoomRegistration, RoutingRequest, RoutingResult, ServerId, ServerRegistration},
+    room::manager::DistributedRoomManager,
     routing::Plan,
 };
 

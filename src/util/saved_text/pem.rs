@@ -4,7 +4,7 @@
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 
-use crate::util::saved_text::{normalize, unescape, without_comments};
+use super::{normalize, unescape, without_comments};
 
 const BEGIN: &str = "-----BEGIN ";
 const DAMAGED: &str = "its PEM text is damaged or incomplete";
@@ -33,7 +33,7 @@ pub(crate) struct Parsed<T> {
 }
 
 /// At least one certificate.
-pub(super) fn certificates(bytes: &[u8]) -> Result<Parsed<Vec<CertificateDer<'static>>>, String> {
+pub(crate) fn certificates(bytes: &[u8]) -> Result<Parsed<Vec<CertificateDer<'static>>>, String> {
     let parse = |pem: Vec<u8>| {
         let value: Vec<_> = CertificateDer::pem_slice_iter(&pem).collect::<Result<_, _>>().ok()?;
         (!value.is_empty()).then_some(Parsed { value, pem })
@@ -42,13 +42,13 @@ pub(super) fn certificates(bytes: &[u8]) -> Result<Parsed<Vec<CertificateDer<'st
     parse(repair(bytes).into()).or_else(|| parse(bytes.into())).ok_or_else(|| cause(bytes, CERTIFICATE_CAUSES))
 }
 
-pub(super) fn private_key(bytes: &[u8]) -> Result<Parsed<PrivateKeyDer<'static>>, String> {
+pub(crate) fn private_key(bytes: &[u8]) -> Result<Parsed<PrivateKeyDer<'static>>, String> {
     let parse = |pem: Vec<u8>| Some(Parsed { value: PrivateKeyDer::from_pem_slice(&pem).ok()?, pem });
     parse(bytes.into()).or_else(|| parse(repair(bytes).into())).ok_or_else(|| cause(bytes, KEY_CAUSES))
 }
 
 /// How many certificates a person sees in the file, readable or not.
-pub(super) fn certificate_count(bytes: &[u8]) -> usize {
+pub(crate) fn certificate_count(bytes: &[u8]) -> usize {
     let text = repair(bytes);
     let labels = || text.lines().filter(|line| line.contains("CERTIFICATE") || line.contains(" PKCS7"));
     let count = |marker| labels().filter(|line| line.contains(marker) && !line.contains("REQUEST")).count();

@@ -1,13 +1,11 @@
 //! Recognises lines of a secret that hold something besides the secret.
-//!
-//! Such a line is never cleaned up: running clusters derive their keys from it as it is.
 
 use base64::{
     Engine,
     engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
 };
 
-use crate::util::saved_text::flaw::of_secret_line;
+use super::flaw::of_secret_line;
 
 /// A line that was probably not meant as it is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -18,7 +16,7 @@ pub(crate) struct SecretFlaw {
 }
 
 /// The lines that are not empty, trimmed, each with its flaw.
-pub(super) fn checked_lines(text: &str) -> impl Iterator<Item = (&str, Option<SecretFlaw>)> {
+pub(crate) fn checked_lines(text: &str) -> impl Iterator<Item = (&str, Option<SecretFlaw>)> {
     let is_one_word = text.split_whitespace().count() == 1;
     let lines = text.lines().map(str::trim).zip(1..).filter(|(text, _)| !text.is_empty());
     lines.map(move |(text, line)| {
@@ -43,7 +41,7 @@ mod tests {
 
     #[test]
     fn what_surrounds_a_secret_is_named_with_its_line() {
-        let encoded = STANDARD.encode(crate::quic::ClusterSecret::generate() + "\n");
+        let encoded = STANDARD.encode(URL_SAFE_NO_PAD.encode([7; 32]) + "\n");
         let cases = [
             (encoded.as_str(), 1, "base64"),
             ("${CLUSTER_SECRET}", 1, "not expanded"),

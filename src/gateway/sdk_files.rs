@@ -14,7 +14,7 @@ use axum::{
 use flate2::{Compression, write::GzEncoder};
 
 /// The client for browsers.
-pub(crate) const CLIENT: &str = include_str!("roomraft.js");
+pub(crate) const CLIENT: &str = include_str!("web/roomraft.js");
 
 /// Concatenates C# files. This works because each has its `using` directives inside its namespace.
 macro_rules! csharp_file {
@@ -25,7 +25,7 @@ macro_rules! csharp_file {
             "// The roomraft client for Unity, Godot and .NET. Add this file to your project, and start with Roomraft.Client.\n",
             "// Assembled from src/sdk/csharp. Do not edit. License: MIT or Apache-2.0.\n",
             "// </auto-generated>\n",
-            $("\n// ", $path, "\n", include_str!(concat!("../../sdk/csharp/Runtime/", $path)),)*
+            $("\n// ", $path, "\n", include_str!(concat!("../sdk/csharp/Runtime/", $path)),)*
         )
     };
 }
@@ -78,7 +78,7 @@ const CSHARP_CLIENT: &str = csharp_file![
 static FILES: LazyLock<[File; 3]> = LazyLock::new(|| {
     [
         File::new("/roomraft.js", "text/javascript; charset=utf-8", CLIENT),
-        File::new("/roomraft.d.ts", "application/typescript; charset=utf-8", include_str!("roomraft.d.ts")),
+        File::new("/roomraft.d.ts", "application/typescript; charset=utf-8", include_str!("web/roomraft.d.ts")),
         File::new("/Roomraft.cs", "text/plain; charset=utf-8", CSHARP_CLIENT),
     ]
 });

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use crate::util::saved_text::shown_path;
+use super::shown_path;
 
 /// The error names the file.
-pub(super) fn read(path: &Path) -> Result<String, String> {
+pub(crate) fn read(path: &Path) -> Result<String, String> {
     let bytes = std::fs::read(path).map_err(|error| format!("{} cannot be read ({error})", shown_path(path)))?;
     decode(bytes).ok_or_else(|| format!("{} is not saved as UTF-8", path.display()))
 }

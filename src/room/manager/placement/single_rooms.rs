@@ -1,10 +1,13 @@
 //! Defines single rooms, and finds them for players who ask by type.
 
-use super::{DistributedRoomManager, Inner, refusal::refusal};
 use crate::{
     adapter::{Freshness, is_served},
     model::{RoomId, RoomRegistration, RoomType},
-    room::{InvalidRoomType, JoinError, JoinTarget, RoomConfig, RoomHooks, single},
+    room::{
+        InvalidRoomType, JoinError, JoinTarget, RoomConfig, RoomHooks,
+        manager::{DistributedRoomManager, Inner, refusal::refusal},
+        single,
+    },
 };
 
 impl DistributedRoomManager {
@@ -41,7 +44,7 @@ impl Inner {
     }
 
     /// Replaces a room type by the single room of that name, if there is one.
-    pub(super) async fn resolve_single(&self, target: &mut JoinTarget) -> Result<(), JoinError> {
+    pub(in crate::room::manager) async fn resolve_single(&self, target: &mut JoinTarget) -> Result<(), JoinError> {
         let JoinTarget::Type { room_type, .. } = target else { return Ok(()) };
         if self.definition(room_type).is_some() {
             return Ok(());
@@ -55,7 +58,7 @@ impl Inner {
         Ok(())
     }
 
-    pub(super) fn defines_single(&self, name: &RoomId) -> bool {
+    pub(in crate::room::manager) fn defines_single(&self, name: &RoomId) -> bool {
         RoomType::of_single(name).is_some_and(|room_type| self.definition(&room_type).is_some())
     }
 }

@@ -8,7 +8,6 @@ use std::{sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::seats::Found;
 use crate::{
     adapter::Consistency,
     model::SeatRequest,
@@ -16,6 +15,7 @@ use crate::{
         JoinError, RoomHandle,
         manager::{
             Inner,
+            join::seats::Found,
             refusal::{is_room_closed, refusal, room_not_open},
         },
     },

@@ -1,5 +1,9 @@
 //! Asks the router which servers may run a player's room.
 
+pub(super) mod codes;
+mod routes;
+mod single_rooms;
+
 use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,

@@ -9,7 +9,7 @@ use base64::{
 const BASE64: GeneralPurpose = GeneralPurpose::new(&STANDARD, NO_PAD.with_decode_allow_trailing_bits(true));
 
 /// The content of the first PEM block, whatever became of its line breaks.
-pub(super) fn first_pem_block(text: &str) -> Option<Vec<u8>> {
+pub(crate) fn first_pem_block(text: &str) -> Option<Vec<u8>> {
     let (_label, rest) = text.split_once("-----BEGIN")?.1.split_once("-----")?;
     let is_header = |line: &str| line.contains(':');
     let body = rest.split_once("-----END")?.0.lines().filter(|line| !is_header(line));
@@ -17,14 +17,14 @@ pub(super) fn first_pem_block(text: &str) -> Option<Vec<u8>> {
 }
 
 /// Every run of base64 or hexadecimal digits, decoded. A run may span lines.
-pub(super) fn encoded_values(text: &str) -> Vec<Vec<u8>> {
+pub(crate) fn encoded_values(text: &str) -> Vec<Vec<u8>> {
     let joined: String = text.split_whitespace().collect();
     let runs = [joined.as_str(), text].into_iter().flat_map(|text| text.split(|c| !is_base64(c)));
     runs.flat_map(|run| [base64(run), hex(run)]).flatten().collect()
 }
 
 /// All digits of the text, decoded at each alignment: parts of a damaged key show up in one of the results.
-pub(super) fn encoded_fragments(text: &str) -> Vec<Vec<u8>> {
+pub(crate) fn encoded_fragments(text: &str) -> Vec<Vec<u8>> {
     let aligned = |digits: String, group: usize| {
         (0..group).filter_map(move |skip| digits.get(skip..).map(|rest| rest[..rest.len() / group * group].to_owned()))
     };
@@ -34,7 +34,7 @@ pub(super) fn encoded_fragments(text: &str) -> Vec<Vec<u8>> {
 }
 
 /// Decodes either alphabet, with or without padding.
-pub(super) fn base64(text: &str) -> Option<Vec<u8>> {
+pub(crate) fn base64(text: &str) -> Option<Vec<u8>> {
     BASE64.decode(text.trim_end_matches('=').replace('-', "+").replace('_', "/")).ok()
 }
 
