@@ -2,27 +2,22 @@
 //!
 //! The list is read only when a server comes or goes, so a join costs the same in a fleet of any size.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc};
 
 use parking_lot::Mutex;
 use rand::seq::IndexedRandom;
-use tokio::time::{Instant, sleep_until};
 
 use crate::{
-    adapter::{EventItem, Freshness, server_list},
+    adapter::{AdapterResult, Freshness, server_list},
     model::{EventKind, Metadata, Place, ServerId, ServerRegistration, ServerStatus},
     relay::RelayHost,
-    room::DistributedRoomManager,
+    room::{DistributedRoomManager, ServerChange},
 };
 
 /// The attribute of a server without a relay whose operator has set its public address. A relay says that itself.
 const PUBLIC: &str = "publicAddress";
 /// How many addresses a client gets.
 const ANNOUNCED_MAX: usize = 3;
-/// The shortest time between two reads of the list, for each server in it.
-const PAUSE_PER_SERVER: Duration = Duration::from_millis(5);
-/// The time after a failed read.
-const RETRY: Duration = Duration::from_millis(500);
 
 /// Adds to the attributes of a server without a relay that its address is public.
 pub(crate) fn publish_as_public(metadata: &Metadata) -> Metadata {
@@ -48,29 +43,20 @@ impl OtherServers {
 
     /// Keeps the list current, for ever.
     pub(super) async fn follow(self, manager: DistributedRoomManager) {
-        let mut events = manager.server_events();
-        let (mut is_outdated, mut next_read) = (true, Instant::now());
+        let mut changes = manager.server_changes();
         loop {
-            tokio::select! {
-                item = events.recv() => {
-                    is_outdated = true;
-                    if let Ok(EventItem::Event(event)) = item && event.kind != EventKind::ServerOnline {
-                        self.0.lock().remove(event.server_id.as_ref());
-                    }
-                }
-                () = sleep_until(next_read), if is_outdated => {
-                    let pause = self.read(&manager).await;
-                    (is_outdated, next_read) = (pause.is_none(), Instant::now() + pause.unwrap_or(RETRY));
-                }
+            match changes.next().await {
+                ServerChange::Event(event) if event.kind == EventKind::ServerOnline => {}
+                ServerChange::Event(event) => self.0.lock().remove(event.server_id.as_ref()),
+                ServerChange::ReadDue => changes.was_read(self.read(&manager).await),
             }
         }
     }
 
-    /// Returns the time until the next read; `None` if this one has failed.
-    async fn read(&self, manager: &DistributedRoomManager) -> Option<Duration> {
-        let servers = server_list(manager.adapter().as_ref(), Freshness::Current).await.ok()?;
+    async fn read(&self, manager: &DistributedRoomManager) -> AdapterResult<usize> {
+        let servers = server_list(manager.adapter().as_ref(), Freshness::Current).await?;
         *self.0.lock() = Addresses::of(&servers, &manager.options().server_id);
-        Some(PAUSE_PER_SERVER * u32::try_from(servers.len()).ok()?)
+        Ok(servers.len())
     }
 }
 

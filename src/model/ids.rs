@@ -134,6 +134,18 @@ impl RoomId {
     pub(crate) fn is_queue(&self) -> bool {
         self.0.starts_with(QUEUE)
     }
+
+    /// The types that may have led to this id, if a registry has made it: `arena-17`, or on Redis, with a shard of the
+    /// type, `arena__0-hk3j` or `arena#0-hk3j`. None for a private room, whose code has capital letters.
+    pub(crate) fn possible_types(&self) -> impl Iterator<Item = RoomType> {
+        let name =
+            self.as_str().rsplit_once('-').filter(|(_, number)| !number.contains(|c: char| c.is_ascii_uppercase()));
+        let names = name.into_iter().flat_map(|(name, _)| {
+            let stem = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
+            [Some(name), stem.strip_suffix("__"), stem.strip_suffix('#')]
+        });
+        names.filter_map(|name| RoomType::new(name?).ok())
+    }
 }
 
 impl RoomType {
@@ -268,6 +280,22 @@ mod tests {
             assert!(RoomId::new(bad).is_err(), "{bad:?} was taken");
         }
         assert!(RoomId::new("arena-1").is_ok());
+    }
+
+    #[test]
+    fn the_id_of_a_public_room_names_its_type() {
+        for (room_id, types) in [
+            ("arena-17", &["arena"][..]),
+            ("arena#0-hk3j", &["arena#0", "arena"]),
+            ("arena__0-hk3j2k4l5m", &["arena__0", "arena"]),
+            ("race#1#0-hk3j", &["race#1#0", "race#1"]),
+            ("arena#x-17", &["arena#x"]),
+            ("arena-HK3J", &[]),
+            ("lobby", &[]),
+        ] {
+            let found: Vec<_> = RoomId::new(room_id).unwrap().possible_types().map(|name| name.to_string()).collect();
+            assert_eq!(found, types);
+        }
     }
 
     #[test]

@@ -1,39 +1,21 @@
 //! Chooses the partners again whenever a server comes or goes.
 
-use std::time::Duration;
-
-use tokio::{
-    sync::broadcast::{Receiver, error::TryRecvError},
-    time::{Instant, sleep},
-};
+use tokio::time::Instant;
 
 use super::{Attribute, Partners, choice::Member};
 use crate::{
-    adapter::{AdapterResult, EventItem, Freshness, server_list},
-    model::{EventKind, EventPayload, ServerRegistration},
+    adapter::{AdapterResult, Freshness, server_list},
+    model::{DistributedEvent, EventKind, EventPayload, ServerRegistration},
+    room::{ServerChange, ServerChanges},
 };
 
-/// The shortest time between two reads of the list, for each server in it. So the registry gets as many reads a second
-/// from a large fleet as from a small one.
-const PAUSE_PER_SERVER: Duration = Duration::from_millis(5);
-/// The time after a failed read.
-const RETRY: Duration = Duration::from_millis(500);
-
 impl Partners {
-    pub(super) async fn follow_servers(self, mut events: Receiver<EventItem>) {
+    pub(super) async fn follow_servers(self, mut changes: ServerChanges) {
         loop {
-            if let Ok(item) = events.recv().await {
-                self.note(&item);
+            match changes.next().await {
+                ServerChange::Event(event) => self.note(&event),
+                ServerChange::ReadDue => changes.was_read(self.read_servers().await),
             }
-            let servers = loop {
-                self.note_waiting(&mut events);
-                match self.read_servers().await {
-                    Ok(servers) => break servers,
-                    Err(error) => tracing::debug!(%error, "the servers could not be read to choose partners"),
-                }
-                sleep(RETRY).await;
-            };
-            sleep(PAUSE_PER_SERVER * u32::try_from(servers).unwrap_or(u32::MAX)).await;
         }
     }
 
@@ -51,18 +33,7 @@ impl Partners {
         Ok(servers.len())
     }
 
-    fn note_waiting(&self, events: &mut Receiver<EventItem>) {
-        loop {
-            match events.try_recv() {
-                Ok(item) => self.note(&item),
-                Err(TryRecvError::Lagged(_)) => {}
-                Err(TryRecvError::Empty | TryRecvError::Closed) => return,
-            }
-        }
-    }
-
-    fn note(&self, item: &EventItem) {
-        let EventItem::Event(event) = item else { return };
+    fn note(&self, event: &DistributedEvent) {
         let (EventKind::ServerOffline, Some(server_id)) = (&event.kind, &event.server_id) else { return };
         let mut roster = self.inner.roster.lock();
         match &event.payload {

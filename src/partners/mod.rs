@@ -81,14 +81,14 @@ impl Partners {
     /// `None` if the manager's attributes lack the [`Attribute`].
     pub fn start(endpoint: Endpoint, manager: DistributedRoomManager) -> Option<Self> {
         let roster = Mutex::new(Roster::new(Member::own(manager.options())?, Instant::now()));
-        let events = manager.server_events();
+        let changes = manager.server_changes();
         let (chosen, closed) = (watch::Sender::default(), CancellationToken::new());
         let (copies, requests) = Copies::new(chosen.subscribe());
         let reading = tokio::sync::Mutex::default();
         let partners = Self {
             inner: Arc::new(Inner { endpoint, manager, roster, reading, chosen, copies, closed, tcp: OnceLock::new() }),
         };
-        partners.spawn(partners.clone().follow_servers(events));
+        partners.spawn(partners.clone().follow_servers(changes));
         partners.start_copies(requests);
         Some(partners)
     }

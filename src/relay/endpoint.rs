@@ -28,7 +28,7 @@ use crate::{
     partners::{self, Partners},
     platform::machine_name,
     quic::{ClusterSecurity, Endpoint, EndpointError, Identity, LinkLimits, Peer},
-    room::{Attempt, Connection, DistributedRoomManager, Entered, JoinError, JoinOutcome, Redirect},
+    room::{Attempt, Connection, DistributedRoomManager, Entered, JoinError, JoinOutcome, Redirect, Setback},
 };
 
 /// The attribute of a server's record that says where it takes relayed players. Older servers have none.
@@ -222,17 +222,17 @@ impl Relay {
         entry: Entry,
         call: Option<String>,
         connection: &Connection,
-    ) -> Result<Attempt, JoinError> {
+    ) -> Attempt {
         if host.version() < 2 && matches!(entry, Entry::Watch { .. }) {
             let problem = format!("server {} lets nobody watch yet: try again after its update", host.server_id);
-            return Err(JoinError::NotFound(problem));
+            return Err(JoinError::NotFound(problem).into());
         }
         let session = self.add_player(host, &redirect.room_id, connection);
-        Ok(match session.enter(entry, call, host.version()).await.transpose()? {
-            Some(JoinOutcome::Joined(joined)) => Attempt::Entered(Entered::Seated(joined, Arc::new(session))),
-            Some(JoinOutcome::Redirect(redirect)) => Attempt::Elsewhere(redirect),
-            None => Attempt::NotReached(redirect),
-        })
+        match session.enter(entry, call, host.version()).await.transpose()? {
+            Some(JoinOutcome::Joined(joined)) => Ok(Entered::Seated(joined, Arc::new(session))),
+            Some(JoinOutcome::Redirect(redirect)) => Err(Setback::Moved(redirect)),
+            None => Err(Setback::NotReached(redirect)),
+        }
     }
 
     /// Returns once the server answers.

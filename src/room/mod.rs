@@ -53,6 +53,8 @@ pub(crate) use effect::{Effect, HookWork, Problem};
 pub(crate) use entry::attempt::{Attempt, Entered, EntryRequest, Goal, Join, NoGateway, PlayerGateway};
 pub(crate) use entry::budget::RoomBudget;
 #[cfg(feature = "gateway")]
+pub(crate) use entry::policy::Setback;
+#[cfg(feature = "gateway")]
 pub(crate) use entry::session::{SeatEnd, Session};
 pub use entry::{GroupRequest, GroupSeats, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder};
 pub use error::{JoinError, RoomError};
@@ -61,6 +63,8 @@ pub use handlers::MessageHandlers;
 pub use hooks::RoomHooks;
 pub(crate) use hooks::StateCheck;
 pub use manager::{DistributedRoomManager, ManagerOptions, OrderError, RoomOrder};
+#[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
+pub(crate) use manager::{ServerChange, ServerChanges};
 pub(crate) use migration::Forwarded;
 pub use migration::{DrainReport, DrainedRoom, MigrationError, RoomFate, RoomMoved};
 pub use output::connection::{Connection, ConnectionId, Outgoing, SEND_QUEUE_BYTES, SendQueue};

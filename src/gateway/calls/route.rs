@@ -16,13 +16,9 @@ use crate::{
     model::{RoomFailure, RoomId},
     protocol::CallId,
     relay::{Entry, Relay, RelayHost},
-    room::{Attempt, Entered, EntryRequest, Goal, JoinError, PlayerGateway, Redirect},
+    room::{Attempt, Entered, EntryRequest, Goal, JoinError, PlayerGateway, Redirect, Setback},
 };
 
-/// No attempt for a call begins later than this, so that the response beats the 30 s timeout of `@esengine/rpc`.
-const CALL_MAX: Duration = Duration::from_secs(20);
-/// The same while this server takes no players itself: longer than an election.
-const OWN_OUTAGE_MAX: Duration = Duration::from_secs(5);
 /// How long to wait for a sign of a lost server or of its successor before the room is asked for anyway: its server may
 /// have started again elsewhere.
 const SIGN_MAX: Duration = Duration::from_millis(2500);
@@ -34,7 +30,6 @@ pub(in crate::gateway) struct Route<'c> {
     caller: &'c mut Caller,
     /// `None` if the gateway brings the player back to its room, and the player is to notice nothing.
     call: Option<&'c CallId>,
-    began: Instant,
     /// The server that has let the player in, if it is relayed.
     host: Option<RelayHost>,
     /// The server that could not be reached last.
@@ -43,7 +38,7 @@ pub(in crate::gateway) struct Route<'c> {
 
 impl<'c> Route<'c> {
     pub(in crate::gateway) fn new(caller: &'c mut Caller, call: Option<&'c CallId>) -> Self {
-        Self { caller, call, began: Instant::now(), host: None, lost: None }
+        Self { caller, call, host: None, lost: None }
     }
 
     /// Gives the connection its seat, or returns the redirect that the player must follow.
@@ -77,7 +72,7 @@ impl<'c> Route<'c> {
     }
 
     /// Waits before another attempt for a call; `false` if the client is to get the error.
-    async fn wait_to_answer(&mut self, room_id: &RoomId, lost: Option<RelayHost>) -> bool {
+    async fn wait_to_answer(&mut self, room_id: &RoomId, lost: Option<RelayHost>, deadline: Instant) -> bool {
         let Caller { connection, shared, state, follows_redirects, .. } = &*self.caller;
         if *follows_redirects || connection.is_closed() {
             return false;
@@ -92,11 +87,10 @@ impl<'c> Route<'c> {
         tokio::select! {
             () = state.sign_of_life() => {}
             () = connection.closed() => return false,
-            () = sleep_until(self.began + CALL_MAX) => return false,
+            () = sleep_until(deadline) => return false,
         }
-        let limit = if shared.manager.is_serving() { CALL_MAX } else { OWN_OUTAGE_MAX };
         self.caller.registered = self.caller.registration();
-        !self.caller.connection.is_closed() && self.began.elapsed() < limit
+        !self.caller.connection.is_closed()
     }
 
     /// Returns when it is time to ask for a room again whose server was lost, if one was.
@@ -122,28 +116,28 @@ impl<'c> Route<'c> {
 
 #[async_trait]
 impl PlayerGateway for Route<'_> {
-    async fn relay(&mut self, goal: &mut Goal, redirect: Redirect) -> Result<Attempt, JoinError> {
+    async fn relay(&mut self, goal: &mut Goal, redirect: Redirect) -> Attempt {
         let Some((relay, host)) = self.way(&redirect).await else {
             if self.caller.shared.config.redirect == RedirectPolicy::Never {
                 let problem = "the room is on a server that cannot be reached from here: try again shortly";
-                return Err(JoinError::Unavailable(problem.to_owned()));
+                return Err(JoinError::Unavailable(problem.to_owned()).into());
             }
-            return Ok(Attempt::Entered(Entered::Redirected(redirect)));
+            return Ok(Entered::Redirected(redirect));
         };
         let (entry, call) = (Entry::of(goal, &redirect), self.call.map(|call| json!(call).to_string()));
-        let attempt = relay.enter(&host, redirect, entry, call, &self.caller.connection).await?;
+        let attempt = relay.enter(&host, redirect, entry, call, &self.caller.connection).await;
         match attempt {
-            Attempt::NotReached(redirect) if self.call.is_some() && self.caller.follows_redirects => {
-                return Ok(Attempt::Entered(Entered::Redirected(redirect)));
+            Err(Setback::NotReached(redirect)) if self.call.is_some() && self.caller.follows_redirects => {
+                return Ok(Entered::Redirected(redirect));
             }
-            Attempt::NotReached(_) => self.lost = Some(host),
-            Attempt::Entered(_) => self.host = Some(host),
-            Attempt::Elsewhere(_) | Attempt::RoomEnded(_) => {}
+            Err(Setback::NotReached(_)) => self.lost = Some(host),
+            Ok(_) => self.host = Some(host),
+            Err(_) => {}
         }
-        Ok(attempt)
+        attempt
     }
 
-    async fn appeal(&mut self, room_id: &RoomId) -> Option<Redirect> {
+    async fn ask_owner(&mut self, room_id: &RoomId) -> Option<Redirect> {
         let Caller { shared, follows_redirects, player_id, .. } = &*self.caller;
         let redirect = shared.manager.redirect_to_owner(room_id).await?;
         let owner = server_record(shared.manager.adapter().as_ref(), redirect.server_id.as_ref()?).await.ok()??;
@@ -157,10 +151,10 @@ impl PlayerGateway for Route<'_> {
         is_useful.then_some(redirect)
     }
 
-    async fn wait_to_retry(&mut self, room_id: &RoomId) -> bool {
+    async fn wait_to_retry(&mut self, room_id: &RoomId, deadline: Instant) -> bool {
         let lost = self.lost.take();
         if self.call.is_some() {
-            return self.wait_to_answer(room_id, lost).await;
+            return self.wait_to_answer(room_id, lost, deadline).await;
         }
         sleep(RETRY).await;
         self.wait_to_return(room_id, lost).await

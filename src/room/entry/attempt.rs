@@ -4,8 +4,13 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
-use super::{session::Session, token::SessionToken};
+use super::{
+    policy::{Kind, Setback},
+    session::Session,
+    token::SessionToken,
+};
 use crate::{
     model::{Names, Public, RoomId, SeatId, ServerId},
     room::{Connection, JoinError, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder, RoomBudget},
@@ -43,9 +48,6 @@ pub(crate) struct Join {
     pub(crate) budget: RoomBudget,
     /// The kind of room that will do if the first one refuses the player or ends with its server.
     pub(crate) wanted: Option<Public<JoinTarget>>,
-    pub(in crate::room) refused_by: Vec<RoomId>,
-    /// Whether a room was made after a refusal: if that refuses the player too, so would any other.
-    pub(in crate::room) has_made_room: bool,
     names_room: bool,
 }
 
@@ -65,32 +67,25 @@ pub(crate) enum Entered {
 }
 
 /// Where one attempt has led.
-pub(crate) enum Attempt {
-    Entered(Entered),
-    /// The room has ended here before it let the player in. With the error for the player if that goes on.
-    RoomEnded(JoinError),
-    /// Another server says that the room is not there.
-    Elsewhere(Redirect),
-    /// The server of this redirect cannot be reached.
-    NotReached(Redirect),
-}
+pub(crate) type Attempt = Result<Entered, Setback>;
 
 /// What the manager needs from a player's gateway.
 #[async_trait]
 pub(crate) trait PlayerGateway: Send {
     /// Relays the player to the server of a redirect, unless it must follow that itself. `goal` is only read, but not `Sync`.
-    async fn relay(&mut self, _goal: &mut Goal, redirect: Redirect) -> Result<Attempt, JoinError> {
-        Ok(Attempt::Entered(Entered::Redirected(redirect)))
+    async fn relay(&mut self, _goal: &mut Goal, redirect: Redirect) -> Attempt {
+        Ok(Entered::Redirected(redirect))
     }
 
     /// The redirect to the server of a room that is full or locked in the registry, if the player can use it. Only that
     /// server knows whether the player is in the room, or a seat is about to be free.
-    async fn appeal(&mut self, _room_id: &RoomId) -> Option<Redirect> {
+    async fn ask_owner(&mut self, _room_id: &RoomId) -> Option<Redirect> {
         None
     }
 
     /// Waits until another attempt at a room without a reachable server makes sense; `false` if the player gets the error.
-    async fn wait_to_retry(&mut self, _room_id: &RoomId) -> bool {
+    /// `deadline` holds only for a call.
+    async fn wait_to_retry(&mut self, _room_id: &RoomId, _deadline: Instant) -> bool {
         false
     }
 }
@@ -105,15 +100,12 @@ impl Join {
     pub(crate) fn parse(request: JoinRequest) -> Result<Self, JoinError> {
         request.target.check_names()?;
         let names_room = request.target.room_id().is_some();
-        let (budget, refused_by) = (RoomBudget::Unlimited, Vec::new());
         Ok(Self {
             request,
             may_rejoin: false,
             is_side_seat: None,
-            budget,
+            budget: RoomBudget::Unlimited,
             wanted: None,
-            refused_by,
-            has_made_room: false,
             names_room,
         })
     }
@@ -143,9 +135,16 @@ impl EntryRequest {
         }
     }
 
-    /// Whether it is a player's own call to join or watch. Such a player has no place in the room yet to wait for.
-    pub(in crate::room) fn is_join_call(&self) -> bool {
-        matches!(self.goal, Goal::Join(_)) && !self.is_return
+    pub(crate) fn kind(&self) -> Kind {
+        match self.goal {
+            _ if self.is_return => Kind::Return,
+            Goal::Join(_) => Kind::Join,
+            Goal::Reconnect { .. } => Kind::Reconnect,
+        }
+    }
+
+    pub(crate) fn is_join_call(&self) -> bool {
+        self.kind() == Kind::Join
     }
 
     /// The room of the next attempt, if that names one.

@@ -3,6 +3,8 @@
 #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways relay players"))]
 pub(super) mod attempt;
 pub(super) mod budget;
+#[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways relay players"))]
+pub(super) mod policy;
 #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways use sessions"))]
 pub(super) mod session;
 pub(super) mod token;
@@ -13,7 +15,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Connection, JoinError, Outgoing};
-use crate::model::{InternalName, Metadata, Names, PlayerId, Preferences, RoomId, RoomType, SeatId, ServerId};
+use crate::model::{
+    InternalName, Metadata, Names, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatId, ServerId,
+};
 
 /// A player's request to join a room.
 pub struct JoinRequest {
@@ -197,6 +201,20 @@ pub struct Redirect {
     pub reservation: Option<SeatId>,
     /// Instead of a reservation: the player's session token, for `ReconnectRoom`.
     pub session_token: Option<String>,
+}
+
+impl Redirect {
+    /// To the server in a room's record.
+    pub(crate) fn to(record: &RoomRegistration, reservation: Option<SeatId>) -> Self {
+        Self {
+            server_id: record.server_id.clone(),
+            address: record.server_address.clone(),
+            room_type: record.room_type.clone(),
+            room_id: record.room_id.clone(),
+            reservation,
+            session_token: None,
+        }
+    }
 }
 
 /// The outcome of a join.

@@ -8,12 +8,17 @@ use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
+    adapter::DistributedAdapter,
+    model::RoomId,
     protocol::{RoomMessage, message::ERROR},
     room::{
-        Connection, ConnectionId, DistributedRoomManager, Forwarded, JoinedRoom, Player, RoomHandle,
+        Connection, ConnectionId, Forwarded, JoinedRoom, Player, RoomHandle,
         actor::Leaver,
         core::Ended,
+        migration::FORWARDED,
         player_message::{PlayerMessage, Unhandled},
+        services::Services,
+        single,
     },
 };
 
@@ -71,7 +76,7 @@ pub(in crate::room) struct LocalSession {
 }
 
 struct Place {
-    manager: DistributedRoomManager,
+    services: Arc<Services>,
     room: RoomHandle,
     player: Player,
     connection: ConnectionId,
@@ -79,14 +84,15 @@ struct Place {
 }
 
 impl LocalSession {
-    /// Begins the session of a player whom a room has just let in.
+    /// Begins the session of a player whom a room has just let in. `running`: the room of that id on this server.
     pub(in crate::room) fn enter(
-        manager: &DistributedRoomManager,
+        services: &Arc<Services>,
+        running: Option<RoomHandle>,
         joined: &JoinedRoom,
         connection: &Connection,
     ) -> Self {
         let unhandled = connection.is_carried().then(|| Unhandled::new(connection.clone()));
-        Self { place: Place::find(manager, joined, connection.id()), unhandled }
+        Self { place: Place::find(services, running, joined, connection.id()), unhandled }
     }
 }
 
@@ -150,22 +156,32 @@ impl Session for LocalSession {
 }
 
 impl Place {
-    fn find(manager: &DistributedRoomManager, joined: &JoinedRoom, connection: ConnectionId) -> Option<Self> {
+    fn find(
+        services: &Arc<Services>,
+        running: Option<RoomHandle>,
+        joined: &JoinedRoom,
+        connection: ConnectionId,
+    ) -> Option<Self> {
         let (player, room) = if joined.is_watching() {
-            let room = manager.room(&joined.room_id)?;
+            let room = running?;
             (room.core().watcher_on(connection)?, room)
         } else {
-            let room = manager.sessions().room_by_id(&joined.player_id, &joined.room_id)?;
+            let room = services.sessions.room_by_id(&joined.player_id, &joined.room_id)?;
             (room.player(&joined.player_id)?, room)
         };
-        Some(Self { manager: manager.clone(), room, unseated: player.unseated(connection), player, connection })
+        Some(Self { services: Arc::clone(services), room, unseated: player.unseated(connection), player, connection })
     }
 
     /// Sends a message to the room's new owner, if the room has moved while this connection had the seat.
     async fn forward(&self, RoomMessage { message_type, data }: RoomMessage) {
         if matches!(self.room.core().ended.get(), Some(Ended::Moved(_))) && self.player.is_on(self.connection) {
             let player_id = self.player.id().clone();
-            self.manager.forward(self.room.id(), Forwarded::Message { player_id, message_type, data }).await;
+            forward(
+                self.services.adapter.as_ref(),
+                self.room.id(),
+                Forwarded::Message { player_id, message_type, data },
+            )
+            .await;
         }
     }
 
@@ -188,7 +204,8 @@ impl Place {
                 core.outbox.discard(self.connection);
             }
         } else if !self.unseated.is_cancelled() {
-            self.manager.take_out(&self.room, self.player.id(), Leaver::Seated(self.connection), reason).await;
+            self.room.take_out(self.player.id(), Leaver::Seated(self.connection), reason).await;
+            self.services.releases.flush().await;
         }
     }
 
@@ -208,4 +225,10 @@ impl Place {
             _ => SeatEnd::Left,
         }
     }
+}
+
+/// Sends something to a room that has moved; `false` if that fails.
+pub(crate) async fn forward(adapter: &dyn DistributedAdapter, room_id: &RoomId, item: Forwarded) -> bool {
+    let sent = single::deliver(adapter, room_id, FORWARDED, json!(item), None).await;
+    sent.inspect_err(|error| tracing::debug!(room = %room_id, %error, "a message could not be forwarded")).is_ok()
 }

@@ -5,30 +5,53 @@
 
 use std::sync::Arc;
 
+use tokio::sync::broadcast;
+
 use super::{
-    Inner, Phase,
-    hosting::reconcile::PERIOD,
-    operators::{KICK, ORDER},
+    handovers::Handovers,
+    hosting::{Hosting, reconcile::PERIOD},
+    local_server::{LocalServer, Phase},
+    operators::{KICK, carry_out, carry_out_kick},
 };
 use crate::{
     adapter::{
         AdapterError, AdapterResult, CLAIM_REQUEST, CLAIMED, Consistency, EventItem, HEARTBEAT_REQUEST, own_events,
+        witnessed_end,
     },
     model::{DistributedEvent, EventKind, EventPayload, RoomId},
-    room::{migration::FORWARDED, requests::ANSWER},
+    room::{
+        migration::FORWARDED,
+        requests::{ANSWER, ORDER},
+    },
 };
 
-impl Inner {
-    pub(super) async fn follow_events(self: Arc<Self>) {
-        while !self.cancel.is_cancelled() {
-            match own_events(self.adapter.as_ref()).await {
+/// How many events about servers are kept for a slow reader.
+const SERVER_EVENTS_KEPT: usize = 256;
+
+pub(super) struct Events {
+    local: Arc<LocalServer>,
+    hosting: Arc<Hosting>,
+    handovers: Arc<Handovers>,
+    /// [`EventItem::Lagged`] comes at the start, and when some may have been missed.
+    pub(super) about_servers: broadcast::Sender<EventItem>,
+}
+
+impl Events {
+    pub(super) fn new(hosting: Arc<Hosting>, handovers: Arc<Handovers>) -> Self {
+        let about_servers = broadcast::Sender::new(SERVER_EVENTS_KEPT);
+        Self { local: Arc::clone(&hosting.local), hosting, handovers, about_servers }
+    }
+
+    pub(super) async fn follow(self: Arc<Self>) {
+        while !self.local.cancel.is_cancelled() {
+            match own_events(self.local.adapter.as_ref()).await {
                 Ok(mut events) => {
                     // The comparison finds what happened before the subscription.
-                    self.wake.notify_one();
+                    self.hosting.compare_now.notify_one();
                     self.pass_on(&EventItem::Lagged);
                     loop {
                         let item = tokio::select! {
-                            () = self.cancel.cancelled() => return,
+                            () = self.local.cancel.cancelled() => return,
                             item = events.next() => item,
                         };
                         if let Some(item) = &item {
@@ -37,8 +60,10 @@ impl Inner {
                         match item {
                             Some(EventItem::Event(event)) => self.on_event(&event).await,
                             // After a failover of Redis, all servers get this at once.
-                            Some(EventItem::Lagged) if self.adapter.remote_registry().is_some() => self.compare_soon(),
-                            Some(EventItem::Lagged) => self.wake.notify_one(),
+                            Some(EventItem::Lagged) if self.local.adapter.remote_registry().is_some() => {
+                                self.hosting.compare_soon()
+                            }
+                            Some(EventItem::Lagged) => self.hosting.compare_now.notify_one(),
                             None => break,
                         }
                     }
@@ -46,7 +71,7 @@ impl Inner {
                 Err(error) => tracing::debug!(%error, "events could not be subscribed to"),
             }
             tokio::select! {
-                () = self.cancel.cancelled() => {}
+                () = self.local.cancel.cancelled() => {}
                 () = tokio::time::sleep(PERIOD) => {}
             }
         }
@@ -59,78 +84,101 @@ impl Inner {
         };
         if !matches!(item, EventItem::Event(event) if !is_about_server(&event.kind)) {
             // A server without partners has no reader.
-            let _ = self.server_events.send(item.clone());
+            let _ = self.about_servers.send(item.clone());
         }
     }
 
     async fn on_event(self: &Arc<Self>, event: &DistributedEvent) {
         if let Some(room_id) = &event.room_id {
-            self.notify_room(room_id);
+            self.hosting.notify_room(room_id);
         }
         if matches!(event.kind, EventKind::RoomMigrated | EventKind::RoomDisposed | EventKind::ServerOffline) {
-            self.handovers.send_replace(());
+            self.handovers.notify();
         }
         self.on_server_event(event);
         match (&event.kind, &event.room_id) {
-            (EventKind::RoomCreated, Some(room_id)) if event.server_id.as_ref() == Some(&self.options.server_id) => {
+            (EventKind::RoomCreated, Some(room_id))
+                if event.server_id.as_ref() == Some(&self.local.options.server_id) =>
+            {
                 if let Err(error) = self.start_placed_room(room_id, Consistency::Local).await {
                     tracing::debug!(room = %room_id, %error, "a placed room is left to the next comparison");
                 }
             }
             (EventKind::RoomMessage, Some(room_id)) => self.on_room_message(room_id, &event.payload).await,
-            (EventKind::RoomUpdated, Some(room_id)) if offered_to(event) == Some(self.options.server_id.as_str()) => {
+            (EventKind::RoomUpdated, Some(room_id))
+                if offered_to(event) == Some(self.local.options.server_id.as_str()) =>
+            {
                 // In a task of its own: events of other rooms must not wait for this one.
-                let (inner, room_id) = (Arc::clone(self), room_id.clone());
-                self.tasks.spawn(async move {
-                    if let Err(error) = inner.answer_offer(&room_id).await {
+                let (events, room_id) = (Arc::clone(self), room_id.clone());
+                self.local.tasks.spawn(async move {
+                    if let Err(error) = events.answer_offer(&room_id).await {
                         tracing::debug!(room = %room_id, %error, "an offered room is left to the next comparison");
                     }
                 });
             }
             (EventKind::RoomDisposed | EventKind::RoomMigrated, Some(room_id)) => {
-                let server = self.server.borrow().clone();
-                let running = self.table.room(room_id).filter(|room| room.core().ended.get().is_none());
+                let server = self.local.registration();
+                let running = self.hosting.table.room(room_id).filter(|room| room.core().ended.get().is_none());
                 if let (Some(server), Some(room)) = (server, running) {
                     // The event came after its change: a local read knows of it.
                     let room = room.core().room_epoch();
-                    if let Err(error) = self.check_ownership(&server, &room, Consistency::Local).await {
+                    if let Err(error) = self.hosting.check_ownership(&server, &room, Consistency::Local).await {
                         tracing::debug!(room = %room_id, %error, "a lost room is left to the next comparison");
                     }
                 }
             }
             // A remote registry asks only as many servers as it needs.
-            (EventKind::ServerOffline, _) if self.adapter.remote_registry().is_none() => self.wake.notify_one(),
-            (EventKind::Custom(kind), _) if kind == CLAIM_REQUEST => self.claim_now.notify_one(),
-            (EventKind::Custom(kind), _) if kind == ANSWER => self.services.dispatcher.receive_answer(&event.payload),
-            (EventKind::Custom(kind), _) if kind == CLAIMED => self.handovers.send_replace(()),
-            (EventKind::Custom(kind), _) if kind == HEARTBEAT_REQUEST => self.heartbeat_now.notify_one(),
+            (EventKind::ServerOffline, _) if self.local.adapter.remote_registry().is_none() => {
+                self.hosting.compare_now.notify_one()
+            }
+            (EventKind::Custom(kind), _) if kind == CLAIM_REQUEST => self.hosting.claim_now.notify_one(),
+            (EventKind::Custom(kind), _) if kind == ANSWER => {
+                self.local.services.dispatcher.receive_answer(&event.payload)
+            }
+            (EventKind::Custom(kind), _) if kind == CLAIMED => self.handovers.notify(),
+            (EventKind::Custom(kind), _) if kind == HEARTBEAT_REQUEST => self.local.heartbeat_now.notify_one(),
             #[cfg(feature = "gateway")]
-            (EventKind::Custom(kind), _) if kind == super::remote_leave::LEAVE => self.carry_out_leave(&event.payload),
+            (EventKind::Custom(kind), _) if kind == super::remote_leave::LEAVE => {
+                super::remote_leave::carry_out(&self.local, &event.payload)
+            }
             (EventKind::Custom(kind), _) if kind == KICK => {
                 if let EventPayload::Json(request) = &event.payload {
-                    self.carry_out_kick(request);
+                    carry_out_kick(&self.hosting, request);
                 }
             }
             _ => {}
         }
         if self.lacks_room_of(event) {
-            self.compare_soon();
+            self.hosting.compare_soon();
         }
     }
 
-    async fn on_room_message(self: &Arc<Self>, room_id: &RoomId, payload: &EventPayload) {
+    /// From now on the registry says what has become of that server.
+    fn on_server_event(&self, event: &DistributedEvent) {
+        let (EventKind::ServerOffline | EventKind::ServerOnline, Some(server_id)) = (&event.kind, &event.server_id)
+        else {
+            return;
+        };
+        self.handovers.end_suspicion(server_id);
+        if witnessed_end(event) == Some(&self.local.options.server_id) {
+            // The event may be about an earlier registration: the heartbeat tells.
+            self.local.pause_until_confirmed();
+        }
+    }
+
+    async fn on_room_message(&self, room_id: &RoomId, payload: &EventPayload) {
         let EventPayload::Message { message_type, data, player_id } = payload else { return };
         // The sender may learn of this server's claim, or of a new single room, before this server has started the room.
-        if (message_type == FORWARDED || self.defines_single(room_id))
-            && self.table.room(room_id).is_none()
+        if (message_type == FORWARDED || self.local.types.defines_single(room_id))
+            && self.hosting.table.room(room_id).is_none()
             && let Err(error) = self.start_placed_room(room_id, Consistency::Linearizable).await
         {
             tracing::debug!(room = %room_id, %error, "a message has not found its room");
         }
-        let Some(room) = self.table.room(room_id) else { return };
+        let Some(room) = self.hosting.table.room(room_id) else { return };
         match message_type.as_str() {
             FORWARDED => room.forwarded(data),
-            ORDER => self.carry_out(room, data),
+            ORDER => carry_out(&self.hosting, room, data),
             _ => room.remote_message(message_type, data, player_id.as_ref()),
         }
     }
@@ -138,34 +186,30 @@ impl Inner {
     /// Whether the event gives this server a room that does not run here.
     fn lacks_room_of(&self, event: &DistributedEvent) -> bool {
         event.kind == EventKind::RoomCreated
-            && event.server_id.as_ref() == Some(&self.options.server_id)
-            && event.room_id.as_ref().is_some_and(|room_id| self.table.room(room_id).is_none())
+            && event.server_id.as_ref() == Some(&self.local.options.server_id)
+            && event.room_id.as_ref().is_some_and(|room_id| self.hosting.table.room(room_id).is_none())
     }
 
     /// Claims a room that is offered to this server.
-    async fn answer_offer(self: &Arc<Self>, room_id: &RoomId) -> AdapterResult<()> {
-        let server = self.server.borrow().clone();
-        let Some(server) = server.filter(|_| *self.phase.borrow() == Phase::Running) else { return Ok(()) };
-        match self.adapter.room(room_id, Consistency::Local).await? {
-            Some(record) => self.take_offer(&server, &record).await,
+    async fn answer_offer(&self, room_id: &RoomId) -> AdapterResult<()> {
+        let server = self.local.registration();
+        let Some(server) = server.filter(|_| self.local.phase() == Phase::Running) else { return Ok(()) };
+        match self.local.adapter.room(room_id, Consistency::Local).await? {
+            Some(record) => self.hosting.take_offer(&server, &record).await,
             None => Ok(()),
         }
     }
 
     /// Starts a room that was placed on this server, perhaps by another one.
-    async fn start_placed_room(
-        self: &Arc<Self>,
-        room_id: &RoomId,
-        consistency: Consistency,
-    ) -> Result<(), AdapterError> {
-        let server = self.server.borrow().clone();
-        let record = self.adapter.room(room_id, consistency).await?;
+    async fn start_placed_room(&self, room_id: &RoomId, consistency: Consistency) -> Result<(), AdapterError> {
+        let server = self.local.registration();
+        let record = self.local.adapter.room(room_id, consistency).await?;
         // A room without a seat was placed by somebody who is about to take one. Started now, it would wait for its first
         // player for ever; the next comparison starts it if need be.
         let placed = record.filter(|record| record.seat_count > 0 || record.room_type.is_single());
         match placed.zip(server).filter(|(record, server)| record.server_id.as_ref() == Some(&server.server_id)) {
-            Some((record, server)) if !self.table.has_ended(&record.room_id, record.epoch) => {
-                self.start_or_clear(&server, &record).await
+            Some((record, server)) if !self.hosting.table.has_ended(&record.room_id, record.epoch) => {
+                self.hosting.start_or_clear(&server, &record).await
             }
             _ => Ok(()),
         }

@@ -12,16 +12,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::Inner;
+use super::hosting::Hosting;
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, EventFilter, EventItem, EventStream, own_events},
     model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomClaim, RoomId, RoomRegistration, ServerId},
     registry::Rejection,
-    room::{DistributedRoomManager, RoomHandle},
+    room::{DistributedRoomManager, RoomHandle, requests::ORDER},
 };
 
-/// The type of a message to a room that carries a [`RoomOrder`].
-pub(in crate::room) const ORDER: &str = "$order";
 /// The kind of the event that asks the server of a player to remove it.
 pub(super) const KICK: &str = "roomraft:kick";
 /// How long to wait until an order is carried out.
@@ -137,7 +135,7 @@ impl DistributedRoomManager {
     /// The backend's error.
     pub async fn kick(&self, player_id: &PlayerId, reason: &str) -> AdapterResult<Option<RoomId>> {
         let mut events = self.adapter().subscribe(EventFilter::Kind(EventKind::PlayerLeft), None).await?;
-        self.inner.publish(KICK, EventPayload::Json(json!({ "playerId": player_id, "reason": reason }))).await?;
+        self.parts.local.publish(KICK, EventPayload::Json(json!({ "playerId": player_id, "reason": reason }))).await?;
         let left = wait_for(&mut events, KICK_MAX, |event| match &event.payload {
             EventPayload::Player(left) if left == player_id => event.room_id.clone(),
             _ => None,
@@ -210,48 +208,33 @@ pub(super) async fn wait_for<T>(
     timeout(limit, found).await.ok().flatten()
 }
 
-impl Inner {
-    /// Sends an event to all servers.
-    pub(super) async fn publish(&self, kind: &str, payload: EventPayload) -> AdapterResult<()> {
-        let event = DistributedEvent {
-            kind: EventKind::from_name(kind),
-            server_id: Some(self.options.server_id.clone()),
-            room_id: None,
-            payload,
-            timestamp: self.options.clock.wall_ms(),
-            revision: None,
-        };
-        self.adapter.publish(event).await
-    }
-
-    /// Carries out an order for a room of this server.
-    pub(super) fn carry_out(self: &Arc<Self>, room: RoomHandle, order: &Value) {
-        match serde_json::from_value(order.clone()) {
-            Ok(RoomOrder::Lock) => room.set_locked(true),
-            Ok(RoomOrder::Unlock) => room.set_locked(false),
-            Ok(RoomOrder::Dispose { reason }) => room.dispose(&reason),
-            Ok(RoomOrder::Move { to }) => {
-                let inner = Arc::clone(self);
-                self.tasks.spawn(async move {
-                    if let Err(error) = inner.move_room(&room, &to).await {
-                        tracing::warn!(room = %room.id(), to = %to, %error, "an operator wanted to move a room");
-                    }
-                });
-            }
-            Err(error) => tracing::warn!(room = %room.id(), %error, "an order for a room is not understood"),
+/// Carries out an order for a room of this server.
+pub(super) fn carry_out(hosting: &Arc<Hosting>, room: RoomHandle, order: &Value) {
+    match serde_json::from_value(order.clone()) {
+        Ok(RoomOrder::Lock) => room.set_locked(true),
+        Ok(RoomOrder::Unlock) => room.set_locked(false),
+        Ok(RoomOrder::Dispose { reason }) => room.dispose(&reason),
+        Ok(RoomOrder::Move { to }) => {
+            let (tasks, hosting) = (&hosting.local.tasks, Arc::clone(hosting));
+            tasks.spawn(async move {
+                if let Err(error) = hosting.move_room(&room, &to).await {
+                    tracing::warn!(room = %room.id(), to = %to, %error, "an operator wanted to move a room");
+                }
+            });
         }
+        Err(error) => tracing::warn!(room = %room.id(), %error, "an order for a room is not understood"),
     }
+}
 
-    /// Removes a player from its rooms on this server: it may have a seat in one and watch another.
-    pub(super) fn carry_out_kick(&self, request: &Value) {
-        let (Some(player_id), reason) = (request["playerId"].as_str(), request["reason"].as_str()) else { return };
-        let Ok(player_id) = PlayerId::new(player_id) else { return };
-        for room in self.table.rooms() {
-            let core = room.core();
-            // Players who are away have seats too.
-            if core.player(&player_id).is_some() || core.watchers().iter().any(|watcher| *watcher.id() == player_id) {
-                room.kick(&player_id, reason.unwrap_or("removed by an operator"));
-            }
+/// Removes a player from its rooms on this server: it may have a seat in one and watch another.
+pub(super) fn carry_out_kick(hosting: &Hosting, request: &Value) {
+    let (Some(player_id), reason) = (request["playerId"].as_str(), request["reason"].as_str()) else { return };
+    let Ok(player_id) = PlayerId::new(player_id) else { return };
+    for room in hosting.table.rooms() {
+        let core = room.core();
+        // Players who are away have seats too.
+        if core.player(&player_id).is_some() || core.watchers().iter().any(|watcher| *watcher.id() == player_id) {
+            room.kick(&player_id, reason.unwrap_or("removed by an operator"));
         }
     }
 }

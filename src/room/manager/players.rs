@@ -1,16 +1,19 @@
 //! Calls for players that are in a room of this server: leave, disconnect, message.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::{DistributedRoomManager, refusal::refusal};
+use super::DistributedRoomManager;
+#[cfg(feature = "gateway")]
 use crate::{
-    adapter::Consistency,
-    model::{PlayerId, RoomId, RoomType},
+    model::RoomId,
+    room::{Forwarded, entry::session::forward},
+};
+use crate::{
+    model::{PlayerId, RoomType},
     protocol::RoomMessage,
     room::{
-        ConnectionId, Forwarded, JoinError, RoomError, RoomHandle,
+        ConnectionId, RoomError,
         actor::{Leaver, RoomCommand},
-        migration::FORWARDED,
         player_message::PlayerMessage,
     },
 };
@@ -20,27 +23,6 @@ impl DistributedRoomManager {
     /// seats: see [`Room::BESIDE_OTHER_SEATS`](crate::game::Room::BESIDE_OTHER_SEATS). Set it on every server.
     pub fn set_beside_other_seats(&self, room_type: RoomType, is_beside: bool) {
         self.sessions().set_side_type(room_type, is_beside);
-    }
-
-    /// Whether a join gives a seat that is held beside others.
-    pub(crate) async fn gives_side_seat(
-        &self,
-        room_id: Option<&RoomId>,
-        room_type: Option<&RoomType>,
-    ) -> Result<bool, JoinError> {
-        let sessions = self.sessions();
-        let room_type = match room_id {
-            _ if !sessions.has_side_types() => None,
-            None => room_type.cloned(),
-            Some(room_id) if let Some(room) = self.room(room_id) => Some(room.room_type().clone()),
-            // It may not exist yet.
-            Some(room_id) if self.inner.defines_single(room_id) => RoomType::of_single(room_id),
-            Some(room_id) => {
-                let record = self.adapter().room(room_id, Consistency::Linearizable).await;
-                record.map_err(|error| refusal(&error))?.map(|record| record.room_type)
-            }
-        };
-        Ok(room_type.is_some_and(|room_type| sessions.is_side_type(&room_type.defined())))
     }
 
     /// Removes a player from its room, and returns when `on_leave` has run. Does nothing if it is in no room here.
@@ -57,14 +39,9 @@ impl DistributedRoomManager {
     #[cfg(feature = "gateway")]
     pub(crate) async fn displace(&self, player_id: &PlayerId, connection: ConnectionId, except: Option<&RoomId>) {
         if let Some(room) = self.sessions().room(player_id).filter(|room| Some(room.id()) != except) {
-            self.take_out(&room, player_id, Leaver::Newcomer(connection), "joined another room").await;
+            room.take_out(player_id, Leaver::Newcomer(connection), "joined another room").await;
+            self.parts.local.services.releases.flush().await;
         }
-    }
-
-    /// Removes a player from a room, and returns once its seat is free in the registry.
-    pub(crate) async fn take_out(&self, room: &RoomHandle, player_id: &PlayerId, leaver: Leaver, reason: &str) {
-        room.take_out(player_id, leaver, reason).await;
-        self.inner.services.releases.flush().await;
     }
 
     /// Reports that a player's connection has ended. Not needed after
@@ -86,8 +63,8 @@ impl DistributedRoomManager {
     }
 
     /// Sends something to a room that has moved; `false` if that fails. The room drops it if the player has come back.
+    #[cfg(feature = "gateway")]
     pub(crate) async fn forward(&self, room_id: &RoomId, item: Forwarded) -> bool {
-        let sent = self.send_internal(room_id, FORWARDED, json!(item)).await;
-        sent.inspect_err(|error| tracing::debug!(room = %room_id, %error, "a message could not be forwarded")).is_ok()
+        forward(self.adapter().as_ref(), room_id, item).await
     }
 }

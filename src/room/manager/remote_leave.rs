@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use serde_json::json;
 
-use super::{DistributedRoomManager, Inner, operators::wait_for};
+use super::{DistributedRoomManager, local_server::LocalServer, operators::wait_for};
 use crate::{
     adapter::{AdapterResult, Freshness, own_events, server_list},
     model::{EventKind, EventPayload, PlayerId},
@@ -28,7 +28,7 @@ impl DistributedRoomManager {
         }
         let mut events = own_events(adapter).await?;
         let request = EventPayload::Json(json!({ "playerId": player_id, "request": rand::random::<u32>() }));
-        self.inner.publish(LEAVE, request.clone()).await?;
+        self.parts.local.publish(LEAVE, request.clone()).await?;
         let left = EventKind::from_name(LEFT);
         wait_for(&mut events, RESPONSE_TIMEOUT, |event| (event.kind == left && event.payload == request).then_some(()))
             .await;
@@ -36,21 +36,19 @@ impl DistributedRoomManager {
     }
 }
 
-impl Inner {
-    /// Handles another server's request.
-    pub(super) fn carry_out_leave(self: &Arc<Self>, request: &EventPayload) {
-        let EventPayload::Json(fields) = request else { return };
-        let Some(Ok(player_id)) = fields["playerId"].as_str().map(PlayerId::new) else { return };
-        let Some(room) = self.services.sessions.room(&player_id) else { return };
-        let (inner, request) = (Arc::clone(self), request.clone());
-        self.tasks.spawn(async move {
-            // Stands for the caller's connection, so that the one that has the seat gets `$left`.
-            let (caller, _) = Connection::new(1);
-            room.take_out(&player_id, Leaver::Newcomer(caller.id()), "left").await;
-            inner.services.releases.flush().await;
-            if let Err(error) = inner.publish(LEFT, request).await {
-                tracing::debug!(%error, "a freed seat could not be reported");
-            }
-        });
-    }
+/// Handles another server's request.
+pub(super) fn carry_out(local: &Arc<LocalServer>, request: &EventPayload) {
+    let EventPayload::Json(fields) = request else { return };
+    let Some(Ok(player_id)) = fields["playerId"].as_str().map(PlayerId::new) else { return };
+    let Some(room) = local.services.sessions.room(&player_id) else { return };
+    let (tasks, local, request) = (&local.tasks, Arc::clone(local), request.clone());
+    tasks.spawn(async move {
+        // Stands for the caller's connection, so that the one that has the seat gets `$left`.
+        let (caller, _) = Connection::new(1);
+        room.take_out(&player_id, Leaver::Newcomer(caller.id()), "left").await;
+        local.services.releases.flush().await;
+        if let Err(error) = local.publish(LEFT, request).await {
+            tracing::debug!(%error, "a freed seat could not be reported");
+        }
+    });
 }

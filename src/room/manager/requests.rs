@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{DistributedRoomManager, Phase};
+use super::{DistributedRoomManager, local_server::Phase};
 use crate::{
     protocol::RequestError,
     room::requests::{Request, read_outcome},
@@ -24,10 +24,10 @@ impl DistributedRoomManager {
         data: &(impl Serialize + ?Sized),
         timeout: Duration,
     ) -> Result<T, RequestError> {
-        if matches!(*self.inner.phase.borrow(), Phase::New | Phase::Stopped) {
+        if matches!(self.parts.local.phase(), Phase::New | Phase::Stopped) {
             return Err(RequestError::NotHandled("this server is not running: call `start` first".to_owned()));
         }
         let request = Request::new(target.as_ref(), request_type, data)?;
-        read_outcome(self.inner.services.dispatcher.ask_for_program(request, timeout).await)
+        read_outcome(self.parts.local.services.dispatcher.ask_for_program(request, timeout).await)
     }
 }

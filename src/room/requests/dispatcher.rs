@@ -23,9 +23,11 @@ use crate::{
     model::{DistributedEvent, EventKind, EventPayload, RoomId, ServerId},
     protocol::RequestError,
     registry::Rejection,
-    room::{manager::ORDER, migration::FORWARDED, single},
+    room::{migration::FORWARDED, single},
 };
 
+/// The type of the room message that carries an operator's order.
+pub(crate) const ORDER: &str = "$order";
 /// The type of the room message that carries a request. Games cannot send it themselves.
 pub(crate) const REMOTE_REQUEST: &str = "$remoteRequest";
 /// The only field of such a message if it is a [`Receipt`].

@@ -24,7 +24,7 @@ mod room_request;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-pub(super) use dispatcher::{ANSWER, Asked, Dispatcher, check_message_type};
+pub(super) use dispatcher::{ANSWER, Asked, Dispatcher, ORDER, check_message_type};
 pub(crate) use dispatcher::{REMOTE_REQUEST, RemoteAnswer, RemoteRequest, ReturnAddress};
 use handled::HandledRequests;
 pub use incoming::Reply;

@@ -3,35 +3,23 @@
 //! A match is a private room, so no join by type finds it. Its seats are held, also on this server, until each player
 //! joins with its reservation.
 
-use std::{collections::HashMap, time::Duration};
+use std::time::Duration;
 
-use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
-use super::seats::preferring;
 use crate::{
     clock::millis,
     model::{
-        Epoch, Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomState, RoomType, SeatId, SeatRequest,
-        SeatState, SeatTarget, ServerRegistration,
+        Epoch, Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatId, SeatRequest, SeatState,
+        SeatTarget, ServerRegistration,
     },
     room::{
-        JoinError, RoomHandle,
+        DistributedRoomManager, JoinError,
         entry::token::SessionToken,
-        manager::{DistributedRoomManager, Inner, refusal::refusal},
+        manager::{hosting::match_watchers::StartedMatch, placement::new_rooms::preferring, refusal::refusal},
     },
 };
-
-/// For each queue, who is told of its matches that start on this server.
-pub(in crate::room::manager) type MatchWatchers = Mutex<HashMap<String, mpsc::UnboundedSender<StartedMatch>>>;
-
-/// A match that has started on this server.
-pub(crate) struct StartedMatch {
-    pub(crate) room: RoomHandle,
-    /// `false` if it was restored.
-    pub(crate) is_new: bool,
-}
 
 /// The room of a new match.
 pub(crate) struct NewMatch {
@@ -50,13 +38,16 @@ impl DistributedRoomManager {
         seats: &[(PlayerId, SeatId)],
         hold: Duration,
     ) -> Result<RoomRegistration, JoinError> {
-        let inner = &self.inner;
-        inner.require_serving().await?;
-        let servers = inner.servers_for_group(&new.preferences, &new.room_type).await?;
-        let room = inner.place_room(&preferring(&servers), &new.room_type, &new.options, &new.metadata, true).await?;
+        self.parts.local.require_serving().await?;
+        let servers = self.parts.placement.servers_for_group(&new.preferences, &new.room_type).await?;
+        let room = self
+            .parts
+            .placement
+            .place_room(&preferring(&servers), &new.room_type, &new.options, &new.metadata, true)
+            .await?;
         let outcome = self.hold_seats(&room.room_id, seats, hold).await;
         if outcome.is_err() {
-            inner.take_back(&room).await;
+            self.parts.placement.take_back(&room).await;
         }
         outcome
     }
@@ -68,7 +59,7 @@ impl DistributedRoomManager {
         seats: &[(PlayerId, SeatId)],
         hold: Duration,
     ) -> Result<RoomRegistration, JoinError> {
-        let caller = self.inner.require_serving().await?;
+        let caller = self.parts.local.require_serving().await?;
         let request = |(player_id, seat_id): &(PlayerId, SeatId)| SeatRequest {
             seat_id: *seat_id,
             player_id: player_id.clone(),
@@ -78,7 +69,8 @@ impl DistributedRoomManager {
             hold_ms: millis(hold),
             address_hash: 0,
         };
-        let (grants, failure) = self.inner.take_seats(&seats.iter().map(request).collect::<Vec<_>>()).await;
+        let (grants, failure) =
+            self.parts.groups.seats.take_seats(&seats.iter().map(request).collect::<Vec<_>>()).await;
         let error = match (failure, grants.last()) {
             (Some(error), _) => refusal(&error),
             (None, Some(last)) if grants.iter().all(|grant| grant.seat.state == SeatState::Held) => {
@@ -88,7 +80,7 @@ impl DistributedRoomManager {
                 "matches need data format 6: update all nodes, and remove ROOMRAFT_FORMAT_MAX".to_owned(),
             ),
         };
-        self.inner.free_unused_seats(&grants).await;
+        self.parts.groups.seats.free_unused_seats(&grants).await;
         Err(error)
     }
 
@@ -101,39 +93,27 @@ impl DistributedRoomManager {
 
     /// Frees a seat in a room of this server if it is only held. Returns whether the seat is free now.
     pub(crate) async fn free_held_seat(&self, room_id: &RoomId, seat_id: SeatId) -> bool {
-        self.inner.free_held_seat(room_id, seat_id).await
+        let Some(room) = self.room(room_id) else { return false };
+        self.parts.groups.seats.free_held_seat(&room, seat_id).await
     }
 
     /// The matches of a queue that start on this server from now on, new or restored.
     pub(crate) fn watch_matches(&self, queue: &str) -> mpsc::UnboundedReceiver<StartedMatch> {
-        let (sender, matches) = mpsc::unbounded_channel();
-        self.inner.match_watchers.lock().insert(queue.to_owned(), sender);
-        matches
+        self.parts.hosting.match_watchers.watch(queue)
     }
 
     /// From now on, only queues create rooms of this type and give seats in them.
     pub(crate) fn keep_for_queues(&self, room_type: RoomType) {
-        self.inner.queue_types.write().insert(room_type);
+        self.parts.local.types.queue_types.write().insert(room_type);
     }
 
     /// The `max_players` of a room type that this server defines.
     pub(crate) fn seats_of(&self, room_type: &RoomType) -> Option<u32> {
-        Some(self.inner.definition(room_type)?.config.max_players)
+        Some(self.parts.local.types.definition(room_type)?.config.max_players)
     }
 
     /// The address under which players know this server.
     pub(crate) fn player_address(&self) -> String {
         ServerRegistration::new(&self.options().registration(), Epoch(0), 0).player_address()
-    }
-}
-
-impl Inner {
-    pub(in crate::room::manager) fn announce_if_match(&self, record: &RoomRegistration, room: &RoomHandle) {
-        if let Some(queue) = record.metadata.queue()
-            && let Some(watcher) = self.match_watchers.lock().get(queue)
-        {
-            // Nobody listens once the server has stopped.
-            let _ = watcher.send(StartedMatch { room: room.clone(), is_new: record.state == RoomState::Creating });
-        }
     }
 }

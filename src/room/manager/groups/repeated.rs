@@ -14,24 +14,22 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::time::sleep;
 
+use super::Groups;
 use crate::{
     adapter::Consistency,
     model::{PlayerId, Preferences, Public, RoomId},
-    room::{
-        GroupRequest, GroupSeats, JoinError,
-        manager::{Inner, refusal::refusal},
-    },
+    room::{GroupRequest, GroupSeats, JoinError, manager::refusal::refusal},
 };
 
 /// Session tokens by player.
-pub(in crate::room::manager) type Tokens = BTreeMap<PlayerId, String>;
+pub(super) type Tokens = BTreeMap<PlayerId, String>;
 
 /// The last response to each recent request, by the request's hash. Equal requests run one after the other.
-pub(in crate::room::manager) type RecentGroups = Mutex<HashMap<[u8; 32], Arc<tokio::sync::Mutex<Option<GroupSeats>>>>>;
+pub(super) type RecentGroups = Mutex<HashMap<[u8; 32], Arc<tokio::sync::Mutex<Option<GroupSeats>>>>>;
 
-impl Inner {
+impl Groups {
     /// Takes seats for a group, or returns those of an equal request whose hold time still runs.
-    pub(super) async fn reserve_group_once(
+    pub(super) async fn reserve_once(
         self: &Arc<Self>,
         request: Public<GroupRequest>,
         preferences: &[Preferences],
@@ -39,7 +37,7 @@ impl Inner {
         let mut request = request.into_inner();
         request.players.sort();
         let key: [u8; 32] = Sha256::digest(json!(request).to_string()).into();
-        let entry = Arc::clone(self.recent_groups.lock().entry(key).or_default());
+        let entry = Arc::clone(self.recent.lock().entry(key).or_default());
         let mut earlier = entry.lock().await;
         let seats = self.reserve_group(&request, preferences, earlier.as_ref()).await;
         if let Ok(seats) = &seats {
@@ -47,10 +45,10 @@ impl Inner {
         }
         drop(earlier);
         let kept = Duration::from_millis(if seats.is_ok() { request.hold_ms } else { 0 });
-        let inner = Arc::clone(self);
-        self.tasks.spawn(self.cancel.clone().run_until_cancelled_owned(async move {
+        let groups = Arc::clone(self);
+        self.local.tasks.spawn(self.local.cancel.clone().run_until_cancelled_owned(async move {
             sleep(kept).await;
-            let mut recent = inner.recent_groups.lock();
+            let mut recent = groups.recent.lock();
             drop(entry);
             if recent.get(&key).is_some_and(|entry| Arc::strong_count(entry) == 1) {
                 recent.remove(&key);
@@ -60,19 +58,19 @@ impl Inner {
     }
 
     /// Those of `players` who are in a room, each with its token if the room runs here and knows it.
-    pub(in crate::room::manager) async fn seated(
+    pub(super) async fn seated(
         &self,
         room_id: &RoomId,
         players: &[PlayerId],
     ) -> Result<BTreeMap<PlayerId, Option<String>>, JoinError> {
-        let room = self.table.room(room_id);
+        let room = self.hosting.table.room(room_id);
         if room.is_some() {
-            self.services.releases.flush().await;
+            self.local.services.releases.flush().await;
         } else {
             // Brings this server's copy of the registry up to date.
-            self.adapter.room(room_id, Consistency::Linearizable).await.map_err(|error| refusal(&error))?;
+            self.local.adapter.room(room_id, Consistency::Linearizable).await.map_err(|error| refusal(&error))?;
         }
-        let present = self.adapter.players(room_id).await.map_err(|error| refusal(&error))?;
+        let present = self.local.adapter.players(room_id).await.map_err(|error| refusal(&error))?;
         let token = |player_id| room.as_ref()?.player(player_id)?.session_token();
         let seated = players.iter().filter(|player_id| present.contains(player_id));
         Ok(seated.map(|player_id| (player_id.clone(), token(player_id))).collect())

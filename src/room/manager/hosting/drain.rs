@@ -2,23 +2,25 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
 use futures_util::{StreamExt, stream};
 use tokio::{
-    sync::Semaphore,
+    sync::{Mutex, Semaphore},
     time::{Instant, timeout, timeout_at},
 };
 
+use super::Hosting;
 use crate::{
     adapter::Consistency,
-    model::{RoomId, ServerId, ServerStatus, ServerUpdate},
+    model::{RoomId, ServerId},
     room::{
-        DrainReport, DrainedRoom, MigrationError, RoomFate, RoomHandle,
+        DistributedRoomManager, DrainReport, DrainedRoom, MigrationError, RoomFate, RoomHandle,
         actor::Stop,
         core::Ended,
-        manager::{DistributedRoomManager, Inner, Phase},
+        manager::local_server::{LocalServer, Phase},
         migration::{RoomToMove, spread},
     },
     util::log_limit::log_limited,
@@ -33,8 +35,6 @@ const ROOMS_FOR_ONE_MORE: usize = 64;
 const TURN_MAX: Duration = Duration::from_secs(1);
 /// To how many servers a room is offered, one after the other, before it is parked.
 const ROUNDS: usize = 3;
-/// Time between attempts to tell the cluster that this server is draining.
-const RETRY: Duration = Duration::from_millis(250);
 
 impl DistributedRoomManager {
     /// Moves all rooms of this server to other servers. Returns when none is left, or reports those that stayed.
@@ -46,24 +46,35 @@ impl DistributedRoomManager {
     /// a room without a state to save is disposed of. Safe to call again: the report is empty if
     /// this server has no rooms left, or does not run.
     pub async fn drain(&self) -> DrainReport {
-        let _one_at_a_time = self.inner.draining.lock().await;
-        self.inner.drain().await
+        self.parts.drain.run().await
     }
 }
 
-impl Inner {
-    pub(in crate::room::manager) async fn drain(&self) -> DrainReport {
+pub(crate) struct Drain {
+    local: Arc<LocalServer>,
+    hosting: Arc<Hosting>,
+    /// Held during a drain, so that only one runs.
+    running: Mutex<()>,
+}
+
+impl Drain {
+    pub(crate) fn new(hosting: Arc<Hosting>) -> Self {
+        Self { local: Arc::clone(&hosting.local), hosting, running: Mutex::default() }
+    }
+
+    async fn run(&self) -> DrainReport {
+        let _one_at_a_time = self.running.lock().await;
         let began = Instant::now();
-        self.turn(Phase::Running, Phase::Draining);
-        if *self.phase.borrow() != Phase::Draining {
+        self.local.turn(Phase::Running, Phase::Draining);
+        if self.local.phase() != Phase::Draining {
             return DrainReport::default();
         }
-        self.announce_draining().await;
+        self.local.announce_draining().await;
         let mut drained = BTreeMap::new();
         // A join that began before the phase changed may still start a room.
-        while self.table.len() > 0 {
+        while self.hosting.table.len() > 0 {
             self.move_rooms(&mut drained).await;
-            let left = self.table.rooms();
+            let left = self.hosting.table.rooms();
             self.park_rooms(&left, &mut drained).await;
             if left.iter().any(|room| !room.has_ended()) {
                 break;
@@ -72,33 +83,15 @@ impl Inner {
         DrainReport { rooms: drained.into_values().collect(), took: began.elapsed() }
     }
 
-    /// Tells the cluster that this server is draining; tries for `migration_timeout` at most.
-    pub(in crate::room::manager) async fn announce_draining(&self) {
-        let update = ServerUpdate { status: Some(ServerStatus::Draining), ..ServerUpdate::default() };
-        let deadline = Instant::now() + self.options.migration_timeout;
-        loop {
-            let Some(server) = self.server.borrow().clone() else { return };
-            match self.unless_lease_lost(self.adapter.update_server(&server, update.clone())).await {
-                Ok(()) => return,
-                Err(error) if Instant::now() >= deadline => {
-                    return tracing::warn!(%error, "the cluster could not be told that this server is draining");
-                }
-                Err(_) => tokio::select! {
-                    () = tokio::time::sleep(RETRY) => {}
-                    () = self.lease_lost() => return,
-                },
-            }
-        }
-    }
-
     /// Moves the rooms that other servers can take.
     async fn move_rooms(&self, drained: &mut BTreeMap<RoomId, DrainedRoom>) {
         let mut excluded: BTreeMap<RoomId, BTreeSet<ServerId>> = BTreeMap::new();
         for _ in 0..ROUNDS {
-            let rooms: Vec<RoomHandle> = self.table.rooms().into_iter().filter(|room| !room.has_ended()).collect();
+            let rooms: Vec<RoomHandle> =
+                self.hosting.table.rooms().into_iter().filter(|room| !room.has_ended()).collect();
             let servers = tokio::select! {
-                servers = self.adapter.servers(Consistency::Linearizable) => servers,
-                () = self.lease_lost() => return,
+                servers = self.local.adapter.servers(Consistency::Linearizable) => servers,
+                () = self.local.lease_lost() => return,
             };
             let servers = match servers {
                 Ok(servers) => servers,
@@ -109,7 +102,7 @@ impl Inner {
                 excluded: excluded.get(room.id()).cloned().unwrap_or_default(),
             };
             let rooms_to_move: Vec<RoomToMove> = rooms.iter().map(to_move).collect();
-            let targets = spread(&rooms_to_move, &servers, &self.options.server_id);
+            let targets = spread(&rooms_to_move, &servers, &self.local.options.server_id);
             let plan: Vec<(RoomHandle, ServerId)> =
                 rooms.into_iter().zip(targets).filter_map(|(room, target)| Some((room, target?))).collect();
             if plan.is_empty() {
@@ -120,7 +113,7 @@ impl Inner {
             let mut outcomes = stream::iter(plan)
                 .map(|(room, target)| async move {
                     let _turn = timeout(TURN_MAX, turns.acquire()).await;
-                    let outcome = self.move_room(&room, &target).await;
+                    let outcome = self.hosting.move_room(&room, &target).await;
                     (room, target, outcome)
                 })
                 .buffer_unordered(PARALLEL.1);
@@ -149,14 +142,14 @@ impl Inner {
         for room in rooms {
             room.stop(Stop::Park);
         }
-        let deadline = Instant::now() + self.options.migration_timeout;
+        let deadline = Instant::now() + self.local.options.migration_timeout;
         for room in rooms {
             let entry = drained.entry(room.id().clone()).or_insert_with(|| drained_room(room));
             let over = async {
                 tokio::select! {
                     biased;
                     over = timeout_at(deadline, room.wait_until_ended()) => over.map_err(|_| "it did not end in time: a hook is still running, or the registry does not answer"),
-                    () = self.lease_lost() => Err("this server has lost its connection to the cluster"),
+                    () = self.local.lease_lost() => Err("this server has lost its connection to the cluster"),
                 }
             };
             entry.fate = match over.await {

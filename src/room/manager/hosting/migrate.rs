@@ -7,14 +7,14 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
+use super::Hosting;
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency},
     model::{MigrationStage, RoomClaim, RoomId, RoomRegistration, ServerEpoch, ServerId},
     registry::Rejection,
     room::{
-        MigrationError, RoomHandle, RoomMoved,
+        DistributedRoomManager, MigrationError, RoomHandle, RoomMoved,
         actor::{MoveOrder, RoomCommand},
-        manager::{DistributedRoomManager, Inner, Phase},
     },
     util::crash_point::crash_point,
 };
@@ -33,21 +33,16 @@ impl DistributedRoomManager {
     /// [`MigrationError`]. Unless it is `Lost`, the room still runs here.
     pub async fn migrate_room(&self, room: &RoomId, target: &ServerId) -> Result<RoomMoved, MigrationError> {
         let handle = self.room(room).ok_or_else(|| MigrationError::NotHere(room.clone()))?;
-        self.inner.move_room(&handle, target).await
+        self.parts.hosting.move_room(&handle, target).await
     }
 }
 
-impl Inner {
-    pub(in crate::room::manager) async fn move_room(
-        &self,
-        room: &RoomHandle,
-        target: &ServerId,
-    ) -> Result<RoomMoved, MigrationError> {
-        let running = matches!(*self.phase.borrow(), Phase::Running | Phase::Draining);
-        let server = self.server.borrow().clone().filter(|_| running).ok_or(MigrationError::NotServing)?;
+impl Hosting {
+    pub(crate) async fn move_room(&self, room: &RoomHandle, target: &ServerId) -> Result<RoomMoved, MigrationError> {
+        let server = self.local.registration().filter(|_| self.local.is_active()).ok_or(MigrationError::NotServing)?;
         let not_here = || MigrationError::NotHere(room.id().clone());
         let too_late = || MigrationError::TimedOut(room.id().clone());
-        let deadline = Instant::now() + self.options.migration_timeout;
+        let deadline = Instant::now() + self.local.options.migration_timeout;
         let players = room.player_count();
         let (reply, answer) = oneshot::channel();
         let order = Box::new(MoveOrder { server, target: target.clone(), deadline, forced_at: None, reply });
@@ -64,14 +59,14 @@ impl Inner {
 
     /// Claims the rooms that other servers offer to this one.
     pub(super) async fn take_offers(self: &Arc<Self>, server: &ServerEpoch) -> AdapterResult<()> {
-        for record in self.adapter.offered_rooms(&server.server_id, Consistency::Local).await? {
+        for record in self.local.adapter.offered_rooms(&server.server_id, Consistency::Local).await? {
             self.take_offer(server, &record).await?;
         }
         Ok(())
     }
 
     /// Claims one room that is offered to this server, and starts it.
-    pub(in crate::room::manager) async fn take_offer(
+    pub(crate) async fn take_offer(
         self: &Arc<Self>,
         server: &ServerEpoch,
         record: &RoomRegistration,
@@ -83,13 +78,13 @@ impl Inner {
             self.notify_room(&record.room_id);
             return Ok(());
         }
-        if self.definition(&record.room_type).is_none() {
+        if self.local.types.definition(&record.room_type).is_none() {
             return Ok(());
         }
         let claim = RoomClaim { claimant: server.clone(), room: record.room_epoch() };
         // The players wait for both. The snapshot cannot change any more: its room is frozen.
         let (claimed, snapshot) =
-            tokio::join!(self.adapter.claim_room(claim), self.adapter.load_with_logins(&record.room_id));
+            tokio::join!(self.local.adapter.claim_room(claim), self.local.adapter.load_with_logins(&record.room_id));
         match claimed {
             Ok(claimed) => {
                 crash_point("migration::claimed").await;
@@ -109,7 +104,7 @@ impl Inner {
     }
 
     /// Tells a room's task that the room's record may have changed.
-    pub(in crate::room::manager) fn notify_room(&self, room_id: &RoomId) {
+    pub(crate) fn notify_room(&self, room_id: &RoomId) {
         if let Some(room) = self.table.room(room_id) {
             room.core().stirred.notify_waiters();
         }

@@ -1,166 +1,58 @@
-//! Starts the tasks of rooms.
+//! The rooms that run on this server: starts them, takes them over, moves them, and keeps them in line with the registry.
 
-mod drain;
+pub(super) mod drain;
+pub(super) mod launch;
+#[cfg(feature = "gateway")]
+pub(super) mod match_watchers;
 mod migrate;
 pub(super) mod orphans;
+pub(super) mod ownership;
 pub(super) mod reconcile;
 mod snapshots;
-pub(super) mod stale_seats;
-pub(super) mod table;
+mod stale_seats;
+mod table;
 pub(super) mod waitlist;
 
-use std::{panic::AssertUnwindSafe, sync::Arc};
-
-use serde_json::Value;
-use tokio::{
-    sync::{mpsc, watch},
-    task::AbortHandle,
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
 };
 
-use self::table::{Admission, ExitGuard};
-use super::{Definition, Inner};
-use crate::{
-    model::{MigrationStage, RoomFailure, RoomRegistration, RoomSnapshot, RoomState, SavedLogins, ServerEpoch},
-    room::{
-        JoinError, RoomContext, RoomHandle,
-        actor::{FormerOwner, MAILBOX_CAPACITY, RoomActor, RoomReceivers, Start, leave_to_others},
-        core::{Ended, RoomCore},
-        output::outbox::Outbox,
-    },
-    util::log_limit::log_limited,
-};
+use tokio::sync::Notify;
 
-impl Inner {
-    /// Returns the running room of a record that this server owns, and starts it if it does not run
-    /// yet. `None` if that ownership has ended here. `server`: the registration under which the record was asked for.
-    ///
-    /// # Errors
-    /// If this server does not serve the type, or that registration is over: an answer that was long on its way must not
-    /// start a room that another server has by now.
-    pub(super) fn ensure_running(
-        self: &Arc<Self>,
-        server: &ServerEpoch,
-        record: &RoomRegistration,
-    ) -> Result<Option<RoomHandle>, JoinError> {
-        self.ensure_running_from(server, record, None)
-    }
+use self::table::RoomTable;
+use super::local_server::LocalServer;
 
-    /// The same with the record's snapshot, if that was read already.
-    pub(super) fn ensure_running_from(
-        self: &Arc<Self>,
-        server: &ServerEpoch,
-        record: &RoomRegistration,
-        snapshot: Option<(RoomSnapshot, SavedLogins)>,
-    ) -> Result<Option<RoomHandle>, JoinError> {
-        let Some(definition) = self.definition(&record.room_type) else {
-            let unknown = format!("room type {} is not served by this server", record.room_type);
-            return Err(JoinError::Unavailable(unknown));
-        };
-        let admission = self.table.admit(&record.room_epoch(), || {
-            // Whoever ends a registration stops the rooms in the table after that, so none is missed.
-            let is_registered = self.server.borrow().as_ref() == Some(server);
-            is_registered.then(|| self.prepare(record, definition, how_to_start(record, snapshot)))
-        });
-        Ok(match admission {
-            Admission::Running(room) => Some(room),
-            Admission::New(room, spawn) => {
-                self.table.set_task(&room, spawn());
-                #[cfg(feature = "gateway")]
-                self.announce_if_match(record, &room);
-                Some(room)
-            }
-            Admission::Over => None,
-            Admission::Refused => {
-                let over = "this server's registration has ended meanwhile: try again, or connect to another one";
-                return Err(JoinError::Unavailable(over.to_owned()));
-            }
-        })
-    }
-
-    /// Creates a room's handle, and the function that spawns its task.
-    fn prepare(
-        self: &Arc<Self>,
-        record: &RoomRegistration,
-        definition: Definition,
-        start: Start,
-    ) -> (RoomHandle, impl FnOnce() -> AbortHandle + use<>) {
-        let services = Arc::clone(&self.services);
-        let (mailbox_sender, mailbox) = mpsc::channel(MAILBOX_CAPACITY);
-        let (effects_sender, effects) = mpsc::unbounded_channel();
-        let (stop_sender, stop) = watch::channel(None);
-        let outbox = Arc::new(Outbox::new(Arc::clone(&services.lease)));
-        let (clock, shared) = (services.clock.clone(), Arc::clone(&services.shared));
-        let core = RoomCore::new(record, definition.config, clock, shared, outbox, effects_sender);
-        let core = Arc::new(core);
-        let handle = RoomHandle::new(Arc::clone(&core), mailbox_sender, Arc::new(stop_sender));
-        let context = RoomContext::new(Arc::clone(&core), Arc::clone(&services.adapter));
-        let receivers = RoomReceivers { mailbox, effects, stop };
-        let exit = ExitGuard { table: Arc::clone(&self.table), core };
-        let task_handle = handle.clone();
-        let factory = definition.factory;
-        let tasks = self.tasks.clone();
-        let manager = Arc::downgrade(self);
-        let task = async move {
-            let exit = exit;
-            let Ok(room) = std::panic::catch_unwind(AssertUnwindSafe(|| factory())) else {
-                let reason = "its factory panicked".to_owned();
-                let ended = match start {
-                    Start::Restore { former_owner, .. } => {
-                        leave_to_others(&services, &exit.core, former_owner, reason.clone()).await
-                    }
-                    Start::Create { .. } => Ended::Failed(reason.clone()),
-                };
-                let is_kept = !matches!(ended, Ended::Failed(_));
-                let _ = exit.core.ended.set(ended);
-                if is_kept {
-                    return;
-                }
-                if let Err(error) = services.adapter.unregister_room(&exit.core.room_epoch(), &reason).await {
-                    log_limited!(error, room = %exit.core.room_id, %error, "a failed room could not be unregistered");
-                }
-                return;
-            };
-            RoomActor::new(room, context, task_handle, services, receivers).run(start).await;
-            let starts_again = matches!(exit.core.ended.get(), Some(Ended::Panicked(_)));
-            let is_orderly = matches!(exit.core.ended.get(), Some(Ended::Disposed(_) | Ended::Moved(_)));
-            drop(exit);
-            match manager.upgrade() {
-                Some(manager) if starts_again => manager.wake.notify_one(),
-                // The registry may still list the room here.
-                Some(manager) if !is_orderly => manager.compare_soon(),
-                Some(manager) if manager.has_reserved_place() => manager.claim_now.notify_one(),
-                _ => {}
-            }
-        };
-        (handle, move || tasks.spawn(task).abort_handle())
-    }
+pub(crate) struct Hosting {
+    pub(super) local: Arc<LocalServer>,
+    pub(super) table: Arc<RoomTable>,
+    #[cfg(feature = "gateway")]
+    pub(super) match_watchers: match_watchers::MatchWatchers,
+    /// Starts the next comparison with the registry at once.
+    pub(super) compare_now: Notify,
+    /// Starts a claim of rooms that have no owner.
+    pub(super) claim_now: Notify,
+    comparison_due: AtomicBool,
+    /// Set from before this server reserves its places for rooms without an owner until after it has released them.
+    reserving: AtomicBool,
 }
 
-/// A room that has never run is created; any other one is restored.
-fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, SavedLogins)>) -> Start {
-    let keeps_empty = record.seat_count == 0;
-    if record.state != RoomState::Creating {
-        let has_failed = record.failure.as_ref().is_some_and(RoomFailure::has_reason);
-        let is_first_attempt = !has_failed && record.failure.as_ref().is_none_or(|failure| failure.attempts <= 1);
-        return Start::Restore {
-            snapshot: snapshot.map(Box::new),
-            former_owner: former_owner(record),
-            has_failed,
-            is_first_attempt,
-            keeps_empty,
-        };
+impl Hosting {
+    pub(super) fn new(local: Arc<LocalServer>) -> Self {
+        Self {
+            local,
+            table: Arc::default(),
+            #[cfg(feature = "gateway")]
+            match_watchers: match_watchers::MatchWatchers::default(),
+            compare_now: Notify::new(),
+            claim_now: Notify::new(),
+            comparison_due: AtomicBool::new(false),
+            reserving: AtomicBool::new(false),
+        }
     }
-    let options = serde_json::from_str(&record.options).unwrap_or(Value::Null);
-    Start::Create { options, keeps_empty }
-}
 
-/// The options of a new room as its record has them, until it is created.
-pub(super) fn options_text(options: &Value) -> String {
-    if options.is_null() { String::new() } else { options.to_string() }
-}
-
-/// The server that a migrating room comes from; `None` if the room is not migrating.
-fn former_owner(record: &RoomRegistration) -> Option<FormerOwner> {
-    let migration = record.migration.as_ref().filter(|migration| migration.stage == MigrationStage::Claimed)?;
-    Some(FormerOwner { from: migration.from.clone(), version: migration.version })
+    /// Brings the next comparison forward, where they are rare.
+    pub(super) fn compare_soon(&self) {
+        self.comparison_due.store(true, Ordering::Release);
+    }
 }

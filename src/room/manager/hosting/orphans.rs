@@ -6,26 +6,28 @@
 
 use std::sync::{Arc, atomic::Ordering};
 
+use super::Hosting;
 use crate::{
     adapter::AdapterResult,
     model::{OrphanClaim, RoomType, ServerEpoch, ServerRegistration, ServerUpdate},
-    room::manager::{Inner, Phase},
+    room::manager::local_server::Phase,
 };
 
 /// The attribute of a server that reserves its places.
 const RESERVED: &str = "$reserved";
 
 /// Whether a server keeps its free places for rooms that have no owner.
-pub(in crate::room::manager) fn is_reserved(server: &ServerRegistration) -> bool {
+pub(crate) fn is_reserved(server: &ServerRegistration) -> bool {
     server.metadata.value(RESERVED).is_some()
 }
 
-impl Inner {
+impl Hosting {
     /// Claims the rooms that there is a place for, and reserves the next free places for the rest.
-    pub(super) async fn take_orphans(self: &Arc<Self>, server: &ServerEpoch) -> AdapterResult<()> {
-        let room_types: Vec<RoomType> = self.room_types().into_keys().collect();
-        let takes_rooms = self.options.enable_failover && self.options.capacity > 0 && !room_types.is_empty();
-        if !takes_rooms || *self.phase.borrow() != Phase::Running {
+    pub(crate) async fn take_orphans(self: &Arc<Self>, server: &ServerEpoch) -> AdapterResult<()> {
+        let room_types: Vec<RoomType> = self.local.types.specs().into_keys().collect();
+        let takes_rooms =
+            self.local.options.enable_failover && self.local.options.capacity > 0 && !room_types.is_empty();
+        if !takes_rooms || self.local.phase() != Phase::Running {
             return Ok(());
         }
         // Many players depend on a single room, such as a queue.
@@ -35,17 +37,17 @@ impl Inner {
     }
 
     /// Whether this server's record may say that its places are reserved.
-    pub(in crate::room::manager) fn is_reserving(&self) -> bool {
+    pub(crate) fn is_reserving(&self) -> bool {
         self.reserving.load(Ordering::Acquire)
     }
 
     /// Whether a reserved place is free.
-    pub(super) fn has_reserved_place(&self) -> bool {
+    pub(crate) fn has_reserved_place(&self) -> bool {
         self.is_reserving() && self.free_places() > 0
     }
 
     fn free_places(&self) -> u32 {
-        self.options.capacity.saturating_sub(u32::try_from(self.table.len()).unwrap_or(u32::MAX))
+        self.local.options.capacity.saturating_sub(u32::try_from(self.table.len()).unwrap_or(u32::MAX))
     }
 
     fn claim_of(&self, server: &ServerEpoch, room_types: &[RoomType]) -> OrphanClaim {
@@ -55,7 +57,7 @@ impl Inner {
     async fn claim_singles(self: &Arc<Self>, server: &ServerEpoch, room_types: &[RoomType]) -> AdapterResult<()> {
         let singles: Vec<RoomType> = room_types.iter().filter(|room_type| room_type.is_single()).cloned().collect();
         let claim = self.claim_of(server, &singles);
-        if singles.is_empty() || claim.limit == 0 || !self.adapter.has_orphans_for(&claim).await? {
+        if singles.is_empty() || claim.limit == 0 || !self.local.adapter.has_orphans_for(&claim).await? {
             return Ok(());
         }
         self.claim_all(server, &singles).await
@@ -78,7 +80,7 @@ impl Inner {
         rooms: &mut usize,
     ) -> AdapterResult<()> {
         while self.free_places() > 0 {
-            let claimed = self.adapter.claim_orphans(self.claim_of(server, room_types)).await?;
+            let claimed = self.local.adapter.claim_orphans(self.claim_of(server, room_types)).await?;
             if claimed.is_empty() {
                 break;
             }
@@ -96,7 +98,7 @@ impl Inner {
         if claim.limit > 0 && !self.is_reserving() {
             return Ok(());
         }
-        if self.adapter.has_orphans_for(&claim).await? {
+        if self.local.adapter.has_orphans_for(&claim).await? {
             if !self.reserving.swap(true, Ordering::AcqRel) {
                 tracing::warn!(
                     "this server is full, and takes no new rooms while others wait for a server: add capacity"
@@ -113,10 +115,13 @@ impl Inner {
 
     /// Reads the record first: a new registration or a lost reply may have changed it.
     async fn write_reservation(&self, server: &ServerEpoch, reserves: bool) -> AdapterResult<()> {
-        let record = self.adapter.server(&server.server_id).await?;
+        let record = self.local.adapter.server(&server.server_id).await?;
         let Some(record) = record.filter(|record| is_reserved(record) != reserves) else { return Ok(()) };
         let others = record.metadata.entries().clone().into_iter().filter(|(key, _)| key != RESERVED);
         let metadata = others.chain(reserves.then(|| (RESERVED.to_owned(), true.into()))).collect();
-        self.adapter.update_server(server, ServerUpdate { metadata: Some(metadata), ..ServerUpdate::default() }).await
+        self.local
+            .adapter
+            .update_server(server, ServerUpdate { metadata: Some(metadata), ..ServerUpdate::default() })
+            .await
     }
 }

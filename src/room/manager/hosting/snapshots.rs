@@ -1,21 +1,18 @@
 //! Creates, saves and restores single rooms on request, and replaces snapshots that the backend has lost.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::options_text;
+use super::{Hosting, launch::options_text};
 use crate::{
     adapter::{AdapterError, Consistency},
     model::{NewRoom, RoomId, RoomRegistration, RoomType},
     registry::Rejection,
     room::{
-        Effect, JoinError, RoomError, RoomHandle,
+        DistributedRoomManager, Effect, JoinError, RoomError, RoomHandle,
         core::Ended,
-        manager::{
-            DistributedRoomManager, Inner,
-            refusal::{refusal, room_not_open},
-        },
+        manager::refusal::{refusal, room_not_open},
     },
 };
 
@@ -27,16 +24,17 @@ impl DistributedRoomManager {
     /// [`JoinError::NotFound`] if the type is not defined here, [`JoinError::Internal`] if
     /// `on_create` failed (the room is removed), otherwise as for [`join`](Self::join).
     pub async fn create(&self, room_type: &RoomType, options: Value) -> Result<RoomHandle, JoinError> {
-        let server = self.inner.require_accepting().await?;
-        let definition = self.inner.definition(room_type);
+        let server = self.parts.local.require_accepting().await?;
+        let definition = self.parts.local.types.definition(room_type);
         let config = definition.ok_or_else(|| not_defined(room_type))?.config;
-        if self.inner.is_reserving() && !room_type.is_single() {
+        if self.parts.hosting.is_reserving() && !room_type.is_single() {
             return Err(refusal(&Rejection::ServerFull(server.server_id).into()));
         }
         let options = options_text(&options);
         let room = NewRoom { options, ..NewRoom::new(room_type.clone(), config.spec()) };
-        let record = self.inner.adapter.register_room(&server, room).await.map_err(|error| refusal(&error))?;
-        let room = self.inner.ensure_running(&server, &record)?.ok_or_else(|| room_not_open(&record.room_id))?;
+        let record = self.parts.local.adapter.register_room(&server, room).await.map_err(|error| refusal(&error))?;
+        let room =
+            self.parts.hosting.ensure_running(&server, &record)?.ok_or_else(|| room_not_open(&record.room_id))?;
         wait_until_running(&room).await?;
         Ok(room)
     }
@@ -55,34 +53,34 @@ impl DistributedRoomManager {
     /// [`JoinError::NotFound`] if there is no such room or its type is not defined here,
     /// [`JoinError::Unavailable`] if another server runs it or this one is full.
     pub async fn restore_from_snapshot(&self, room_id: &RoomId) -> Result<RoomHandle, JoinError> {
-        let inner = &self.inner;
-        let server = inner.require_accepting().await?;
+        let server = self.parts.local.require_accepting().await?;
         if let Some(room) = self.room(room_id) {
             return Ok(room);
         }
-        let record = inner.adapter.room(room_id, Consistency::Linearizable).await.map_err(|error| refusal(&error))?;
+        let record =
+            self.parts.local.adapter.room(room_id, Consistency::Linearizable).await.map_err(|error| refusal(&error))?;
         let record = record.ok_or_else(|| room_not_open(room_id))?;
-        if inner.definition(&record.room_type).is_none() {
+        if self.parts.local.types.definition(&record.room_type).is_none() {
             return Err(not_defined(&record.room_type));
         }
         let record = match record.server_id.as_ref() {
             Some(owner) if *owner == server.server_id => record,
             Some(_) => return Err(refusal(&AdapterError::Rejected(Rejection::RoomOwned(room_id.clone())))),
-            None => inner.claim(&server, record.room_epoch()).await.map_err(|error| refusal(&error))?,
+            None => self.parts.hosting.claim(&server, record.room_epoch()).await.map_err(|error| refusal(&error))?,
         };
-        let room = Arc::clone(inner).ensure_running(&server, &record)?.ok_or_else(|| room_not_open(room_id))?;
+        let room = self.parts.hosting.ensure_running(&server, &record)?.ok_or_else(|| room_not_open(room_id))?;
         wait_until_running(&room).await?;
         Ok(room)
     }
 }
 
 /// The running rooms, each with the version of its last acknowledged snapshot.
-pub(in crate::room::manager) struct SavedVersions(BTreeMap<RoomId, (u64, RoomHandle)>);
+pub(super) struct SavedVersions(BTreeMap<RoomId, (u64, RoomHandle)>);
 
-impl Inner {
+impl Hosting {
     /// Empty unless the registry is remote: the others lose no acknowledged write.
     pub(super) fn saved_versions(&self) -> SavedVersions {
-        let rooms = self.adapter.remote_registry().into_iter().flat_map(|_| self.table.rooms());
+        let rooms = self.local.adapter.remote_registry().into_iter().flat_map(|_| self.table.rooms());
         SavedVersions(rooms.map(|room| (room.id().clone(), (room.core().saved_version(), room))).collect())
     }
 }

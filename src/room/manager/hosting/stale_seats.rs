@@ -6,48 +6,53 @@ use std::collections::BTreeSet;
 
 use tokio::time::Instant;
 
+use super::{Hosting, table::RoomTable};
 use crate::{
     adapter::AdapterResult,
     model::{RoomRegistration, SeatId, SeatRelease},
-    room::{RoomHandle, manager::Inner},
+    room::RoomHandle,
 };
 
 /// The last search for such seats.
 #[derive(Debug, Default)]
-pub(in crate::room::manager) struct SeatSearch {
+pub(super) struct StaleSeats {
     at: Option<Instant>,
     /// The seats that had no player in their room.
     empty: BTreeSet<SeatId>,
 }
 
-impl Inner {
+impl StaleSeats {
     /// Frees the seats that have no player in two searches. These are `seat_hold` apart, since a player takes its seat a moment
     /// before it enters the room.
-    pub(super) async fn free_stale_seats(&self, records: &[RoomRegistration]) -> AdapterResult<()> {
-        let Some(remote) = self.adapter.remote_registry() else { return Ok(()) };
-        if self.seat_search.lock().at.is_some_and(|at| at.elapsed() < self.options.seat_hold) {
+    pub(super) async fn free(&mut self, hosting: &Hosting, records: &[RoomRegistration]) -> AdapterResult<()> {
+        let Some(remote) = hosting.local.adapter.remote_registry() else { return Ok(()) };
+        if self.at.is_some_and(|at| at.elapsed() < hosting.local.options.seat_hold) {
             return Ok(());
         }
-        let before = std::mem::take(&mut *self.seat_search.lock()).empty;
+        let before = std::mem::take(self).empty;
         let mut empty = BTreeSet::new();
-        for room in records.iter().filter_map(|record| self.room_with_fewer_players(record)) {
+        for room in records.iter().filter_map(|record| room_with_fewer_players(&hosting.table, record)) {
             let seats = remote.joined_seats(room.id()).await?;
             for seat_id in seats.into_iter().filter(|seat_id| room.core().player_on_seat(*seat_id).is_none()) {
                 if before.contains(&seat_id) {
-                    self.services.releases.release(SeatRelease { room_id: room.id().clone(), seat_id, away_ms: 0 });
+                    hosting.local.services.releases.release(SeatRelease {
+                        room_id: room.id().clone(),
+                        seat_id,
+                        away_ms: 0,
+                    });
                 }
                 empty.insert(seat_id);
             }
         }
-        *self.seat_search.lock() = SeatSearch { at: Some(Instant::now()), empty };
+        *self = Self { at: Some(Instant::now()), empty };
         Ok(())
     }
+}
 
-    /// The running room of a record that counts more players than it has, unless some are about to enter it.
-    fn room_with_fewer_players(&self, record: &RoomRegistration) -> Option<RoomHandle> {
-        let room = self.table.room(&record.room_id)?;
-        let has_fewer = room.core().player_count() < record.player_count as usize;
-        let is_settled = || room.core().begun.is_cancelled() && !room.core().is_moving();
-        (has_fewer && is_settled() && !self.table.waitlist(room.id())?.has_pending()).then_some(room)
-    }
+/// The running room of a record that counts more players than it has, unless some are about to enter it.
+fn room_with_fewer_players(table: &RoomTable, record: &RoomRegistration) -> Option<RoomHandle> {
+    let room = table.room(&record.room_id)?;
+    let has_fewer = room.core().player_count() < record.player_count as usize;
+    let is_settled = || room.core().begun.is_cancelled() && !room.core().is_moving();
+    (has_fewer && is_settled() && !table.waitlist(room.id())?.has_pending()).then_some(room)
 }

@@ -91,7 +91,7 @@ impl RoomTable {
         self.inner.lock().rooms.get(room_id).map(|entry| entry.handle.clone())
     }
 
-    pub(in crate::room::manager) fn waitlist(&self, room_id: &RoomId) -> Option<Arc<Waitlist>> {
+    pub(crate) fn waitlist(&self, room_id: &RoomId) -> Option<Arc<Waitlist>> {
         self.inner.lock().rooms.get(room_id).map(|entry| Arc::clone(&entry.waitlist))
     }
 

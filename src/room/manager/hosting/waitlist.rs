@@ -9,14 +9,12 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{
-    adapter::Consistency,
     model::SeatRequest,
     room::{
         JoinError, RoomHandle,
         manager::{
-            Inner,
-            join::seats::Found,
-            refusal::{is_room_closed, refusal, room_not_open},
+            refusal::room_not_open,
+            seats::{Found, Seats},
         },
     },
 };
@@ -30,7 +28,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The joins of one room that are not decided yet.
 #[derive(Debug, Default)]
-pub(in crate::room::manager) struct Waitlist {
+pub(crate) struct Waitlist {
     /// How many have a seat and wait for `on_join`.
     pending: Mutex<usize>,
     /// The queue of those without a seat, with the time at which a join was last seen to make progress.
@@ -38,10 +36,10 @@ pub(in crate::room::manager) struct Waitlist {
 }
 
 /// Counts a join until its room has accepted or refused it.
-pub(in crate::room::manager) struct PendingJoin(Arc<Waitlist>);
+pub(crate) struct PendingJoin(Arc<Waitlist>);
 
 impl PendingJoin {
-    pub(in crate::room::manager) fn new(waitlist: Arc<Waitlist>) -> Self {
+    pub(crate) fn new(waitlist: Arc<Waitlist>) -> Self {
         *waitlist.pending.lock() += 1;
         Self(waitlist)
     }
@@ -55,7 +53,7 @@ impl Drop for PendingJoin {
 
 impl Waitlist {
     /// Whether a join waits for `on_join`.
-    pub(in crate::room::manager) fn has_pending(&self) -> bool {
+    pub(crate) fn has_pending(&self) -> bool {
         *self.pending.lock() > 0
     }
 
@@ -65,49 +63,29 @@ impl Waitlist {
         let pending = self.pending.lock();
         (*pending == 0).then(|| room.is_locked() || room.core().is_full())
     }
-}
 
-impl Inner {
     /// Takes a seat in a room of this server after the registry has refused one, if one becomes free.
-    pub(super) async fn wait_for_seat(
-        self: &Arc<Self>,
+    pub(crate) async fn wait_for_seat(
+        &self,
+        seats: &Seats,
         seat: &SeatRequest,
         room: &RoomHandle,
     ) -> Result<Found, JoinError> {
         let (began, closed) = (Instant::now(), || room_not_open(room.id()));
-        let waitlist = self.table.waitlist(room.id()).ok_or_else(closed)?;
-        let mut progress = timeout_at(began + WAIT_MAX, waitlist.queue.lock()).await.map_err(|_| closed())?;
+        let mut progress = timeout_at(began + WAIT_MAX, self.queue.lock()).await.map_err(|_| closed())?;
         while began.elapsed() < WAIT_MAX {
-            match waitlist.is_closed(room) {
+            match self.is_closed(room) {
                 Some(true) => break,
                 Some(false) if progress.unwrap_or(began).max(began).elapsed() > IDLE_MAX => break,
                 Some(false) => {}
                 None => *progress = Some(Instant::now()),
             }
-            if let Some(found) = self.reserve_if_open(seat, room).await? {
+            if let Some(found) = seats.reserve_if_open(seat, room).await? {
                 *progress = Some(Instant::now());
                 return Ok(found);
             }
             sleep(POLL_INTERVAL).await;
         }
         Err(closed())
-    }
-
-    /// Reads the record first, since a refused command costs a commit too.
-    async fn reserve_if_open(
-        self: &Arc<Self>,
-        seat: &SeatRequest,
-        room: &RoomHandle,
-    ) -> Result<Option<Found>, JoinError> {
-        self.services.releases.flush().await;
-        let record = self.adapter.room(room.id(), Consistency::Local).await.map_err(|error| refusal(&error))?;
-        let record = record.ok_or_else(|| room_not_open(room.id()))?;
-        if record.is_locked || !record.has_space() {
-            return Ok(None);
-        }
-        match self.reserve_in_room(seat, &record.room_id).await {
-            Err(error) if is_room_closed(&error) => Ok(None),
-            found => found.map(Some).map_err(|error| refusal(&error)),
-        }
     }
 }

@@ -2,27 +2,27 @@
 
 use serde_json::Value;
 
-use super::{
-    END_LIMIT, Round, in_a_room, room_ended,
-    seats::{Found, Owner, redirect, seat_target},
-};
+use super::{END_LIMIT, Joins, Round, in_a_room, room_ended, seats::seat_target};
 use crate::{
     adapter::Consistency,
     clock::millis,
     model::{Metadata, PlayerId, Preferences, RoomId, RoomQuery, RoomType, SeatId, SeatRequest, ServerEpoch},
     room::{
-        Connection, GroupRequest, JoinError, JoinOutcome, JoinRequest, JoinTarget, RoomHandle,
+        Connection, DistributedRoomManager, GroupRequest, JoinError, JoinOutcome, JoinRequest, JoinTarget, Redirect,
+        RoomHandle,
         actor::{Leaver, PlayerJoin, RoomCommand},
         entry::{
             attempt::{Attempt, Entered, EntryRequest, Join, Requester},
+            policy::{Policy, Setback},
             token::SessionToken,
         },
-        manager::{DistributedRoomManager, Inner, hosting::waitlist::PendingJoin, refusal::refusal},
+        manager::{
+            hosting::{ownership::Owner, waitlist::PendingJoin},
+            refusal::{refusal, room_not_open},
+            seats::Found,
+        },
     },
 };
-
-/// How many rooms may refuse a player who wants any room of a type, before it is told so.
-const REFUSALS_MAX: usize = 3;
 
 impl DistributedRoomManager {
     /// Joins a player to a room of this server, or returns a redirect to the server that runs the room.
@@ -38,9 +38,9 @@ impl DistributedRoomManager {
 
     /// The redirect, without a reservation, to a room that another server runs.
     #[cfg(feature = "gateway")]
-    pub(crate) async fn redirect_to_owner(&self, room_id: &RoomId) -> Option<crate::room::Redirect> {
+    pub(crate) async fn redirect_to_owner(&self, room_id: &RoomId) -> Option<Redirect> {
         let record = self.adapter().room(room_id, Consistency::Local).await.ok()??;
-        (*record.server_id.as_ref()? != self.options().server_id).then(|| redirect(&record, None))
+        (*record.server_id.as_ref()? != self.options().server_id).then(|| Redirect::to(&record, None))
     }
 
     /// Joins a player to an open room of a type, or to a new one created with `options`.
@@ -86,16 +86,12 @@ impl DistributedRoomManager {
     ) -> Result<JoinOutcome, JoinError> {
         self.join(JoinRequest::new(JoinTarget::Room(room_id.clone()), player_id, connection)).await
     }
+}
 
-    pub(super) async fn try_join(
-        &self,
-        join: &mut Join,
-        player: &Requester,
-        round: &mut Round,
-    ) -> Result<Attempt, JoinError> {
+impl Joins {
+    pub(super) async fn try_join(&self, join: &mut Join, player: &Requester, round: &mut Round) -> Attempt {
         const ENDED: &str = "every room that was found had just ended: try again";
-        let inner = &self.inner;
-        inner.resolve_single(&mut join.request.target).await?;
+        self.placement.resolve_single(&mut join.request.target).await?;
         let token = round
             .left_behind
             .as_ref()
@@ -106,12 +102,12 @@ impl DistributedRoomManager {
             target: seat_target(&join.request.target),
             caller: round.server.clone(),
             token: token.hash(),
-            hold_ms: millis(inner.options.seat_hold),
+            hold_ms: millis(self.local.options.seat_hold),
             address_hash: join.request.address_hash,
         };
-        let mut found = inner.find_seat(&seat, join).await;
+        let mut found = self.find_seat(&seat, join).await;
         if let (Err(JoinError::NotFound(_)), JoinTarget::Room(room_id)) = (&found, &join.request.target)
-            && let Some(room) = inner.table.room(room_id)
+            && let Some(room) = self.hosting.table.room(room_id)
         {
             // Boxed, so that ordinary joins do not carry these futures.
             if let Some(token) = Box::pin(resumable_session(&room, &seat.player_id)).await {
@@ -119,53 +115,49 @@ impl DistributedRoomManager {
             }
             // A player who has lost its seat in a match gets no other one.
             if join.request.reservation.and_then(SeatId::team).is_none() {
-                found = Box::pin(inner.wait_for_seat(&seat, &room)).await;
+                let waitlist = self.hosting.table.waitlist(room.id()).ok_or_else(|| room_not_open(room.id()))?;
+                found = Box::pin(waitlist.wait_for_seat(&self.seats, &seat, &room)).await;
             }
         }
         let found = found?;
         round.left_behind = None;
         let grant = match found {
-            Found::Elsewhere(redirect) => return Ok(Attempt::Entered(Entered::Redirected(redirect))),
+            Found::Elsewhere(redirect) => return Ok(Entered::Redirected(redirect)),
             Found::Here(grant) => grant,
         };
         if grant.seat.seat_id.team().is_none()
-            && let Err(error) = inner.check_open(&grant.room.room_type)
+            && let Err(error) = self.local.types.check_open(&grant.room.room_type)
         {
-            inner.give_back(grant.room.room_id, grant.seat.seat_id);
-            return Err(error);
+            self.seats.give_back(grant.room.room_id, grant.seat.seat_id);
+            return Err(error.into());
         }
         // A seat that was held for the player keeps its id and the id of its player.
         let (player_id, token) = (grant.seat.player_id.clone(), token.on_seat(grant.seat.seat_id));
-        if player_id != seat.player_id && inner.services.sessions.room(&player_id).is_some() {
-            inner.give_back(grant.room.room_id, grant.seat.seat_id);
-            return Err(in_a_room(&player_id));
+        if player_id != seat.player_id && self.local.services.sessions.room(&player_id).is_some() {
+            self.seats.give_back(grant.room.room_id, grant.seat.seat_id);
+            return Err(in_a_room(&player_id).into());
         }
         let mut attempt = room_ended(ENDED);
-        if let Some(room) = inner.ensure_running(&round.server, &grant.room)? {
-            let _pending = inner.table.waitlist(room.id()).map(PendingJoin::new);
+        if let Some(room) = self.hosting.ensure_running(&round.server, &grant.room)? {
+            let _pending = self.hosting.table.waitlist(room.id()).map(PendingJoin::new);
             let (player_id, data) = (player_id.clone(), join.request.player_data.clone());
             let command = |entry| RoomCommand::Join(Box::new(PlayerJoin { player_id, data, entry }));
-            attempt = self.enter_room(&room, player, token.clone(), command, ENDED).await?;
+            attempt = self.enter_room(&room, player, token.clone(), command, ENDED).await;
         }
-        if matches!(attempt, Attempt::RoomEnded(_)) {
+        if matches!(attempt, Err(Setback::RoomEnded(_))) {
             (join.request.player_id, join.request.reservation) = (player_id, None);
             round.left_behind = Some((grant.room.room_id, token));
         }
-        Ok(attempt)
+        attempt
     }
 
     /// Lets a player watch a room, or the oldest one of a type.
-    pub(super) async fn try_watch(
-        &self,
-        join: &mut Join,
-        player: &Requester,
-        server: &ServerEpoch,
-    ) -> Result<Attempt, JoinError> {
+    pub(super) async fn try_watch(&self, join: &mut Join, player: &Requester, server: &ServerEpoch) -> Attempt {
         const ENDED: &str = "the room has just ended here: try again";
-        self.inner.resolve_single(&mut join.request.target).await?;
+        self.placement.resolve_single(&mut join.request.target).await?;
         let room_id = match &join.request.target {
             JoinTarget::Room(room_id) => {
-                self.inner.ensure_single(room_id).await?;
+                self.placement.ensure_single(room_id).await?;
                 room_id.clone()
             }
             JoinTarget::Type { room_type, metadata, .. } => {
@@ -175,41 +167,37 @@ impl DistributedRoomManager {
                     ..RoomQuery::default()
                 };
                 let query = RoomQuery { limit: Some(1), is_private: Some(false), ..query };
-                let rooms = self.adapter().rooms(&query, Consistency::Local).await.map_err(|error| refusal(&error))?;
+                let rooms =
+                    self.local.adapter.rooms(&query, Consistency::Local).await.map_err(|error| refusal(&error))?;
                 let none = || JoinError::NotFound(format!("there is no room of type {room_type} to watch"));
                 rooms.into_iter().next().ok_or_else(none)?.room_id
             }
             JoinTarget::Private { .. } => {
-                return Err(JoinError::Invalid("a new private room has nothing to watch: join it".to_owned()));
+                return Err(JoinError::Invalid("a new private room has nothing to watch: join it".to_owned()).into());
             }
         };
-        let record = match self.inner.owner(server, &room_id).await? {
-            Owner::Elsewhere(record) => return Ok(Attempt::Entered(Entered::Redirected(redirect(&record, None)))),
+        let record = match self.hosting.owner(server, &room_id).await? {
+            Owner::Elsewhere(record) => return Ok(Entered::Redirected(Redirect::to(&record, None))),
             Owner::Here(record) => record,
         };
-        let Some(room) = self.inner.ensure_running(server, &record)? else { return Ok(room_ended(ENDED)) };
+        let Some(room) = self.hosting.ensure_running(server, &record)? else { return room_ended(ENDED) };
         let (player_id, data) = (join.request.player_id.clone(), join.request.player_data.clone());
         let command = |entry| RoomCommand::Watch(Box::new(PlayerJoin { player_id, data, entry }));
         self.enter_room(&room, player, SessionToken::random(SeatId::random()), command, ENDED).await
     }
-}
 
-impl Inner {
     /// Another room for a player who wants any one of a type and was refused: an open one, or else a new one.
-    pub(super) async fn other_room(&self, join: &mut Join, refused_by: &RoomId) -> Option<RoomId> {
+    pub(super) async fn other_room(&self, join: &mut Join, policy: &mut Policy) -> Option<RoomId> {
         let Some(JoinTarget::Type { room_type, options, metadata }) = join.wanted.as_deref() else { return None };
-        join.refused_by.push(refused_by.clone());
-        if join.refused_by.len() > REFUSALS_MAX || join.has_made_room {
-            return None;
-        }
         let wanted = GroupRequest { metadata: metadata.clone(), ..GroupRequest::new(room_type.clone(), Vec::new()) };
-        if let Some(room) = self.room_for(&wanted, |room| !join.refused_by.contains(&room.room_id)).await.ok()? {
+        if let Some(room) = self.placement.room_for(&wanted, |room| !policy.was_refused_by(&room.room_id)).await.ok()? {
             return Some(room.room_id);
         }
         join.budget.check().ok()?;
-        let room = self.place_room(&Preferences::default(), room_type, options, metadata, false).await.ok()?;
+        let room =
+            self.placement.place_room(&Preferences::default(), room_type, options, metadata, false).await.ok()?;
         join.budget.record(&room.room_id);
-        join.has_made_room = true;
+        policy.made_room();
         Some(room.room_id)
     }
 }

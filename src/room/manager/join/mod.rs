@@ -1,11 +1,12 @@
 //! The one loop that brings a player into a room: to join, to watch or to reconnect, here or on another server.
 //!
-//! `joins` and `returns` each make a single attempt. The player's gateway relays, and says how long its client can wait.
+//! `attempt` and `reconnect` each make a single attempt, and [`Policy`] decides what follows one that fails. The player's
+//! gateway relays and waits.
 
 mod attempt;
 mod reconnect;
-pub(super) mod seats;
-pub(super) mod shortcut;
+mod seats;
+mod shortcut;
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
@@ -15,16 +16,21 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{DistributedRoomManager, Inner};
+use self::shortcut::ShortcutPause;
+use super::{
+    DistributedRoomManager, handovers::Handovers, hosting::Hosting, local_server::LocalServer, placement::Placement,
+    refusal::refusal, seats::Seats,
+};
 use crate::{
     adapter::Consistency,
-    model::{PlayerId, RoomId, RoomState, ServerEpoch},
+    model::{PlayerId, RoomId, RoomState, RoomType, ServerEpoch},
     room::{
         JoinError, JoinOutcome, Responder, RoomHandle,
         actor::{RoomCommand, SeatEntry},
         core::Ended,
         entry::{
             attempt::{Attempt, Entered, EntryRequest, Goal, NoGateway, PlayerGateway, Requester},
+            policy::{CALL_MAX, Next, Policy, Setback},
             session::LocalSession,
             token::SessionToken,
         },
@@ -32,20 +38,24 @@ use crate::{
     },
 };
 
-/// How many rooms may end before they let a player in.
-pub(super) const ATTEMPTS: usize = 4;
-/// How many times another server may say that the room has moved on.
-const HOPS_MAX: usize = 7;
 /// How long to wait for a room to start or to end.
-pub(super) const END_LIMIT: Duration = Duration::from_secs(10);
+const END_LIMIT: Duration = Duration::from_secs(10);
+
+pub(super) struct Joins {
+    local: Arc<LocalServer>,
+    seats: Seats,
+    hosting: Arc<Hosting>,
+    placement: Arc<Placement>,
+    handovers: Arc<Handovers>,
+    shortcut_pause: ShortcutPause,
+}
 
 /// Attempts in a row on this server. They go on even if it begins to drain: that may be why a room has ended.
-pub(super) struct Round {
-    pub(super) server: ServerEpoch,
-    pub(super) began: Instant,
-    attempts: usize,
+struct Round {
+    server: ServerEpoch,
+    began: Instant,
     /// The seat in a room that has ended before it let the player in. The next attempt asks for the same one.
-    pub(super) left_behind: Option<(RoomId, SessionToken)>,
+    left_behind: Option<(RoomId, SessionToken)>,
     /// Keeps the player from joining twice at once.
     _joining: Option<Joining>,
     /// Whether the player names the room that it is in.
@@ -54,64 +64,81 @@ pub(super) struct Round {
 
 impl DistributedRoomManager {
     /// Gets a player a seat, a redirect or a refusal. Only a reconnect or a watcher's request may be cancelled.
+    #[cfg(feature = "gateway")]
     pub(crate) async fn enter(
         &self,
-        mut request: EntryRequest,
+        request: EntryRequest,
         gateway: &mut dyn PlayerGateway,
     ) -> Result<Entered, JoinError> {
-        let (inner, mut round, mut hops) = (&self.inner, None, 0);
-        loop {
-            let (error, may_wait) = match self.attempt(&mut request, &mut round, gateway).await {
-                Ok(Attempt::Entered(entered)) => return Ok(entered),
-                Ok(Attempt::RoomEnded(_)) => continue,
-                Ok(Attempt::Elsewhere(redirect)) => {
-                    request.aim_at(redirect.room_id, redirect.reservation);
-                    hops += 1;
-                    if hops < HOPS_MAX {
-                        continue;
-                    }
-                    (JoinError::Unavailable("the room is moving: try again".to_owned()), !request.is_join_call())
-                }
-                Ok(Attempt::NotReached(redirect)) => {
-                    let server = redirect.server_id.map_or(redirect.address, |server_id| server_id.to_string());
-                    request.aim_at(redirect.room_id, redirect.reservation);
-                    (
-                        JoinError::Unavailable(format!("server {server} has the room and does not answer: try again")),
-                        true,
-                    )
-                }
-                Err(JoinError::Refused { room_id, reason }) => {
-                    let Goal::Join(join) = &mut request.goal else {
-                        return Err(JoinError::Refused { room_id, reason });
-                    };
-                    let other = inner.other_room(join, &room_id).await.ok_or(JoinError::Refused { room_id, reason })?;
-                    request.aim_at(other, None);
-                    continue;
-                }
-                Err(error @ JoinError::Unavailable(_)) if request.is_join_call() => {
-                    let room_id = request.room_id();
-                    (error, inner.state_of(room_id.as_ref()).await == Some(RoomState::Orphaned))
-                }
-                Err(error @ JoinError::Unavailable(_)) => (error, true),
-                Err(error) => return Err(error),
-            };
-            let Some(room_id) = request.room_id().filter(|_| may_wait) else { return Err(error) };
-            if !gateway.wait_to_retry(&room_id).await {
-                return Err(error);
-            }
-            if request.is_join_call() && inner.state_of(Some(&room_id)).await.is_none() {
-                request.start_over();
-            }
-        }
+        self.parts.joins.enter(request, gateway).await
     }
 
     /// The same without a gateway, in a task of its own: it completes even if this future is dropped.
-    pub(super) async fn enter_to_the_end(&self, request: EntryRequest) -> Result<JoinOutcome, JoinError> {
-        let manager = self.clone();
-        let task = self.inner.tasks.spawn(async move { manager.enter(request, &mut NoGateway).await });
+    async fn enter_to_the_end(&self, request: EntryRequest) -> Result<JoinOutcome, JoinError> {
+        let parts = Arc::clone(&self.parts);
+        let task = self.parts.local.tasks.spawn(async move { parts.joins.enter(request, &mut NoGateway).await });
         match task.await.map_err(|error| JoinError::Internal(format!("the task of the join failed: {error}")))?? {
             Entered::Seated(joined, _) => Ok(JoinOutcome::Joined(joined)),
             Entered::Redirected(redirect) => Ok(JoinOutcome::Redirect(redirect)),
+        }
+    }
+
+    /// Whether a join gives a seat that is held beside others.
+    #[cfg(feature = "gateway")]
+    pub(crate) async fn gives_side_seat(
+        &self,
+        room_id: Option<&RoomId>,
+        room_type: Option<&RoomType>,
+    ) -> Result<bool, JoinError> {
+        self.parts.joins.gives_side_seat(room_id, room_type).await
+    }
+}
+
+impl Joins {
+    pub(super) fn new(hosting: Arc<Hosting>, placement: Arc<Placement>, handovers: Arc<Handovers>) -> Self {
+        let local = Arc::clone(&hosting.local);
+        let seats = Seats { local: Arc::clone(&local) };
+        Self { local, seats, hosting, placement, handovers, shortcut_pause: ShortcutPause::default() }
+    }
+
+    async fn enter(&self, mut request: EntryRequest, gateway: &mut dyn PlayerGateway) -> Result<Entered, JoinError> {
+        let (mut policy, mut round, began) = (Policy::new(request.kind()), None, Instant::now());
+        loop {
+            let setback = match self.attempt(&mut request, &mut round, gateway).await {
+                Ok(entered) => return Ok(entered),
+                Err(setback) => setback,
+            };
+            if let Setback::Moved(redirect) | Setback::NotReached(redirect) = &setback {
+                request.aim_at(redirect.room_id.clone(), redirect.reservation);
+            }
+            let (next, room_id) = (policy.after(setback), request.room_id());
+            if let Some(round) = round.take_if(|_| !matches!(next, Next::Repeat)) {
+                self.end_round(round, false).await;
+            }
+            let error = match (next, &mut request.goal) {
+                (Next::Repeat | Next::Follow, _) => continue,
+                (Next::OtherRoom(error), Goal::Join(join)) => {
+                    let other = self.other_room(join, &mut policy).await.ok_or(error)?;
+                    request.aim_at(other, None);
+                    continue;
+                }
+                (Next::WaitIfOrphaned(error), _)
+                    if self.state_of(room_id.as_ref()).await == Some(RoomState::Orphaned) =>
+                {
+                    error
+                }
+                (Next::Wait(error), _) => error,
+                (Next::OtherRoom(error) | Next::WaitIfOrphaned(error) | Next::Fail(error), _) => return Err(error),
+            };
+            let Some(room_id) = room_id else { return Err(error) };
+            if !gateway.wait_to_retry(&room_id, began + CALL_MAX).await
+                || policy.is_too_late(began.elapsed(), self.local.is_serving())
+            {
+                return Err(error);
+            }
+            if request.is_join_call() && self.state_of(Some(&room_id)).await.is_none() {
+                request.start_over();
+            }
         }
     }
 
@@ -121,50 +148,43 @@ impl DistributedRoomManager {
         request: &mut EntryRequest,
         round: &mut Option<Round>,
         gateway: &mut dyn PlayerGateway,
-    ) -> Result<Attempt, JoinError> {
-        let inner = &self.inner;
+    ) -> Attempt {
         if round.is_none()
-            && let Some(attempt) = inner.try_shortcut(request, gateway).await
+            && let Some(attempt) = self.try_shortcut(request, gateway).await
         {
             return attempt;
         }
         if let (Some(former), Goal::Reconnect { token, .. }) = (request.moved_from.take(), &mut request.goal)
-            && let Some(redirect) = inner.redirect_after_move(token, &former).await
+            && let Some(redirect) = self.redirect_after_move(token, &former).await
         {
             return gateway.relay(&mut request.goal, redirect).await;
         }
         // A stop waits for it. Routers and adapters may be the game's own, so it may panic.
-        let here = inner.tasks.track_future(AssertUnwindSafe(self.attempt_here(request, round)).catch_unwind()).await;
-        let redirect = match here.unwrap_or_else(|_| Err(JoinError::Internal("the join has panicked".to_owned()))) {
-            Ok(Attempt::Entered(Entered::Redirected(redirect))) => redirect,
-            Err(error @ JoinError::NotFound(_)) if request.is_join_call() => match request.room_id() {
-                Some(room_id) => gateway.appeal(&room_id).await.ok_or(error)?,
-                None => return Err(error),
+        let here =
+            self.local.tasks.track_future(AssertUnwindSafe(self.attempt_here(request, round)).catch_unwind()).await;
+        let redirect = match here
+            .unwrap_or_else(|_| Err(JoinError::Internal("the join has panicked".to_owned()).into()))
+        {
+            Ok(Entered::Redirected(redirect)) => redirect,
+            Err(Setback::Failed(error @ JoinError::NotFound(_))) if request.is_join_call() => match request.room_id() {
+                Some(room_id) => gateway.ask_owner(&room_id).await.ok_or(error)?,
+                None => return Err(error.into()),
             },
             attempt => return attempt,
         };
-        if redirect.server_id.as_ref().is_some_and(|owner| inner.is_suspect(owner)) {
-            Box::pin(inner.wait_for_verdict(&redirect.room_id)).await;
-            return Ok(Attempt::Elsewhere(redirect));
+        if redirect.server_id.as_ref().is_some_and(|owner| self.handovers.is_suspect(owner)) {
+            Box::pin(self.handovers.wait_for_verdict(self.local.adapter.as_ref(), &redirect.room_id)).await;
+            return Err(Setback::Moved(redirect));
         }
         gateway.relay(&mut request.goal, redirect).await
     }
 
-    /// Leaves a round in `kept` if, and only if, a room has ended and another attempt is to follow.
-    async fn attempt_here(&self, request: &mut EntryRequest, kept: &mut Option<Round>) -> Result<Attempt, JoinError> {
-        let (inner, EntryRequest { goal, player, .. }) = (&self.inner, request);
+    /// Leaves a round in `kept` if, and only if, a room has ended.
+    async fn attempt_here(&self, request: &mut EntryRequest, kept: &mut Option<Round>) -> Attempt {
+        let EntryRequest { goal, player, .. } = request;
         let mut round = match kept.take() {
             Some(round) => round,
-            None => {
-                if let Goal::Join(join) = goal
-                    && !join.request.watches
-                    && join.is_side_seat.is_none()
-                {
-                    let target = &join.request.target;
-                    join.is_side_seat = Some(self.gives_side_seat(target.room_id(), target.room_type()).await?);
-                }
-                inner.begin_round(goal).await?
-            }
+            None => self.begin_round(goal).await?,
         };
         let attempt = match goal {
             Goal::Join(join) if join.request.watches => self.try_watch(join, player, &round.server).await,
@@ -173,28 +193,23 @@ impl DistributedRoomManager {
                 self.try_reconnect(token, unreachable.as_deref(), player, &round).await
             }
         };
-        round.attempts += 1;
-        let attempt = match attempt {
-            Ok(Attempt::RoomEnded(_)) if round.attempts < ATTEMPTS => {
-                *kept = Some(round);
-                return attempt;
-            }
-            Ok(Attempt::RoomEnded(error)) => Err(error),
-            attempt => attempt,
-        };
-        inner.end_round(round, matches!(attempt, Err(JoinError::Refused { .. }))).await;
+        if matches!(attempt, Err(Setback::RoomEnded(_))) {
+            *kept = Some(round);
+        } else {
+            self.end_round(round, matches!(attempt, Err(Setback::Failed(JoinError::Refused { .. })))).await;
+        }
         attempt
     }
 
     /// Asks a room to let a player in. `ended`: the error for the player if no room stays long enough.
-    pub(super) async fn enter_room(
+    async fn enter_room(
         &self,
         room: &RoomHandle,
         player: &Requester,
         token: SessionToken,
         command: impl FnOnce(SeatEntry) -> RoomCommand,
         ended: &str,
-    ) -> Result<Attempt, JoinError> {
+    ) -> Attempt {
         let (shared, connection, (reply, answer)) =
             (Arc::clone(&player.respond), &player.connection, oneshot::channel());
         let respond: Responder = Box::new(move |joined| {
@@ -206,37 +221,46 @@ impl DistributedRoomManager {
             && let Ok(joined) = answer.await
         {
             let joined = joined?;
-            let session = Arc::new(LocalSession::enter(self, &joined, connection));
-            return Ok(Attempt::Entered(Entered::Seated(joined, session)));
+            let session = LocalSession::enter(
+                &self.local.services,
+                self.hosting.table.room(&joined.room_id),
+                &joined,
+                connection,
+            );
+            return Ok(Entered::Seated(joined, Arc::new(session)));
         }
         // Until its task has ended, the registry may still list the room, and the next attempt would find it again.
         if timeout(END_LIMIT, room.wait_until_ended()).await.is_err() {
-            return Err(JoinError::Unavailable("the room is ending: try again".to_owned()));
+            return Err(JoinError::Unavailable("the room is ending: try again".to_owned()).into());
         }
         match room.core().ended.get() {
-            Some(Ended::Failed(reason)) => Err(JoinError::Internal(format!("the room could not be started: {reason}"))),
-            _ => Ok(room_ended(ended)),
+            Some(Ended::Failed(reason)) => {
+                Err(JoinError::Internal(format!("the room could not be started: {reason}")).into())
+            }
+            _ => room_ended(ended),
         }
     }
-}
 
-impl Inner {
-    async fn begin_round(self: &Arc<Self>, goal: &mut Goal) -> Result<Round, JoinError> {
+    async fn begin_round(&self, goal: &mut Goal) -> Result<Round, JoinError> {
         let round = |server, joining, is_rejoin| Round {
             server,
             began: Instant::now(),
-            attempts: 0,
             left_behind: None,
             _joining: joining,
             is_rejoin,
         };
-        let Goal::Join(join) = goal else { return Ok(round(self.require_serving().await?, None, false)) };
-        let server = self.require_accepting().await?;
+        let Goal::Join(join) = goal else { return Ok(round(self.local.require_serving().await?, None, false)) };
+        let server = self.local.require_accepting().await?;
         let (player_id, named) = (&join.request.player_id, join.request.target.room_id());
-        if join.request.watches || join.is_side_seat.take() == Some(true) {
+        let excludes_others = match join.is_side_seat.take() {
+            _ if join.request.watches => false,
+            Some(is_side_seat) => !is_side_seat,
+            None => !self.gives_side_seat(named, join.request.target.room_type()).await?,
+        };
+        if !excludes_others {
             return Ok(round(server, None, false));
         }
-        match self.services.sessions.begin(player_id) {
+        match self.local.services.sessions.begin(player_id) {
             Ok(joining) => Ok(round(server, Some(joining), false)),
             Err(Occupied::Joining) => {
                 Err(JoinError::Unavailable(format!("player {player_id} is just joining: try again")))
@@ -245,8 +269,10 @@ impl Inner {
                 Ok(round(server, None, true))
             }
             Err(Occupied::InRoom(_)) => {
-                if let (Some(room_id), Some(seat_id)) = (named, join.request.reservation) {
-                    self.free_held_seat(room_id, seat_id).await;
+                if let (Some(room), Some(seat_id)) =
+                    (named.and_then(|id| self.hosting.table.room(id)), join.request.reservation)
+                {
+                    self.seats.free_held_seat(&room, seat_id).await;
                 }
                 Err(in_a_room(player_id))
             }
@@ -256,22 +282,38 @@ impl Inner {
     /// Frees the seats that the player does not need any more.
     async fn end_round(&self, round: Round, was_refused: bool) {
         if let Some((room_id, token)) = &round.left_behind {
-            self.give_back(room_id.clone(), token.seat_id());
+            self.seats.give_back(room_id.clone(), token.seat_id());
         }
         if round.is_rejoin || was_refused {
-            self.services.releases.flush().await;
+            self.local.services.releases.flush().await;
         }
+    }
+
+    async fn gives_side_seat(&self, room_id: Option<&RoomId>, room_type: Option<&RoomType>) -> Result<bool, JoinError> {
+        let sessions = &self.local.services.sessions;
+        let room_type = match room_id {
+            _ if !sessions.has_side_types() => None,
+            None => room_type.cloned(),
+            Some(room_id) if let Some(room) = self.hosting.table.room(room_id) => Some(room.room_type().clone()),
+            // It may not exist yet.
+            Some(room_id) if self.local.types.defines_single(room_id) => RoomType::of_single(room_id),
+            Some(room_id) => {
+                let record = self.local.adapter.room(room_id, Consistency::Linearizable).await;
+                record.map_err(|error| refusal(&error))?.map(|record| record.room_type)
+            }
+        };
+        Ok(room_type.is_some_and(|room_type| sessions.is_side_type(&room_type.defined())))
     }
 
     async fn state_of(&self, room_id: Option<&RoomId>) -> Option<RoomState> {
-        Some(self.adapter.room(room_id?, Consistency::Local).await.ok()??.state)
+        Some(self.local.adapter.room(room_id?, Consistency::Local).await.ok()??.state)
     }
 }
 
-pub(super) fn room_ended(problem: &str) -> Attempt {
-    Attempt::RoomEnded(JoinError::Unavailable(problem.to_owned()))
+fn room_ended(problem: &str) -> Attempt {
+    Err(Setback::RoomEnded(JoinError::Unavailable(problem.to_owned())))
 }
 
-pub(super) fn in_a_room(player_id: &PlayerId) -> JoinError {
+fn in_a_room(player_id: &PlayerId) -> JoinError {
     JoinError::Invalid(format!("player {player_id} is in a room already: leave it first"))
 }

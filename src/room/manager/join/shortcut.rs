@@ -9,14 +9,16 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::seats::redirect;
+use super::Joins;
 use crate::{
     adapter::Consistency,
     model::{PlayerId, Preferences, RoomQuery, RoutingRequest},
     room::{
         JoinError, JoinRequest, JoinTarget, Redirect,
-        entry::attempt::{Attempt, Entered, EntryRequest, Goal, PlayerGateway},
-        manager::Inner,
+        entry::{
+            attempt::{Attempt, Entered, EntryRequest, Goal, PlayerGateway},
+            policy::Setback,
+        },
     },
     routing::Plan,
 };
@@ -31,15 +33,15 @@ const OPEN_ROOMS_MAX: usize = 32;
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// When guessing was last paused.
-pub(in crate::room::manager) type ShortcutPause = Mutex<Option<Instant>>;
+pub(super) type ShortcutPause = Mutex<Option<Instant>>;
 
-impl Inner {
+impl Joins {
     /// Has the player relayed to its most likely room; `None` if the usual way must be taken.
     pub(super) async fn try_shortcut(
         &self,
         request: &mut EntryRequest,
         gateway: &mut dyn PlayerGateway,
-    ) -> Option<Result<Attempt, JoinError>> {
+    ) -> Option<Attempt> {
         let Goal::Join(join) = &request.goal else { return None };
         let JoinRequest { target, player_id, preferences, watches: false, .. } = &join.request else { return None };
         if !request.player.connection.is_carried() {
@@ -49,8 +51,10 @@ impl Inner {
         let attempt = gateway.relay(&mut request.goal, room).await;
         let was_right = matches!(
             attempt,
-            Ok(Attempt::Entered(Entered::Seated(..)) | Attempt::Elsewhere(Redirect { reservation: Some(_), .. }))
-                | Err(JoinError::Refused { .. })
+            Ok(Entered::Seated(..))
+                | Err(
+                    Setback::Moved(Redirect { reservation: Some(_), .. }) | Setback::Failed(JoinError::Refused { .. })
+                )
         );
         if !was_right {
             self.pause_shortcut();
@@ -65,9 +69,9 @@ impl Inner {
             return None;
         }
         // The usual path refuses a player who is in a room here, or is joining one.
-        let _joining = self.services.sessions.begin(player_id).ok()?;
-        let own = self.require_accepting().await.ok()?.server_id;
-        let servers = self.adapter.servers(Consistency::Local).await.ok()?;
+        let _joining = self.local.services.sessions.begin(player_id).ok()?;
+        let own = self.local.require_accepting().await.ok()?.server_id;
+        let servers = self.local.adapter.servers(Consistency::Local).await.ok()?;
         if servers.iter().map(|server| u64::from(server.room_count)).sum::<u64>() > ROOMS_MAX {
             return None;
         }
@@ -81,10 +85,10 @@ impl Inner {
             limit: Some(OPEN_ROOMS_MAX),
             ..RoomQuery::default()
         };
-        if !self.adapter.rooms(&open(Some(own)), Consistency::Local).await.ok()?.is_empty() {
+        if !self.local.adapter.rooms(&open(Some(own)), Consistency::Local).await.ok()?.is_empty() {
             return None;
         }
-        let rooms = self.adapter.rooms(&open(None), Consistency::Local).await.ok()?;
+        let rooms = self.local.adapter.rooms(&open(None), Consistency::Local).await.ok()?;
         let is_online = |owner| servers.iter().any(|server| server.server_id == owner);
         let room = rooms.into_iter().find(|room| room.server_id.clone().is_some_and(is_online))?;
         let routing = RoutingRequest {
@@ -93,11 +97,11 @@ impl Inner {
             ..RoutingRequest::new(player_id.clone())
         };
         // A router that goes by nearness prefers a new room nearby to an open one far away.
-        if !matches!(self.plan(routing, &servers), Plan::Anywhere(_)) {
+        if !matches!(self.placement.plan(routing, &servers), Plan::Anywhere(_)) {
             self.pause_shortcut();
             return None;
         }
-        Some(redirect(&room, None))
+        Some(Redirect::to(&room, None))
     }
 
     fn pause_shortcut(&self) {
@@ -108,7 +112,7 @@ impl Inner {
         if self.shortcut_pause.lock().is_some_and(|at| at.elapsed() < PAUSE) {
             return false;
         }
-        let is_distant = self.adapter.round_trips().values().any(|round_trip| *round_trip > ROUND_TRIP_MIN);
+        let is_distant = self.local.adapter.round_trips().values().any(|round_trip| *round_trip > ROUND_TRIP_MIN);
         if !is_distant {
             self.pause_shortcut();
         }

@@ -1,83 +1,96 @@
-//! Renews this server's lease, on a thread of its own.
+//! Registers this server, and renews its lease on a thread of its own.
 //!
 //! The rooms' threads belong to the game: two hooks that compute for a second on two cores would otherwise end the lease
 //! of a healthy server, and then that of the server that takes its rooms over. Heartbeats stop only once these threads
 //! have done nothing at all for [`STUCK_AFTER`]: then other servers should have the rooms.
+
+mod pulse;
 
 use std::{sync::Arc, time::Duration};
 
 use metrics::counter;
 use tokio::{
     runtime::Handle,
-    task::JoinHandle,
     time::{Instant, Interval, MissedTickBehavior},
 };
 
-use super::{Inner, Phase};
+use self::pulse::{Pulse, STUCK_AFTER, Threads};
+use super::{
+    hosting::Hosting,
+    local_server::{LocalServer, Phase},
+};
 use crate::{
-    adapter::{AdapterError, AdapterResult, Lease},
+    adapter::{AdapterError, AdapterResult, Consistency, Lease},
     model::{ServerEpoch, ServerStatus},
     registry::Rejection,
     room::actor::Stop,
     util::{log_limit::log_limited, threads::OwnThread},
 };
 
-/// How long the rooms' threads may do nothing before this server sends no more heartbeats.
-const STUCK_AFTER: Duration = Duration::from_secs(5);
+/// How long a start waits at most for the end of another node's lease, if that has the same server id.
+const FORMER_LEASE_MAX: Duration = Duration::from_secs(30);
+/// Time between two attempts to register meanwhile.
+const FORMER_LEASE_PAUSE: Duration = Duration::from_millis(100);
 
-/// What the rooms' threads have done since the last look.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Threads {
-    /// They work, or have not been silent for long.
-    Turn,
-    /// They have done nothing for [`STUCK_AFTER`].
-    Stuck,
-    /// Their runtime was shut down.
-    Gone,
+pub(super) struct LeaseKeeper {
+    pub(super) local: Arc<LocalServer>,
+    pub(super) hosting: Arc<Hosting>,
 }
 
-/// Watches the runtime that the rooms run on: it is given an empty task, and the next one once that has run.
-struct Pulse {
-    rooms: Handle,
-    probe: JoinHandle<()>,
-    looked: Instant,
-    silence: Duration,
-}
-
-impl Pulse {
-    fn new(rooms: Handle) -> Self {
-        let probe = rooms.spawn(async {});
-        Self { rooms, probe, looked: Instant::now(), silence: Duration::ZERO }
-    }
-
-    /// Looks at the threads; called once in each `period`.
-    async fn look(&mut self, period: Duration) -> Threads {
-        let passed = self.looked.elapsed();
-        self.looked = Instant::now();
-        if !self.probe.is_finished() {
-            self.silence = longer(self.silence, passed, period);
-            return if self.silence < STUCK_AFTER { Threads::Turn } else { Threads::Stuck };
+impl LeaseKeeper {
+    pub(super) async fn connect_and_register(&self) -> AdapterResult<Lease> {
+        self.local.adapter.connect().await?;
+        let lease = self.local.adapter.lease().length;
+        let give_up = Instant::now() + (lease * 2).min(FORMER_LEASE_MAX.max(lease));
+        let mut waits = false;
+        loop {
+            match self.register().await {
+                // A node that has lost its disk, or was replaced, comes before the lease of its former self has ended.
+                Err(AdapterError::Rejected(Rejection::ServerIdTaken(server_id))) if Instant::now() < give_up => {
+                    if !std::mem::replace(&mut waits, true) {
+                        tracing::info!(server = %server_id, "waiting until the lease of another node of this name has ended");
+                    }
+                    tokio::time::sleep(FORMER_LEASE_PAUSE).await;
+                }
+                outcome => return outcome,
+            }
         }
-        self.silence = Duration::ZERO;
-        let ran = (&mut self.probe).await.is_ok();
-        self.probe = self.rooms.spawn(async {});
-        if ran { Threads::Turn } else { Threads::Gone }
     }
-}
 
-/// The silence after `passed` more time without a sign. While the whole process was paused nobody could give one, so a
-/// long gap between two looks counts as two periods only.
-fn longer(silence: Duration, passed: Duration, period: Duration) -> Duration {
-    silence + passed.min(period * 2)
-}
+    /// Registers this server, and returns its first lease.
+    async fn register(&self) -> AdapterResult<Lease> {
+        let options = &self.local.options;
+        let (server, lease) = loop {
+            let registered = async {
+                let epoch = self.local.adapter.register_server(self.local.description()).await?;
+                let server = ServerEpoch { server_id: options.server_id.clone(), epoch };
+                let lease = self.renew(&server).await?;
+                // Local reads may still lack this server, and its first players would be sent away.
+                if self.local.adapter.remote_registry().is_none() {
+                    self.local.adapter.servers(Consistency::Linearizable).await?;
+                }
+                Ok((server, lease))
+            };
+            match registered.await {
+                Err(AdapterError::Rejected(Rejection::ServerUnknown(_))) => {
+                    tracing::warn!("the first lease ended before this server had heard of it: it registers again");
+                }
+                outcome => break outcome?,
+            }
+        };
+        let epoch = server.epoch;
+        tracing::info!(server = %server.server_id, %epoch, "registered");
+        self.local.registered.send_replace(Some(server));
+        self.hosting.compare_now.notify_one();
+        Ok(lease)
+    }
 
-impl Inner {
     /// Starts to send heartbeats, for as long as this server runs and the current runtime exists.
     pub(super) fn start_heartbeats(self: &Arc<Self>, lease: Lease) {
         let pulse = Pulse::new(Handle::current());
         if let Err(error) = OwnThread::start("heartbeats", Arc::clone(self).keep_alive(pulse, lease)) {
             tracing::warn!(%error, "no thread for heartbeats: they share the rooms' threads, and a slow hook delays them");
-            self.tasks.spawn(Arc::clone(self).keep_alive(Pulse::new(Handle::current()), lease));
+            self.local.tasks.spawn(Arc::clone(self).keep_alive(Pulse::new(Handle::current()), lease));
         }
     }
 
@@ -87,9 +100,9 @@ impl Inner {
         let mut stuck = false;
         loop {
             tokio::select! {
-                () = self.cancel.cancelled() => return,
+                () = self.local.cancel.cancelled() => return,
                 _ = beat.tick() => {}
-                () = self.heartbeat_now.notified() => {}
+                () = self.local.heartbeat_now.notified() => {}
             }
             match pulse.look(beat.period()).await {
                 Threads::Gone => return,
@@ -104,7 +117,7 @@ impl Inner {
                 }
                 Threads::Turn => stuck = false,
             }
-            let server = self.server.borrow().clone();
+            let server = self.local.registration();
             let granted = match server {
                 Some(server) => self.send_heartbeat(&server).await,
                 None => self.register_again().await,
@@ -118,17 +131,17 @@ impl Inner {
 
     /// When heartbeats are due for a lease, the first after one period.
     fn beat(&self, lease: Lease) -> Interval {
-        let period = self.options.heartbeat_interval.min(lease.renewal).max(Duration::from_millis(1));
+        let period = self.local.options.heartbeat_interval.min(lease.renewal).max(Duration::from_millis(1));
         let mut beat = tokio::time::interval_at(Instant::now() + period, period);
         beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         beat
     }
 
     /// Renews the lease of this server; it counts from before the call.
-    pub(super) async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
-        let sent = self.options.clock.boot();
-        let lease = self.adapter.heartbeat(server).await?;
-        self.services.lease.extend(sent, lease.length);
+    async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
+        let sent = self.local.options.clock.boot();
+        let lease = self.local.adapter.heartbeat(server).await?;
+        self.local.services.lease.extend(sent, lease.length);
         Ok(lease)
     }
 
@@ -139,7 +152,7 @@ impl Inner {
             Err(AdapterError::Fenced { .. } | AdapterError::Rejected(Rejection::ServerUnknown(_))) => {
                 tracing::warn!(server = %server.server_id, "this server's registration is over: its rooms stop, and it registers again");
                 counter!("roomraft_registrations_lost_total").increment(1);
-                self.server.send_replace(None);
+                self.local.registered.send_replace(None);
                 self.abandon_rooms("this server is no longer registered in the cluster");
                 self.register_again().await
             }
@@ -151,14 +164,14 @@ impl Inner {
     }
 
     async fn register_again(&self) -> Option<Lease> {
-        if !matches!(*self.phase.borrow(), Phase::Running | Phase::Draining) || self.is_displaced().await {
+        if !self.local.is_active() || self.is_displaced().await {
             return None;
         }
         let registered = self.register().await;
         let lease =
             registered.inspect_err(|error| tracing::warn!(%error, "this server could not register again")).ok()?;
-        if *self.phase.borrow() == Phase::Draining {
-            self.announce_draining().await;
+        if self.local.phase() == Phase::Draining {
+            self.local.announce_draining().await;
         }
         Some(lease)
     }
@@ -166,11 +179,11 @@ impl Inner {
     /// Whether another process is registered with this server id. A remote registry takes a process with a copied node id for
     /// a restart, so the two would displace each other at every heartbeat.
     async fn is_displaced(&self) -> bool {
-        if self.adapter.remote_registry().is_none() {
+        if self.local.adapter.remote_registry().is_none() {
             return false;
         }
-        let own = self.options.registration();
-        let Ok(Some(other)) = self.adapter.server(&own.server_id).await else { return false };
+        let own = self.local.options.registration();
+        let Ok(Some(other)) = self.local.adapter.server(&own.server_id).await else { return false };
         if other.status == ServerStatus::Offline || (&other.address, other.port) == (&own.address, own.port) {
             return false;
         }
@@ -185,21 +198,8 @@ impl Inner {
     }
 
     fn abandon_rooms(&self, reason: &str) {
-        for room in self.table.rooms() {
+        for room in self.hosting.table.rooms() {
             room.stop(Stop::Abandon(reason.to_owned()));
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_paused_process_does_not_take_its_threads_for_stuck() {
-        let period = Duration::from_millis(200);
-        assert_eq!(longer(Duration::ZERO, Duration::from_mins(1), period), period * 2);
-        let silence = (0..25).fold(Duration::ZERO, |silence, _| longer(silence, period, period));
-        assert_eq!(silence, STUCK_AFTER);
     }
 }

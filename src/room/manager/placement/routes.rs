@@ -10,9 +10,9 @@ use crate::{
 impl DistributedRoomManager {
     /// Says where a player should go. Nothing is reserved, so the seat may be taken when the player arrives.
     pub async fn route(&self, request: &RoutingRequest) -> AdapterResult<RoutingResult> {
-        let (inner, own) = (&self.inner, &self.inner.options.server_id);
+        let (adapter, own) = (self.adapter(), &self.options().server_id);
         if let Some(room_id) = &request.room_id {
-            let room = inner.adapter.room(room_id, Consistency::Linearizable).await?;
+            let room = adapter.room(room_id, Consistency::Linearizable).await?;
             return Ok(room.map_or_else(|| unavailable("the room does not exist"), |room| route_to_room(&room, own)));
         }
         let room_type = request.room_type.clone().or_else(|| request.query.as_ref()?.room_type.clone());
@@ -23,13 +23,13 @@ impl DistributedRoomManager {
             is_private: Some(false),
             ..request.query.clone().unwrap_or_default()
         };
-        let rooms = inner.adapter.rooms(&query, Consistency::Local).await?;
+        let rooms = adapter.rooms(&query, Consistency::Local).await?;
         if room_type.is_none() {
             let open = route_to_open_room(&rooms, own);
             return Ok(open.unwrap_or_else(|| unavailable("no room is open, and the request has no room type")));
         }
-        let servers = server_list(inner.adapter.as_ref(), Freshness::Cached).await?;
-        let tiers = match inner.plan(RoutingRequest { room_type, ..request.clone() }, &servers) {
+        let servers = server_list(adapter.as_ref(), Freshness::Cached).await?;
+        let tiers = match self.parts.placement.plan(RoutingRequest { room_type, ..request.clone() }, &servers) {
             Plan::Nearest(tiers) => tiers,
             Plan::Anywhere(candidates) => match route_to_open_room(&rooms, own) {
                 Some(open) => return Ok(open),

@@ -1,12 +1,14 @@
 //! Defines single rooms, and finds them for players who ask by type.
 
+use std::sync::Arc;
+
+use super::Placement;
 use crate::{
     adapter::{Freshness, is_served},
     model::{RoomId, RoomRegistration, RoomType},
     room::{
-        InvalidRoomType, JoinError, JoinTarget, RoomConfig, RoomHooks,
-        manager::{DistributedRoomManager, Inner, refusal::refusal},
-        single,
+        DistributedRoomManager, InvalidRoomType, JoinError, JoinTarget, RoomConfig, RoomHooks,
+        manager::refusal::refusal, single,
     },
 };
 
@@ -26,16 +28,16 @@ impl DistributedRoomManager {
         let room_id = RoomId::new(name).map_err(|error| invalid(error.to_string()))?;
         let room_type = RoomType::of_single(&room_id)
             .ok_or_else(|| invalid("the name of a single room has at most 113 bytes".to_owned()))?;
-        self.define_as(room_type, config.auto_dispose(false), factory).map_err(invalid)
+        self.define_as(room_type, config.auto_dispose(false), Arc::new(move || Box::new(factory()))).map_err(invalid)
     }
 }
 
-impl Inner {
+impl Placement {
     /// The record of the single room of this name, which is registered now if there is none. `None` if no server defines it.
     pub(crate) async fn ensure_single(&self, name: &RoomId) -> Result<Option<RoomRegistration>, JoinError> {
-        let is_defined = self.defines_single(name);
+        let is_defined = self.local.types.defines_single(name);
         let freshness = if is_defined { Freshness::Current } else { Freshness::Cached };
-        match single::ensure(self.adapter.as_ref(), name, freshness).await.map_err(|error| refusal(&error))? {
+        match single::ensure(self.local.adapter.as_ref(), name, freshness).await.map_err(|error| refusal(&error))? {
             None if is_defined => {
                 Err(JoinError::Unavailable(format!("no server offers the single room {name} yet: try again")))
             }
@@ -44,21 +46,17 @@ impl Inner {
     }
 
     /// Replaces a room type by the single room of that name, if there is one.
-    pub(in crate::room::manager) async fn resolve_single(&self, target: &mut JoinTarget) -> Result<(), JoinError> {
+    pub(crate) async fn resolve_single(&self, target: &mut JoinTarget) -> Result<(), JoinError> {
         let JoinTarget::Type { room_type, .. } = target else { return Ok(()) };
-        if self.definition(room_type).is_some() {
+        if self.local.types.definition(room_type).is_some() {
             return Ok(());
         }
         let name = room_type.as_room_id();
         let Some(registered) = RoomType::of_single(&name) else { return Ok(()) };
-        let is_listed = is_served(self.adapter.as_ref(), &registered, Freshness::Cached);
-        if self.defines_single(&name) || is_listed.await.map_err(|error| refusal(&error))? {
+        let is_listed = is_served(self.local.adapter.as_ref(), &registered, Freshness::Cached);
+        if self.local.types.defines_single(&name) || is_listed.await.map_err(|error| refusal(&error))? {
             *target = JoinTarget::Room(name);
         }
         Ok(())
-    }
-
-    pub(in crate::room::manager) fn defines_single(&self, name: &RoomId) -> bool {
-        RoomType::of_single(name).is_some_and(|room_type| self.definition(&room_type).is_some())
     }
 }

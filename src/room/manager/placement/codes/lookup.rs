@@ -15,7 +15,7 @@ impl DistributedRoomManager {
     /// The id of the private room that `typed` stands for; `typed` itself if a room has that id, or none has that code.
     pub(crate) async fn resolve_code(&self, typed: &RoomId) -> AdapterResult<RoomId> {
         let Some((prefix, code)) = split(typed.as_str()) else { return Ok(typed.clone()) };
-        let adapter = self.inner.adapter.as_ref();
+        let adapter = self.adapter().as_ref();
         if self.room(typed).is_some() || adapter.room(typed, Consistency::Local).await?.is_some() {
             return Ok(typed.clone());
         }

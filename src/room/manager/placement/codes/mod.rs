@@ -13,7 +13,7 @@ const ALPHABET: &[u8] = b"ABCDEFGHJKLMNPQRSTUVWXYZ23456789";
 const LENGTH: usize = 8;
 
 /// A random id for a private room. Its code has at least one letter: capitals mark an id as private.
-pub(in crate::room::manager) fn private_id(room_type: &RoomType) -> Result<RoomId, InvalidId> {
+pub(super) fn private_id(room_type: &RoomType) -> Result<RoomId, InvalidId> {
     loop {
         let code: String = (0..LENGTH).map(|_| char::from(ALPHABET[random_range(0..ALPHABET.len())])).collect();
         if code.contains(char::is_uppercase) {

@@ -1,0 +1,169 @@
+//! Decides what follows an attempt to enter a room that has failed. Pure. All limits on a join's attempts are here.
+
+use std::time::Duration;
+
+use super::Redirect;
+use crate::{model::RoomId, room::JoinError};
+
+/// How many rooms in a row may end or fill up before they let a player or a group in.
+pub(crate) const ROOMS_TRIED_MAX: usize = 4;
+/// How many times another server may say that the room has moved on.
+const HOPS_MAX: usize = 7;
+/// How many rooms may refuse a player who wants any room of a type, before it is told so.
+const REFUSALS_MAX: usize = 3;
+/// How many times one command is sent to the registry without a final answer.
+pub(crate) const SENDINGS_MAX: usize = 3;
+/// No attempt for a call begins later than this, so that the response beats the 30 s timeout of ESEngine's client.
+pub(crate) const CALL_MAX: Duration = Duration::from_secs(20);
+/// The same while this server takes no players itself: longer than an election.
+const OWN_OUTAGE_MAX: Duration = Duration::from_secs(5);
+
+/// Who wants to enter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// A player calls to join or watch. It has no seat yet that is worth a wait.
+    Join,
+    /// A player calls to get its seat back.
+    Reconnect,
+    /// The gateway brings a player back to its room, and no client waits for a response.
+    Return,
+}
+
+/// Why an attempt has led to neither a seat nor a redirect for the player.
+#[derive(Debug)]
+pub(crate) enum Setback {
+    /// The room has ended here before it let the player in. With the error for the player if that goes on.
+    RoomEnded(JoinError),
+    /// Another server says that the room is not there.
+    Moved(Redirect),
+    /// The server of this redirect cannot be reached.
+    NotReached(Redirect),
+    Failed(JoinError),
+}
+
+impl From<JoinError> for Setback {
+    fn from(error: JoinError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+/// The next step, with the error for the player if that is not possible.
+#[derive(Debug)]
+pub(crate) enum Next {
+    /// Try again on this server, for the same seat.
+    Repeat,
+    /// Try where the room has moved to.
+    Follow,
+    /// Try another room of the type, if the player takes any.
+    OtherRoom(JoinError),
+    /// Let the gateway wait for the room, then try again.
+    Wait(JoinError),
+    /// The same if the room waits for a new owner.
+    WaitIfOrphaned(JoinError),
+    Fail(JoinError),
+}
+
+/// The setbacks of one request so far.
+#[derive(Debug)]
+pub(crate) struct Policy {
+    kind: Kind,
+    ended_in_a_row: usize,
+    hops: usize,
+    refused_by: Vec<RoomId>,
+    has_made_room: bool,
+}
+
+impl Policy {
+    pub(crate) fn new(kind: Kind) -> Self {
+        Self { kind, ended_in_a_row: 0, hops: 0, refused_by: Vec::new(), has_made_room: false }
+    }
+
+    pub(crate) fn after(&mut self, setback: Setback) -> Next {
+        let ended = std::mem::take(&mut self.ended_in_a_row) + 1;
+        match setback {
+            Setback::RoomEnded(_) if ended < ROOMS_TRIED_MAX => {
+                self.ended_in_a_row = ended;
+                Next::Repeat
+            }
+            Setback::Moved(_) => {
+                self.hops += 1;
+                let moving = || JoinError::Unavailable("the room is moving: try again".to_owned());
+                match self.kind {
+                    _ if self.hops < HOPS_MAX => Next::Follow,
+                    Kind::Join => Next::Fail(moving()),
+                    Kind::Reconnect | Kind::Return => Next::Wait(moving()),
+                }
+            }
+            Setback::NotReached(Redirect { server_id, address, .. }) => {
+                let server = server_id.map_or(address, |server_id| server_id.to_string());
+                Next::Wait(JoinError::Unavailable(format!(
+                    "server {server} has the room and does not answer: try again"
+                )))
+            }
+            Setback::RoomEnded(error) | Setback::Failed(error) => self.after_error(error),
+        }
+    }
+
+    fn after_error(&mut self, error: JoinError) -> Next {
+        match &error {
+            // If a room that was made for the player refuses it, so would any other.
+            JoinError::Refused { room_id, .. } if self.refused_by.len() < REFUSALS_MAX && !self.has_made_room => {
+                self.refused_by.push(room_id.clone());
+                Next::OtherRoom(error)
+            }
+            JoinError::Unavailable(_) if self.kind == Kind::Join => Next::WaitIfOrphaned(error),
+            JoinError::Unavailable(_) => Next::Wait(error),
+            _ => Next::Fail(error),
+        }
+    }
+
+    /// Whether a request that has waited for so long gets its error. A gateway limits a return by itself.
+    pub(crate) fn is_too_late(&self, waited: Duration, is_serving: bool) -> bool {
+        self.kind != Kind::Return && waited >= if is_serving { CALL_MAX } else { OWN_OUTAGE_MAX }
+    }
+
+    pub(crate) fn was_refused_by(&self, room_id: &RoomId) -> bool {
+        self.refused_by.contains(room_id)
+    }
+
+    /// A room was made for the player after a refusal.
+    pub(crate) fn made_room(&mut self) {
+        self.has_made_room = true;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::RoomRegistration;
+
+    fn setback(number: u8) -> Setback {
+        let (room, unavailable) = (RoomRegistration::sample("arena-1", 1), JoinError::Unavailable(String::new()));
+        match number {
+            0 => Setback::RoomEnded(unavailable),
+            1 => Setback::Moved(Redirect::to(&room, None)),
+            2 => JoinError::Refused { room_id: room.room_id, reason: String::new() }.into(),
+            3 => Setback::NotReached(Redirect::to(&room, None)),
+            _ => unavailable.into(),
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn attempts_without_a_wait_are_limited_and_only_a_new_player_fails_for_a_moving_room(
+            kind in proptest::sample::select(&[Kind::Join, Kind::Reconnect, Kind::Return][..]),
+            setbacks in proptest::collection::vec(0_u8..5, 0..100),
+        ) {
+            let (mut policy, mut repeats, mut follows, mut others) = (Policy::new(kind), 0, 0, 0);
+            for number in setbacks {
+                let next = policy.after(setback(number));
+                repeats = if matches!(next, Next::Repeat) { repeats + 1 } else { 0 };
+                follows += usize::from(matches!(next, Next::Follow));
+                others += usize::from(matches!(next, Next::OtherRoom(_)));
+                assert!(repeats < ROOMS_TRIED_MAX && follows < HOPS_MAX && others <= REFUSALS_MAX);
+                let gives_up = matches!(next, Next::Fail(JoinError::Unavailable(_)) | Next::WaitIfOrphaned(_));
+                assert!(kind == Kind::Join || !gives_up);
+            }
+        }
+    }
+}

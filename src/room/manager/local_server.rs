@@ -1,0 +1,198 @@
+//! This server as all parts of the manager see it: its backend, its phase and its registration.
+
+use std::{sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+
+use super::{ManagerOptions, refusal::refusal, room_types::RoomTypes};
+use crate::{
+    adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, ServerList, server_list},
+    model::{DistributedEvent, EventKind, EventPayload, NewServer, ServerEpoch, ServerStatus, ServerUpdate},
+    registry::Rejection,
+    room::{JoinError, entry::policy::SENDINGS_MAX, services::Services},
+};
+
+/// How long players wait for this server's lease after its end. Soon after that, others take over its rooms.
+pub(super) const LEASE_PATIENCE: Duration = Duration::from_millis(500);
+/// The error for a player after that.
+pub(super) const NO_LEASE: &str =
+    "this server has lost its connection to the cluster: try again, or connect to another one";
+/// How long after the end of its lease a server still waits for the cluster.
+const LEASE_LOST_AFTER: Duration = Duration::from_secs(5);
+/// Time between attempts to tell the cluster that this server is draining.
+const ANNOUNCE_RETRY: Duration = Duration::from_millis(250);
+
+/// The lifecycle state of a manager.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Phase {
+    New,
+    Starting,
+    Running,
+    /// It takes no new players, and its rooms move to other servers.
+    Draining,
+    Stopping,
+    Stopped,
+}
+
+pub(crate) struct LocalServer {
+    pub(super) adapter: Arc<dyn DistributedAdapter>,
+    pub(super) options: ManagerOptions,
+    pub(super) services: Arc<Services>,
+    pub(super) types: RoomTypes,
+    pub(super) phase: Mutex<Phase>,
+    /// `None` while this server is not registered.
+    pub(super) registered: watch::Sender<Option<ServerEpoch>>,
+    /// Sends the next heartbeat at once: the registration may be over.
+    pub(super) heartbeat_now: Notify,
+    pub(super) cancel: CancellationToken,
+    pub(super) tasks: TaskTracker,
+}
+
+impl LocalServer {
+    pub(crate) fn phase(&self) -> Phase {
+        *self.phase.lock()
+    }
+
+    /// Whether it has started and is not stopping.
+    pub(crate) fn is_active(&self) -> bool {
+        matches!(self.phase(), Phase::Running | Phase::Draining)
+    }
+
+    pub(crate) fn is_serving(&self) -> bool {
+        self.phase() == Phase::Running && self.registered.borrow().is_some() && self.services.lease.may_act()
+    }
+
+    /// Goes from one phase to another; `false` if it is in a third one.
+    pub(crate) fn turn(&self, from: Phase, to: Phase) -> bool {
+        let mut phase = self.phase.lock();
+        let turns = *phase == from;
+        if turns {
+            *phase = to;
+        }
+        turns
+    }
+
+    pub(crate) fn registration(&self) -> Option<ServerEpoch> {
+        self.registered.borrow().clone()
+    }
+
+    /// What the registry is told of this server.
+    pub(crate) fn description(&self) -> NewServer {
+        NewServer { room_types: self.types.specs(), ..self.options.registration() }
+    }
+
+    /// Returns this server's registration if it takes new players now. On a busy machine its lease may be over for a moment:
+    /// that is waited for.
+    pub(crate) async fn require_accepting(&self) -> Result<ServerEpoch, JoinError> {
+        if self.phase() == Phase::Draining {
+            return Err(JoinError::Unavailable("this server is draining: connect to another one".to_owned()));
+        }
+        self.require_serving().await
+    }
+
+    /// The same for players that reconnect: a draining server still finds their rooms.
+    pub(crate) async fn require_serving(&self) -> Result<ServerEpoch, JoinError> {
+        tokio::select! {
+            biased;
+            () = self.services.lease.renewed() => {}
+            () = self.services.lease.over_for(LEASE_PATIENCE) => {}
+        }
+        let refuse = |why: &str| Err(JoinError::Unavailable(why.to_owned()));
+        match self.phase() {
+            Phase::New | Phase::Starting => refuse("this server has not started yet: try again shortly"),
+            Phase::Stopping | Phase::Stopped => refuse("this server is stopping: connect to another one"),
+            Phase::Running | Phase::Draining => match self.registration() {
+                Some(server) if self.services.lease.may_act() => Ok(server),
+                _ => refuse(NO_LEASE),
+            },
+        }
+    }
+
+    /// Waits for a call of the backend; gives up when this server's lease is lost.
+    pub(crate) async fn unless_lease_lost(&self, call: impl Future<Output = AdapterResult<()>>) -> AdapterResult<()> {
+        tokio::select! {
+            outcome = call => outcome,
+            () = self.lease_lost() => Err(AdapterError::Unavailable("this server's lease is over".to_owned())),
+        }
+    }
+
+    /// Returns once this server's lease has been over for longer than an election takes. The cluster then has no
+    /// quorum, or cannot be reached, and waiting longer does not help.
+    pub(crate) async fn lease_lost(&self) {
+        self.services.lease.over_for(LEASE_LOST_AFTER).await;
+    }
+
+    /// Pauses the rooms until a heartbeat that is sent from now on is acknowledged.
+    pub(crate) fn pause_until_confirmed(&self) {
+        self.services.lease.revoke();
+        self.heartbeat_now.notify_one();
+    }
+
+    /// Sends a heartbeat at once if the error says that this server's registration is over.
+    pub(crate) fn check_registration_after(&self, error: &AdapterError) {
+        if matches!(error, AdapterError::Fenced { .. } | AdapterError::Rejected(Rejection::ServerUnknown(_))) {
+            self.heartbeat_now.notify_one();
+        }
+    }
+
+    /// Sends a command, and repeats it while its outcome is unknown.
+    pub(crate) async fn retry<T, F: Future<Output = AdapterResult<T>>>(
+        &self,
+        mut ask: impl FnMut() -> F,
+    ) -> AdapterResult<T> {
+        let mut answer = ask().await;
+        for _ in 1..SENDINGS_MAX {
+            // Without a lease a retry would fail as well: the player should try another server.
+            if !matches!(answer, Err(AdapterError::Timeout(_))) || !self.services.lease.may_act() {
+                break;
+            }
+            match ask().await {
+                // This one was not sent, so the outcome is as unknown as before.
+                Err(AdapterError::Unavailable(_)) => break,
+                known => answer = known,
+            }
+        }
+        answer
+    }
+
+    pub(crate) async fn server_list(&self, freshness: Freshness) -> Result<ServerList, JoinError> {
+        server_list(self.adapter.as_ref(), freshness).await.map_err(|error| refusal(&error))
+    }
+
+    /// Sends an event to all servers.
+    pub(crate) async fn publish(&self, kind: &str, payload: EventPayload) -> AdapterResult<()> {
+        let event = DistributedEvent {
+            kind: EventKind::from_name(kind),
+            server_id: Some(self.options.server_id.clone()),
+            room_id: None,
+            payload,
+            timestamp: self.options.clock.wall_ms(),
+            revision: None,
+        };
+        self.adapter.publish(event).await
+    }
+
+    /// Tells the cluster that this server is draining; tries for `migration_timeout` at most.
+    pub(crate) async fn announce_draining(&self) {
+        let update = ServerUpdate { status: Some(ServerStatus::Draining), ..ServerUpdate::default() };
+        let deadline = Instant::now() + self.options.migration_timeout;
+        loop {
+            let Some(server) = self.registration() else { return };
+            match self.unless_lease_lost(self.adapter.update_server(&server, update.clone())).await {
+                Ok(()) => return,
+                Err(error) if Instant::now() >= deadline => {
+                    return tracing::warn!(%error, "the cluster could not be told that this server is draining");
+                }
+                Err(_) => tokio::select! {
+                    () = tokio::time::sleep(ANNOUNCE_RETRY) => {}
+                    () = self.lease_lost() => return,
+                },
+            }
+        }
+    }
+}

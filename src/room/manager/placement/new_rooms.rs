@@ -1,0 +1,156 @@
+//! Finds or registers a room before anybody has a seat in it: for a private room, a group or a match.
+
+use std::{sync::Arc, time::Duration};
+
+use serde_json::Value;
+
+use super::{Placement, codes::private_id};
+use crate::{
+    adapter::{AdapterResult, Consistency, Freshness, ServerList},
+    model::{
+        Metadata, NewRoom, PlayerId, Preferences, RoomQuery, RoomRegistration, RoomType, RoomTypeSpec, RoutingRequest,
+        ServerId,
+    },
+    registry::Rejection,
+    room::{
+        GroupRequest, JoinError,
+        manager::{hosting::launch::options_text, refusal::refusal},
+    },
+    routing::{Plan, best_for_group},
+};
+
+/// Time between two attempts to remove a room that was placed in vain.
+const TAKE_BACK_PAUSE: Duration = Duration::from_secs(1);
+/// How many open rooms are looked at for a group.
+const ROOMS_MAX: usize = 1_000;
+
+impl Placement {
+    /// The servers that are best for all players; none if they have no preferences.
+    pub(crate) async fn servers_for_group(
+        &self,
+        players: &[Preferences],
+        room_type: &RoomType,
+    ) -> Result<Vec<ServerId>, JoinError> {
+        if players.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut servers = best_for_group(players, room_type, &self.local.server_list(Freshness::Cached).await?);
+        servers.retain(|server_id| !self.handovers.is_suspect(server_id));
+        Ok(servers)
+    }
+
+    /// An open public room with enough free seats: one of this server, or else the oldest.
+    pub(crate) async fn room_for(
+        &self,
+        request: &GroupRequest,
+        is_wanted: impl Fn(&RoomRegistration) -> bool,
+    ) -> Result<Option<RoomRegistration>, JoinError> {
+        let query = RoomQuery {
+            room_type: Some(request.room_type.clone()),
+            has_space: Some(true),
+            not_locked: Some(true),
+            is_private: Some(false),
+            metadata: request.metadata.clone(),
+            limit: Some(ROOMS_MAX),
+            ..RoomQuery::default()
+        };
+        let mut rooms = self.local.adapter.rooms(&query, Consistency::Local).await.map_err(|error| refusal(&error))?;
+        let fits = |room: &RoomRegistration| free_seats(room) >= request.players.len().max(1);
+        rooms.retain(|room| room.server_id.is_some() && fits(room) && is_wanted(room));
+        let own = rooms.iter().position(|room| room.server_id.as_ref() == Some(&self.local.options.server_id));
+        Ok((!rooms.is_empty()).then(|| rooms.swap_remove(own.unwrap_or(0))))
+    }
+
+    /// Registers a new room on the best server that can take it. Nobody has a seat in it yet.
+    pub(crate) async fn place_room(
+        &self,
+        preferences: &Preferences,
+        room_type: &RoomType,
+        options: &Value,
+        metadata: &Metadata,
+        is_private: bool,
+    ) -> Result<RoomRegistration, JoinError> {
+        if metadata.queue().is_none() {
+            self.local.types.check_open(room_type)?;
+        }
+        let too_long = || JoinError::Invalid(format!("room type {room_type} has too long a name for private rooms"));
+        let registered = if is_private { room_type.private().ok_or_else(too_long)? } else { room_type.clone() };
+        let request = RoutingRequest {
+            room_type: Some(registered.clone()),
+            preferences: preferences.clone(),
+            // Nobody in particular: the router only looks at the preferences.
+            ..RoutingRequest::new(PlayerId::new("new-room").map_err(|error| JoinError::Internal(error.to_string()))?)
+        };
+        let room = NewRoom { options: options_text(options), ..NewRoom::new(registered, RoomTypeSpec::default()) };
+        let register = |plan, servers| async {
+            let placed = self.register_on_first(plan, servers, &room, metadata).await?;
+            placed.ok_or_else(|| Rejection::NoCapacity(room_type.clone()).into())
+        };
+        self.place(&request, register).await
+    }
+
+    /// Registers a room on the first server of the plan that takes it, with that server's settings and this metadata.
+    async fn register_on_first(
+        &self,
+        plan: Plan,
+        servers: ServerList,
+        room: &NewRoom,
+        metadata: &Metadata,
+    ) -> AdapterResult<Option<RoomRegistration>> {
+        let candidates: Vec<ServerId> = match plan {
+            Plan::Anywhere(candidates) => candidates,
+            Plan::Nearest(tiers) => tiers.concat(),
+        };
+        let candidates = candidates.iter().filter_map(|id| servers.iter().find(|server| server.server_id == *id));
+        for server in candidates {
+            let mut spec = server.room_types.get(&room.room_type).cloned().unwrap_or_default();
+            spec.metadata = spec.metadata.entries().clone().into_iter().chain(metadata.entries().clone()).collect();
+            // A new code for each attempt: on Redis a failed one keeps its id reserved for a while.
+            let room_id = room.room_type.is_private().then(|| private_id(&room.room_type)).transpose()?;
+            match self
+                .local
+                .adapter
+                .register_room(&server.server_epoch(), NewRoom { room_id, spec, ..room.clone() })
+                .await
+            {
+                Ok(record) => return Ok(Some(record)),
+                Err(error) if error.is_server_unfit() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(None)
+    }
+
+    /// Removes a room that was placed in vain. While the backend is away, it goes on trying in the background: a public room
+    /// waits for its first player without a limit.
+    pub(crate) async fn take_back(&self, room: &RoomRegistration) {
+        let (adapter, room) = (Arc::clone(&self.local.adapter), room.room_epoch());
+        if adapter.unregister_room(&room, "nobody came").await.is_err_and(|error| error.is_temporary()) {
+            let again = async move {
+                loop {
+                    tokio::time::sleep(TAKE_BACK_PAUSE).await;
+                    let removed = match adapter.room(&room.room_id, Consistency::Linearizable).await {
+                        Ok(Some(found)) if found.epoch == room.epoch && found.seat_count == 0 => {
+                            adapter.unregister_room(&room, "nobody came").await
+                        }
+                        // Somebody has come since.
+                        found => found.map(drop),
+                    };
+                    if !removed.is_err_and(|error| error.is_temporary()) {
+                        return;
+                    }
+                }
+            };
+            self.local.tasks.spawn(self.local.cancel.clone().run_until_cancelled_owned(again));
+        }
+    }
+}
+
+pub(crate) fn free_seats(room: &RoomRegistration) -> usize {
+    usize::try_from(room.max_players.saturating_sub(room.seat_count)).unwrap_or(usize::MAX)
+}
+
+/// What makes the router choose the first of these servers.
+pub(crate) fn preferring(servers: &[ServerId]) -> Preferences {
+    Preferences { preferred_server_id: servers.first().cloned(), ..Preferences::default() }
+}

@@ -1,0 +1,78 @@
+//! The room types that this server serves.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use parking_lot::RwLock;
+
+use crate::{
+    model::{RoomId, RoomType, RoomTypeSpec},
+    room::{JoinError, RoomConfig, RoomHooks},
+};
+
+pub(super) type Factory = Arc<dyn Fn() -> Box<dyn RoomHooks> + Send + Sync>;
+
+#[derive(Clone)]
+pub(super) struct Definition {
+    pub(super) config: RoomConfig,
+    pub(super) factory: Factory,
+}
+
+#[derive(Default)]
+pub(super) struct RoomTypes {
+    types: RwLock<BTreeMap<RoomType, Definition>>,
+    /// Whether the registry has yet to be told of a change.
+    pub(super) has_changed: AtomicBool,
+    /// The types that are open to queues alone.
+    pub(super) queue_types: RwLock<BTreeSet<RoomType>>,
+}
+
+impl RoomTypes {
+    /// `name`: the type under which the rooms are registered.
+    pub(super) fn define(&self, name: RoomType, definition: Definition) -> Result<(), String> {
+        if let Some(problem) = definition.config.problem() {
+            return Err(problem);
+        }
+        let mut types = self.types.write();
+        let other_kind = if name.is_single() { Some(name.defined()) } else { RoomType::of_single(&name.as_room_id()) };
+        if other_kind.is_some_and(|other| types.contains_key(&other)) {
+            return Err("a single room and a room type cannot have the same name".to_owned());
+        }
+        types.insert(name, definition);
+        self.has_changed.store(true, Ordering::Release);
+        Ok(())
+    }
+
+    pub(super) fn definition(&self, room_type: &RoomType) -> Option<Definition> {
+        let name = if room_type.is_single() { room_type.clone() } else { room_type.defined() };
+        self.types.read().get(&name).cloned()
+    }
+
+    pub(super) fn defines_single(&self, name: &RoomId) -> bool {
+        RoomType::of_single(name).is_some_and(|room_type| self.definition(&room_type).is_some())
+    }
+
+    /// Refuses a type that is open to queues alone.
+    pub(super) fn check_open(&self, room_type: &RoomType) -> Result<(), JoinError> {
+        let room_type = room_type.defined();
+        if self.queue_types.read().contains(&room_type) {
+            return Err(JoinError::Invalid(format!(
+                "only a queue gives seats in rooms of type {room_type}: use FindMatch"
+            )));
+        }
+        Ok(())
+    }
+
+    /// The types of rooms that this server runs, those of private rooms included.
+    pub(super) fn specs(&self) -> BTreeMap<RoomType, RoomTypeSpec> {
+        let types = self.types.read();
+        let names =
+            |name: &RoomType| [Some(name.clone()), name.private().filter(|_| !name.is_single())].into_iter().flatten();
+        types.iter().flat_map(|(name, of)| names(name).map(|name| (name, of.config.spec()))).collect()
+    }
+}

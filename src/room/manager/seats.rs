@@ -1,0 +1,186 @@
+//! Takes, confirms and frees seats in the registry, also where the outcome of a command is unknown.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::future::join_all;
+
+use super::{
+    local_server::LocalServer,
+    refusal::{is_room_closed, is_seat_lost, refusal, room_not_open},
+};
+use crate::{
+    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter},
+    model::{
+        RoomEpoch, RoomId, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, SeatState, SeatTarget,
+        ServerEpoch, TokenHash,
+    },
+    registry::{Rejection, limits::RELEASES_MAX},
+    room::{JoinError, Redirect, RoomHandle, entry::token::SessionToken},
+};
+
+/// Time between attempts to find out whether a seat was granted.
+const SEAT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How many seats are asked for at the same time. On Raft they share a commit.
+const REQUESTS_MAX: usize = 128;
+
+/// Where a player's seat is.
+pub(crate) enum Found {
+    /// In a room of this server; the seat is joined.
+    Here(Box<SeatGrant>),
+    /// In a room of another server.
+    Elsewhere(Redirect),
+}
+
+impl Found {
+    pub(crate) fn of(grant: SeatGrant, caller: &ServerEpoch) -> Self {
+        if is_joined_here(&grant, caller) {
+            return Self::Here(Box::new(grant));
+        }
+        Self::Elsewhere(Redirect::to(&grant.room, Some(grant.seat.seat_id)))
+    }
+}
+
+pub(crate) fn is_joined_here(grant: &SeatGrant, caller: &ServerEpoch) -> bool {
+    grant.room.server_id.as_ref() == Some(&caller.server_id) && grant.seat.state == SeatState::Joined
+}
+
+#[derive(Clone)]
+pub(crate) struct Seats {
+    pub(super) local: Arc<LocalServer>,
+}
+
+impl Seats {
+    /// Frees a seat in a room of this server if it is only held. Returns whether the seat is free now.
+    pub(crate) async fn free_held_seat(&self, room: &RoomHandle, seat_id: SeatId) -> bool {
+        // The id may come from a client. With a random token, only a held seat can be confirmed.
+        match self.confirm_seat(room.core().room_epoch(), seat_id, SessionToken::random(seat_id).hash()).await {
+            Ok(_) => {
+                self.give_back(room.id().clone(), seat_id);
+                self.local.services.releases.flush().await;
+                true
+            }
+            Err(error) => matches!(error, AdapterError::Rejected(Rejection::SeatUnknown(_))),
+        }
+    }
+
+    /// Frees a seat that nobody will take.
+    pub(crate) fn give_back(&self, room_id: RoomId, seat_id: SeatId) {
+        self.local.services.releases.release(SeatRelease { room_id, seat_id, away_ms: 0 });
+    }
+
+    pub(crate) async fn reserve_in_room(&self, seat: &SeatRequest, room_id: &RoomId) -> AdapterResult<Found> {
+        let grant = self.reserve(SeatRequest { target: SeatTarget::Room(room_id.clone()), ..seat.clone() }).await?;
+        Ok(Found::of(grant, &seat.caller))
+    }
+
+    /// Takes a seat with one command of the registry.
+    pub(crate) async fn reserve(&self, request: SeatRequest) -> AdapterResult<SeatGrant> {
+        let answer = self.local.retry(|| self.local.adapter.reserve_seat(request.clone())).await;
+        if let Err(AdapterError::Timeout(_)) = &answer {
+            self.free_unconfirmed_seat(move |adapter| {
+                let request = request.clone();
+                async move { adapter.reserve_seat(request).await }
+            });
+        }
+        answer.inspect_err(|error| self.local.check_registration_after(error))
+    }
+
+    /// Frees a seat that may have been granted although the player got an error: repeats the call until its outcome is known.
+    fn free_unconfirmed_seat<F>(&self, ask: impl Fn(Arc<dyn DistributedAdapter>) -> F + Send + 'static)
+    where
+        F: Future<Output = AdapterResult<SeatGrant>> + Send,
+    {
+        let seats = self.clone();
+        self.local.tasks.spawn(async move {
+            while !seats.local.cancel.is_cancelled() {
+                tokio::time::sleep(SEAT_CHECK_INTERVAL).await;
+                match ask(Arc::clone(&seats.local.adapter)).await {
+                    Err(error) if error.is_temporary() => {}
+                    Err(_) => return,
+                    Ok(grant) => {
+                        return seats.give_back(grant.room.room_id, grant.seat.seat_id);
+                    }
+                }
+            }
+        });
+    }
+
+    /// Turns a held seat into a joined one; `None` if the seat is gone, or the room has another epoch by now.
+    pub(crate) async fn confirm(
+        &self,
+        room: RoomEpoch,
+        seat_id: SeatId,
+        token: TokenHash,
+    ) -> Result<Option<SeatGrant>, JoinError> {
+        match self.confirm_seat(room, seat_id, token).await {
+            Ok(grant) => Ok(Some(grant)),
+            Err(error) if is_seat_lost(&error) => Ok(None),
+            Err(error) => Err(refusal(&error)),
+        }
+    }
+
+    async fn confirm_seat(&self, room: RoomEpoch, seat_id: SeatId, token: TokenHash) -> AdapterResult<SeatGrant> {
+        let confirmation = SeatConfirmation { room, seat_id, token };
+        let answer = self.local.retry(|| self.local.adapter.confirm_seat(confirmation.clone())).await;
+        if let Err(AdapterError::Timeout(_)) = &answer {
+            self.free_unconfirmed_seat(move |adapter| {
+                let confirmation = confirmation.clone();
+                async move { adapter.confirm_seat(confirmation).await }
+            });
+        }
+        answer
+    }
+
+    /// The seats that were granted, and the first refusal.
+    pub(crate) async fn take_seats(&self, requests: &[SeatRequest]) -> (Vec<SeatGrant>, Option<AdapterError>) {
+        let (mut grants, mut failure) = (Vec::new(), None);
+        for requests in requests.chunks(REQUESTS_MAX) {
+            for outcome in join_all(requests.iter().map(|request| self.reserve(request.clone()))).await {
+                match outcome {
+                    Ok(grant) => grants.push(grant),
+                    Err(error) => _ = failure.get_or_insert(error),
+                }
+            }
+            if failure.is_some() {
+                break;
+            }
+        }
+        (grants, failure)
+    }
+
+    /// Frees seats in a room of any server. Nobody must know their ids yet. If this fails, they expire.
+    pub(crate) async fn free_unused_seats(&self, grants: &[SeatGrant]) {
+        let Some(owner) = grants.first().and_then(|grant| grant.room.server_id.as_ref()) else { return };
+        let Ok(Some(owner)) = self.local.adapter.server(owner).await else { return };
+        for grants in grants.chunks(RELEASES_MAX) {
+            let release = |grant: &SeatGrant| SeatRelease {
+                room_id: grant.room.room_id.clone(),
+                seat_id: grant.seat.seat_id,
+                away_ms: 0,
+            };
+            if let Err(error) =
+                self.local.adapter.release_seats(&owner.server_epoch(), grants.iter().map(release).collect()).await
+            {
+                tracing::debug!(%error, "the seats of an incomplete group are left to expire");
+            }
+        }
+    }
+
+    /// Reads the record first, since a refused command costs a commit too.
+    pub(crate) async fn reserve_if_open(
+        &self,
+        seat: &SeatRequest,
+        room: &RoomHandle,
+    ) -> Result<Option<Found>, JoinError> {
+        self.local.services.releases.flush().await;
+        let record = self.local.adapter.room(room.id(), Consistency::Local).await.map_err(|error| refusal(&error))?;
+        let record = record.ok_or_else(|| room_not_open(room.id()))?;
+        if record.is_locked || !record.has_space() {
+            return Ok(None);
+        }
+        match self.reserve_in_room(seat, &record.room_id).await {
+            Err(error) if is_room_closed(&error) => Ok(None),
+            found => found.map(Some).map_err(|error| refusal(&error)),
+        }
+    }
+}
