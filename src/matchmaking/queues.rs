@@ -6,7 +6,9 @@ use parking_lot::RwLock;
 use tokio::{runtime::Handle, sync::mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::{InvalidQueue, Queue, QueueClient, deposit::Charge, owner, queue_room::QueueRoom};
+use super::{
+    InvalidQueue, Queue, QueueClient, defined_queue::DefinedQueue, deposit::Charge, owner, queue_room::QueueRoom,
+};
 use crate::{
     model::{RoomId, RoomType},
     room::{DistributedRoomManager, RoomConfig},
@@ -15,16 +17,6 @@ use crate::{
 const NAME_BYTES_MAX: usize = 64;
 /// How many batches may wait for the owner, for example while its matcher runs.
 const BATCHES_WAITING: usize = 1024;
-
-/// A queue as one server has defined it.
-pub(super) struct DefinedQueue {
-    pub(super) name: String,
-    pub(super) options: Queue,
-    /// The queue's own single room.
-    pub(super) room_id: RoomId,
-    pub(super) match_type: RoomType,
-    pub(super) manager: DistributedRoomManager,
-}
 
 /// Cheap to clone.
 #[derive(Clone)]

@@ -6,8 +6,15 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 
-use super::wire::TicketId;
 use crate::model::PlayerId;
+
+/// It stays the same when the ticket is handed in again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct TicketId {
+    pub(super) player_id: PlayerId,
+    /// When the player entered, in microseconds since 1970 by its first gateway's clock.
+    pub(super) entered_us: u64,
+}
 
 /// How long a token is accepted. Clients get a new one every few seconds, and try to reconnect for a minute.
 pub(super) const VALID_MS: u64 = 120_000;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
 
+pub(super) use super::resume::TicketId;
 use super::{Party, resume::ResumeKey, ticket::key};
 use crate::{
     model::{EventKind, Metadata, PlayerId, RoomId, RoundTrips, SeatId, ServerId},
@@ -109,14 +110,6 @@ pub(super) enum Refusal {
     PartyHasStarted,
     /// The ticket can get no room, and trying again would not help.
     NoRoom(String),
-}
-
-/// It stays the same when the ticket is handed in again.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct TicketId {
-    pub(super) player_id: PlayerId,
-    /// When the player entered, in microseconds since 1970 by its first gateway's clock.
-    pub(super) entered_us: u64,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

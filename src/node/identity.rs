@@ -8,7 +8,7 @@ use std::{
     path::Path,
 };
 
-use super::{NodeFault, secret_check::CLEAN_MARK};
+use super::NodeFault;
 use crate::{
     model::NodeId,
     util::private_files::{close_to_others, create_file, create_folder, open_lock},
@@ -16,6 +16,8 @@ use crate::{
 
 /// The file's name in the data folder.
 pub(super) const FILE: &str = "redis-node-id";
+/// An empty file in the data folder: the node has served with a clean secret, so a flaw is a new mistake.
+pub(super) const CLEAN_MARK: &str = "secret-checked";
 
 /// A node's id, and the lock on its folder against a second process.
 #[derive(Debug)]

@@ -8,16 +8,13 @@ use std::path::Path;
 use super::{
     NodeFault, RETRY_PAUSE,
     config::{Backend, ConfigError, NodeConfig},
-    identity,
+    identity::{self, CLEAN_MARK},
 };
 use crate::{
     quic::ClusterSecret,
     redis::{RedisOptions, registry_exists},
     util::private_files::create_file,
 };
-
-/// An empty file in the data folder: the node has served with a clean secret, so a flaw is a new mistake.
-pub(super) const CLEAN_MARK: &str = "secret-checked";
 
 const STEPS: &str = "To change it, finish each step on all nodes before the next: (1) keep the first line unchanged and make \
                      the output of `roomraft cert secret` the second line, (2) swap the two lines, (3) delete the old line. \

@@ -11,7 +11,8 @@ use super::{
     frame::{read_frame, write_frame},
     hello::{HANDSHAKE_MAX, HELLO_BYTES_MAX},
     name::Name,
-    tls::{COMMON_NAME, peer_names},
+    own_certificate::COMMON_NAME,
+    tls::peer_names,
 };
 use crate::codec;
 

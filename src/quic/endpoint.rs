@@ -233,7 +233,7 @@ mod tests {
     use super::*;
     use crate::{
         model::{NodeId, ServerId},
-        quic::{ClusterSecret, Peer, read_frame, tls::COMMON_NAME, write_frame},
+        quic::{ClusterSecret, Peer, own_certificate::COMMON_NAME, read_frame, write_frame},
     };
 
     struct Echo;

@@ -1,10 +1,13 @@
 //! Checks a node's certificate from PEM files as its peers will.
 
-use super::tls::COMMON_NAME;
 use crate::{
     certificate::{CertificateFile, ExpiryMonitor, Usage, warn_once_a_day},
     model::ServerId,
 };
+
+/// The name by which every node is dialled; every certificate has it. The hello says which node it is, and this is
+/// checked against the certificate's other names.
+pub(super) const COMMON_NAME: &str = "roomraft";
 
 /// The content of `--ca` and `--cert`.
 pub(super) struct OwnCertificate {

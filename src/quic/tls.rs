@@ -17,16 +17,17 @@ use rustls::{
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 
-use super::{ClusterSecret, hello::node_name, own_certificate::OwnCertificate, secret::Keys};
+use super::{
+    ClusterSecret,
+    hello::node_name,
+    own_certificate::{COMMON_NAME, OwnCertificate},
+    secret::Keys,
+};
 use crate::{
     certificate::{CertificateFile, FileError},
     model::NodeId,
     util::changing_files::ChangingFiles,
 };
-
-/// The name by which every node is dialled; every certificate has it. The hello says which node it is, and this is
-/// checked against the certificate's other names.
-pub(super) const COMMON_NAME: &str = "roomraft";
 
 /// The protocol that is negotiated; a change of the hello would need another.
 const ALPN: &[u8] = b"roomraft/1";

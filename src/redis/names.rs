@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use super::{
     core::Core,
-    fleet::view::{PART_MAX, stored},
+    fleet::{directory::stored, view::PART_MAX},
     keys::{ShardName, name_base, servers_base, shard_base},
     scripts::{self, answer::Outcome, arguments::arguments},
 };

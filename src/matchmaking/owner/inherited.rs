@@ -7,7 +7,7 @@ use futures_util::future::try_join_all;
 use super::matches::Seat;
 use crate::{
     adapter::{AdapterResult, Consistency},
-    matchmaking::queues::DefinedQueue,
+    matchmaking::defined_queue::DefinedQueue,
     model::{PlayerId, RoomQuery, RoomRegistration},
 };
 

@@ -24,8 +24,8 @@ use state::State;
 
 use super::{
     Pool,
+    defined_queue::DefinedQueue,
     queue_room::OwnerRun,
-    queues::DefinedQueue,
     wire::{Batch, Reply, reply_kind},
 };
 use crate::{

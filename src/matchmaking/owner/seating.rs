@@ -6,7 +6,7 @@ use super::waiting::Waiting;
 use crate::{
     matchmaking::{
         Party, Ticket,
-        queues::DefinedQueue,
+        defined_queue::DefinedQueue,
         ticket::key,
         wire::{MatchLabel, TicketId, member_key},
     },

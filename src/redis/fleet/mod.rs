@@ -5,6 +5,7 @@ pub(super) mod census;
 mod death_reports;
 pub(super) mod directory;
 mod pending;
+mod routing_list;
 pub(super) mod server_cache;
 mod servers;
 pub(super) mod ticks;

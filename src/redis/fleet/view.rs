@@ -12,6 +12,7 @@ use tokio::time::timeout;
 
 use super::{
     census::LOCAL_AGE,
+    directory::{ServerRecord, stored},
     pending::Pending,
     server_cache::{Cached, Counts, ServerView},
 };
@@ -40,27 +41,6 @@ pub(in crate::redis) struct Listing {
     pub(in crate::redis) servers: Vec<ServerRecord>,
     pub(in crate::redis) pending: Vec<Pending>,
     pub(in crate::redis) shards: Vec<ShardName>,
-}
-
-#[derive(Debug)]
-pub(in crate::redis) struct ServerRecord {
-    pub(in crate::redis) server_id: ServerId,
-    pub(in crate::redis) fields: Fields,
-    pub(in crate::redis) shards: Vec<ShardName>,
-}
-
-impl ServerRecord {
-    pub(in crate::redis) fn read(answer: &mut Answer) -> AdapterResult<Self> {
-        let mut record = answer.list()?;
-        let (server_id, fields, shards) = (record.text()?, record.fields()?, record.texts()?);
-        Ok(Self { server_id: server_id.parse()?, fields, shards: stored(&shards) })
-    }
-
-    /// The name under which a shard counts the rooms of this registration.
-    pub(in crate::redis) fn registration(&self) -> String {
-        let epoch = self.fields.get("epoch").map_or("0", String::as_str);
-        format!("{}@{epoch}", self.server_id)
-    }
 }
 
 impl Core {
@@ -175,8 +155,4 @@ impl Core {
         }
         Ok(sums)
     }
-}
-
-pub(in crate::redis) fn stored(names: &[String]) -> Vec<ShardName> {
-    names.iter().map(|name| ShardName::stored(name)).collect()
 }

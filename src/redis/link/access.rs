@@ -1,6 +1,7 @@
 //! Knows where Redis is, and opens connections to single nodes.
 
 use std::{
+    collections::{HashMap, HashSet},
     fmt,
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
@@ -16,11 +17,7 @@ use redis::{
 };
 use tokio::time::timeout;
 
-use super::{
-    announced::{self, AnnouncedNodes},
-    connection::no_response,
-    failure::Failure,
-};
+use super::failure::Failure;
 use crate::{
     adapter::{AdapterError, AdapterResult},
     redis::options::RedisOptions,
@@ -137,7 +134,7 @@ impl Access {
         let (address, _) =
             error.redirect_node().filter(|_| error.kind() == ErrorKind::Server(ServerErrorKind::Moved))?;
         let (host, port) = address.rsplit_once(':')?;
-        Some(self.endpoint(&announced::address(asked, host.trim_matches(['[', ']']), port.parse().ok()?)?))
+        Some(self.endpoint(&announced_address(asked, host.trim_matches(['[', ']']), port.parse().ok()?)?))
     }
 
     /// A client of the [`node`](Self::node) of this turn.
@@ -225,4 +222,33 @@ impl Access {
 /// With Nagle's algorithm, a request would wait up to a round trip for the acknowledgement of the one before.
 fn tcp_settings() -> TcpSettings {
     TcpSettings::default().set_nodelay(true)
+}
+
+/// The results of [`check`].
+#[derive(Debug, Default)]
+pub(in crate::redis) struct AnnouncedNodes {
+    /// Those that were reached as announced.
+    pub(super) direct: Mutex<HashSet<NodeAddress>>,
+    pub(super) names: Mutex<HashMap<NodeAddress, NodeAddress>>,
+}
+
+impl AnnouncedNodes {
+    /// What to connect to instead of an announced address.
+    pub(in crate::redis) fn names(&self) -> HashMap<NodeAddress, NodeAddress> {
+        self.names.lock().clone()
+    }
+}
+
+/// The address that the node `asked` means. As in the client library, a missing or wildcard host is that node's own.
+pub(in crate::redis) fn announced_address(asked: &ConnectionInfo, host: &str, port: u16) -> Option<NodeAddress> {
+    match host {
+        "?" => None,
+        "" | "0.0.0.0" | "::" => Some(NodeAddress::new(NodeAddress::try_from(asked.addr()).ok()?.host(), port)),
+        _ => Some(NodeAddress::new(host, port)),
+    }
+}
+
+/// The error for a response that did not come in time.
+pub(super) fn no_response() -> RedisError {
+    std::io::Error::new(std::io::ErrorKind::TimedOut, "no response in time").into()
 }

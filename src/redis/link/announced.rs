@@ -3,44 +3,16 @@
 //! By default they are IP addresses, while certificates usually contain only names. Such a node is reached by the host
 //! name of a URL that resolves to its address. The certificate is always verified.
 
-use std::{
-    collections::{HashMap, HashSet},
-    net::IpAddr,
-};
+use std::{collections::HashSet, net::IpAddr};
 
 use futures_util::future::join_all;
-use parking_lot::Mutex;
-use redis::{ConnectionInfo, cluster::NodeAddress};
+use redis::cluster::NodeAddress;
 use tokio::{net::lookup_host, time::timeout};
 
 use super::{access::Access, failure::Failure};
 
 const NAME_ADVICE: &str = "Give a URL with each node's own host name, or make Redis announce host names \
     (cluster-announce-hostname and cluster-preferred-endpoint-type; on Sentinels, announce-hostnames)";
-
-/// The results of [`check`].
-#[derive(Debug, Default)]
-pub(in crate::redis) struct AnnouncedNodes {
-    /// Those that were reached as announced.
-    direct: Mutex<HashSet<NodeAddress>>,
-    names: Mutex<HashMap<NodeAddress, NodeAddress>>,
-}
-
-impl AnnouncedNodes {
-    /// What to connect to instead of an announced address.
-    pub(in crate::redis) fn names(&self) -> HashMap<NodeAddress, NodeAddress> {
-        self.names.lock().clone()
-    }
-}
-
-/// The address that the node `asked` means. As in the client library, a missing or wildcard host is that node's own.
-pub(in crate::redis) fn address(asked: &ConnectionInfo, host: &str, port: u16) -> Option<NodeAddress> {
-    match host {
-        "?" => None,
-        "" | "0.0.0.0" | "::" => Some(NodeAddress::new(NodeAddress::try_from(asked.addr()).ok()?.host(), port)),
-        _ => Some(NodeAddress::new(host, port)),
-    }
-}
 
 /// Connects to a node that was not reached before, and records its name if it needs one.
 pub(in crate::redis) async fn check(access: &Access, address: &NodeAddress) -> Result<(), Failure> {

@@ -5,7 +5,12 @@ use std::collections::BTreeMap;
 use futures_util::future::{join_all, select_ok};
 use redis::{ConnectionInfo, Value, cluster::NodeAddress, cluster_async::ClusterConnection};
 
-use super::{access::Access, announced, failure::Failure, mode::is_cluster_node};
+use super::{
+    access::{Access, announced_address},
+    announced,
+    failure::Failure,
+    mode::is_cluster_node,
+};
 use crate::util::log_limit::log_limited;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,7 +76,7 @@ fn members_in(slots: &[Vec<Value>], asked: &ConnectionInfo) -> Members {
             _ => return None,
         };
         let role = if position == 0 { Role::Master } else { Role::Replica };
-        Some((announced::address(asked, host, u16::try_from(*port).ok()?)?, role))
+        Some((announced_address(asked, host, u16::try_from(*port).ok()?)?, role))
     });
     members.collect()
 }

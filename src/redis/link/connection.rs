@@ -216,8 +216,3 @@ impl SharedConnection {
         }
     }
 }
-
-/// The error for a response that did not come in time.
-pub(super) fn no_response() -> RedisError {
-    std::io::Error::new(std::io::ErrorKind::TimedOut, "no response in time").into()
-}

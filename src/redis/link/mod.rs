@@ -24,8 +24,8 @@ use tokio::{
 };
 
 use self::{
-    access::Access,
-    connection::{Reach, Request, SharedConnection, no_response},
+    access::{Access, no_response},
+    connection::{Reach, Request, SharedConnection},
     connection_thread::ConnectionThread,
     failure::{Failure, FailureKind},
     mode::reject_sentinel,

@@ -18,8 +18,7 @@ use tokio::{
 };
 
 use super::{
-    access::Access,
-    announced,
+    access::{Access, announced_address},
     connection::SharedConnection,
     failure::{Failure, FailureKind},
 };
@@ -173,7 +172,7 @@ impl Sentinel {
             request.query_async(&mut connection).await.map_err(|error| failure_of(&error, name))?;
         self.connection = Some(connection);
         let config_epoch = state.get("config-epoch").and_then(|epoch| epoch.parse().ok()).unwrap_or_default();
-        let master = announced::address(&self.endpoint, &host, port).ok_or_else(Failure::no_connection)?;
+        let master = announced_address(&self.endpoint, &host, port).ok_or_else(Failure::no_connection)?;
         Ok(Report { config_epoch, master })
     }
 }

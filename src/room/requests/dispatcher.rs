@@ -15,7 +15,7 @@ use tokio::{
 
 use super::{
     Outcome, Receipt, outcome_bytes,
-    outgoing::{Request, TIMEOUT_MAX},
+    outgoing::{Request, TIMEOUT_MAX, new_client},
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter},
@@ -266,11 +266,6 @@ pub(in crate::room) fn check_message_type(message_type: &str) -> AdapterResult<(
         return Err(Rejection::Invalid(format!("the message type {message_type} is reserved")).into());
     }
     Ok(())
-}
-
-/// A name under which requests are numbered.
-pub(super) fn new_client() -> String {
-    format!("{:016x}", rand::random::<u64>())
 }
 
 fn is_final(error: &AdapterError) -> bool {

@@ -5,7 +5,7 @@ use std::{any::Any, fmt, future::ready, time::Duration};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use super::{Outcome, RoomRequest, dispatcher::new_client, read_outcome};
+use super::{Outcome, RoomRequest, read_outcome};
 use crate::{
     clock::millis,
     model::{PlayerId, RoomId},
@@ -235,4 +235,9 @@ impl fmt::Debug for OpenRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("OpenRequest").field("request", &self.request).finish_non_exhaustive()
     }
+}
+
+/// A name under which requests are numbered.
+pub(super) fn new_client() -> String {
+    format!("{:016x}", rand::random::<u64>())
 }

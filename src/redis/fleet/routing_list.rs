@@ -1,0 +1,113 @@
+//! The servers as joins need them, without reading all for each join.
+//!
+//! The list for routing is read once, when a router first needs it. From then on only changes are read: the servers' slot
+//! and each shard keep an index of their changes by stamp.
+
+use std::{collections::HashMap, sync::Arc, time::Duration};
+
+use futures_util::future::join_all;
+use tokio::time::timeout;
+
+use super::{
+    census::LOCAL_AGE,
+    directory::{List, Records},
+    server_cache::Cached,
+    view::PART_MAX,
+};
+use crate::{
+    adapter::{AdapterError, AdapterResult, Consistency, Freshness, ServerList},
+    clock::Clock,
+    model::{ServerId, ServerRegistration},
+    redis::{
+        core::Core,
+        keys::servers_base,
+        scripts::{self, answer::Fields, arguments::arguments, records},
+    },
+};
+
+/// After this time at the latest, the whole list is read again. Redis keeps the ids of deleted servers for an hour.
+const RELOAD_AFTER: Duration = Duration::from_mins(30);
+/// How long a single record is cached. The event of a new registration is late while a shard does not answer.
+const RECORD_AGE: Duration = Duration::from_secs(5);
+
+impl Core {
+    /// The servers that are online.
+    pub(in crate::redis) async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
+        let (census, clock) = (self.census(), Clock::system());
+        if census.has_legacy() {
+            return self.online_servers(Consistency::Local).await.map(Arc::new);
+        }
+        let asked_at = clock.boot();
+        let mut list = self.directory.list.lock().await;
+        let (gaps, server_changes) = (self.inbox.gaps(), self.inbox.server_changes());
+        if list.gaps != gaps {
+            // After a failover of Redis all servers have a gap: they must not all read everything at once.
+            let delay = census.reload_delay_max().mul_f64(rand::random());
+            (list.gaps, list.last, list.reload_at) = (gaps, None, list.reload_at.min(asked_at + delay));
+        }
+        if asked_at >= list.reload_at {
+            let reload_at = asked_at + RELOAD_AFTER.mul_f64(rand::random_range(0.5..1.0));
+            *list = List { reload_at, gaps, ..List::default() };
+        }
+        let age_max = match freshness {
+            Freshness::Cached if list.server_changes == server_changes => census.routing_age(),
+            Freshness::Cached => LOCAL_AGE,
+            Freshness::Current => Duration::ZERO,
+        };
+        if let Some(last) = list.last.as_ref().filter(|last| last.serves(asked_at, age_max)) {
+            return last.outcome.clone();
+        }
+        // Without this reference the list is changed in place.
+        list.last = None;
+        let read_at = clock.boot();
+        let outcome = self.read_changes(&mut list).await.map(|()| Arc::clone(&list.servers));
+        (list.last, list.server_changes) = (Some(Cached { read_at, outcome: outcome.clone() }), server_changes);
+        outcome
+    }
+
+    async fn read_changes(&self, list: &mut List) -> AdapterResult<()> {
+        let mut call = arguments!({ "op": "changes" });
+        call.extend(list.since.clone().map(|since| ("since".to_owned(), since.into())));
+        list.apply_records(&mut self.servers_call(&call).await?)?;
+        let reads = list.shards.iter().map(|(shard, loads)| async move {
+            let call = arguments!({ "op": "loads", "since": loads.since.to_string() });
+            (shard.clone(), timeout(PART_MAX, self.shard_plain(&scripts::READS, shard, call)).await)
+        });
+        for (shard, answer) in join_all(reads).await {
+            // A shard that does not answer keeps its last counts: no room begins or ends there meanwhile.
+            if let Ok(Ok(mut answer)) = answer {
+                list.apply_loads(shard, &mut answer)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// One server's record, without its counts.
+    pub(in crate::redis) async fn cached_record(
+        &self,
+        server_id: &ServerId,
+    ) -> AdapterResult<Option<ServerRegistration>> {
+        let (now, server_changes) = (Clock::system().boot(), self.inbox.server_changes());
+        {
+            let mut cached = self.directory.records.lock();
+            if cached.server_changes != server_changes || now.saturating_sub(cached.begun_at) > RECORD_AGE {
+                *cached = Records { begun_at: now, server_changes, by_id: HashMap::new() };
+            }
+            if let Some(server) = cached.by_id.get(server_id) {
+                return Ok(Some(server.clone()));
+            }
+        }
+        let key = format!("{}row:{server_id}", servers_base(&self.options.prefix));
+        let fields: Fields = redis::from_redis_value(self.link()?.query(&redis::Cmd::hgetall(key)).await?)
+            .map_err(|error| AdapterError::Damaged(format!("the record of server {server_id} in Redis: {error}")))?;
+        if fields.is_empty() {
+            return Ok(None);
+        }
+        let server = records::server(server_id.as_str(), &fields)?;
+        let mut cached = self.directory.records.lock();
+        if cached.server_changes == server_changes {
+            cached.by_id.insert(server_id.clone(), server.clone());
+        }
+        Ok(Some(server))
+    }
+}
