@@ -14,7 +14,10 @@
 use std::time::Duration;
 
 use super::{ClientError, address::is_same_server};
-use crate::protocol::{ErrorCode, JoinRoomInput, JoinRoomOutput};
+use crate::{
+    protocol::{ErrorCode, JoinRoomInput, JoinRoomOutput},
+    util::backoff::Backoff,
+};
 
 /// The limits of a journey.
 #[derive(Debug, Clone)]
@@ -234,8 +237,10 @@ pub(crate) const fn is_temporary(code: &ErrorCode) -> bool {
 
 /// The pause after round 1, 2 and so on. It doubles up to the maximum; jitter picks between a half and all of it.
 pub(crate) fn backoff(round: u32, limits: &Limits) -> Duration {
-    let doubled = limits.backoff_min.saturating_mul(1_u32.checked_shl(round.saturating_sub(1)).unwrap_or(u32::MAX));
-    let full = doubled.min(limits.backoff_max).max(limits.backoff_min).max(Duration::from_millis(1));
+    let full = Backoff { first: limits.backoff_min, max: limits.backoff_max }
+        .pause(round.saturating_sub(1))
+        .max(limits.backoff_min)
+        .max(Duration::from_millis(1));
     full / 2 + full / 2 * limits.jitter_permille.min(1000) / 1000
 }
 

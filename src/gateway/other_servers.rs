@@ -21,7 +21,7 @@ const ANNOUNCED_MAX: usize = 3;
 
 /// Adds to the attributes of a server without a relay that its address is public.
 pub(crate) fn publish_as_public(metadata: &Metadata) -> Metadata {
-    metadata.entries().clone().into_iter().chain([(PUBLIC.to_owned(), true.into())]).collect()
+    metadata.with(PUBLIC, Some(true.into()))
 }
 
 /// The other servers that are online and have a public address. Cheap to clone.

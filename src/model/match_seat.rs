@@ -19,8 +19,7 @@ impl Metadata {
 
     /// The same with another label of a match, or without one.
     pub(crate) fn with_match_label(&self, label: Option<serde_json::Value>) -> Self {
-        let others = self.entries().clone().into_iter().filter(|(key, _)| key != MATCH_LABEL);
-        others.chain(label.map(|label| (MATCH_LABEL.to_owned(), label))).collect()
+        self.with(MATCH_LABEL, label)
     }
 }
 

@@ -29,6 +29,23 @@ impl Metadata {
         Self((!entries.is_empty()).then(|| Arc::new(entries)))
     }
 
+    /// The same with one attribute set, or with `None` removed.
+    pub(crate) fn with(&self, key: &str, value: Option<Value>) -> Self {
+        let mut entries = self.entries().clone();
+        _ = match value {
+            Some(value) => entries.insert(key.to_owned(), value),
+            None => entries.remove(key),
+        };
+        Self::of(entries)
+    }
+
+    /// The same with those of `other`, which replace its own.
+    pub(crate) fn merged(&self, other: &Self) -> Self {
+        let mut entries = self.entries().clone();
+        entries.extend(other.entries().clone());
+        Self::of(entries)
+    }
+
     /// One attribute.
     pub fn value(&self, key: &str) -> Option<&Value> {
         self.entries().get(key)

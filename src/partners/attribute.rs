@@ -30,7 +30,7 @@ impl Attribute {
         let host = || address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
         let machine = machine.unwrap_or_else(host);
         let own = Self { address: address.to_owned(), version: VERSION, machine, marks_tcp: segments::CAN_LIMIT };
-        metadata.entries().clone().into_iter().chain([(NAME.to_owned(), serde_json::json!(own))]).collect()
+        metadata.with(NAME, Some(serde_json::json!(own)))
     }
 
     /// `None` if the server cannot be a partner.

@@ -14,6 +14,8 @@ use super::{
     name::Name,
 };
 
+use crate::util::backoff::Backoff;
+
 /// The first wait after a failed dial; it doubles up to [`RETRY_MAX`].
 const RETRY_MIN: Duration = Duration::from_millis(20);
 /// The longest wait between two dials.
@@ -152,7 +154,7 @@ impl Peer {
             }
             Err(error) => {
                 self.log_failure(&mut state, &error);
-                let wait = RETRY_MAX.min(RETRY_MIN * 2_u32.saturating_pow(state.failures.min(10)));
+                let wait = Backoff { first: RETRY_MIN, max: RETRY_MAX }.pause(state.failures);
                 let wait = wait.saturating_sub(began.elapsed()).max(RETRY_MIN);
                 // Nodes that lost the same peer should not all dial it at the same moment.
                 let jitter = wait.mul_f64(rand::random::<f64>() / 4.0);

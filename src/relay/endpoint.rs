@@ -190,8 +190,7 @@ impl Relay {
         let Inner { address, public, .. } = &*self.inner;
         let own =
             serde_json::json!(Attribute { address: address.clone(), version: VERSION, public: *public, rejoins: true });
-        let metadata = partners::Attribute::publish(address, machine_name(), metadata);
-        metadata.entries().clone().into_iter().chain([(ATTRIBUTE.to_owned(), own)]).collect()
+        partners::Attribute::publish(address, machine_name(), metadata).with(ATTRIBUTE, Some(own))
     }
 
     /// Whether this server's operator has set the address that players are redirected to.

@@ -1,5 +1,6 @@
 //! Small private helpers that several folders use. None knows of rooms or servers.
 
+pub(crate) mod backoff;
 #[cfg(feature = "quic")]
 pub(crate) mod changing_files;
 pub(crate) mod crash_point;
@@ -14,6 +15,7 @@ pub(crate) mod open_files;
 pub(crate) mod printable;
 #[cfg(feature = "raft")]
 pub(crate) mod private_files;
+pub(crate) mod rate;
 #[cfg(feature = "quic")]
 pub(crate) mod saved_text;
 pub(crate) mod threads;

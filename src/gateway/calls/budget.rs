@@ -7,7 +7,11 @@ use std::{collections::HashMap, net::IpAddr, time::Duration};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::{gateway::socket::packets::Call, protocol::CallId, util::customer_address::customer_address};
+use crate::{
+    gateway::socket::packets::Call,
+    protocol::CallId,
+    util::{customer_address::customer_address, rate::Budget},
+};
 
 /// Of naming a room that is not there, which may be a guess at a private room's code.
 pub(super) const MISS_PRICE: u32 = 20;
@@ -26,8 +30,7 @@ pub(in crate::gateway) struct CallBudget {
 
 #[derive(Default)]
 struct Spent {
-    /// When each address has all its points again.
-    repaid_at: HashMap<IpAddr, Instant>,
+    by_address: HashMap<IpAddr, Budget>,
     next_cleanup: Option<Instant>,
 }
 
@@ -61,7 +64,13 @@ impl CallBudget {
     /// # Errors
     /// For the player, if its address has no points left.
     pub(in crate::gateway) fn check(&self, address: IpAddr, now: Instant) -> Result<(), String> {
-        if self.spent.lock().repaid_at.get(&customer_address(address)).is_some_and(|at| *at > now + BURST) {
+        if self
+            .spent
+            .lock()
+            .by_address
+            .get(&customer_address(address))
+            .is_some_and(|spent| !spent.debt(now, BURST).is_zero())
+        {
             return Err(
                 "too many lists, lookups, tickets or logins from your network address: slow down, then try again"
                     .to_owned(),
@@ -78,11 +87,14 @@ impl CallBudget {
         }
         let mut spent = self.spent.lock();
         if spent.next_cleanup.is_none_or(|due| due <= now) {
-            spent.repaid_at.retain(|_, at| *at > now);
+            spent.by_address.retain(|_, spent| !spent.debt(now, Duration::ZERO).is_zero());
             spent.next_cleanup = Some(now + BURST);
         }
-        let repaid_at = spent.repaid_at.entry(address).or_insert(now);
-        *repaid_at = now.max(*repaid_at) + Duration::from_secs(points.into()) / self.points_per_second;
+        spent
+            .by_address
+            .entry(address)
+            .or_default()
+            .spend(now, Duration::from_secs(points.into()) / self.points_per_second);
     }
 }
 
@@ -107,6 +119,6 @@ mod tests {
         assert!((0..1000).all(|_| each_pupil.iter().all(|points| spend(school, *points, now))));
 
         budget.charge(school, 1, now + Duration::from_mins(1));
-        assert_eq!(budget.spent.lock().repaid_at.len(), 1, "nothing is kept of an address that has repaid");
+        assert_eq!(budget.spent.lock().by_address.len(), 1, "nothing is kept of an address that has repaid");
     }
 }

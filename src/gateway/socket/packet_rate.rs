@@ -1,8 +1,7 @@
 //! The limit on a connection's packets per second, and what the player is told about it.
 
-use std::{num::NonZeroU32, time::Duration};
+use std::time::Duration;
 
-use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -10,29 +9,33 @@ use super::packets::error_message;
 use crate::{
     gateway::config::GatewayConfig,
     protocol::{ErrorCode, Packet, call_id, is_message},
+    util::rate::Budget,
 };
 
 /// Dropped messages that are less than this apart are reported once.
 const BURST_GAP: Duration = Duration::from_secs(1);
 
 pub(in crate::gateway) struct PacketRate {
-    limiter: DefaultDirectRateLimiter,
-    per_second: NonZeroU32,
-    burst: NonZeroU32,
+    budget: Budget,
+    per_second: u32,
+    burst: u32,
     last_drop: Option<Instant>,
 }
 
 impl PacketRate {
     pub(in crate::gateway) fn new(config: &GatewayConfig) -> Self {
-        let at_least_one = |count: u32| NonZeroU32::new(count).unwrap_or(NonZeroU32::MIN);
-        let (per_second, burst) = (at_least_one(config.packets_per_second), at_least_one(config.packets_burst));
-        let limiter = RateLimiter::direct(Quota::per_second(per_second).allow_burst(burst));
-        Self { limiter, per_second, burst, last_drop: None }
+        let (per_second, burst) = (config.packets_per_second.max(1), config.packets_burst.max(1));
+        Self { budget: Budget::default(), per_second, burst, last_drop: None }
     }
 
     /// Counts a packet; `false` if it exceeds the limit.
-    pub(in crate::gateway) fn admit(&self) -> bool {
-        self.limiter.check().is_ok()
+    pub(in crate::gateway) fn admit(&mut self, now: Instant) -> bool {
+        let cost = Duration::from_secs(1) / self.per_second;
+        let fits = self.budget.debt(now, cost * (self.burst - 1)).is_zero();
+        if fits {
+            self.budget.spend(now, cost);
+        }
+        fits
     }
 
     /// The reply to a packet that exceeds the limit. Only its beginning is parsed.

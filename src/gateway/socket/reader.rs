@@ -59,7 +59,7 @@ impl Reader {
         state: Arc<ConnectionState>,
     ) -> Self {
         let sorter = Sorter::new(shared.config.malformed_max);
-        let (packet_rate, byte_rate) = (PacketRate::new(&shared.config), ByteRate::new(&shared.config, Instant::now()));
+        let (packet_rate, byte_rate) = (PacketRate::new(&shared.config), ByteRate::new(&shared.config));
         let memory = Arc::new(Semaphore::new(WAITING_BYTES_MAX));
         Self { shared, connection, calls, state, sorter, packet_rate, byte_rate, memory }
     }
@@ -88,7 +88,7 @@ impl Reader {
                 continue;
             }
             let pause = self.byte_rate.take(bytes.len(), now);
-            if let Some(end) = self.take(bytes).await {
+            if let Some(end) = self.take(bytes, now).await {
                 break end;
             }
             if let Some(until) = pause {
@@ -116,10 +116,10 @@ impl Reader {
     }
 
     /// Handles one message; `Some` if it was the last one.
-    async fn take(&mut self, bytes: Bytes) -> Option<CloseReason> {
+    async fn take(&mut self, bytes: Bytes, now: Instant) -> Option<CloseReason> {
         self.shared.messages.increment(1);
-        if !self.packet_rate.admit() {
-            let refusal = self.packet_rate.refusal(&bytes, Instant::now());
+        if !self.packet_rate.admit(now) {
+            let refusal = self.packet_rate.refusal(&bytes, now);
             if !matches!(refusal, Some(Packet::Error { .. })) {
                 count_dropped("rate");
             }

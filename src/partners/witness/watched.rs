@@ -32,12 +32,11 @@ use crate::{
     partners::{Attribute, Kind, Partner, Partners, stream},
     quic::QuicError,
     room::DistributedRoomManager,
-    util::log_limit::log_limited,
+    util::{backoff::Backoff, log_limit::log_limited},
 };
 
-/// The first wait before a watch is requested again. It doubles while TCP fails or watches end early.
-const RETRY_MIN: Duration = Duration::from_millis(100);
-const RETRY_MAX: Duration = Duration::from_secs(30);
+/// The wait before a watch is requested again. It grows while TCP fails or watches end early.
+const RETRY: Backoff = Backoff { first: Duration::from_millis(100), max: Duration::from_secs(30) };
 /// A watch that has lasted so long did not end early.
 const STEADY: Duration = Duration::from_secs(2);
 /// Time between two updates of the round trip.
@@ -112,14 +111,14 @@ impl Watched {
     }
 
     async fn keep_watched_by(self: Arc<Self>, own: ServerEpoch, partner: Partner) {
-        let mut pause = RETRY_MIN;
+        let mut failures = 0_u32;
         loop {
             match self.request_watch(&own, &partner).await {
-                Ok(lasted) if lasted < STEADY => pause = (pause * 2).min(RETRY_MAX),
-                Ok(_) => pause = RETRY_MIN,
+                Ok(lasted) if lasted < STEADY => failures = failures.saturating_add(1),
+                Ok(_) => failures = 0,
                 Err(error) => debug!(witness = %partner.server().server_id, %error, "a watch could not be requested"),
             }
-            sleep(pause).await;
+            sleep(RETRY.pause(failures)).await;
         }
     }
 

@@ -27,14 +27,12 @@ use super::{
     core::Core,
     link::{Link, access::Access, failure::Failure},
 };
-use crate::{adapter::AdapterResult, model::Revision};
+use crate::{adapter::AdapterResult, model::Revision, util::backoff::Backoff};
 
 /// How long all events are still received after the last subscriber to them has left, so that it can resume.
 const ALL_LINGER: Duration = Duration::from_mins(1);
-/// The first pause between attempts to subscribe again; it doubles.
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// The longest such pause.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The pause between attempts to subscribe again.
+const RETRY: Backoff = Backoff { first: Duration::from_millis(50), max: Duration::from_secs(1) };
 /// How often in a row a subscription is moved to find the master. Limited, since a proxy may not count subscribers.
 const MOVES_MAX: usize = 30;
 
@@ -154,14 +152,14 @@ impl Listener {
         loop {
             let Err(error) = self.step(&mut subscription).await else { continue };
             tracing::warn!(%error, "the subscription to Redis's events was lost; events may be missed");
-            let mut pause = PAUSE_MIN;
+            let mut failures = 0;
             subscription = loop {
                 match self.subscribe().await {
                     Ok(subscription) => break subscription,
                     Err(error) => tracing::debug!(%error, "no subscription to Redis's events yet"),
                 }
-                sleep(pause).await;
-                pause = (pause * 2).min(PAUSE_MAX);
+                sleep(RETRY.pause(failures)).await;
+                failures += 1;
             };
             self.needs_check = !self.access.is_cluster() && self.moves < MOVES_MAX;
             if subscription.has_all {

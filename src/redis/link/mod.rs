@@ -38,13 +38,11 @@ use super::{
 };
 use crate::{
     adapter::{AdapterError, AdapterResult},
-    util::log_limit::log_limited,
+    util::{backoff::Backoff, log_limit::log_limited},
 };
 
-/// The pause after the first failed attempt; it doubles.
-const PAUSE_MIN: Duration = Duration::from_millis(10);
-/// The longest pause between attempts.
-const PAUSE_MAX: Duration = Duration::from_millis(250);
+/// The pause after a failed attempt.
+const RETRY: Backoff = Backoff { first: Duration::from_millis(10), max: Duration::from_millis(250) };
 /// If nothing was published for this long, the connection is tested with a ping before the next event.
 const TRUSTED: Duration = Duration::from_secs(1);
 
@@ -153,7 +151,7 @@ impl Link {
 
     async fn call(&self, shared: &SharedConnection, repeat: Repeat, request: Request<'_>) -> AdapterResult<Value> {
         let deadline = Instant::now() + self.inner.call_max;
-        let mut pause = PAUSE_MIN;
+        let mut failures = 0;
         let mut unknown = false;
         let mut previous = None;
         loop {
@@ -172,12 +170,13 @@ impl Link {
                 // Leases go on while Redis is full, so nothing else may speak of it.
                 log_limited!(warn, problem = failure.problem(), "Redis has refused to save something");
             }
+            let pause = RETRY.pause(failures);
             if hopeless || forbidden || Instant::now() + pause >= deadline {
                 return Err(failure.into_error(unknown));
             }
             previous = Some(failure);
             sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            failures += 1;
         }
     }
 

@@ -82,12 +82,12 @@ impl ManagerOptions {
 
     /// What the registry is told of this server; it serves no room types yet.
     pub(super) fn registration(&self) -> NewServer {
-        let release = [("release".to_owned(), self.release.into())];
+        let release = Metadata::EMPTY.with("release", Some(self.release.into()));
         let metadata = self.place.written_to(&self.metadata);
         let address = if self.server_address.is_empty() { "127.0.0.1" } else { &self.server_address };
         NewServer {
             capacity: self.capacity,
-            metadata: release.into_iter().chain(metadata.entries().clone()).collect(),
+            metadata: release.merged(&metadata),
             ..NewServer::new(self.server_id.clone(), address, self.server_port)
         }
     }

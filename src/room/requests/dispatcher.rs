@@ -24,6 +24,7 @@ use crate::{
     protocol::RequestError,
     registry::Rejection,
     room::{migration::FORWARDED, single},
+    util::backoff::Backoff,
 };
 
 /// The type of the room message that carries an operator's order.
@@ -35,9 +36,8 @@ pub(super) const RECEIPT: &str = "receipt";
 /// The kind of the event that carries an answer.
 pub(in crate::room) const ANSWER: &str = "roomraft:answer";
 
-/// The pause before a request is repeated. It doubles each time.
-const PAUSE_MIN: Duration = Duration::from_millis(250);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The pause before a request is repeated.
+const REPEAT: Backoff = Backoff { first: Duration::from_millis(250), max: Duration::from_secs(1) };
 /// Pauses are multiplied by this server's unanswered requests, in units of this size, so that repetitions do not add to an
 /// overload.
 const UNANSWERED_STEP: usize = 128;
@@ -221,7 +221,7 @@ impl Dispatcher {
 
     /// Returns only when another sending would be useless.
     async fn repeat(&self, message: &mut RemoteRequest, deadline: Instant, progress: &Mutex<Progress>) {
-        let mut pause = PAUSE_MIN;
+        let mut repetitions = 0;
         // After the deadline the room may have forgotten the id.
         while Instant::now() < deadline {
             message.remaining_ms = millis(deadline.saturating_duration_since(Instant::now()));
@@ -234,8 +234,8 @@ impl Dispatcher {
                 return;
             }
             let unanswered = self.waiting.lock().len();
-            sleep(pause * slowdown(unanswered)).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            sleep(REPEAT.pause(repetitions) * slowdown(unanswered)).await;
+            repetitions += 1;
         }
     }
 }

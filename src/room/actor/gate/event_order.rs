@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::room::StateCheck;
+use crate::{room::StateCheck, util::rate::Budget};
 
 /// The longest wait for a patch. After it the patch is sent early.
 const WAIT_MAX: Duration = Duration::from_millis(100);
@@ -45,20 +45,6 @@ pub(super) struct EventOrder {
     early_patches: Budget,
     /// The cost of the last comparison.
     view_cost: Duration,
-}
-
-/// It is spent up to this time.
-#[derive(Debug, Default)]
-struct Budget(Option<Instant>);
-
-impl Budget {
-    fn debt(&self, now: Instant, burst: Duration) -> Duration {
-        self.0.map_or(Duration::ZERO, |until| until.saturating_duration_since(now + burst))
-    }
-
-    fn spend(&mut self, now: Instant, cost: Duration) {
-        self.0 = Some(self.0.unwrap_or(now).max(now) + cost);
-    }
 }
 
 impl EventOrder {

@@ -117,8 +117,7 @@ impl Hosting {
     async fn write_reservation(&self, server: &ServerEpoch, reserves: bool) -> AdapterResult<()> {
         let record = self.local.adapter.server(&server.server_id).await?;
         let Some(record) = record.filter(|record| is_reserved(record) != reserves) else { return Ok(()) };
-        let others = record.metadata.entries().clone().into_iter().filter(|(key, _)| key != RESERVED);
-        let metadata = others.chain(reserves.then(|| (RESERVED.to_owned(), true.into()))).collect();
+        let metadata = record.metadata.with(RESERVED, reserves.then(|| true.into()));
         self.local
             .adapter
             .update_server(server, ServerUpdate { metadata: Some(metadata), ..ServerUpdate::default() })

@@ -104,7 +104,7 @@ impl Placement {
         let candidates = candidates.iter().filter_map(|id| servers.iter().find(|server| server.server_id == *id));
         for server in candidates {
             let mut spec = server.room_types.get(&room.room_type).cloned().unwrap_or_default();
-            spec.metadata = spec.metadata.entries().clone().into_iter().chain(metadata.entries().clone()).collect();
+            spec.metadata = spec.metadata.merged(metadata);
             // A new code for each attempt: on Redis a failed one keeps its id reserved for a while.
             let room_id = room.room_type.is_private().then(|| private_id(&room.room_type)).transpose()?;
             match self

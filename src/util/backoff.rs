@@ -1,0 +1,16 @@
+//! Pauses that double after each failure.
+
+use std::time::Duration;
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Backoff {
+    pub(crate) first: Duration,
+    pub(crate) max: Duration,
+}
+
+impl Backoff {
+    /// The pause after it has doubled so many times.
+    pub(crate) fn pause(self, doublings: u32) -> Duration {
+        self.first.saturating_mul(2_u32.saturating_pow(doublings)).min(self.max)
+    }
+}

@@ -1,0 +1,20 @@
+//! A rate limit that allows bursts: the generic cell rate algorithm (ITU-T I.371). Pure: time is passed in.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// Each action costs the time that it takes at the allowed rate. This is the time up to which all is spent.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Budget(Option<Instant>);
+
+impl Budget {
+    pub(crate) fn spend(&mut self, now: Instant, cost: Duration) {
+        self.0 = Some(self.0.unwrap_or(now).max(now) + cost);
+    }
+
+    /// How long it takes until at most `burst` is spent in advance.
+    pub(crate) fn debt(self, now: Instant, burst: Duration) -> Duration {
+        self.0.map_or(Duration::ZERO, |until| until.saturating_duration_since(now).saturating_sub(burst))
+    }
+}
