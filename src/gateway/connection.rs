@@ -56,8 +56,7 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
     }
     shared.connected(info, &connection);
 
-    let room_lost = Arc::new(AtomicBool::new(false));
-    let state = Arc::new(ConnectionState::new());
+    let (state, room_lost) = (Arc::new(ConnectionState::new()), Arc::new(AtomicBool::new(false)));
     let mut caller = Caller {
         shared: Arc::clone(&shared),
         connection: connection.clone(),
@@ -73,76 +72,11 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
         room_lost: Arc::clone(&room_lost),
         state: Arc::clone(&state),
     };
-    let (calls, mut queued) = mpsc::channel::<Waiting>(CALLS_WAITING);
-    let transfers = Arc::clone(socket.get_ref().transfers());
-    transfers.attach(&connection);
-    let (sink, stream) = (*socket).split();
-    let stream = Incoming { stream, transfers: Arc::clone(&transfers) };
-
-    let end = {
-        let mut working = pin!(async {
-            loop {
-                state.open(&queued, caller.seat.as_ref());
-                let next = tokio::select! {
-                    biased;
-                    end = caller.seat_ended() => {
-                        state.close();
-                        Box::pin(caller.after_seat(end)).await;
-                        continue;
-                    }
-                    next = queued.recv() => next,
-                };
-                let Some(next) = next else { return };
-                let (call, memory) = *next;
-                if !matches!(call, Call::RoomMessage(_)) {
-                    connection.unwritten_at_most(UNREAD_BYTES_MAX).await;
-                }
-                // In a box of its own, as above: most of the time a connection has no call, and then takes half the memory.
-                Box::pin(caller.carry_out(call, memory)).await;
-            }
-        });
-        let mut worked = false;
-        let end = {
-            // A task of its own: most of what a player sends needs nothing else of this one.
-            let reader = Reader::new(Arc::clone(&shared), connection.clone(), calls, Arc::clone(&state));
-            let mut reading = AbortOnDropHandle::new(tokio::spawn(reader.read(stream)));
-            let mut writing = pin!(write(sink, queue, &connection, config, &state, &transfers));
-            let mut read_end = None;
-            loop {
-                tokio::select! {
-                    end = &mut reading, if read_end.is_none() => {
-                        // The writer still writes what is queued, then ends as well.
-                        read_end = Some(end.unwrap_or(CloseReason::Gone));
-                        connection.close();
-                    }
-                    (end, sink) = &mut writing => {
-                        let end = match read_end {
-                            _ if connection.is_overrun() => CloseReason::Slow,
-                            None if room_lost.load(Ordering::Acquire) => CloseReason::RoomLost,
-                            None if shared.permits.is_closed() => CloseReason::Stopping,
-                            read_end => read_end.unwrap_or(end),
-                        };
-                        // Rooms write nothing after the close frame.
-                        connection.close();
-                        send_close(sink, end).await;
-                        if matches!(end, CloseReason::Closed | CloseReason::Stopping | CloseReason::RoomLost) && read_end.is_none() {
-                            // Whoever closes a socket with unread input resets it, and the close frame may be lost.
-                            let _ = timeout(CLOSE_TIMEOUT, &mut reading).await;
-                        }
-                        break end;
-                    }
-                    () = &mut working, if !worked => worked = true,
-                }
-            }
-        };
-        connection.close();
-        // Calls that the player sent before the end still take effect. A join among them sets the player's id.
-        if !worked {
-            working.await;
-        }
-        end
-    };
-    connection.close();
+    let (calls, queued) = mpsc::channel::<Waiting>(CALLS_WAITING);
+    let reader = Reader::new(Arc::clone(&shared), connection.clone(), calls, Arc::clone(&state));
+    let wire = Wire { shared: &shared, connection: &connection, state: &state, room_lost: &room_lost };
+    // Calls that the player sent before the end still take effect. A join among them sets the player's id.
+    let (end, ()) = tokio::join!(wire.run(socket, reader, queue), carry_out_calls(&mut caller, queued));
     if !matches!(end, CloseReason::Closed | CloseReason::Stopping)
         && let Some((_, reason)) = end.code_and_text()
     {
@@ -150,6 +84,73 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
     }
     caller.report_disconnect();
     shared.disconnected(info);
+}
+
+/// Carries out the player's calls, and what the end of its seat asks for, until the reader has ended.
+async fn carry_out_calls(caller: &mut Caller, mut queued: mpsc::Receiver<Waiting>) {
+    loop {
+        caller.state.open(&queued, caller.seat.as_ref());
+        let next = tokio::select! {
+            biased;
+            end = caller.seat_ended() => {
+                caller.state.close();
+                Box::pin(caller.after_seat(end)).await;
+                continue;
+            }
+            next = queued.recv() => next,
+        };
+        let Some(next) = next else { return };
+        let (call, memory) = *next;
+        if !matches!(call, Call::RoomMessage(_)) {
+            caller.connection.unwritten_at_most(UNREAD_BYTES_MAX).await;
+        }
+        // Boxed, as above, to halve the memory of a connection that has no call.
+        Box::pin(caller.carry_out(call, memory)).await;
+    }
+}
+
+/// The side of a connection that faces its socket.
+struct Wire<'a> {
+    shared: &'a Shared,
+    connection: &'a Connection,
+    state: &'a ConnectionState,
+    room_lost: &'a AtomicBool,
+}
+
+impl Wire<'_> {
+    /// Reads and writes until one side ends the connection, then closes the socket.
+    async fn run(&self, socket: Box<PlayerSocket>, reader: Reader, queue: SendQueue) -> CloseReason {
+        let transfers = Arc::clone(socket.get_ref().transfers());
+        transfers.attach(self.connection);
+        let (sink, stream) = (*socket).split();
+        // A task of its own: most of what a player sends needs nothing else of this one.
+        let incoming = Incoming { stream, transfers: Arc::clone(&transfers) };
+        let mut reading = AbortOnDropHandle::new(tokio::spawn(reader.read(incoming)));
+        let mut writing = pin!(write(sink, queue, self.connection, &self.shared.config, self.state, &transfers));
+        let (read_end, (write_end, sink)) = tokio::select! {
+            end = &mut reading => {
+                // The writer still writes what is queued, then ends as well.
+                self.connection.close();
+                (Some(end.unwrap_or(CloseReason::Gone)), writing.await)
+            }
+            written = &mut writing => (None, written),
+        };
+        let end = match read_end {
+            _ if self.connection.is_overrun() => CloseReason::Slow,
+            Some(end) => end,
+            None if self.room_lost.load(Ordering::Acquire) => CloseReason::RoomLost,
+            None if self.shared.permits.is_closed() => CloseReason::Stopping,
+            None => write_end,
+        };
+        // Rooms write nothing after the close frame.
+        self.connection.close();
+        send_close(sink, end).await;
+        if read_end.is_none() && matches!(end, CloseReason::Closed | CloseReason::Stopping | CloseReason::RoomLost) {
+            // Closing a socket with unread input resets it, and the close frame may be lost.
+            let _ = timeout(CLOSE_TIMEOUT, reading).await;
+        }
+        end
+    }
 }
 
 /// Writes what is queued, until the connection ends. Gives the socket back for its last frame.

@@ -31,79 +31,96 @@ const PLAYER_DATA_VALUE_BYTES: usize = 8;
 const MISSES_MAX: u32 = 5;
 const MISS_PAUSE: Duration = Duration::from_secs(1);
 
+struct Admitted {
+    /// Whether the join costs the player a seat that it has by another connection.
+    displaces: bool,
+    was_in_room: bool,
+}
+
 impl Caller {
-    pub(in crate::gateway) async fn join(&mut self, id: CallId, mut input: JoinRoomInput) {
+    pub(super) async fn join(&mut self, id: CallId, input: JoinRoomInput) {
         let began = Instant::now();
         self.registered = self.registration();
-        if let Err(problem) = check_size(&input, self.shared.config.player_data_bytes_max) {
-            return self.fail(id, ErrorCode::InvalidRequest, &problem);
-        }
-        let (policy, login) = (self.shared.config.duplicate_join_policy, self.shared.authenticator.is_required());
-        let displaces = match self.displaces(&input).await {
-            Ok(displaces) => displaces,
-            Err(error) => return self.answer(id, Err(error), RefusalReason::Unknown),
+        let Admitted { displaces, was_in_room } = match self.admit(&input).await {
+            Ok(admitted) => admitted,
+            Err((code, problem)) => return self.fail(id, code, &problem),
         };
-        let is_in_room = if displaces { self.is_in_room() } else { self.has_seat() };
-        match check_join(is_in_room, policy, self.user.as_ref(), login) {
-            JoinCheck::Allow => {}
-            JoinCheck::LeaveFirst => self.leave_other_room(&input, displaces).await,
-            JoinCheck::InRoom => {
-                if let (Some(room_id), Some(seat_id)) = (&input.room_id, input.reservation) {
-                    self.shared.manager.free_held_seat(room_id, seat_id).await;
-                }
-                return self.fail(id, ErrorCode::InvalidRequest, "you are in a room already: leave it first");
-            }
-            JoinCheck::NoLogin => {
-                return self.fail(id, ErrorCode::Unauthorized, &self.visitor.login_required());
-            }
-        }
-        if let Some(user) = &self.user {
-            // The player may have authenticated while it was in a room under a random id.
-            self.player_id = user.player_id.clone();
-            // Without the registry nobody joins anyway.
-            if let Some(problem) = self.ban_of(&self.player_id).await {
-                return self.fail(id, ErrorCode::Unauthorized, &problem);
-            }
-        }
-        let before = self.set_seat_aside(input.room_id.as_ref()).filter(|_| is_in_room);
-        let names_room = input.room_id.is_some();
-        // A join by id can create a room only with a reservation, which may have expired.
-        let may_create = !input.watch && (!names_room || input.reservation.is_some());
+        let before = self.set_seat_aside(input.room_id.as_ref()).filter(|_| was_in_room);
+        let (names_room, watches) = (input.room_id.is_some(), input.watch);
         let wanted_room = input.room_id.clone().or_else(|| input.room_type.as_ref().map(RoomType::as_room_id));
-        let watches = input.watch;
-        let admission =
-            if may_create { Some(self.shared.room_quota.admit(self.visitor.remote.ip()).await) } else { None };
-        let budget = admission.as_ref().map_or(RoomBudget::Unlimited, |admission| admission.budget.clone());
-        let reserved_in = input.room_id.clone().filter(|_| input.reservation.is_some());
-        self.drop_risky_reservation(&mut input, &budget).await;
-        let outcome = match self.join_request(id.clone(), input, budget.clone()) {
-            Ok(mut join) => {
-                join.is_side_seat = Some(!displaces);
-                Route::new(self, Some(&id)).enter(EntryRequest::join(join)).await
-            }
-            Err(error) => Err(error),
-        };
-        if let Some(found) = self.room_of(&outcome).filter(|found| reserved_in.is_some_and(|asked| asked != **found)) {
-            // The server of the reserved room may have created this one.
-            budget.record(found);
-        }
-        drop(admission);
+        let outcome = self.enter_within_quota(&id, input, displaces).await;
+        let mut reason = RefusalReason::Unknown;
         match &outcome {
             Ok(_) => {
                 self.visitor.client_hash = 0;
                 histogram!("roomraft_gateway_join_seconds").record(began.elapsed());
             }
-            Err(JoinError::NotFound(_)) if names_room => self.missed().await,
+            Err(JoinError::NotFound(_)) => {
+                if names_room {
+                    self.missed().await;
+                }
+                if let Some(room_id) = wanted_room.filter(|_| id.wants_reason) {
+                    reason = refusal_reason(&self.shared.manager, &room_id, watches).await;
+                }
+            }
             Err(_) => {}
         }
-        let reason = match (&outcome, wanted_room) {
-            (Err(JoinError::NotFound(_)), Some(room_id)) if id.wants_reason => {
-                refusal_reason(&self.shared.manager, &room_id, watches).await
-            }
-            _ => RefusalReason::Unknown,
-        };
         self.answer(id, outcome, reason);
         self.settle_seats(before).await;
+    }
+
+    /// Checks whether the player may join, and gives up the seat that it cannot keep. The error is for the player.
+    async fn admit(&mut self, input: &JoinRoomInput) -> Result<Admitted, (ErrorCode, String)> {
+        let (manager, config) = (&self.shared.manager, &self.shared.config);
+        check_size(input, config.player_data_bytes_max).map_err(|problem| (ErrorCode::InvalidRequest, problem))?;
+        let is_side_seat = manager.gives_side_seat(input.room_id.as_ref(), input.room_type.as_ref());
+        let displaces = !input.watch && !is_side_seat.await.map_err(|error| (code_of(&error), error.to_string()))?;
+        let was_in_room = if displaces { self.is_in_room() } else { self.has_seat() };
+        let needs_login = self.shared.authenticator.is_required();
+        match check_join(was_in_room, config.duplicate_join_policy, self.user.as_ref(), needs_login) {
+            JoinCheck::Allow => {}
+            JoinCheck::LeaveFirst => self.leave_other_room(input, displaces).await,
+            JoinCheck::InRoom => {
+                if let (Some(room_id), Some(seat_id)) = (&input.room_id, input.reservation) {
+                    manager.free_held_seat(room_id, seat_id).await;
+                }
+                return Err((ErrorCode::InvalidRequest, "you are in a room already: leave it first".to_owned()));
+            }
+            JoinCheck::NoLogin => return Err((ErrorCode::Unauthorized, self.visitor.login_required())),
+        }
+        if let Some(user) = &self.user {
+            // The player may have authenticated while it was in a room under a random id.
+            self.player_id = user.player_id.clone();
+            // If the ban lookup fails, go on: the join fails too.
+            if let Some(problem) = self.ban_of(&self.player_id).await {
+                return Err((ErrorCode::Unauthorized, problem));
+            }
+        }
+        Ok(Admitted { displaces, was_in_room })
+    }
+
+    /// Hands the join to the manager, and charges a room that it creates to the player's address.
+    async fn enter_within_quota(
+        &mut self,
+        id: &CallId,
+        mut input: JoinRoomInput,
+        displaces: bool,
+    ) -> Result<Option<Redirect>, JoinError> {
+        // A join by id can create a room only with a reservation, which may have expired.
+        let may_create = !input.watch && (input.room_id.is_none() || input.reservation.is_some());
+        let admission =
+            if may_create { Some(self.shared.room_quota.admit(self.visitor.remote.ip()).await) } else { None };
+        let budget = admission.as_ref().map_or(RoomBudget::Unlimited, |admission| admission.budget.clone());
+        let reserved_in = input.room_id.clone().filter(|_| input.reservation.is_some());
+        self.drop_risky_reservation(&mut input, &budget).await;
+        let mut join = self.join_request(id.clone(), input, budget.clone())?;
+        join.is_side_seat = Some(!displaces);
+        let outcome = Route::new(self, Some(id)).enter(EntryRequest::join(join)).await;
+        if let Some(found) = self.room_of(&outcome).filter(|found| reserved_in.is_some_and(|asked| asked != **found)) {
+            // The server of the reserved room may have created this one.
+            budget.record(found);
+        }
+        outcome
     }
 
     /// Needs no login: the session token proves who the player is. If this connection already has a seat,
@@ -171,12 +188,6 @@ impl Caller {
         } else {
             before.leave("took another seat", &self.shared.manager).await;
         }
-    }
-
-    /// Whether a join costs the player a seat that it has by another connection.
-    async fn displaces(&self, input: &JoinRoomInput) -> Result<bool, JoinError> {
-        Ok(!input.watch
-            && !self.shared.manager.gives_side_seat(input.room_id.as_ref(), input.room_type.as_ref()).await?)
     }
 
     /// Gives up the player's seat before a join, unless it is in the room that the join names.
@@ -266,18 +277,12 @@ impl Caller {
 
     /// Sends a redirect or an error. The response to a successful join is sent by the room.
     fn answer(&self, id: CallId, outcome: Result<Option<Redirect>, JoinError>, reason: RefusalReason) {
-        let failure = match outcome {
-            Ok(None) => return counter!("roomraft_gateway_joins_total").increment(1),
-            Ok(Some(redirect)) => return self.redirect(id, redirect),
-            Err(failure) => failure,
-        };
-        let code = match &failure {
-            JoinError::NotFound(message) => return self.not_found(id, message, reason),
-            JoinError::Unavailable(_) => ErrorCode::Unavailable,
-            JoinError::Invalid(_) | JoinError::Refused { .. } => ErrorCode::InvalidRequest,
-            JoinError::Internal(_) => ErrorCode::InternalError,
-        };
-        self.fail(id, code, &failure.to_string());
+        match outcome {
+            Ok(None) => counter!("roomraft_gateway_joins_total").increment(1),
+            Ok(Some(redirect)) => self.redirect(id, redirect),
+            Err(JoinError::NotFound(message)) => self.not_found(id, &message, reason),
+            Err(error) => self.fail(id, code_of(&error), &error.to_string()),
+        }
     }
 
     fn redirect(&self, id: CallId, redirect: Redirect) {
@@ -294,6 +299,15 @@ impl Caller {
         let room_type = room_type.defined();
         let redirect = RedirectMessage { address, room_type, room_id, reservation, session_token };
         self.send(&Packet::Message { name: message::REDIRECT.to_owned(), data: json!(redirect) });
+    }
+}
+
+fn code_of(error: &JoinError) -> ErrorCode {
+    match error {
+        JoinError::NotFound(_) => ErrorCode::NotFound,
+        JoinError::Unavailable(_) => ErrorCode::Unavailable,
+        JoinError::Invalid(_) | JoinError::Refused { .. } => ErrorCode::InvalidRequest,
+        JoinError::Internal(_) => ErrorCode::InternalError,
     }
 }
 
