@@ -40,11 +40,11 @@
 //!
 //! | word | meaning |
 //! |---|---|
-//! | node | a member of the Raft group: a process with its data directory |
-//! | server | the registry's record of a game server, which runs in a node |
+//! | node | the process of one game server, on any backend. On Raft it is a member of the group, with a data directory |
+//! | server | a node's record in the registry |
 //! | gateway | the part of a game server to which players connect |
 //! | relayed | of a player: its room is on another server than its gateway, which carries its packets there and back |
-//! | registry | the record of all servers, rooms, seats and locks; every node has a copy |
+//! | registry | the record of all servers, rooms, seats and locks; on Raft every node has a copy |
 //! | backend | where the registry is kept: memory, Raft or Redis. An *adapter* is a handle to one |
 //! | room | one match, lobby or world; its *type* is the name under which the game has defined it |
 //! | single room | a room that exists once in the cluster, and has its name as its id |

@@ -24,19 +24,25 @@ mod rooms;
 mod servers;
 mod status;
 
-use std::process::ExitCode;
+use std::{process::ExitCode, sync::LazyLock};
 
 use clap::{Parser, Subcommand};
 
 use self::operator_command::OperatorCommand;
-use crate::node::{
-    config::{LogFormat, NodeArguments, check_worker_threads, clap_line, variable_warnings},
-    log_json_error,
+use crate::{
+    node::{
+        config::{LogFormat, NodeArguments, check_worker_threads, clap_line, variable_warnings},
+        log_json_error,
+    },
+    registry::Format,
 };
+
+static VERSION: LazyLock<String> =
+    LazyLock::new(|| format!("{} (data format {})", env!("CARGO_PKG_VERSION"), Format::NEWEST.number()));
 
 /// Distributed rooms for multiplayer game servers, with no broker.
 #[derive(Debug, Parser)]
-#[command(name = "roomraft", version, arg_required_else_help = true)]
+#[command(name = "roomraft", version = VERSION.as_str(), arg_required_else_help = true)]
 struct Command {
     #[command(subcommand)]
     action: Action,

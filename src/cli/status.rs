@@ -29,7 +29,18 @@ pub(super) fn run(Arguments { query, check }: &Arguments) -> Result<(), Failure>
 }
 
 fn print(status: &Value) {
-    let fields = ["server_id", "adapter", "role", "leader", "quorum", "term", "last_applied", "cluster_id", "version"];
+    let fields = [
+        "server_id",
+        "adapter",
+        "role",
+        "leader",
+        "quorum",
+        "term",
+        "last_applied",
+        "cluster_id",
+        "version",
+        "data_format",
+    ];
     output::table(&["", ""], fields.iter().map(|field| vec![(*field).to_owned(), output::cell(&status[*field])]));
     let registry_error = status["registry_error"].as_str();
     match registry_error {

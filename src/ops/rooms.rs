@@ -7,7 +7,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Map, Value, json};
 
 use super::{OpsState, failure};
 use crate::{
@@ -43,7 +43,10 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
                 rooms = rooms.into_iter().skip(offset.unwrap_or(0)).take(limit.unwrap_or(usize::MAX)).collect();
             }
             let rooms: Vec<_> = rooms.into_iter().map(|room| with_wall_times(&state, room)).collect();
-            Json(json!({ "rooms": rooms })).into_response()
+            let running =
+                rooms.iter().filter_map(|room| Some((room.room_id.to_string(), stats_of(&state, &room.room_id)?)));
+            let stats: Map<String, Value> = running.collect();
+            Json(json!({ "rooms": rooms, "stats": stats })).into_response()
         }
         Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
     }
@@ -76,11 +79,17 @@ pub(super) async fn room(State(state): State<OpsState>, Path(name): Path<String>
     };
     match found {
         Ok((room, players)) => {
-            let runs_here = state.manager.room(&room_id).is_some();
-            Json(json!({ "room": room, "players": players, "runsHere": runs_here })).into_response()
+            let stats = stats_of(&state, &room_id);
+            Json(json!({ "room": room, "players": players, "runsHere": stats.is_some(), "stats": stats }))
+                .into_response()
         }
         Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
     }
+}
+
+/// `None` unless the room runs on this server.
+fn stats_of(state: &OpsState, room_id: &RoomId) -> Option<Value> {
+    state.manager.room(room_id).map(|room| json!(*room.core().stats.lock()))
 }
 
 fn with_wall_times(state: &OpsState, mut room: RoomRegistration) -> RoomRegistration {

@@ -15,6 +15,7 @@ use super::OpsState;
 use crate::{
     adapter::{AdapterResult, Consistency},
     model::{ServerId, ServerRegistration},
+    registry::Format,
 };
 
 /// The timeout for reading the registry; the operators' page waits 5 s for the whole status.
@@ -99,6 +100,8 @@ pub(super) struct Count {
 #[derive(Debug, Serialize)]
 struct Status {
     version: &'static str,
+    /// The newest one that this program reads and writes.
+    data_format: u32,
     adapter: &'static str,
     server_id: ServerId,
     #[serde(flatten)]
@@ -138,6 +141,7 @@ pub(super) async fn status(State(state): State<OpsState>) -> Response {
     let (server_id, spare_voters) = (state.manager.options().server_id.clone(), cluster.spare_voters());
     Json(Status {
         version,
+        data_format: Format::NEWEST.number(),
         adapter,
         server_id,
         cluster,

@@ -55,7 +55,18 @@ pub(crate) struct RoomCore {
     pub(crate) ended: OnceLock<Ended>,
     /// Cancelled when its task has ended.
     pub(crate) gone: CancellationToken,
+    pub(crate) stats: Mutex<RoomStats>,
     state: Mutex<State>,
+}
+
+/// For operators.
+#[derive(Debug, Clone, Copy, Default, serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct RoomStats {
+    /// How long its last `on_tick` took.
+    pub(crate) tick_ms: Option<f64>,
+    /// The size of its last copy or periodic snapshot, with its players.
+    pub(crate) state_bytes: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -154,6 +165,7 @@ impl RoomCore {
             begun: CancellationToken::new(),
             ended: OnceLock::new(),
             gone: CancellationToken::new(),
+            stats: Mutex::default(),
             state: Mutex::new(state),
         }
     }

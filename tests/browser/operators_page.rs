@@ -1,6 +1,7 @@
 //! The operators' page, at a cluster that loses its leader while somebody looks.
 
 use roomraft::quic::ClusterSecret;
+use serde_json::json;
 
 use crate::{
     chromium::Browser,
@@ -13,15 +14,19 @@ async fn an_operator_in_chromium_sees_the_leader_die_and_locks_a_room() {
     let mut cluster = Cluster::started(3, &["--snapshot-interval-ms", "100"]).await;
     let watched = cluster.follower().await;
     let (_player, place) = Player::join(&cluster.nodes[watched].gateway, "relay").await.expect("a seat");
+    let leader = cluster.leader().await;
+    let at_leader = Player::connect(&cluster.nodes[leader].gateway).await.expect("a gateway");
+    let _at_leader = at_leader.join_with(json!({ "roomType": "relay", "private": true })).await.expect("a seat");
     let browser = Browser::start();
     let mut page = browser.open(&format!("http://{}/", cluster.nodes[watched].ops)).await;
     let text = "document.body.innerText";
-    page.until("document.body.innerText.includes('All is well: 3 servers')", text).await;
+    page.until("document.body.innerText.includes('Healthy: 3 servers')", text).await;
 
-    let leader = cluster.leader().await;
     cluster.nodes[leader].kill();
-    page.until("document.body.innerText.includes('One more loss stops all changes')", text).await;
-    page.until("document.querySelector('#events').innerText.includes('server was lost')", text).await;
+    page.until("document.body.innerText.includes('One more failure loses the quorum')", text).await;
+    page.until("document.querySelector('#events').innerText.includes('server offline')", text).await;
+    page.until("document.querySelector('#events').innerText.includes('room failed over')", text).await;
+    page.until("/\\d KiB/.test(document.querySelector('#rooms').innerText)", text).await;
 
     let secret = std::fs::read_to_string(cluster.folder.path().join("secret")).expect("the secret");
     let token = ClusterSecret::parse(&secret).expect("a secret").ops_token();

@@ -117,35 +117,35 @@ function tell(text) {
  * @param {Item} status @returns {[string, string]} */
 function health(status) {
   if (!status.quorum) {
-    return ["bad", status.role === "none" ? "The backend does not answer." : "No majority of the voters answers: nothing can be changed, and rooms pause. Start the missing nodes again; if their disks are lost, see “roomraft recover”."];
+    return ["bad", status.role === "none" ? "The backend is unreachable." : "No quorum: writes fail and rooms are paused. Restart the missing nodes; if their disks are lost, see “roomraft recover”."];
   }
   if (status.registry_error) return ["bad", `The registry cannot be read: ${status.registry_error}`];
   const lost = status.members.filter((/** @type {Item} */ member) => member.voter && !member.reachable);
   const names = lost.map((/** @type {Item} */ member) => member.server_id ?? member.addr).join(", ");
   if (status.spare_voters === 0 && status.members.length > 1) {
-    return ["warn", `${names ? `${names} does not answer. ` : ""}One more loss stops all changes: bring a node back, or add one.`];
+    return ["warn", `${names ? `Unreachable: ${names}. ` : ""}One more failure loses the quorum: restart a node, or add one.`];
   }
-  if (names) return ["warn", `${names} does not answer; ${status.spare_voters} more may be lost.`];
+  if (names) return ["warn", `Unreachable: ${names}. Further node failures tolerated: ${status.spare_voters}.`];
   if (status.failed_rooms > 0) {
-    return ["warn", `${status.failed_rooms} rooms could not be restored, and are kept: see what happened last. Mend the release or take it back, then “roomraft retry --all”.`];
+    return ["warn", `${status.failed_rooms} rooms could not be restored, and are kept: see the recent events. Fix the release or roll it back, then run “roomraft retry --all”.`];
   }
-  const spare = status.spare_voters > 0 ? `, and ${status.spare_voters} of the nodes may be lost` : "";
-  return ["good", `All is well: ${status.servers.length} servers, ${status.rooms.total} rooms, ${status.players.total} players${spare}.`];
+  const spare = status.spare_voters > 0 ? ` Node failures tolerated: ${status.spare_voters}.` : "";
+  return ["good", `Healthy: ${status.servers.length} servers, ${status.rooms.total} rooms, ${status.players.total} players.${spare}`];
 }
 
 /** @param {Item} status */
 function showStatus(status) {
   view.status = status;
-  at("server").textContent = `${status.server_id} · ${status.version} · ${status.adapter}`;
+  at("server").textContent = `${status.server_id} · ${status.version} · data format ${status.data_format} · ${status.adapter}`;
   const [look, text] = health(status);
   at("health").className = look;
   if (at("health").textContent !== text) at("health").textContent = text;
   at("members-section").hidden = status.members.length === 0;
   fill("members", status.members.map((/** @type {Item} */ member) => [
     make("td", member.server_id ?? "?"),
-    make("td", member.server_id === status.leader ? "leads" : member.voter ? "votes" : "follows"),
+    make("td", member.server_id === status.leader ? "leader" : member.voter ? "follower" : "learner"),
     make("td", member.reachable ? "yes" : "no", member.reachable ? "" : "bad"),
-    make("td", member.lag === null ? "?" : member.lag > 1000 ? `${member.lag} entries` : "no"),
+    make("td", member.lag === null ? "?" : member.lag),
     make("td", member.addr),
   ]), "");
   fill("servers", status.servers.map((/** @type {Item} */ server) => [
@@ -157,32 +157,54 @@ function showStatus(status) {
     make("td", server.serverId === status.server_id && token.value
       ? button("Drain", () => order("drain", { id: server.serverId }, `Move all rooms of ${server.serverId} to other servers? It then takes no players until it is restarted.`)) : ""),
   ]), status.registry_error ? "Unknown." : "No server is online.");
-  at("room-count").textContent = `${status.rooms.total} in all`;
+  at("room-count").textContent = `${status.rooms.total} in total`;
 }
 
-/** @param {Item[]} rooms */
-function showRooms(rooms) {
+/** A room's type as the game has defined it; the registry adds suffixes.
+ * @param {Item} room */
+function typeOf({ roomType }) {
+  const [, name, single, hidden] = /^(.*?)(\$single)?(\$private)?$/.exec(roomType) ?? [];
+  return single ? `${name} (single room)` : hidden ? `${name} (private)` : roomType;
+}
+
+/** The tick time and the state size of a room. Only its own server knows them.
+ * @param {Item | null | undefined} stats @returns {[string, string]} */
+function figures(stats) {
+  if (!stats) return ["on its server", "on its server"];
+  return [stats.tickMs === null ? "–" : `${stats.tickMs.toFixed(2)} ms`, stats.stateBytes === null ? "–" : `${(stats.stateBytes / 1024).toFixed(1)} KiB`];
+}
+
+/** @param {Item[]} rooms @param {Item} stats */
+function showRooms(rooms, stats) {
   fill("rooms", rooms.slice(0, PAGE).map((room) => [
     make("td", button(room.roomId, () => openRoom(room.roomId), "link")),
-    make("td", room.roomType),
+    make("td", typeOf(room)),
     make("td", room.failure ? "cannot be restored" : room.isLocked ? `${room.state}, locked` : room.state, room.failure ? "bad" : ""),
     make("td", room.serverId ?? "none"),
     make("td", `${room.playerCount} of ${room.maxPlayers}`),
+    ...figures(Object.keys(stats).includes(room.roomId) ? stats[room.roomId] : null).map((text) => make("td", text)),
   ]), view.search ? "No room has this in its id." : "There are no rooms.");
   /** @type {HTMLButtonElement} */ (at("newer")).disabled = view.offset === 0;
   /** @type {HTMLButtonElement} */ (at("older")).disabled = rooms.length <= PAGE;
 }
 
 const KINDS = /** @type {Record<string, [string, string]>} */ ({
-  "server:online": ["server came", "good"], "server:offline": ["server was lost or left", "bad"],
-  "server:draining": ["server drains", "warn"], "room:migrated": ["room has moved", ""],
+  "server:online": ["server online", "good"], "server:offline": ["server offline", "bad"],
+  "server:draining": ["server draining", "warn"], "room:migrated": ["room migrated", ""],
   "room:failed": ["room could not be restored", "bad"], leader: ["new leader", ""],
 });
 
+/** Whether a room has changed its server because that went offline. `earlier`: the events before, the newest first.
+ * @param {Item} event @param {Item[]} earlier */
+function isFailover(event, earlier) {
+  const last = earlier.find(({ kind, serverId }) => kind.startsWith("server:") && event.detail.startsWith(`from ${serverId} `));
+  return event.kind === "room:migrated" && last?.kind === "server:offline";
+}
+
 /** @param {Item[]} events */
 function showEvents(events) {
-  fill("events", events.slice(0, 50).map((event) => {
-    const [text, look] = KINDS[event.kind] ?? [event.kind, ""];
+  fill("events", events.slice(0, 50).map((event, i) => {
+    const [text, look] = isFailover(event, events.slice(i)) ? ["room failed over", "warn"] : KINDS[event.kind] ?? [event.kind, ""];
     const room = event.roomId && event.count === 1 ? `${event.roomId}: ` : "";
     return [make("td", ago(event.at)), make("td", event.count > 1 ? `${text} (${event.count} times)` : text, look),
       make("td", event.serverId ?? ""), make("td", room + event.detail, "long")];
@@ -190,8 +212,8 @@ function showEvents(events) {
 }
 
 const CHARTS = /** @type {[string, string, string][]} */ ([
-  ["connections", "players connected", ""], ["joins", "joins a second", ""], ["joinMs", "to get into a room", " ms"],
-  ["messages", "messages a second", ""], ["commitMs", "to change the registry", " ms"],
+  ["connections", "players connected", ""], ["joins", "joins a second", ""], ["joinMs", "join latency", " ms"],
+  ["messages", "messages a second", ""], ["commitMs", "commit latency", " ms"],
 ]);
 
 /** @param {Item[]} samples */
@@ -209,7 +231,7 @@ function showCharts(samples) {
     chart.append(line);
     const round = (/** @type {number} */ value) => (value >= 100 ? value.toFixed(0) : value.toFixed(value >= 10 || Number.isInteger(value) ? 0 : 1));
     const now = make("strong", values.length ? round(values[values.length - 1] ?? 0) + unit : "–");
-    return make("figure", [make("figcaption", [now, ` ${name}; most ${values.length ? round(most < 1e-6 ? 0 : most) + unit : "–"}`]), chart]);
+    return make("figure", [make("figcaption", [now, ` ${name}; peak ${values.length ? round(most < 1e-6 ? 0 : most) + unit : "–"}`]), chart]);
   }));
 }
 
@@ -227,21 +249,23 @@ async function openRoom(id) {
 async function showRoom() {
   const id = view.room;
   if (id === null) return;
-  const { room, players } = await ask(`room?id=${encodeURIComponent(id)}`);
+  const { room, players, stats } = await ask(`room?id=${encodeURIComponent(id)}`);
   if (view.room !== id) return;
   at("room-problem").textContent = room.failure
-    ? `No server could restore it in ${room.failure.attempts} attempts: ${room.failure.reason || "each ended while it tried"}. It is kept; a newer release tries again.` : "";
-  const facts = [["type", room.roomType], ["state", room.state], ["server", room.serverId ?? "none"],
-    ["seats", `${room.seatCount} of ${room.maxPlayers} taken`], ["new players", room.isLocked ? "not let in" : "let in"],
-    ["since", ago(room.createdAt)], ["saved", room.snapshotVersion === null ? "never" : `${room.snapshotVersion} times`],
-    ["attributes", JSON.stringify(room.metadata)]];
+    ? `No server could restore it in ${room.failure.attempts} attempts: ${room.failure.reason || "each server stopped during its attempt"}. It is kept; a newer release tries again.` : "";
+  const [tick, size] = figures(stats);
+  const facts = [["type", typeOf(room)], ["state", room.state], ["server", room.serverId ?? "none"],
+    ["seats", `${room.seatCount} of ${room.maxPlayers} taken`], ["locked", room.isLocked ? "yes" : "no"],
+    ["tick time", tick], ["state size", size],
+    ["created", ago(room.createdAt)], ["saved", room.snapshotVersion === null ? "never" : `${room.snapshotVersion} times`],
+    ["metadata", JSON.stringify(room.metadata)]];
   at("room-facts").replaceChildren(...facts.flatMap(([name, value]) => [make("dt", name), make("dd", value)]));
   replace("room-players", players.map((/** @type {string} */ player) => {
-    const kick = () => order("kick", { id: player }, `Remove ${player} from its room? It may come back.`);
-    const ban = () => order("kick", { id: player, banMs: "3600000" }, `Remove ${player}, and let it into no room for an hour?`);
+    const kick = () => order("kick", { id: player }, `Kick ${player}? The player can join again.`);
+    const ban = () => order("kick", { id: player, banMs: "3600000" }, `Kick ${player}, and ban the player for an hour?`);
     return make("li", token.value ? [`${player} `, button("Kick", kick), " ", button("Ban for an hour", ban)] : player);
   }));
-  replace("room-actions", token.value ? actions(room) : [make("small", "With the operators' token you can change it.")]);
+  replace("room-actions", token.value ? actions(room) : [make("small", "Enter the operators' token to make changes.")]);
 }
 
 /** What an operator can do with a room.
@@ -252,16 +276,16 @@ function actions(room) {
   const moves = room.serverId === null ? [] : others.map((/** @type {Item} */ server) =>
     button(`Move to ${server.serverId}`, () => order("move", { id, to: server.serverId })));
   const all = [
-    room.isLocked ? button("Let players in", () => order("unlock", { id })) : button("Lock", () => order("lock", { id })),
+    room.isLocked ? button("Unlock", () => order("unlock", { id })) : button("Lock", () => order("lock", { id })),
     ...moves,
-    button("Show its saved state", async () => {
+    button("Show snapshot", async () => {
       const saved = await order("state", { id });
       if (!saved) return;
       at("room-state").textContent = JSON.stringify(saved, null, 2);
       at("room-state").hidden = false;
     }),
-    ...(room.failure ? [button("Try again to restore it", () => order("retry", { id }))] : []),
-    button("End it", () => order("dispose", { id }, `End ${room.roomId} for good? Its players leave, and its state is deleted.`)),
+    ...(room.failure ? [button("Retry restore", () => order("retry", { id }))] : []),
+    button("Dispose", () => order("dispose", { id }, `Dispose of ${room.roomId} permanently? Its players leave, and its state is deleted.`)),
   ];
   return all.flatMap((made) => [made, " "]);
 }
@@ -275,7 +299,7 @@ async function refresh() {
   try {
     const search = view.search ? `&search=${encodeURIComponent(view.search)}` : "";
     const rooms = ask(`rooms?limit=${PAGE + 1}&offset=${view.offset}${search}`)
-      .then((found) => showRooms(found.rooms), (error) => fill("rooms", [], `The rooms cannot be read: ${error.message}`));
+      .then((found) => showRooms(found.rooms, found.stats ?? {}), (error) => fill("rooms", [], `The rooms cannot be read: ${error.message}`));
     const [events, history] = await Promise.all([ask("events"), ask("history"), ask("status").then(showStatus), rooms]);
     showEvents(events?.["events"]);
     showCharts(history?.["samples"]);

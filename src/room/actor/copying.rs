@@ -118,6 +118,7 @@ impl RoomActor {
             Ok(())
         });
         copying.bytes = content.len();
+        copying.core.stats.lock().state_bytes = Some(content.len());
         copying.note_cost(began);
         match written {
             Ok(Ok(())) if content.len() <= SNAPSHOT_BYTES_MAX => {

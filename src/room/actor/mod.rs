@@ -337,7 +337,8 @@ impl RoomActor {
         }
         self.gate.ticked();
         self.call_hook(Hook::Tick(tick.dt.as_secs_f32())).await;
-        self.timers.ticks.end(Instant::now());
+        let took = self.timers.ticks.end(Instant::now());
+        self.core().stats.lock().tick_ms = Some(took.as_secs_f64() * 1000.0);
     }
 
     async fn handle_item(&mut self, item: Item) {

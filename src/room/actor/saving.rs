@@ -76,6 +76,7 @@ impl RoomActor {
     fn write_in_background(&self, reason: Reason, unsaved: Box<Unsaved>) {
         let (services, core) = (Arc::clone(&self.services), Arc::clone(self.handle.core_arc()));
         let logins = Player::logins(&core.players());
+        core.stats.lock().state_bytes = Some(unsaved.content.len());
         let task = async move {
             // Players wait for a requested one, so it does not queue behind other rooms' periodic saves.
             let _turn = match reason {

@@ -78,8 +78,9 @@ impl Ticks {
         Tick { dt, skipped, needs_warning: skipped > 0 && self.window.1 == LATE_TICKS_MAX }
     }
 
-    pub(super) fn end(&mut self, now: Instant) {
+    pub(super) fn end(&mut self, now: Instant) -> Duration {
         self.last_duration = now.saturating_duration_since(self.last_start);
+        self.last_duration
     }
 
     /// The room goes on after it has stood still. For its game no time has passed: the next tick is one like any other.
