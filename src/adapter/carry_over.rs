@@ -14,7 +14,7 @@ use crate::{
         RoomTypeSpec, RoomUpdate, ServerEpoch, ServerId, ServerRegistration,
     },
     registry::Rejection,
-    util::crash_point::crash_point,
+    util::{crash_point::crash_point, gather::Gather},
 };
 
 /// How many rooms a carrier may own at a time.
@@ -78,7 +78,7 @@ impl<'a> Carrier<'a> {
         old_servers: impl IntoIterator<Item = ServerRegistration>,
     ) -> AdapterResult<Self> {
         let servers = to.servers(Consistency::Linearizable).await?;
-        let specs = old_servers.into_iter().chain(servers).flat_map(|server| server.room_types).collect();
+        let specs = old_servers.into_iter().chain(servers).flat_map(|server| server.room_types).gather();
         let server_id = ServerId::new(server_id)?;
         let server = NewServer { capacity: CARRIER_CAPACITY, ..NewServer::new(server_id.clone(), "none", 1) };
         let epoch = to.register_server(server).await?;

@@ -27,6 +27,7 @@ use crate::{
     clock::{Clock, millis},
     model::{DistributedEvent, NodeId, Revision, RoomId, ServerEpoch, ServerId, ServerRegistration, ServerStatus},
     registry::{Change, Command, Operation, Registry, Rejection, Reply},
+    util::task::spawn,
 };
 
 /// Options of a [`MemoryAdapter`].
@@ -292,7 +293,7 @@ impl RegistryBackend for MemoryAdapter {
             let stop = CancellationToken::new();
             *self.check.lock() = stop.clone();
             if self.shared.options.enable_ttl_check {
-                tokio::spawn(Arc::clone(&self.shared).check_until(stop));
+                spawn(Arc::clone(&self.shared).check_until(stop));
             }
         }
         Ok(())

@@ -7,7 +7,7 @@ use tokio_util::task::AbortOnDropHandle;
 use yasna::{ASN1Result, BERReader, tags::TAG_UTCTIME};
 
 use super::{CertificateFile, warn_once_a_day};
-use crate::clock::Clock;
+use crate::{clock::Clock, util::task::spawn};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) const DAY_SECONDS: u64 = 86_400;
@@ -43,7 +43,7 @@ impl ExpiryMonitor {
         let task = file.validity.clone().map(|validity| {
             let report = reporter(file.flag, file.to_string(), validity);
             report();
-            tokio::spawn(async move {
+            spawn(async move {
                 loop {
                     tokio::time::sleep(CHECK_INTERVAL).await;
                     report();

@@ -28,6 +28,7 @@ use crate::{
         AuthenticateInput, AuthenticateOutput, ErrorCode, GetRoomInfoInput, LeaveRoomOutput, ListRoomsInput, Packet,
         RequestError, RoomInfo, RoomMessage, call, message, read_answer,
     },
+    util::task::spawn,
 };
 
 /// The maximum number of waiting requests to the session's task; with more, callers wait.
@@ -72,7 +73,7 @@ impl Client {
         Box::pin(session.connect()).await?;
         let alive = CancellationToken::new();
         let ended = alive.clone();
-        tokio::spawn(async move { ended.run_until_cancelled(Box::pin(session.work())).await });
+        spawn(async move { ended.run_until_cancelled(Box::pin(session.work())).await });
         Ok((Self { requests, config, seat: Arc::default(), _alive: Arc::new(alive.drop_guard()) }, Events::new(events)))
     }
 

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::time::{Instant, timeout};
 
 use super::{
@@ -10,7 +9,7 @@ use super::{
     address::without_query,
     socket::{Incoming, Socket},
 };
-use crate::{model::RoundTrips, protocol::Packet};
+use crate::{model::RoundTrips, protocol::Packet, util::task::join_all};
 
 /// Heartbeats to each server. One that is late does not change their median.
 const SAMPLES: usize = 3;

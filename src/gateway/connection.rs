@@ -32,7 +32,10 @@ use super::{
         transfer::{Incoming, Transfers},
     },
 };
-use crate::room::{Connection, Outgoing, Queued, SendQueue};
+use crate::{
+    room::{Connection, Outgoing, Queued, SendQueue},
+    util::task::spawn,
+};
 
 /// The maximum number of waiting calls and messages of one connection. While there are that many, its socket is not read,
 /// and its client takes the server for dead: so what a player says while its room has no server must find place here.
@@ -125,7 +128,7 @@ impl Wire<'_> {
         let (sink, stream) = (*socket).split();
         // A task of its own: most of what a player sends needs nothing else of this one.
         let incoming = Incoming { stream, transfers: Arc::clone(&transfers) };
-        let mut reading = AbortOnDropHandle::new(tokio::spawn(reader.read(incoming)));
+        let mut reading = AbortOnDropHandle::new(spawn(reader.read(incoming)));
         let mut writing = pin!(write(sink, queue, self.connection, &self.shared.config, self.state, &transfers));
         let (read_end, (write_end, sink)) = tokio::select! {
             end = &mut reading => {

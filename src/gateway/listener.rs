@@ -23,7 +23,10 @@ use crate::{
     matchmaking::Queues,
     relay::Relay,
     room::{Connection, ConnectionId, DistributedRoomManager, Outgoing},
-    util::open_files::{ADVICE, Shares},
+    util::{
+        open_files::{ADVICE, Shares},
+        task::spawn,
+    },
 };
 
 /// How long a drained gateway waits until its players are back in their rooms.
@@ -127,7 +130,7 @@ impl BoundGateway {
         let (stopping, other_servers) = (CancellationToken::new(), OtherServers::default());
         // Without redirects, one address serves the whole cluster.
         if config.redirect != RedirectPolicy::Never {
-            tokio::spawn(stopping.clone().run_until_cancelled_owned(other_servers.clone().follow(manager.clone())));
+            spawn(stopping.clone().run_until_cancelled_owned(other_servers.clone().follow(manager.clone())));
         }
         let shared = Arc::new(Shared {
             manager,
@@ -149,7 +152,7 @@ impl BoundGateway {
             messages: counter!("roomraft_gateway_messages_total"),
             routes,
         });
-        tokio::spawn(accept_all(listener, certificate, Arc::clone(&shared), stopping.clone()));
+        spawn(accept_all(listener, certificate, Arc::clone(&shared), stopping.clone()));
         Gateway { shared, stopping, address }
     }
 }

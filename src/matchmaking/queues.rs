@@ -12,6 +12,7 @@ use super::{
 use crate::{
     model::{RoomId, RoomType},
     room::{DistributedRoomManager, RoomConfig},
+    util::task::boxed,
 };
 
 const NAME_BYTES_MAX: usize = 64;
@@ -88,8 +89,8 @@ impl Queues {
         let queue = DefinedQueue { name: name.to_owned(), options, room_id, match_type, manager: manager.clone() };
         let queue = Arc::new(queue);
         let (client, link) = QueueClient::new(Arc::clone(&queue), Arc::clone(&self.charge));
-        self.runtime.spawn(self.stopping.clone().run_until_cancelled_owned(link.run()));
-        self.runtime.spawn(self.stopping.clone().run_until_cancelled_owned(owner::run(queue, inbox)));
+        self.runtime.spawn(boxed(self.stopping.clone().run_until_cancelled_owned(link.run())));
+        self.runtime.spawn(boxed(self.stopping.clone().run_until_cancelled_owned(owner::run(queue, inbox))));
         clients.insert(name.to_owned(), client);
         Ok(())
     }

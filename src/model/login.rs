@@ -7,6 +7,8 @@ use serde_json::Value;
 
 use super::{PlayerId, SeatId};
 
+use crate::util::gather::Gather;
+
 /// The most bytes of logins in one snapshot or copy: a large lobby is written often, and claims can be long.
 const SAVED_BYTES_MAX: usize = 256 * 1024;
 /// The JSON of one saved login has at most this many bytes besides its id and profile.
@@ -71,7 +73,7 @@ pub struct SavedLogins(BTreeMap<SeatId, KeptLogin>);
 
 impl SavedLogins {
     pub(crate) fn new(logins: impl IntoIterator<Item = (SeatId, KeptLogin)>) -> Self {
-        Self(logins.into_iter().collect()).within(SAVED_BYTES_MAX)
+        Self(logins.into_iter().gather()).within(SAVED_BYTES_MAX)
     }
 
     /// Those that fit into so many bytes of JSON.

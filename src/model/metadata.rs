@@ -7,6 +7,8 @@ use serde_json::Value;
 
 use super::numbers::is_equivalent;
 
+use crate::util::gather::Gather;
+
 /// A JSON object of a server's or a room's attributes, in key order. Cheap to clone.
 ///
 /// Binary encodings contain it as JSON text, since a [`Value`] cannot be decoded from them.
@@ -69,7 +71,7 @@ impl Metadata {
 
 impl<K: Into<String>, V: Into<Value>> FromIterator<(K, V)> for Metadata {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(pairs: I) -> Self {
-        Self::of(pairs.into_iter().map(|(k, v)| (k.into(), v.into())).collect())
+        Self::of(pairs.into_iter().map(|(k, v)| (k.into(), v.into())).gather())
     }
 }
 

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     gateway::{AuthError, Authenticator, SignedTokens, User},
-    util::changing_files::ChangingFiles,
+    util::{changing_files::ChangingFiles, task::spawn},
 };
 
 /// The checks with the keys that are in use.
@@ -41,7 +41,7 @@ impl ReloadingLogin {
         let (current, tokens) = watch::channel(Arc::new(login.tokens));
         let (refresh, task) = match login.source {
             KeySource::Pipe => (None, None),
-            KeySource::File(path, changes) => (None, Some(tokio::spawn(follow_file(path, changes, current)))),
+            KeySource::File(path, changes) => (None, Some(spawn(follow_file(path, changes, current)))),
             KeySource::Url(url) => Some(follow_url(url, current).await?).unzip(),
         };
         Ok(Self { tokens, refresh, _reloading: task.map(AbortOnDropHandle::new) })
@@ -97,7 +97,7 @@ async fn follow_url(url: String, current: Current) -> Result<(KeyRefresh, JoinHa
         }
     }
     let (refresh, task) = KeyRefresh::new(first.is_ok(), move || refresh_keys(url.clone(), current.clone()));
-    Ok((refresh, tokio::spawn(task)))
+    Ok((refresh, spawn(task)))
 }
 
 async fn refresh_keys(url: String, current: Current) -> bool {

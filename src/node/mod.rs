@@ -53,7 +53,7 @@ use crate::{
     registry::limits::ROOM_TYPES_MAX,
     room::{InvalidRoomType, RelayRoom, RoomConfig},
     server::{Server, ServerBuilder, ServerError},
-    util::crash_point,
+    util::{crash_point, task::spawn},
 };
 
 /// Time between two attempts to register while the backend does not answer.
@@ -163,7 +163,7 @@ impl Node {
         let renewal = config.secret_file().map(|(path, changes, secret)| {
             let token = token.clone().filter(|_| config.ops_token.is_none());
             let file = SecretFile { path, changes, secret, token, verbatim: config.secret_verbatim };
-            AbortOnDropHandle::new(tokio::spawn(file.follow()))
+            AbortOnDropHandle::new(spawn(file.follow()))
         });
         let state = OpsState {
             manager: server.manager().clone(),
@@ -174,7 +174,7 @@ impl Node {
             hosts: config.ops_hosts.clone(),
         };
         let ops_stop = CancellationToken::new();
-        let ops_task = tokio::spawn(listener.serve(state, ops_stop.clone()));
+        let ops_task = spawn(listener.serve(state, ops_stop.clone()));
         Ok(Self { backend, server, left, stopping, ops_address, ops_stop, ops_task, renewal })
     }
 

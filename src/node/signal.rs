@@ -8,7 +8,10 @@ use futures_util::{
 };
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::platform::signals::{hangups, stop_requests};
+use crate::{
+    platform::signals::{hangups, stop_requests},
+    util::task::spawn,
+};
 
 type Names = BoxStream<'static, &'static str>;
 
@@ -57,7 +60,7 @@ impl StopSignals {
 
     /// Ends the process at the second signal, until the handle is dropped.
     pub(super) fn exit_on_second(mut self) -> AbortOnDropHandle<()> {
-        AbortOnDropHandle::new(tokio::spawn(async move {
+        AbortOnDropHandle::new(spawn(async move {
             let signal = self.second().await;
             tracing::error!("stopped at once by a second {signal}");
             std::process::exit(1);

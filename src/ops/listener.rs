@@ -20,7 +20,10 @@ use tokio_util::{
 use tower_http::limit::RequestBodyLimitLayer;
 
 use super::{Memory, OpsState, admin::Caller, resting, resting::Resting, router};
-use crate::util::open_files::{Shares, pause_after};
+use crate::util::{
+    open_files::{Shares, pause_after},
+    task::{boxed, spawn},
+};
 
 /// The time limit for the head of a request, and for an idle connection.
 const HEAD_TIME: Duration = Duration::from_secs(10);
@@ -58,9 +61,9 @@ impl OpsListener {
     pub async fn serve(self, state: OpsState, stop: CancellationToken) {
         let memory = Memory::default();
         let _work = [
-            tokio::spawn(Arc::clone(&memory.journal).follow_events(Arc::clone(state.manager.adapter()))),
-            tokio::spawn(Arc::clone(&memory.journal).follow_leader(Arc::clone(&state.node))),
-            tokio::spawn(Arc::clone(&memory.history).record()),
+            spawn(Arc::clone(&memory.journal).follow_events(Arc::clone(state.manager.adapter()))),
+            spawn(Arc::clone(&memory.journal).follow_leader(Arc::clone(&state.node))),
+            spawn(Arc::clone(&memory.history).record()),
         ]
         .map(AbortOnDropHandle::new);
         self.serve_router(router(state, &memory), Shares::of_this_process().operators, stop).await;
@@ -80,7 +83,7 @@ impl OpsListener {
                         let working = middleware::from_fn_with_state(Arc::clone(&visit), resting::work);
                         let service = service.clone().layer(working).layer(Extension(Caller(from)));
                         let connection = answer(stream, service, stop.clone());
-                        tasks.spawn(async move {
+                        tasks.spawn(boxed(async move {
                             tokio::select! {
                                 // An answer that is ready is written first.
                                 biased;
@@ -88,7 +91,7 @@ impl OpsListener {
                                 () = visit.ended() => {}
                             }
                             drop(permit);
-                        });
+                        }));
                         // Its request is read before further connections can take its place.
                         tokio::task::yield_now().await;
                     }

@@ -7,6 +7,7 @@ use crate::{
     adapter::{AdapterResult, Freshness, server_list},
     model::{DistributedEvent, EventKind, EventPayload, ServerRegistration},
     room::{ServerChange, ServerChanges},
+    util::task::spawn,
 };
 
 impl Partners {
@@ -49,7 +50,7 @@ impl Partners {
             return;
         }
         for partner in after.iter().filter(|partner| !before.contains(partner)) {
-            tokio::spawn(partner.clone().stay_connected());
+            spawn(partner.clone().stay_connected());
         }
         for partner in before.iter().filter(|partner| !after.contains(partner)) {
             partner.dismiss();

@@ -56,6 +56,7 @@ use crate::{
     model::ServerRegistration,
     quic::{Endpoint, Hello, Peer, StreamHandler},
     room::DistributedRoomManager,
+    util::task::spawn,
 };
 
 /// This server's side of all partnerships. Cheap to clone.
@@ -148,7 +149,7 @@ impl Partners {
 
     /// Runs a task until the close.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        tokio::spawn(self.inner.closed.clone().run_until_cancelled_owned(task));
+        spawn(self.inner.closed.clone().run_until_cancelled_owned(task));
     }
 }
 

@@ -19,7 +19,10 @@ use super::{
     link::end_revoked,
     tls::peer_names,
 };
-use crate::{codec, util::log_limit::LineLimit};
+use crate::{
+    codec,
+    util::{log_limit::LineLimit, task::spawn},
+};
 
 /// With this many handshakes going on, a new connection must first prove its source address, so that packets with
 /// false addresses cost nothing.
@@ -45,7 +48,7 @@ pub(super) async fn accept_all(
         let (identity, handler, refusals) = (identity.clone(), Arc::clone(&handler), Arc::clone(&refusals));
         // In this order no change is missed. The endpoint's own configuration would be that of the first packet's arrival.
         let (revocations, config) = (certificates.revocations(), certificates.server());
-        tokio::spawn(async move {
+        spawn(async move {
             let accepted = tokio::select! {
                 accepted = accept(incoming, config, &identity, &refusals) => accepted,
                 () = handshake.displaced() => {
@@ -138,7 +141,7 @@ async fn serve(
             stream = connection.accept_bi() => {
                 let Ok((send, receive)) = stream else { return };
                 let (handler, hello) = (Arc::clone(&handler), hello.clone());
-                tokio::spawn(async move { handler.handle(hello, send, receive).await });
+                spawn(async move { handler.handle(hello, send, receive).await });
             }
             Ok(()) = revocations.changed() => return end_revoked(&connection),
         }

@@ -18,6 +18,8 @@ use super::{
     socket,
 };
 
+use crate::util::task::spawn;
+
 /// The round-trip time that is assumed until one is measured. It is that of a local network, so that a first packet
 /// to a node that is just starting is soon sent again.
 const ROUND_TRIP_GUESS: Duration = Duration::from_millis(30);
@@ -132,19 +134,14 @@ impl Endpoint {
         let inner = quinn::Endpoint::new_with_abstract_socket(config, None, socket, runtime).map_err(unusable)?;
         let certificates = Certificates::new(inner.clone(), &identity, configs, Arc::new(transport(limits)));
         let certificates = Arc::new(certificates);
-        let following = tokio::spawn(follow(security.clone(), source, Arc::downgrade(&certificates)));
+        let following = spawn(follow(security.clone(), source, Arc::downgrade(&certificates)));
         let closed = CancellationToken::new();
         Ok(Self { inner, identity, certificates, closed, _following: Arc::new(AbortOnDropHandle::new(following)) })
     }
 
     /// Serves the streams of other nodes until [`close`](Self::close).
     pub fn serve(&self, handler: Arc<dyn StreamHandler>) {
-        tokio::spawn(accept::accept_all(
-            self.inner.clone(),
-            self.identity.clone(),
-            handler,
-            Arc::clone(&self.certificates),
-        ));
+        spawn(accept::accept_all(self.inner.clone(), self.identity.clone(), handler, Arc::clone(&self.certificates)));
     }
 
     /// The address on which it listens.

@@ -14,6 +14,8 @@ use tokio::time::timeout;
 
 use super::socket::can_send;
 
+use crate::util::task::spawn;
+
 /// How long a lookup may take if an earlier one has found an address.
 const PATIENCE: Duration = Duration::from_millis(50);
 
@@ -65,7 +67,7 @@ impl Name {
             Ok(found)
         };
         let lookup = lookup.boxed().shared();
-        tokio::spawn(lookup.clone());
+        spawn(lookup.clone());
         lookup
     }
 }

@@ -14,7 +14,7 @@ use super::{
     name::Name,
 };
 
-use crate::util::backoff::Backoff;
+use crate::util::{backoff::Backoff, task::spawn};
 
 /// The first wait after a failed dial; it doubles up to [`RETRY_MAX`].
 const RETRY_MIN: Duration = Duration::from_millis(20);
@@ -128,7 +128,7 @@ impl Peer {
         }
         // A handshake takes several round trips, so it must outlive a caller whose timeout allows for one.
         let peer = self.clone();
-        let dialled = tokio::spawn(async move {
+        let dialled = spawn(async move {
             let _dialling = dialling;
             peer.dial().await
         });

@@ -70,6 +70,7 @@ use crate::{
         RoomTypeSpec, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest,
         ServerEpoch, ServerId, ServerRegistration, ServerUpdate,
     },
+    util::task::spawn,
 };
 
 /// The longest time between two heartbeats.
@@ -112,11 +113,8 @@ impl RedisAdapter {
         Ok(Session {
             bus: Bus::open(core()).await?,
             shard_bus: access.is_cluster().then(|| ShardBus::start(core(), access)),
-            _tasks: [
-                tokio::spawn(fleet::ticks::keep_ticking(core())),
-                tokio::spawn(fleet::ticks::keep_requesting_events(core())),
-            ]
-            .map(AbortOnDropHandle::new),
+            _tasks: [spawn(fleet::ticks::keep_ticking(core())), spawn(fleet::ticks::keep_requesting_events(core()))]
+                .map(AbortOnDropHandle::new),
         })
     }
 

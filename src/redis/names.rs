@@ -3,7 +3,6 @@
 //! Such a key is in another slot than its room, so a Redis Cluster can lose it alone. Whoever misses one looks for the room
 //! in the shards, and writes the key again.
 
-use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::{
@@ -16,6 +15,7 @@ use crate::{
     adapter::AdapterResult,
     model::{RoomId, RoomRegistration, RoomType},
     registry::Rejection,
+    util::task::{join_all, spawn},
 };
 
 /// How long a room id that a server chose stays reserved while no room has it yet.
@@ -107,7 +107,7 @@ impl Core {
         };
         let key = format!("{}shard", name_base(&self.options.prefix, &room.room_id));
         let write = redis::Cmd::set(key, format!("{shard}|{}", room.created_at));
-        tokio::spawn(async move {
+        spawn(async move {
             if let Err(error) = link.query(&write).await {
                 tracing::debug!(%error, "the previous release would not find a new room");
             }

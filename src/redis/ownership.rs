@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::{
@@ -22,6 +21,7 @@ use crate::{
         OrphanClaim, RoomClaim, RoomId, RoomOffer, RoomRegistration, RoomType, ServerEpoch, ServerId, ServerStatus,
     },
     registry::{CLAIMED_ROOMS_MAX, Rejection, SHARE_MS, limits},
+    util::task::join_all,
 };
 
 /// A room without an owner. The order is that in which rooms are claimed: orphaned ones first, oldest first.

@@ -29,6 +29,7 @@ use crate::{
     platform::machine_name,
     quic::{ClusterSecurity, Endpoint, EndpointError, Identity, LinkLimits, Peer},
     room::{Attempt, Connection, DistributedRoomManager, Entered, JoinError, JoinOutcome, Redirect, Setback},
+    util::task::{boxed, spawn},
 };
 
 /// The attribute of a server's record that says where it takes relayed players. Older servers have none.
@@ -177,7 +178,7 @@ impl Relay {
         let partners = OnceLock::new();
         let inner = Arc::new(Inner { endpoint, address, public, peers, room_streams, streams, partners });
         let relay = Arc::downgrade(&inner);
-        tokio::spawn(async move {
+        spawn(async move {
             while relay.upgrade().inspect(|inner| inner.forget_idle_peers()).is_some() {
                 sleep(IDLE_CHECK).await;
             }
@@ -201,7 +202,7 @@ impl Relay {
     /// Lets the players of other servers into the rooms of this one. `leaves_first`: one who is in a room here by another
     /// connection leaves it to join one; else the join is refused.
     pub(crate) fn serve(&self, manager: DistributedRoomManager, leaves_first: bool) {
-        tokio::spawn(follow_deaths(Arc::downgrade(&self.inner), manager.server_events()));
+        spawn(follow_deaths(Arc::downgrade(&self.inner), manager.server_events()));
         let partners = Partners::start(self.inner.endpoint.clone(), manager.clone());
         let partners = partners.map(|partners| self.inner.partners.get_or_init(|| partners).clone());
         let host = Host { manager, leaves_first, streams: self.inner.streams.clone(), partners };
@@ -275,13 +276,13 @@ impl Relay {
             let (inner, KnownPeer { peer, ended, .. }, key) =
                 (Arc::clone(&self.inner), self.inner.peer(host), key.clone());
             let version = host.version();
-            self.inner.streams.spawn(async move {
+            self.inner.streams.spawn(boxed(async move {
                 stream.run(&peer, &key.0, version, to_send, &ended).await;
                 let mut room_streams = inner.room_streams.lock();
                 if room_streams.get(&key).is_some_and(|present| Arc::ptr_eq(present, &stream)) {
                     room_streams.remove(&key);
                 }
-            });
+            }));
         }
     }
 }

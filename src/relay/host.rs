@@ -28,6 +28,7 @@ use crate::{
         Connection, DistributedRoomManager, Entered, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, NoGateway,
         PlayerMessage, Responder, SeatEnd, Session, SharedQueue, joined_response,
     },
+    util::task::spawn,
 };
 
 /// Serves the streams of other servers' gateways.
@@ -131,7 +132,7 @@ impl RemotePlayers {
             self.queue.set_players(present.len());
         }
         let (manager, leaves_first, queue) = (self.manager.clone(), self.leaves_first, Arc::clone(&self.queue));
-        tokio::spawn(async move {
+        spawn(async move {
             // Boxed, so that the task does not keep the memory of the join for as long as the player plays.
             let entered = Box::pin(enter(&manager, entry, call, &remote, leaves_first)).await;
             let session = if let Ok(Entered::Seated(_, session)) = &entered { Some(Arc::clone(session)) } else { None };

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     model::{Epoch, Metadata, PlayerId, RoomId, RoomType},
-    util::log_limit::log_limited,
+    util::{log_limit::log_limited, task::spawn},
 };
 
 /// A handle to a room that runs on this server. Cheap to clone. It can outlive the room;
@@ -224,7 +224,7 @@ impl RoomHandle {
         if let Err(mpsc::error::TrySendError::Full(command)) = self.mailbox.try_send(command) {
             let mailbox = self.mailbox.clone();
             // It must not be lost: the player would never leave.
-            tokio::spawn(async move { mailbox.send(command).await });
+            spawn(async move { mailbox.send(command).await });
         }
     }
 }

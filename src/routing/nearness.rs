@@ -54,7 +54,14 @@ pub(super) fn alike_ms(shortest: f64) -> f64 {
 pub(super) fn tiers(
     servers: Vec<&ServerRegistration>,
     cost: impl Fn(&ServerRegistration) -> Option<f64>,
-    alike: impl Fn(f64) -> f64,
+    alike: fn(f64) -> f64,
+) -> Vec<Vec<&ServerRegistration>> {
+    split_by_cost(servers.into_iter().enumerate().map(|(rank, server)| (cost(server), rank, server)).collect(), alike)
+}
+
+fn split_by_cost(
+    mut ranked: Vec<(Option<f64>, usize, &ServerRegistration)>,
+    alike: fn(f64) -> f64,
 ) -> Vec<Vec<&ServerRegistration>> {
     let order = |a: &Option<f64>, b: &Option<f64>| match (a, b) {
         (Some(a), Some(b)) => a.total_cmp(b),
@@ -62,8 +69,6 @@ pub(super) fn tiers(
         (None, Some(_)) => Ordering::Greater,
         (None, None) => Ordering::Equal,
     };
-    let mut ranked: Vec<_> =
-        servers.into_iter().enumerate().map(|(rank, server)| (cost(server), rank, server)).collect();
     ranked.sort_by(|a, b| order(&a.0, &b.0));
     let is_alike = |first: &(Option<f64>, usize, &ServerRegistration),
                     next: &(Option<f64>, usize, &ServerRegistration)| {

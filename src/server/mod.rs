@@ -15,7 +15,6 @@ mod runtime;
 use std::{fmt, net::SocketAddr, sync::Arc};
 
 use axum::Router;
-use futures_util::future::join_all;
 use parking_lot::Mutex;
 use serde_json::Value;
 
@@ -33,6 +32,7 @@ use crate::{
         ConnectionId, DistributedRoomManager, DrainReport, DrainedRoom, InvalidRoomType, Outgoing, RoomConfig,
         RoomFate, RoomHooks,
     },
+    util::task::join_all,
 };
 
 /// The former name of a server's cluster options. Three fields differ: see [upgrades](crate::guide::upgrades).

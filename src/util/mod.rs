@@ -8,6 +8,7 @@ pub(crate) mod crash_point;
 pub(crate) mod cryptography;
 #[cfg(feature = "quic")]
 pub(crate) mod customer_address;
+pub(crate) mod gather;
 pub(crate) mod log_limit;
 #[cfg(any(feature = "raft", feature = "gateway"))]
 pub(crate) mod open_files;
@@ -18,4 +19,5 @@ pub(crate) mod private_files;
 pub(crate) mod rate;
 #[cfg(feature = "quic")]
 pub(crate) mod saved_text;
+pub(crate) mod task;
 pub(crate) mod threads;

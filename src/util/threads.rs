@@ -4,11 +4,13 @@
 //! has called `do_everything_here`, nothing is handed to another one.
 
 use std::{
+    any::Any,
     cell::Cell,
     io, thread,
     time::{Duration, Instant},
 };
 
+use futures_util::future::BoxFuture;
 use tokio::{runtime::Runtime, sync::oneshot, task::JoinError};
 
 /// How long a thread waits at its end for work that blocks, such as the lookup of a name.
@@ -26,7 +28,13 @@ pub fn do_everything_here() {
 
 /// Does work that blocks, where it holds up nobody. The error is a panic, or the end of the runtime.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
-    if EVERYTHING_HERE.get() { Ok(work()) } else { tokio::task::spawn_blocking(work).await }
+    if EVERYTHING_HERE.get() {
+        return Ok(work());
+    }
+    // All callers share one type of task: see `util::task`.
+    let work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send> = Box::new(move || Box::new(work()));
+    let result = tokio::task::spawn_blocking(work).await?;
+    Ok(*result.downcast().unwrap_or_else(|_| unreachable!("it is what `work` has returned")))
 }
 
 /// A thread with a runtime of its own.
@@ -42,6 +50,10 @@ pub(crate) enum OwnThread {
 impl OwnThread {
     /// Starts a thread that ends with `task`.
     pub(crate) fn start(name: &str, task: impl Future<Output = ()> + Send + 'static) -> io::Result<Self> {
+        Self::start_boxed(name, Box::pin(task))
+    }
+
+    fn start_boxed(name: &str, task: BoxFuture<'static, ()>) -> io::Result<Self> {
         if EVERYTHING_HERE.get() {
             return Ok(Self::Task(tokio::spawn(task)));
         }

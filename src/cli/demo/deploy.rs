@@ -25,6 +25,7 @@ use super::{
 use crate::{
     client::{Client, ClientConfig, Event, Events, JoinOptions},
     model::RoomType,
+    util::task::boxed,
 };
 
 /// Time between two numbers of a player.
@@ -64,7 +65,7 @@ pub(super) async fn deploy(cluster: &mut Cluster, nodes: usize, players: usize) 
         // Each has a gateway of its own first.
         let mut gateways = gateways.clone();
         gateways.rotate_left(player % nodes);
-        playing.spawn(play(gateways, turns.clone()));
+        playing.spawn(boxed(play(gateways, turns.clone())));
     }
     sleep(CALM).await;
     let ops = cluster.living().next().map(|node| node.ops.clone()).unwrap_or_default();

@@ -18,7 +18,7 @@ use tokio::{net::TcpListener, sync::oneshot};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::watch;
-use crate::gateway::BROWSER_CLIENT;
+use crate::{gateway::BROWSER_CLIENT, util::task::spawn};
 
 /// Where a node is found.
 #[derive(Debug, Clone)]
@@ -54,7 +54,7 @@ impl Page {
             .route("/view", get(view))
             .route("/kill/{server_id}", post(kill))
             .with_state(Arc::clone(&shared));
-        let serving = tokio::spawn(async move {
+        let serving = spawn(async move {
             // It only ends with the demo.
             let _ = axum::serve(listener, routes).await;
         });

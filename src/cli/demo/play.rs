@@ -28,6 +28,7 @@ use crate::{
     cli::output,
     client::JoinOptions,
     model::{RoomId, RoomType},
+    util::task::boxed,
 };
 
 /// The room type that the demo serves: small rooms, so that there are several, and with seats left for people.
@@ -71,7 +72,7 @@ pub(super) async fn play(
     let stop = CancellationToken::new();
     let watch = Watch::default();
     let mut tasks = JoinSet::new();
-    tasks.spawn(watch.clone().run(cluster.living().map(|node| node.ops.clone()).collect(), stop.clone()));
+    tasks.spawn(boxed(watch.clone().run(cluster.living().map(|node| node.ops.clone()).collect(), stop.clone())));
     let bots = start_bots(players, &room_type, &board, &stop);
     let all_play = || board.seated_count() == players;
     if !eventually(all_play).await {
@@ -206,7 +207,7 @@ async fn joins_through_all(gateways: &[String], room_type: &RoomType, killed: In
     let mut probes = JoinSet::new();
     for gateway in gateways {
         let (gateway, options) = (gateway.clone(), JoinOptions::room_type(room_type.clone()));
-        probes.spawn(async move {
+        probes.spawn(boxed(async move {
             while killed.elapsed() < WAIT_MAX {
                 if let Ok(session) = Session::join(vec![gateway.clone()], options.clone()).await {
                     let elapsed = killed.elapsed();
@@ -217,7 +218,7 @@ async fn joins_through_all(gateways: &[String], room_type: &RoomType, killed: In
                 sleep(CHECK_INTERVAL).await;
             }
             None
-        });
+        }));
     }
     let times = probes.join_all().await;
     times.into_iter().collect::<Option<Vec<_>>>()?.into_iter().max()

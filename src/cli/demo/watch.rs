@@ -11,7 +11,10 @@ use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
 use super::report::{RoomSeen, overfull};
-use crate::cli::query::{ask, metric};
+use crate::{
+    cli::query::{ask, metric},
+    util::threads::blocking,
+};
 
 /// Time between two checks of all rooms.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -46,14 +49,14 @@ pub(super) async fn leader(ops: &str) -> Option<String> {
 /// Whether enough other servers watch a node's process for fast failover.
 pub(super) async fn has_witnesses(ops: &str) -> bool {
     let ops = ops.to_owned();
-    let witnesses = tokio::task::spawn_blocking(move || metric(&ops, "roomraft_witnesses")).await;
+    let witnesses = blocking(move || metric(&ops, "roomraft_witnesses")).await;
     witnesses.is_ok_and(|witnesses| witnesses >= Some(2.0))
 }
 
 /// A node's answer to a query.
 pub(super) async fn get(ops: &str, path: &'static str) -> Result<Value, String> {
     let ops = ops.to_owned();
-    let answer = tokio::task::spawn_blocking(move || ask(&ops, path)).await;
+    let answer = blocking(move || ask(&ops, path)).await;
     answer.map_err(|error| error.to_string())?
 }
 

@@ -10,7 +10,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::{
     certificate::{CertificateFile, ExpiryMonitor, Usage},
     gateway::{GatewayError, GatewayTls},
-    util::{changing_files::ChangingFiles, saved_text::shown_path, threads},
+    util::{changing_files::ChangingFiles, saved_text::shown_path, task::spawn, threads},
 };
 
 /// The newest usable certificate of the files. Cheap to clone.
@@ -34,7 +34,7 @@ impl Certificate {
         let mut changes = ChangingFiles::new([files.certificate.clone(), files.key.clone()]);
         let loaded = Arc::new(RwLock::new(load(&files).await?));
         let renewed = Arc::clone(&loaded);
-        let following = tokio::spawn(async move {
+        let following = spawn(async move {
             loop {
                 changes.changed().await;
                 match load(&files).await {

@@ -47,7 +47,10 @@ use super::{
     shared::{Shared, Visitor},
     socket::{PlayerSocket, Socket, transfer::Transfers},
 };
-use crate::util::open_files::{Shares, pause_after};
+use crate::util::{
+    open_files::{Shares, pause_after},
+    task::spawn,
+};
 
 /// How many bytes are read of a player at once. Each connection keeps such a buffer, and the library clears it before every
 /// read: with 8 KiB that alone empties the processor's caches. Most packets are small; larger ones take several reads.
@@ -101,7 +104,7 @@ pub(super) async fn accept_all(
             }
             let accepted = Accepted { remote, place: Arc::new(Mutex::new(place)) };
             let (router, certificate, shared) = (router.clone(), certificate.clone(), Arc::clone(&shared));
-            tokio::spawn(async move {
+            spawn(async move {
                 // What breaks before there is a WebSocket concerns nobody else.
                 let _ = answer(stream, certificate, router, accepted, &shared).await;
                 drop(refusal);
@@ -206,7 +209,7 @@ async fn upgrade(
             Err(refusal) => visitor.token_refusal = Some(refusal),
         }
     }
-    tokio::spawn(async move {
+    spawn(async move {
         // Otherwise the player was gone before the answer.
         if let Some(socket) = upgraded(upgrade, &shared.config).await {
             let tasks = shared.tasks.clone();

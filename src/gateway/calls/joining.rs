@@ -73,8 +73,9 @@ impl Caller {
     async fn admit(&mut self, input: &JoinRoomInput) -> Result<Admitted, (ErrorCode, String)> {
         let (manager, config) = (&self.shared.manager, &self.shared.config);
         check_size(input, config.player_data_bytes_max).map_err(|problem| (ErrorCode::InvalidRequest, problem))?;
-        let is_side_seat = manager.gives_side_seat(input.room_id.as_ref(), input.room_type.as_ref());
-        let displaces = !input.watch && !is_side_seat.await.map_err(|error| (code_of(&error), error.to_string()))?;
+        let (room_id, room_type) = (input.room_id.as_ref(), input.room_type.as_ref());
+        let refusal = |error: JoinError| (code_of(&error), error.to_string());
+        let displaces = !input.watch && !manager.gives_side_seat(room_id, room_type).await.map_err(refusal)?;
         let was_in_room = if displaces { self.is_in_room() } else { self.has_seat() };
         let needs_login = self.shared.authenticator.is_required();
         match check_join(was_in_room, config.duplicate_join_policy, self.user.as_ref(), needs_login) {

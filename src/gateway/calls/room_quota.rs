@@ -13,7 +13,6 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::{
     sync::Notify,
@@ -25,7 +24,7 @@ use crate::{
     matchmaking::Deposit,
     model::{RoomId, RoomRegistration, RoomState},
     room::{DistributedRoomManager, RoomBudget},
-    util::{customer_address::customer_address, log_limit::log_limited},
+    util::{customer_address::customer_address, log_limit::log_limited, task::join_all},
 };
 
 const CLEANUP_INTERVAL: Duration = Duration::from_mins(1);

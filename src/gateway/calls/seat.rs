@@ -10,6 +10,7 @@ use crate::{
     protocol::RoomMessage,
     relay::RelayHost,
     room::{DistributedRoomManager, Forwarded, JoinedRoom, PlayerMessage, SeatEnd, Session},
+    util::task::spawn,
 };
 
 /// How long a seat that is no longer used waits for its room to handle the last messages, or to move.
@@ -91,7 +92,7 @@ impl Seat {
     pub(super) fn hang_up(mut self, manager: &DistributedRoomManager) {
         if !self.joined.is_watching() && self.session.as_ref().is_some_and(|session| session.has_unhandled()) {
             let manager = manager.clone();
-            tokio::spawn(async move {
+            spawn(async move {
                 let unhandled = self.drain().await;
                 self.resend(unhandled, &manager).await;
             });

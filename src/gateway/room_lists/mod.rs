@@ -19,7 +19,7 @@ use self::list::{ROOMS_MAX, Version, stale_message};
 use crate::{
     model::{RoomQuery, RoomType},
     room::{Connection, DistributedRoomManager},
-    util::customer_address::customer_address,
+    util::{customer_address::customer_address, task::spawn},
 };
 
 /// The shortest time between two reads. A new list waits for the next one, or a client could cause any number.
@@ -90,7 +90,7 @@ impl RoomLists {
             return Err(format!("your network address watches {most} different lists, which is the most: stop one"));
         }
         let lists = types.entry(query.room_type.clone()).or_insert_with_key(|room_type| {
-            tokio::spawn(self.clone().poll(manager.clone(), room_type.clone()));
+            spawn(self.clone().poll(manager.clone(), room_type.clone()));
             ListsOfType::new()
         });
         let (versions, receiver) = watch::channel(None);
@@ -129,7 +129,7 @@ impl RoomLists {
 
 impl Subscription {
     pub(super) fn send_to(self, connection: Connection) -> ListWatch {
-        AbortOnDropHandle::new(tokio::spawn(forward(self.0, connection)))
+        AbortOnDropHandle::new(spawn(forward(self.0, connection)))
     }
 }
 

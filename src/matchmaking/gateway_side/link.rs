@@ -14,7 +14,7 @@ use crate::{
     matchmaking::wire::{BATCH, Batch, HEARTBEAT, Order, Reply, Update, VERSION, in_messages, reply_kind},
     model::{EventPayload, RoomId, SeatId},
     room::StartedMatch,
-    util::log_limit::log_limited,
+    util::{log_limit::log_limited, task::spawn},
 };
 
 /// Changes are collected for this long, so that a busy gateway sends few batches.
@@ -200,6 +200,6 @@ impl Link {
         let manager = self.client.queue.manager.clone();
         let task =
             async move { manager.free_held_seat(&room_id, seat_id).await.then_some(Update::Freed(room_id, seat_id)) };
-        self.withdrawals.push(tokio::spawn(task).map(|update| update.ok().flatten()).boxed());
+        self.withdrawals.push(spawn(task).map(|update| update.ok().flatten()).boxed());
     }
 }

@@ -11,7 +11,6 @@ mod waiting;
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::future::join_all;
 use metrics::{counter, gauge, histogram};
 use tokio::{
     sync::mpsc,
@@ -31,7 +30,11 @@ use super::{
 use crate::{
     model::{DistributedEvent, EventPayload, RoomRegistration, ServerId},
     room::{JoinError, RoomHandle},
-    util::{log_limit::log_limited, threads},
+    util::{
+        log_limit::log_limited,
+        task::{boxed, join_all},
+        threads,
+    },
 };
 
 /// Time between two runs of the matcher.
@@ -144,10 +147,10 @@ impl Owner {
 
     fn start(&mut self, seating: Seating) {
         let queue = Arc::clone(&self.queue);
-        self.seatings.spawn(async move {
+        self.seatings.spawn(boxed(async move {
             let outcome = seating.take_seats(&queue).await;
             (seating, outcome)
-        });
+        }));
     }
 
     fn on_seated(&mut self, seating: &Seating, outcome: Result<RoomRegistration, JoinError>) {

@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures_util::future::join_all;
 use tokio::{
     sync::{Mutex, oneshot},
     task::yield_now,
@@ -15,6 +14,7 @@ use crate::{
     model::RoomId,
     partners::{Partner, Partners},
     room::SnapshotId,
+    util::task::join_all,
 };
 
 /// The most rooms in one request.

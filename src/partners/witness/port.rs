@@ -19,6 +19,8 @@ use super::{
     tcp::{Listener, Socket},
 };
 
+use crate::util::task::spawn;
+
 /// The most connections that have not sent a nonce yet. A further one closes the oldest.
 const PENDING_MAX: usize = 16;
 /// The wait after a connection could not be accepted, as when the process has no file descriptor left.
@@ -62,7 +64,7 @@ impl Port {
                 let _ = oldest.await;
             }
             let admitted = timeout(CONNECT_MAX, Arc::clone(&self).admit(socket));
-            pending.push_back(AbortOnDropHandle::new(tokio::spawn(admitted)));
+            pending.push_back(AbortOnDropHandle::new(spawn(admitted)));
         }
     }
 

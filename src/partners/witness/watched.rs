@@ -32,7 +32,7 @@ use crate::{
     partners::{Attribute, Kind, Partner, Partners, stream},
     quic::QuicError,
     room::DistributedRoomManager,
-    util::{backoff::Backoff, log_limit::log_limited},
+    util::{backoff::Backoff, log_limit::log_limited, task::spawn},
 };
 
 /// The wait before a watch is requested again. It grows while TCP fails or watches end early.
@@ -95,7 +95,7 @@ impl Watched {
             let mut before = std::mem::take(&mut tasks);
             for (own, partner) in own.iter().flat_map(|own| partners.iter().map(move |partner| (own, partner))) {
                 let key = (own.epoch, partner.server().clone());
-                let start = || tokio::spawn(Arc::clone(self).keep_watched_by(own.clone(), partner.clone()));
+                let start = || spawn(Arc::clone(self).keep_watched_by(own.clone(), partner.clone()));
                 let task = before.remove(&key).unwrap_or_else(|| AbortOnDropHandle::new(start()));
                 tasks.insert(key, task);
             }

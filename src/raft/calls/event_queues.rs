@@ -16,6 +16,7 @@ use crate::{
         peers::messages::{ApplicationRequest, ApplicationResponse},
         types::NodeNumber,
     },
+    util::task::boxed,
 };
 
 /// The most events that wait for one node.
@@ -75,7 +76,7 @@ impl EventQueues {
         let mut queues = self.queues.lock();
         let queue = queues.entry(to).or_insert_with(|| {
             let (events, inbox) = mpsc::channel(QUEUE_MAX);
-            self.node.runtime().spawn(send_events(self.node.clone(), to, self.answer_max, inbox));
+            self.node.runtime().spawn(boxed(send_events(self.node.clone(), to, self.answer_max, inbox)));
             Queue { events, free_bytes: Arc::new(Semaphore::new(QUEUE_BYTES_MAX)) }
         });
         queue.put(event).ok_or_else(|| {

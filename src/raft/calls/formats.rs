@@ -5,7 +5,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info};
 
@@ -13,6 +12,7 @@ use super::leader::Leader;
 use crate::{
     raft::member::RaftNode,
     registry::{Format, Operation, Registry},
+    util::task::join_all,
 };
 
 /// Time between two checks while a newer format could be used.

@@ -33,6 +33,7 @@ use crate::{
         types::NodeNumber,
     },
     registry::{Format, Operation, Registry, Rejection, Reply},
+    util::task::boxed,
 };
 
 /// The longest time between two looks.
@@ -138,7 +139,7 @@ impl Leases {
                         self.pause(term)
                     } else {
                         if proposed.is_empty() {
-                            proposed.spawn(propose(Arc::clone(&self.leader), due));
+                            proposed.spawn(boxed(propose(Arc::clone(&self.leader), due)));
                         }
                         LOOK_EVERY
                     }

@@ -56,7 +56,10 @@ use crate::{
     clock::{Clock, millis},
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
     registry::{Format, Operation, Registry, Reply},
-    util::open_files::shortage,
+    util::{
+        open_files::shortage,
+        task::{boxed, spawn},
+    },
 };
 
 /// How long a start waits for a leader.
@@ -128,10 +131,10 @@ impl RaftCalls {
         let (sender, started) = oneshot::channel();
         let runtime = node.runtime().clone();
         // Its tasks must run on the Raft runtime.
-        runtime.spawn(async move {
+        runtime.spawn(boxed(async move {
             let front = Self::start_here(node, hub, &clock, times, format_max);
             let _ = sender.send(front);
-        });
+        }));
         started.await.map_err(|_| AdapterError::Unavailable("the node has stopped".to_owned()))
     }
 
@@ -150,8 +153,8 @@ impl RaftCalls {
         let reads = Reads::start(Arc::clone(&route));
         let queues = EventQueues::new(node.clone(), times.answer_max);
         let stopping = CancellationToken::new();
-        tokio::spawn(stopping.clone().run_until_cancelled_owned(Arc::clone(&leases).run()));
-        tokio::spawn(stopping.clone().run_until_cancelled_owned(formats));
+        spawn(stopping.clone().run_until_cancelled_owned(Arc::clone(&leases).run()));
+        spawn(stopping.clone().run_until_cancelled_owned(formats));
         Self { shared: Arc::new(Shared { node, hub, times, route, proposer, reads, leases, queues, stopping }) }
     }
 
@@ -283,7 +286,8 @@ impl RaftCalls {
     /// `Unavailable` where no voter takes the report.
     pub(in crate::raft) async fn report_death(&self, server: ServerEpoch) -> AdapterResult<()> {
         let (node, leases) = (self.node().clone(), Arc::clone(&self.shared.leases));
-        let sent = self.node().runtime().spawn(async move { death_reports::send(&node, &leases, &server).await });
+        let sent =
+            self.node().runtime().spawn(boxed(async move { death_reports::send(&node, &leases, &server).await }));
         sent.await.map_err(|_| AdapterError::Unavailable("the node was stopped".to_owned()))?
     }
 
@@ -345,7 +349,7 @@ impl RaftCalls {
         let (route, call_max) = (Arc::clone(&self.shared.route), self.shared.times.call_max);
         let mut task = JoinSet::new();
         task.spawn_on(
-            async move {
+            boxed(async move {
                 let mut last = ApplicationRefusal::NotLeader { leader: None };
                 let tries = async {
                     loop {
@@ -358,7 +362,7 @@ impl RaftCalls {
                     }
                 };
                 timeout(call_max, tries).await.map_err(|_| AdapterError::Unavailable(last.to_string()))
-            },
+            }),
             self.shared.node.runtime(),
         );
         // If the caller gives up, the set is dropped, which ends the task.

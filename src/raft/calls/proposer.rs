@@ -32,6 +32,7 @@ use crate::{
         peers::messages::ApplicationRefusal,
     },
     registry::{CommandId, Operation, ProposerId, Rejection, Reply, SNAPSHOT_BYTES_MAX},
+    util::task::{boxed, spawn},
 };
 
 /// The most frames in flight.
@@ -86,7 +87,7 @@ impl Proposer {
         let calls = Lane { remote_factor: REMOTE_FACTOR, ..Lane::new(FRAMES_MAX, FRAME_BYTES) };
         let snapshots = Lane::new(SNAPSHOT_FRAMES_MAX, SNAPSHOT_FRAME_BYTES);
         let queue = Queue { route, numbers, calls, snapshots };
-        tokio::spawn(queue.run(callers));
+        spawn(queue.run(callers));
         Self { inbox }
     }
 
@@ -190,7 +191,7 @@ impl Lane {
             if frame.is_empty() {
                 break;
             }
-            self.frames.spawn(send_until_answered(Arc::clone(route), frame));
+            self.frames.spawn(boxed(send_until_answered(Arc::clone(route), frame)));
         }
         self.prune_at = prune(&mut self.waiting, self.prune_at);
     }

@@ -10,7 +10,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::raft::timing::LOCAL_MAX;
+use crate::{raft::timing::LOCAL_MAX, util::task::spawn};
 
 type Outcome<T> = Result<T, String>;
 
@@ -38,7 +38,7 @@ impl<T: Clone + Send + 'static> Rounds<T> {
         F: Future<Output = Outcome<T>> + Send + 'static,
     {
         let (callers, inbox) = mpsc::unbounded_channel();
-        tokio::spawn(run(round, inbox));
+        spawn(run(round, inbox));
         Self { callers }
     }
 
@@ -66,7 +66,7 @@ async fn run<T: Clone + Send + 'static, F: Future<Output = Outcome<T>> + Send + 
             }
         });
         if timeout(LOCAL_MAX, &mut answered).await.is_err() {
-            tokio::spawn(answered);
+            spawn(answered);
         }
     }
 }

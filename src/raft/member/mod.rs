@@ -42,7 +42,12 @@ use super::{
     timing::{FixedTimeouts, Timing},
     types::{Member, NodeNumber, TypeConfig},
 };
-use crate::{adapter::EventHub, quic::ClusterId, registry::ProposerId, util::threads::OwnThread};
+use crate::{
+    adapter::EventHub,
+    quic::ClusterId,
+    registry::ProposerId,
+    util::{task::boxed, threads::OwnThread},
+};
 
 /// How long a node may take to stop: its store is written to disk meanwhile.
 const STOP_MAX: Duration = Duration::from_secs(20);
@@ -308,7 +313,7 @@ impl RaftNode {
     /// the same: try again.
     pub async fn leave(&self) -> Result<(), String> {
         let Parts { departure, runtime, .. } = &self.shared.parts;
-        let left = runtime.spawn(departure.clone().leave()).await;
+        let left = runtime.spawn(boxed(departure.clone().leave())).await;
         left.unwrap_or_else(|_| Err("the node was stopped".to_owned()))
     }
 

@@ -50,7 +50,7 @@ use crate::{
         timing::Timing,
         types::{Member, NodeNumber},
     },
-    util::threads,
+    util::{task::boxed, threads},
 };
 
 /// How long consensus may take to stop; it waits for the disk.
@@ -244,16 +244,26 @@ impl Running {
         let Signals { joined, fatal, stopping } = signals;
         let fatal = Arc::new(fatal);
         let mut tasks = std::mem::take(&mut self.tasks);
-        tasks.spawn(self.leadership.clone().keep_near_majority());
-        tasks.spawn(self.leadership.clone().end_failed_transfers());
-        tasks.spawn(self.admission().run(Arc::clone(&fatal)));
-        tasks.spawn(self.membership.clone().maintain());
-        tasks.spawn(self.monitor().watch());
-        tasks.spawn(self.elections().run());
+        tasks.spawn(boxed(self.leadership.clone().keep_near_majority()));
+        tasks.spawn(boxed(self.leadership.clone().end_failed_transfers()));
+        tasks.spawn(boxed(self.admission().run(Arc::clone(&fatal))));
+        tasks.spawn(boxed(self.membership.clone().maintain()));
+        tasks.spawn(boxed(self.monitor().watch()));
+        tasks.spawn(boxed(self.elections().run()));
         let (raft, storage, links) = (self.raft.clone(), Arc::clone(&self.storage), self.links.clone());
-        tasks.spawn(trigger_snapshots(raft, storage, links, config.snapshots.log_bytes));
-        tasks.spawn(report_end(self.raft.clone(), Arc::clone(&self.storage), Arc::clone(&fatal), stopping.clone()));
-        tasks.spawn(become_member(self.bootstrapper(config), Arc::clone(&self.storage), joined, Arc::clone(&fatal)));
+        tasks.spawn(boxed(trigger_snapshots(raft, storage, links, config.snapshots.log_bytes)));
+        tasks.spawn(boxed(report_end(
+            self.raft.clone(),
+            Arc::clone(&self.storage),
+            Arc::clone(&fatal),
+            stopping.clone(),
+        )));
+        tasks.spawn(boxed(become_member(
+            self.bootstrapper(config),
+            Arc::clone(&self.storage),
+            joined,
+            Arc::clone(&fatal),
+        )));
         tokio::select! {
             () = stopping.cancelled() => {}
             () = first_panic(&mut tasks) => {

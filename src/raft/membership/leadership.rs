@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use openraft::{
     LinearizerOption, async_runtime::WatchReceiver, errors::ForwardReason, raft::VoteRequest,
     vote::leader_id_adv::LeaderId,
@@ -10,16 +9,19 @@ use openraft::{
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-use crate::raft::{
-    heartbeats::Heartbeats,
-    member::elections::is_slow,
-    peers::{
-        links::Links,
-        messages::{PeerRequest, PeerResponse},
+use crate::{
+    raft::{
+        heartbeats::Heartbeats,
+        member::elections::is_slow,
+        peers::{
+            links::Links,
+            messages::{PeerRequest, PeerResponse},
+        },
+        storage::{RaftHandle, log::LogStore},
+        timing::{LOCAL_MAX, Timing},
+        types::{NodeNumber, Vote},
     },
-    storage::{RaftHandle, log::LogStore},
-    timing::{LOCAL_MAX, Timing},
-    types::{NodeNumber, Vote},
+    util::task::join_all,
 };
 
 /// How long a leader waits for its successor on a local network.

@@ -37,6 +37,8 @@ use super::{
     types::{LogId, Member, NodeNumber, TypeConfig},
 };
 
+use crate::util::gather::Gather;
+
 /// Time between two checks of the membership.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// How long one change may take; after that the next check decides again.
@@ -171,7 +173,7 @@ impl Membership {
     fn nodes(&self) -> BTreeMap<NodeNumber, Member> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        metrics.membership_config.nodes().map(|(node, member)| (*node, member.clone())).collect()
+        metrics.membership_config.nodes().map(|(node, member)| (*node, member.clone())).gather()
     }
 
     /// The next voters if a change is half done, the members, and the log id of the membership.

@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::{join_all, select_ok};
+use futures_util::future::select_ok;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -25,18 +25,21 @@ use super::{
     bootstrap::{decide::Own, discovery::Discovery, run::ask_to_join},
     polling::Polling,
 };
-use crate::raft::{
-    peers::{
-        links::{LinkError, Links},
-        messages::{JoinRequest, PeerRequest, PeerResponse, Presence, Standing},
+use crate::{
+    raft::{
+        peers::{
+            links::{LinkError, Links},
+            messages::{JoinRequest, PeerRequest, PeerResponse, Presence, Standing},
+        },
+        storage::{
+            RaftHandle,
+            binding::{Binding, RecordFile},
+            rejection::Cause,
+        },
+        timing::Timing,
+        types::{Member, NodeNumber},
     },
-    storage::{
-        RaftHandle,
-        binding::{Binding, RecordFile},
-        rejection::Cause,
-    },
-    timing::Timing,
-    types::{Member, NodeNumber},
+    util::{gather::Gather, task::join_all},
 };
 
 /// Time between two rounds of requests while every member answers.
@@ -113,7 +116,7 @@ impl MemberMonitor {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let members = metrics.membership_config.nodes().map(|(node, member)| (*node, member.clone()));
-        (members.collect(), metrics.current_leader)
+        (members.gather(), metrics.current_leader)
     }
 
     /// The members to ask in this round. Routing by latency needs a round trip to each member that answers.
@@ -121,7 +124,7 @@ impl MemberMonitor {
         let (answered, now) = (self.applied.lock().clone(), Instant::now());
         let needs_sample = |node| answered.contains_key(&node) && self.timing.latencies().needs_sample(node, now);
         let is_polled = |node| node != self.own.node && (polling.polls(node) || needs_sample(node));
-        members.iter().filter(|(node, _)| is_polled(**node)).map(|(node, member)| (*node, member.clone())).collect()
+        members.iter().filter(|(node, _)| is_polled(**node)).map(|(node, member)| (*node, member.clone())).gather()
     }
 
     /// The members that answer the leader. A leader of an older release gives no report.

@@ -31,7 +31,7 @@ use super::{
     messages::Answer,
     wire::{AppendAnswer, AppendFrame},
 };
-use crate::raft::types::TypeConfig;
+use crate::{raft::types::TypeConfig, util::task::spawn};
 
 /// How long a frame to a remote follower waits for the answer to the one before it. Entries are batched meanwhile.
 const PIPELINE_DELAY: Duration = Duration::from_millis(5);
@@ -88,7 +88,7 @@ where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
 {
     let written = Arc::new(Written::default());
-    let writer = tokio::spawn(write_all(send, input, Arc::clone(&written), is_remote));
+    let writer = spawn(write_all(send, input, Arc::clone(&written), is_remote));
     let answers = Answers { receive, writer, written, patience, links };
     Box::pin(stream::unfold(Some(answers), |answers| async move {
         let mut answers = answers?;

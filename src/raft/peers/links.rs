@@ -25,6 +25,7 @@ use crate::{
         storage::binding::RecordFile,
         types::{Member, NodeNumber},
     },
+    util::gather::Gather,
 };
 
 /// How long a connection stays open after an application request.
@@ -132,7 +133,7 @@ impl Links {
     /// Sets the addresses in the membership.
     pub(in crate::raft) fn list(&self, members: &BTreeMap<NodeNumber, Member>) {
         let mut places = self.shared.places.lock();
-        places.listed = members.iter().map(|(node, member)| (*node, member.addr.clone())).collect();
+        places.listed = members.iter().map(|(node, member)| (*node, member.addr.clone())).gather();
         // A node that returns to an earlier address must not be looked for where it was in between.
         let Places { listed, found } = &mut *places;
         found.retain(|node, (then, _)| listed.get(node) == Some(then));

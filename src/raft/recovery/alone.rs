@@ -33,7 +33,7 @@ use crate::{
         types::{EntryPayload, LogId, Member, NodeNumber, SnapshotMeta, StoredMembership},
     },
     registry::Registry,
-    util::threads,
+    util::{gather::Gather, threads},
 };
 
 /// What remains of a cluster in the data folder of one node.
@@ -158,8 +158,7 @@ async fn end(storage: &Storage) -> Result<(NodeNumber, End), RecoveryError> {
     }
     let read = |error| StorageError::io("read", storage.data_dir(), &error);
     let (mut registry, applied) = (storage.registry().view(), storage.registry().applied());
-    let mut members: BTreeMap<_, _> =
-        applied.membership.nodes().map(|(node, member)| (*node, member.clone())).collect();
+    let mut members: BTreeMap<_, _> = applied.membership.nodes().map(|(node, member)| (*node, member.clone())).gather();
     let mut last = applied.last_applied;
     let mut log = storage.log();
     loop {
@@ -173,7 +172,7 @@ async fn end(storage: &Storage) -> Result<(NodeNumber, End), RecoveryError> {
             match entry.payload {
                 EntryPayload::Blank => {}
                 EntryPayload::Membership(membership) => {
-                    members = membership.nodes().map(|(node, member)| (*node, member.clone())).collect();
+                    members = membership.nodes().map(|(node, member)| (*node, member.clone())).gather();
                 }
                 EntryPayload::Normal(batch) => {
                     let commands = batch.commands().map_err(|error| read(io::Error::other(error)))?;

@@ -17,7 +17,7 @@ use crate::{
         state::{restore::Collected, shared_registry::SharedRegistry, view::StateView},
     },
     registry::Registry,
-    util::threads,
+    util::{task::spawn, threads},
 };
 
 /// The size of the pieces in which a backup is sent, in bytes.
@@ -48,7 +48,7 @@ pub(in crate::raft) fn stream(
             let _ = sender.try_send(Err(error));
         }
     });
-    tokio::spawn(work);
+    spawn(work);
     pieces
 }
 

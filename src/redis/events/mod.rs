@@ -27,7 +27,11 @@ use super::{
     core::Core,
     link::{Link, access::Access, failure::Failure},
 };
-use crate::{adapter::AdapterResult, model::Revision, util::backoff::Backoff};
+use crate::{
+    adapter::AdapterResult,
+    model::Revision,
+    util::{backoff::Backoff, task::spawn},
+};
 
 /// How long all events are still received after the last subscriber to them has left, so that it can resume.
 const ALL_LINGER: Duration = Duration::from_mins(1);
@@ -76,16 +80,16 @@ impl Bus {
                 Ok(subscription) => break subscription,
                 Err(error) => {
                     let failure = Failure::of_connecting(&error);
-                    if failure.is_denied() || Instant::now() + PAUSE_MIN >= deadline {
+                    if failure.is_denied() || Instant::now() + RETRY.first >= deadline {
                         return Err(failure.into_error(false));
                     }
                 }
             }
-            sleep(PAUSE_MIN).await;
+            sleep(RETRY.first).await;
         };
         let stop = CancellationToken::new();
         let stopped = stop.clone();
-        tokio::spawn(async move { stopped.run_until_cancelled(listener.run(subscription)).await });
+        spawn(async move { stopped.run_until_cancelled(listener.run(subscription)).await });
         Ok(Self { own_channel, waiting, requests_for_all, _stop: stop.drop_guard() })
     }
 

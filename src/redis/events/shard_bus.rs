@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use futures_util::future::{join_all, select_all, try_join_all};
+use futures_util::future::{select_all, try_join_all};
 use redis::{ConnectionInfo, Msg, PushInfo, PushKind, RedisResult, aio::MultiplexedConnection};
 use tokio::{
     sync::{mpsc, oneshot},
@@ -17,7 +17,10 @@ use tokio::{
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use super::inbox::Source;
-use crate::redis::{core::Core, keys::ShardName, link::access::Access};
+use crate::{
+    redis::{core::Core, keys::ShardName, link::access::Access},
+    util::task::{join_all, spawn},
+};
 
 type Request = (Vec<ShardName>, oneshot::Sender<()>);
 
@@ -34,7 +37,7 @@ impl ShardBus {
         let (requests, received) = mpsc::unbounded_channel();
         let (wanted, masters) = (BTreeSet::new(), BTreeMap::new());
         let listener = Listener { core, access: Arc::clone(&access), wanted, masters, turn: 0 };
-        Self { requests, access, _task: AbortOnDropHandle::new(tokio::spawn(listener.run(received))) }
+        Self { requests, access, _task: AbortOnDropHandle::new(spawn(listener.run(received))) }
     }
 
     /// Subscribes in these shards too. It waits for the first attempt, since a message on a sharded channel could

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeSet;
 
-use futures_util::future::join_all;
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -23,6 +22,7 @@ use crate::{
             arguments::{Arguments, arguments, number},
         },
     },
+    util::task::join_all,
 };
 
 impl Core {

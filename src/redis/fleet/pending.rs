@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::join_all;
 use serde::Deserialize;
 
 use crate::{
@@ -22,6 +21,7 @@ use crate::{
             records,
         },
     },
+    util::task::join_all,
 };
 
 /// A note of remaining work, in the servers' slot.

@@ -5,7 +5,6 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::{
@@ -23,6 +22,7 @@ use crate::{
         keys::servers_base,
         scripts::{self, answer::Fields, arguments::arguments, records},
     },
+    util::task::join_all,
 };
 
 /// After this time at the latest, the whole list is read again. Redis keeps the ids of deleted servers for an hour.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
 
@@ -21,6 +21,7 @@ use crate::{
         },
     },
     registry::{Rejection, limits},
+    util::task::join_all,
 };
 
 impl Core {

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 use rand::seq::IteratorRandom;
 use tokio::{
     task::JoinSet,
@@ -28,6 +28,7 @@ use crate::{
             arguments::{Arguments, arguments},
         },
     },
+    util::task::{boxed, join_all},
 };
 
 /// The longest time between two checks for deadlines that have passed.
@@ -50,11 +51,11 @@ pub(in crate::redis) async fn keep_ticking(core: Arc<Core>) {
         while ticks.try_join_next().is_some() {}
         if ticks.len() < TICKS_MAX && rand::random_bool(core.census().tick_probability(patience)) {
             let core = Arc::clone(&core);
-            ticks.spawn(async move {
+            ticks.spawn(boxed(async move {
                 if let Err(error) = core.tick().await {
                     tracing::debug!(%error, "passed deadlines in Redis are not handled yet");
                 }
-            });
+            }));
         }
     }
 }

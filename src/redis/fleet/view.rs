@@ -6,7 +6,6 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join_all;
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -25,11 +24,11 @@ use crate::{
         keys::ShardName,
         scripts::{
             self,
-            answer::{Answer, Fields},
             arguments::{Arguments, arguments},
             records,
         },
     },
+    util::task::join_all,
 };
 
 /// How long a read waits for one shard, or for pending work: the other shards must not wait for one that is silent.

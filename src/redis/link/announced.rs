@@ -5,11 +5,12 @@
 
 use std::{collections::HashSet, net::IpAddr};
 
-use futures_util::future::join_all;
 use redis::cluster::NodeAddress;
 use tokio::{net::lookup_host, time::timeout};
 
 use super::{access::Access, failure::Failure};
+
+use crate::util::task::join_all;
 
 const NAME_ADVICE: &str = "Give a URL with each node's own host name, or make Redis announce host names \
     (cluster-announce-hostname and cluster-preferred-endpoint-type; on Sentinels, announce-hostnames)";

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::{join_all, select_ok};
+use futures_util::future::select_ok;
 use redis::{ConnectionInfo, Value, cluster::NodeAddress, cluster_async::ClusterConnection};
 
 use super::{
@@ -11,7 +11,7 @@ use super::{
     failure::Failure,
     mode::is_cluster_node,
 };
-use crate::util::log_limit::log_limited;
+use crate::util::{log_limit::log_limited, task::join_all};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {

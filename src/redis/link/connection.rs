@@ -8,13 +8,16 @@ use std::{
 
 use parking_lot::Mutex;
 use redis::{
-    Cmd, ErrorKind, Pipeline, RedisError, RedisResult, ServerErrorKind, Value, aio::MultiplexedConnection,
-    cluster::NodeAddress, cluster_async::ClusterConnection,
+    Cmd, ErrorKind, Pipeline, RedisResult, ServerErrorKind, Value, aio::MultiplexedConnection, cluster::NodeAddress,
+    cluster_async::ClusterConnection,
 };
 use tokio::{runtime::Handle, sync::watch, time::timeout};
 
 use super::{access::Access, announced, cluster, failure::Failure, mode::is_cluster_node};
-use crate::{redis::scripts::Script, util::log_limit::log_limited};
+use crate::{
+    redis::scripts::Script,
+    util::{log_limit::log_limited, task::boxed},
+};
 
 /// A connection to a cluster is not replaced before it has this age.
 const CLUSTER_AGE_MIN: Duration = Duration::from_millis(500);
@@ -179,7 +182,7 @@ impl SharedConnection {
         state.turn += 1;
         state.opening = Some(opening.clone());
         let shared = self.clone();
-        self.runtime.spawn(async move {
+        self.runtime.spawn(boxed(async move {
             let access = &shared.access;
             // The handshake is a few commands, each with its own timeout.
             let outcome = match timeout(access.opening * 4, Connection::open(access, shared.reach, turn)).await {
@@ -196,7 +199,7 @@ impl SharedConnection {
                 }
             }
             tell.send_replace(Some(outcome));
-        });
+        }));
         opening
     }
 

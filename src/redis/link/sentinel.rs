@@ -6,7 +6,6 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use futures_util::future::join_all;
 use parking_lot::Mutex;
 use redis::{
     ConnectionInfo, IntoConnectionInfo, RedisConnectionInfo, RedisError, aio::MultiplexedConnection,
@@ -22,7 +21,10 @@ use super::{
     connection::SharedConnection,
     failure::{Failure, FailureKind},
 };
-use crate::redis::options::{RedisOptions, sentinel_masters};
+use crate::{
+    redis::options::{RedisOptions, sentinel_masters},
+    util::task::{boxed, join_all, spawn},
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -53,14 +55,14 @@ impl Sentinels {
             let latest = replies.iter().map(|reply| reply.as_ref().ok().cloned()).collect();
             let adopted = newest(replies)?;
             self.use_master(&adopted.master);
-            tokio::spawn(async move {
+            spawn(async move {
                 let reports = Mutex::new(Reports { adopted, latest });
                 let members = std::mem::take(&mut self.members).into_iter().enumerate();
                 join_all(members.map(|(index, sentinel)| self.follow(index, sentinel, &reports, &calls))).await;
             });
             Ok(())
         };
-        runtime.spawn(start).await.map_err(|_| Failure::no_connection())?
+        runtime.spawn(boxed(start)).await.map_err(|_| Failure::no_connection())?
     }
 
     /// Polls one Sentinel, so that a silent one does not delay the others.

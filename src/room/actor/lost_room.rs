@@ -13,6 +13,7 @@ use crate::{
         output::packets::{left_message, redirect_message},
         services::Services,
     },
+    util::task::spawn,
 };
 
 /// How long to wait until the room has a new owner.
@@ -53,7 +54,7 @@ impl RoomActor {
         if !players.is_empty() {
             let (services, lost, reason) = (Arc::clone(&self.services), self.core().room_epoch(), reason.to_owned());
             let is_side_seat = services.sessions.is_side_type(&self.core().room_type);
-            tokio::spawn(async move { notify_players(&services, &lost, &reason, &players, is_side_seat).await });
+            spawn(async move { notify_players(&services, &lost, &reason, &players, is_side_seat).await });
         }
     }
 }

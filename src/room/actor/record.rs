@@ -14,7 +14,7 @@ use crate::{
         core::{Ended, RoomCore},
         services::Services,
     },
-    util::log_limit::log_limited,
+    util::{log_limit::log_limited, task::spawn},
 };
 
 /// How long to wait before a failed update is sent again.
@@ -105,7 +105,7 @@ pub(super) async fn in_own_task<T: Send + 'static>(
     calls: impl Future<Output = AdapterResult<T>> + Send + 'static,
 ) -> AdapterResult<T> {
     // Ended together with the room.
-    let task = AbortOnDropHandle::new(tokio::spawn(calls));
+    let task = AbortOnDropHandle::new(spawn(calls));
     task.await.unwrap_or_else(|error| Err(AdapterError::Unavailable(format!("a task of the room has failed: {error}"))))
 }
 

@@ -10,7 +10,7 @@ use crate::{
         core::{Ended, RoomCore},
         requests::{Asked, OpenRequest, RemoteAnswer},
     },
-    util::log_limit::log_limited,
+    util::{log_limit::log_limited, task::spawn},
 };
 
 impl RoomActor {
@@ -51,7 +51,7 @@ impl RoomActor {
             return;
         }
         let services = Arc::clone(&self.services);
-        tokio::spawn(async move {
+        spawn(async move {
             while let Some(Done::Answered(open, asked)) = requests.next().await {
                 receipts.closed(&open.request, &asked, 0);
             }
@@ -63,7 +63,7 @@ impl RoomActor {
     fn send_request(&self, open: OpenRequest) {
         let (services, core) = (Arc::clone(&self.services), Arc::clone(self.handle.core_arc()));
         let (request, timeout, was_sent) = (open.request.clone(), open.timeout, open.is_restored());
-        let task = tokio::spawn(async move {
+        let task = spawn(async move {
             let asked = tokio::select! {
                 asked = services.dispatcher.ask(request, Some(core.room_id.clone()), timeout, was_sent) => asked,
                 () = has_left(&core) => return None,

@@ -7,7 +7,7 @@ use tokio::{sync::Semaphore, task::JoinHandle};
 use crate::{
     model::RoomId,
     room::effect::{Effects, MessageToRoom, Problem},
-    util::log_limit::log_limited,
+    util::{log_limit::log_limited, task::spawn},
 };
 
 /// The most messages that wait for the same room.
@@ -42,7 +42,7 @@ impl RoomMessages {
                 self.under_way.extend(before.map(|queue| (to, queue)));
                 continue;
             };
-            let last = tokio::spawn(async move {
+            let last = spawn(async move {
                 if let Some(before) = before {
                     // Whether that one has arrived changes nothing for this one.
                     let _ = before.last.await;

@@ -13,7 +13,10 @@ use crate::{
     adapter::{AdapterError, AdapterResult, Consistency},
     model::{RoomQuery, RoomState, RoomUpdate, ServerEpoch},
     room::actor::Stop,
-    util::log_limit::{self, log_limited},
+    util::{
+        log_limit::{self, log_limited},
+        task::{boxed, spawn},
+    },
 };
 
 impl DistributedRoomManager {
@@ -41,12 +44,12 @@ impl DistributedRoomManager {
             return Err(AdapterError::Disconnected);
         }
         if let Some(writer) = release_writer.lock().take() {
-            tokio::spawn(writer.run());
+            spawn(writer.run());
         }
         lease.start_heartbeats(granted);
-        local.tasks.spawn(Arc::clone(events).follow());
-        local.tasks.spawn(Reconciler::new(Arc::clone(hosting)).run());
-        local.tasks.spawn(summarise_rooms(Arc::clone(local)));
+        local.tasks.spawn(boxed(Arc::clone(events).follow()));
+        local.tasks.spawn(boxed(Reconciler::new(Arc::clone(hosting)).run()));
+        local.tasks.spawn(boxed(summarise_rooms(Arc::clone(local))));
         Ok(())
     }
 

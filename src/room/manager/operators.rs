@@ -18,6 +18,7 @@ use crate::{
     model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomClaim, RoomId, RoomRegistration, ServerId},
     registry::Rejection,
     room::{DistributedRoomManager, RoomHandle, requests::ORDER},
+    util::task::boxed,
 };
 
 /// The kind of the event that asks the server of a player to remove it.
@@ -216,11 +217,11 @@ pub(super) fn carry_out(hosting: &Arc<Hosting>, room: RoomHandle, order: &Value)
         Ok(RoomOrder::Dispose { reason }) => room.dispose(&reason),
         Ok(RoomOrder::Move { to }) => {
             let (tasks, hosting) = (&hosting.local.tasks, Arc::clone(hosting));
-            tasks.spawn(async move {
+            tasks.spawn(boxed(async move {
                 if let Err(error) = hosting.move_room(&room, &to).await {
                     tracing::warn!(room = %room.id(), to = %to, %error, "an operator wanted to move a room");
                 }
-            });
+            }));
         }
         Err(error) => tracing::warn!(room = %room.id(), %error, "an order for a room is not understood"),
     }

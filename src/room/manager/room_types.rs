@@ -13,6 +13,7 @@ use parking_lot::RwLock;
 use crate::{
     model::{RoomId, RoomType, RoomTypeSpec},
     room::{JoinError, RoomConfig, RoomHooks},
+    util::gather::Gather,
 };
 
 pub(super) type Factory = Arc<dyn Fn() -> Box<dyn RoomHooks> + Send + Sync>;
@@ -73,6 +74,6 @@ impl RoomTypes {
         let types = self.types.read();
         let names =
             |name: &RoomType| [Some(name.clone()), name.private().filter(|_| !name.is_single())].into_iter().flatten();
-        types.iter().flat_map(|(name, of)| names(name).map(|name| (name, of.config.spec()))).collect()
+        types.iter().flat_map(|(name, of)| names(name).map(|name| (name, of.config.spec()))).gather()
     }
 }

@@ -2,8 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::future::join_all;
-
 use super::{
     local_server::LocalServer,
     refusal::{is_room_closed, is_seat_lost, refusal, room_not_open},
@@ -16,6 +14,7 @@ use crate::{
     },
     registry::{Rejection, limits::RELEASES_MAX},
     room::{JoinError, Redirect, RoomHandle, entry::token::SessionToken},
+    util::task::{boxed, join_all},
 };
 
 /// Time between attempts to find out whether a seat was granted.
@@ -91,7 +90,7 @@ impl Seats {
         F: Future<Output = AdapterResult<SeatGrant>> + Send,
     {
         let seats = self.clone();
-        self.local.tasks.spawn(async move {
+        self.local.tasks.spawn(boxed(async move {
             while !seats.local.cancel.is_cancelled() {
                 tokio::time::sleep(SEAT_CHECK_INTERVAL).await;
                 match ask(Arc::clone(&seats.local.adapter)).await {
@@ -102,7 +101,7 @@ impl Seats {
                     }
                 }
             }
-        });
+        }));
     }
 
     /// Turns a held seat into a joined one; `None` if the seat is gone, or the room has another epoch by now.

@@ -24,7 +24,7 @@ use crate::{
     protocol::RequestError,
     registry::Rejection,
     room::{migration::FORWARDED, single},
-    util::backoff::Backoff,
+    util::{backoff::Backoff, task::spawn},
 };
 
 /// The type of the room message that carries an operator's order.
@@ -167,7 +167,7 @@ impl Dispatcher {
     pub(in crate::room) fn send_receipts(&self, receipts: Vec<(RoomId, Receipt)>) {
         for (target, receipt) in receipts {
             let adapter = Arc::clone(&self.adapter);
-            tokio::spawn(async move {
+            spawn(async move {
                 if let Err(error) =
                     adapter.send_to_room(&target, REMOTE_REQUEST, json!({ RECEIPT: receipt }), None).await
                 {
@@ -196,7 +196,7 @@ impl Dispatcher {
             revision: None,
         };
         let adapter = Arc::clone(&self.adapter);
-        tokio::spawn(async move {
+        spawn(async move {
             if let Err(error) = adapter.send_to_server(&answer.address.server, event).await {
                 tracing::debug!(%error, "an answer was not sent: it is left to the request's repetition");
             }

@@ -7,7 +7,6 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
@@ -18,6 +17,7 @@ use super::{
 use crate::{
     quic::Name,
     raft::{config::RaftConfig, types::NodeNumber},
+    util::task::join_all,
 };
 
 /// How long the results of lookups are reused.

@@ -6,7 +6,6 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join_all;
 use openraft::errors::{InitializeError, RaftError};
 use tokio::time::{Instant, sleep};
 use tracing::info;
@@ -28,7 +27,7 @@ use crate::{
         },
         types::{Member, NodeNumber},
     },
-    util::threads,
+    util::{task::join_all, threads},
 };
 
 /// The shortest time between two rounds; up to as much again is added at random.

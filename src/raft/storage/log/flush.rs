@@ -22,9 +22,12 @@ use super::{
     kept_tail::KeptTail,
     pace::DiskPace,
 };
-use crate::raft::{
-    machine::Machine,
-    types::{Entry, TypeConfig},
+use crate::{
+    raft::{
+        machine::Machine,
+        types::{Entry, TypeConfig},
+    },
+    util::task::spawn,
 };
 
 /// The types of the values in the log files.
@@ -227,7 +230,7 @@ impl GroupCommit {
                 log.flush(true, None)?;
                 log.wait_worker_idle()?;
                 let synced = machine.sync_log();
-                tokio::spawn(async move { report.send(synced.await) });
+                spawn(async move { report.send(synced.await) });
             }
         }
         self.mark_is_due = true;

@@ -47,7 +47,7 @@ use crate::{
         machine::Machine,
         types::{Entry, LogId, TypeConfig, Vote},
     },
-    util::open_files,
+    util::{open_files, task::spawn},
 };
 
 /// About how many bytes of entries are read at once; one entry may be larger.
@@ -92,7 +92,7 @@ impl LogStore {
         let group = GroupCommit::new(log, kept, done);
         check_whole(folder, &group)?;
         let shared = Arc::new(Mutex::new(group));
-        tokio::spawn(run_flusher(Arc::downgrade(&shared), outcomes));
+        spawn(run_flusher(Arc::downgrade(&shared), outcomes));
         Ok(Self { shared })
     }
 

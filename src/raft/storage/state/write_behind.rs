@@ -16,7 +16,7 @@ use super::{
     shared_registry::{Core, Order, Unwritten},
     store::StoreBatch,
 };
-use crate::util::{open_files::shortage, threads};
+use crate::util::{open_files::shortage, task::spawn, threads};
 
 /// How long a change waits for others, to be written in one batch with them.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// Starts the writer on the current runtime; it ends on [`Order::Stop`], or when all senders are dropped.
 pub(in crate::raft) fn start(core: Arc<RwLock<Core>>, data_dir: &Path) -> mpsc::UnboundedSender<Order> {
     let (orders, inbox) = mpsc::unbounded_channel();
-    tokio::spawn(run(core, data_dir.into(), inbox));
+    spawn(run(core, data_dir.into(), inbox));
     orders
 }
 

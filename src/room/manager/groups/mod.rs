@@ -34,6 +34,7 @@ use crate::{
         GroupRequest, GroupSeats, JoinError,
         entry::{policy::ROOMS_TRIED_MAX, token::SessionToken},
     },
+    util::{gather::Gather, task::boxed},
 };
 
 impl DistributedRoomManager {
@@ -62,7 +63,8 @@ impl DistributedRoomManager {
         preferences: Vec<Preferences>,
     ) -> Result<GroupSeats, JoinError> {
         let (groups, request) = (Arc::clone(&self.parts.groups), Public::parse(request)?);
-        let seats = self.parts.local.tasks.spawn(async move { groups.reserve_once(request, &preferences).await });
+        let seats =
+            self.parts.local.tasks.spawn(boxed(async move { groups.reserve_once(request, &preferences).await }));
         seats.await.unwrap_or_else(|error| Err(JoinError::Internal(format!("the task of the group failed: {error}"))))
     }
 }
@@ -153,7 +155,7 @@ impl Groups {
             Some(known) => {
                 let added =
                     self.seat_group(server, room_id, &missing, Duration::from_millis(request.hold_ms), issued).await?;
-                Ok(added.map(|added| known.into_iter().chain(added).collect()))
+                Ok(added.map(|added| known.into_iter().chain(added).gather()))
             }
             None if missing.is_empty() => Err(JoinError::Invalid(format!(
                 "these players already have seats in room {room_id}: use their session tokens, or ask for a private room"

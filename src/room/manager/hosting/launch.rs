@@ -21,7 +21,7 @@ use crate::{
         manager::room_types::Definition,
         output::outbox::Outbox,
     },
-    util::log_limit::log_limited,
+    util::{log_limit::log_limited, task::boxed},
 };
 
 impl Hosting {
@@ -126,7 +126,7 @@ impl Hosting {
                 _ => {}
             }
         };
-        (handle, move || tasks.spawn(task).abort_handle())
+        (handle, move || tasks.spawn(boxed(task)).abort_handle())
     }
 }
 

@@ -1,6 +1,6 @@
 //! Creates, saves and restores single rooms on request, and replaces snapshots that the backend has lost.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use serde_json::Value;
 
@@ -75,7 +75,7 @@ impl DistributedRoomManager {
 }
 
 /// The running rooms, each with the version of its last acknowledged snapshot.
-pub(super) struct SavedVersions(BTreeMap<RoomId, (u64, RoomHandle)>);
+pub(super) struct SavedVersions(HashMap<RoomId, (u64, RoomHandle)>);
 
 impl Hosting {
     /// Empty unless the registry is remote: the others lose no acknowledged write.

@@ -36,6 +36,7 @@ use crate::{
         },
         services::seated::{Joining, Occupied},
     },
+    util::task::boxed,
 };
 
 /// How long to wait for a room to start or to end.
@@ -76,7 +77,7 @@ impl DistributedRoomManager {
     /// The same without a gateway, in a task of its own: it completes even if this future is dropped.
     async fn enter_to_the_end(&self, request: EntryRequest) -> Result<JoinOutcome, JoinError> {
         let parts = Arc::clone(&self.parts);
-        let task = self.parts.local.tasks.spawn(async move { parts.joins.enter(request, &mut NoGateway).await });
+        let task = self.parts.local.tasks.spawn(boxed(async move { parts.joins.enter(request, &mut NoGateway).await }));
         match task.await.map_err(|error| JoinError::Internal(format!("the task of the join failed: {error}")))?? {
             Entered::Seated(joined, _) => Ok(JoinOutcome::Joined(joined)),
             Entered::Redirected(redirect) => Ok(JoinOutcome::Redirect(redirect)),

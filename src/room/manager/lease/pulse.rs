@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use tokio::{runtime::Handle, task::JoinHandle, time::Instant};
 
+use crate::util::task::boxed;
+
 /// How long the rooms' threads may do nothing before this server sends no more heartbeats.
 pub(super) const STUCK_AFTER: Duration = Duration::from_secs(5);
 
@@ -28,7 +30,7 @@ pub(super) struct Pulse {
 
 impl Pulse {
     pub(super) fn new(rooms: Handle) -> Self {
-        let probe = rooms.spawn(async {});
+        let probe = rooms.spawn(boxed(async {}));
         Self { rooms, probe, looked: Instant::now(), silence: Duration::ZERO }
     }
 
@@ -42,7 +44,7 @@ impl Pulse {
         }
         self.silence = Duration::ZERO;
         let ran = (&mut self.probe).await.is_ok();
-        self.probe = self.rooms.spawn(async {});
+        self.probe = self.rooms.spawn(boxed(async {}));
         if ran { Threads::Turn } else { Threads::Gone }
     }
 }

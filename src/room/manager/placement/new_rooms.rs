@@ -17,6 +17,7 @@ use crate::{
         manager::{hosting::launch::options_text, refusal::refusal},
     },
     routing::{Plan, best_for_group},
+    util::task::boxed,
 };
 
 /// Time between two attempts to remove a room that was placed in vain.
@@ -141,7 +142,7 @@ impl Placement {
                     }
                 }
             };
-            self.local.tasks.spawn(self.local.cancel.clone().run_until_cancelled_owned(again));
+            self.local.tasks.spawn(boxed(self.local.cancel.clone().run_until_cancelled_owned(again)));
         }
     }
 }
