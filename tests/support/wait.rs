@@ -12,13 +12,16 @@ pub const DEADLINE: Duration = Duration::from_secs(30);
 /// # Panics
 /// After [`DEADLINE`], with the last answer that was not `Ok`.
 pub async fn until<T, E: Debug>(what: &str, mut ask: impl AsyncFnMut() -> Result<T, E>) -> T {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
-        match tokio::time::timeout_at(deadline, ask()).await {
-            Ok(Ok(answer)) => return answer,
-            Ok(Err(last)) if Instant::now() >= deadline => panic!("{what} did not come true; last seen: {last:?}"),
-            Ok(Err(_)) => tokio::time::sleep(Duration::from_millis(10)).await,
-            Err(elapsed) => panic!("{what} did not come true: no answer in {DEADLINE:?} ({elapsed})"),
+    let (deadline, mut last) = (Instant::now() + DEADLINE, "no answer".to_owned());
+    while let Ok(answer) = tokio::time::timeout_at(deadline, ask()).await {
+        match answer {
+            Ok(answer) => return answer,
+            Err(problem) => last = format!("{problem:?}"),
         }
+        if Instant::now() >= deadline {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
+    panic!("{what} did not come true in {DEADLINE:?}; last seen: {last}")
 }
