@@ -9,7 +9,6 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tokio::{
     sync::broadcast::{self, error::RecvError},
     time::{sleep, timeout},
@@ -17,7 +16,7 @@ use tokio::{
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{
-    frame::{Entry, VERSION},
+    frame::{Attribute, Entry, VERSION},
     host::Host,
     room_stream::{RelayedPlayer, RoomStream},
     session::RelayedSession,
@@ -95,17 +94,6 @@ impl fmt::Display for RelayError {
 pub(crate) struct RelayHost {
     pub(crate) server_id: ServerId,
     attribute: Attribute,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Attribute {
-    address: String,
-    version: u32,
-    /// Whether its operator has set the address that players are redirected to.
-    public: bool,
-    #[serde(default)]
-    rejoins: bool,
 }
 
 impl RelayHost {

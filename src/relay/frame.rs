@@ -18,6 +18,17 @@ use crate::{
 /// Since version 2 there are `ReadsCompact`, `Watch` and [`JoinError::Refused`]; since version 3, `EnterAs`.
 pub(super) const VERSION: u32 = 3;
 
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Attribute {
+    pub(super) address: String,
+    pub(super) version: u32,
+    /// Whether its operator has set the address that players are redirected to.
+    pub(super) public: bool,
+    #[serde(default)]
+    pub(super) rejoins: bool,
+}
+
 /// The first frame of a stream.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Opening {
@@ -127,7 +138,7 @@ pub(crate) const DECODERS: &[(&str, codec::Decoder)] = &[
     ("relay-opening", |bytes| codec::encode(&codec::decode::<Opening>(bytes).ok()?).ok()),
     ("relay-call", codec::json_decoder::<crate::protocol::CallId>),
     ("relay-message", codec::json_decoder::<crate::protocol::RoomMessage>),
-    ("relay-attribute", codec::json_decoder::<super::endpoint::Attribute>),
+    ("relay-attribute", codec::json_decoder::<Attribute>),
     ("relay-to-host", |bytes| codec::encode(&codec::decode::<ToHost>(bytes).ok()?).ok()),
     ("relay-to-gateway", |bytes| codec::encode(&codec::decode::<ToGateway>(bytes).ok()?).ok()),
 ];
