@@ -41,6 +41,7 @@
 //! | who is shown what | `feed` |
 //! | how a message becomes an `Input` | `input` |
 //! | versions of a saved state | `saved`, `saved_check` |
+//! | the test kit | `testing` |
 
 mod exact;
 mod feed;

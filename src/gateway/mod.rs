@@ -9,10 +9,9 @@
 //! It also serves the client for browsers at `/roomraft.js`.
 //!
 //! ```text
-//! accept ─ address_limit: how many from one address ─ proxy_header, address: who it is ─ web_origin ─ auth
-//!   └─► connection: one task for each player ◄─ calls ─ reader: another one ─ packets: what to do with a packet
-//!         ├─► calls ─► joining ─► route, seat            └─ messages ─► the player's room ─► socket
-//!         └─► returning: the room has moved or lost its server
+//! accept: limits, client address, origin ─► login ─► connection: one task for each player
+//!                                                      ├─ socket: reads packets ─ messages ─► the player's room
+//!                                                      └─ calls: joins, lists, queues, the return to a room that has moved
 //! ```
 //!
 //! What players say goes straight to their room, and what rooms say straight to the players' sockets. Only what must wait

@@ -3,7 +3,7 @@
 //! This process holds no registry: scripts inside Redis apply the registry's rules. Each script changes one *shard*,
 //! which has the rooms of one type or a part of them (`{type#k}`). A script runs atomically: nothing changes between
 //! its checks and its writes, and no handle sees a half-written room. All keys of a shard are in one slot of a cluster.
-//! A change of several slots, such as the end of a server, is done in steps that any handle can finish (`pending`).
+//! A change of several slots, such as the end of a server, is done in steps that any handle can finish (`fleet::pending`).
 //! Each call may be repeated after a lost reply without doing its work twice.
 //!
 //! ```text
@@ -14,7 +14,8 @@
 //! ```
 //!
 //! The cost of a join does not depend on the number of servers: a server gets only the events that concern it
-//! (`channels`), reads only changes of other servers (`directory`), and shares periodic work with them (`ticks`, `census`).
+//! (`events`), reads only changes of other servers, and shares periodic work with them (`fleet`). `link` has the
+//! connections, and `scripts` the rules.
 //!
 //! Two things differ from the other backends. Acknowledged writes can be lost when Redis fails over or restarts without
 //! its data, and events are delivered at most once. New epochs are never below the current time, so epochs from before

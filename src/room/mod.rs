@@ -5,15 +5,16 @@
 //! |---|---|
 //! | what a room is made of | `hooks`, `context`, `player`, `handlers`; what most games write instead: [`game`](crate::game) |
 //! | the task of one room | `actor` |
-//! | when a room is saved, and what waits for it | `saves`, `actor::saving`, `actor::gate`, `outbox` |
-//! | joins, redirects, restarts | `entry_request`, `manager` |
-//! | a player's time in a room, and what is sent again after a move | `session`, `player_message` |
+//! | when a room is saved, and what waits for it | `saves`, `actor::saving`, `actor::gate` |
+//! | what a room sends, and its players' connections | `output` |
+//! | a request to join, the rules for its attempts, and the player's session | `entry` |
+//! | joins, placement, takeovers | `manager` |
 //! | messages that are answered | `requests` |
 //! | moves to another server | `migration` |
-//! | rooms that exist once in the cluster | `single`, `manager::single_rooms` |
-//! | the built-in room | `relay` |
-//! | hooks that panic | `actor::after_panic`, `restarts` |
-//! | what keeps a crowd of rooms from filling consensus or the log | `turns`, `releases`, `tally` |
+//! | rooms that exist once in the cluster | `single` |
+//! | the built-in room | `builtin` |
+//! | hooks that panic | `actor::after_panic`, `services::restarts` |
+//! | what all rooms of a server share: the lease, the standby, turns to save | `services` |
 
 mod actor;
 mod builtin;

@@ -17,7 +17,7 @@
 //! | which server gets which room | `spread` |
 //! | messages that arrived after the freeze | `forward` |
 //! | the source's steps | `actor::move_out` |
-//! | the target's steps | `manager::migrate`, `actor::move_in` |
+//! | the target's steps | `manager::hosting::migrate`, `actor::move_in` |
 
 mod forward;
 mod frozen_room;
