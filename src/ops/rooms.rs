@@ -45,8 +45,8 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
             let rooms: Vec<_> = rooms.into_iter().map(|room| with_wall_times(&state, room)).collect();
             let running =
                 rooms.iter().filter_map(|room| Some((room.room_id.to_string(), stats_of(&state, &room.room_id)?)));
-            let stats: Map<String, Value> = running.collect();
-            Json(json!({ "rooms": rooms, "stats": stats })).into_response()
+            let figures: Map<String, Value> = running.collect();
+            Json(json!({ "rooms": rooms, "stats": figures })).into_response()
         }
         Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
     }
@@ -79,8 +79,8 @@ pub(super) async fn room(State(state): State<OpsState>, Path(name): Path<String>
     };
     match found {
         Ok((room, players)) => {
-            let stats = stats_of(&state, &room_id);
-            Json(json!({ "room": room, "players": players, "runsHere": stats.is_some(), "stats": stats }))
+            let figures = stats_of(&state, &room_id);
+            Json(json!({ "room": room, "players": players, "runsHere": figures.is_some(), "stats": figures }))
                 .into_response()
         }
         Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),

@@ -218,8 +218,8 @@ impl Relay {
         let session = self.add_player(host, &redirect.room_id, connection);
         match session.enter(entry, call, host.version()).await.transpose()? {
             Some(JoinOutcome::Joined(joined)) => Ok(Entered::Seated(joined, Arc::new(session))),
-            Some(JoinOutcome::Redirect(redirect)) => Err(Setback::Moved(redirect)),
-            None => Err(Setback::NotReached(redirect)),
+            Some(JoinOutcome::Redirect(redirect)) => Err(Setback::Moved(redirect.into())),
+            None => Err(Setback::NotReached(redirect.into())),
         }
     }
 

@@ -128,7 +128,7 @@ impl PlayerGateway for Route<'_> {
         let attempt = relay.enter(&host, redirect, entry, call, &self.caller.connection).await;
         match attempt {
             Err(Setback::NotReached(redirect)) if self.call.is_some() && self.caller.follows_redirects => {
-                return Ok(Entered::Redirected(redirect));
+                return Ok(Entered::Redirected(*redirect));
             }
             Err(Setback::NotReached(_)) => self.lost = Some(host),
             Ok(_) => self.host = Some(host),

@@ -35,9 +35,9 @@ pub(crate) enum Setback {
     /// The room has ended here before it let the player in. With the error for the player if that goes on.
     RoomEnded(JoinError),
     /// Another server says that the room is not there.
-    Moved(Redirect),
+    Moved(Box<Redirect>),
     /// The server of this redirect cannot be reached.
-    NotReached(Redirect),
+    NotReached(Box<Redirect>),
     Failed(JoinError),
 }
 
@@ -94,8 +94,8 @@ impl Policy {
                     Kind::Reconnect | Kind::Return => Next::Wait(moving()),
                 }
             }
-            Setback::NotReached(Redirect { server_id, address, .. }) => {
-                let server = server_id.map_or(address, |server_id| server_id.to_string());
+            Setback::NotReached(redirect) => {
+                let server = redirect.server_id.map_or(redirect.address, |server_id| server_id.to_string());
                 Next::Wait(JoinError::Unavailable(format!(
                     "server {server} has the room and does not answer: try again"
                 )))
@@ -141,9 +141,9 @@ mod tests {
         let (room, unavailable) = (RoomRegistration::sample("arena-1", 1), JoinError::Unavailable(String::new()));
         match number {
             0 => Setback::RoomEnded(unavailable),
-            1 => Setback::Moved(Redirect::to(&room, None)),
+            1 => Setback::Moved(Redirect::to(&room, None).into()),
             2 => JoinError::Refused { room_id: room.room_id, reason: String::new() }.into(),
-            3 => Setback::NotReached(Redirect::to(&room, None)),
+            3 => Setback::NotReached(Redirect::to(&room, None).into()),
             _ => unavailable.into(),
         }
     }

@@ -62,7 +62,7 @@ impl Events {
                             Some(EventItem::Event(event)) => self.on_event(&event).await,
                             // After a failover of Redis, all servers get this at once.
                             Some(EventItem::Lagged) if self.local.adapter.remote_registry().is_some() => {
-                                self.hosting.compare_soon()
+                                self.hosting.compare_soon();
                             }
                             Some(EventItem::Lagged) => self.hosting.compare_now.notify_one(),
                             None => break,
@@ -130,17 +130,17 @@ impl Events {
             }
             // A remote registry asks only as many servers as it needs.
             (EventKind::ServerOffline, _) if self.local.adapter.remote_registry().is_none() => {
-                self.hosting.compare_now.notify_one()
+                self.hosting.compare_now.notify_one();
             }
             (EventKind::Custom(kind), _) if kind == CLAIM_REQUEST => self.hosting.claim_now.notify_one(),
             (EventKind::Custom(kind), _) if kind == ANSWER => {
-                self.local.services.dispatcher.receive_answer(&event.payload)
+                self.local.services.dispatcher.receive_answer(&event.payload);
             }
             (EventKind::Custom(kind), _) if kind == CLAIMED => self.handovers.notify(),
             (EventKind::Custom(kind), _) if kind == HEARTBEAT_REQUEST => self.local.heartbeat_now.notify_one(),
             #[cfg(feature = "gateway")]
             (EventKind::Custom(kind), _) if kind == super::remote_leave::LEAVE => {
-                super::remote_leave::carry_out(&self.local, &event.payload)
+                super::remote_leave::carry_out(&self.local, &event.payload);
             }
             (EventKind::Custom(kind), _) if kind == KICK => {
                 if let EventPayload::Json(request) = &event.payload {

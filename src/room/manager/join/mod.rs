@@ -175,7 +175,7 @@ impl Joins {
         };
         if redirect.server_id.as_ref().is_some_and(|owner| self.handovers.is_suspect(owner)) {
             Box::pin(self.handovers.wait_for_verdict(self.local.adapter.as_ref(), &redirect.room_id)).await;
-            return Err(Setback::Moved(redirect));
+            return Err(Setback::Moved(redirect.into()));
         }
         gateway.relay(&mut request.goal, redirect).await
     }

@@ -49,13 +49,11 @@ impl Joins {
         }
         let room = self.guess(target, player_id, preferences).await?;
         let attempt = gateway.relay(&mut request.goal, room).await;
-        let was_right = matches!(
-            attempt,
-            Ok(Entered::Seated(..))
-                | Err(
-                    Setback::Moved(Redirect { reservation: Some(_), .. }) | Setback::Failed(JoinError::Refused { .. })
-                )
-        );
+        let was_right = match &attempt {
+            Ok(Entered::Seated(..)) | Err(Setback::Failed(JoinError::Refused { .. })) => true,
+            Err(Setback::Moved(redirect)) => redirect.reservation.is_some(),
+            _ => false,
+        };
         if !was_right {
             self.pause_shortcut();
         }
