@@ -168,9 +168,10 @@ function typeOf({ roomType }) {
 }
 
 /** The tick time and the state size of a room. Only its own server knows them.
- * @param {Item | null | undefined} stats @returns {[string, string]} */
-function figures(stats) {
-  if (!stats) return ["on its server", "on its server"];
+ * @param {Item} room @param {Item | null | undefined} stats @returns {[string, string]} */
+function figures({ serverId }, stats) {
+  const elsewhere = serverId === null ? "–" : `see the page of ${serverId}`;
+  if (!stats) return [elsewhere, elsewhere];
   return [stats.tickMs === null ? "–" : `${stats.tickMs.toFixed(2)} ms`, stats.stateBytes === null ? "–" : `${(stats.stateBytes / 1024).toFixed(1)} KiB`];
 }
 
@@ -182,7 +183,7 @@ function showRooms(rooms, stats) {
     make("td", room.failure ? "cannot be restored" : room.isLocked ? `${room.state}, locked` : room.state, room.failure ? "bad" : ""),
     make("td", room.serverId ?? "none"),
     make("td", `${room.playerCount} of ${room.maxPlayers}`),
-    ...figures(Object.keys(stats).includes(room.roomId) ? stats[room.roomId] : null).map((text) => make("td", text)),
+    ...figures(room, Object.keys(stats).includes(room.roomId) ? stats[room.roomId] : null).map((text) => make("td", text)),
   ]), view.search ? "No room has this in its id." : "There are no rooms.");
   /** @type {HTMLButtonElement} */ (at("newer")).disabled = view.offset === 0;
   /** @type {HTMLButtonElement} */ (at("older")).disabled = rooms.length <= PAGE;
@@ -253,7 +254,7 @@ async function showRoom() {
   if (view.room !== id) return;
   at("room-problem").textContent = room.failure
     ? `No server could restore it in ${room.failure.attempts} attempts: ${room.failure.reason || "each server stopped during its attempt"}. It is kept; a newer release tries again.` : "";
-  const [tick, size] = figures(stats);
+  const [tick, size] = figures(room, stats);
   const facts = [["type", typeOf(room)], ["state", room.state], ["server", room.serverId ?? "none"],
     ["seats", `${room.seatCount} of ${room.maxPlayers} taken`], ["locked", room.isLocked ? "yes" : "no"],
     ["tick time", tick], ["state size", size],
