@@ -48,7 +48,7 @@ fn handles(urls: &[String], shards: u32) -> Backend {
     let handle = || {
         // Short enough to wait for, long enough for a loaded machine.
         let options = RedisOptions {
-            server_ttl: Duration::from_secs(2),
+            server_ttl: Duration::from_secs(4),
             call_max: Duration::from_secs(20),
             shards,
             prefix: prefix.clone(),
