@@ -5,7 +5,7 @@ use tokio::time::Instant;
 use super::{Hook, Leaver, RoomActor};
 use crate::{
     clock::millis,
-    model::{PlayerId, SeatId, SeatRelease},
+    model::{PlayerId, SeatId},
     room::{ConnectionId, output::packets::left_message},
 };
 
@@ -103,7 +103,6 @@ impl RoomActor {
     }
 
     pub(super) fn release(&self, seat_id: SeatId, away_ms: u64) {
-        let room_id = self.core().room_id.clone();
-        self.services.releases.release(SeatRelease { room_id, seat_id, away_ms });
+        self.services.releases.release(self.core().room_id.clone(), seat_id, away_ms);
     }
 }

@@ -64,7 +64,7 @@ impl Seats {
 
     /// Frees a seat that nobody will take.
     pub(crate) fn give_back(&self, room_id: RoomId, seat_id: SeatId) {
-        self.local.services.releases.release(SeatRelease { room_id, seat_id, away_ms: 0 });
+        self.local.services.releases.release(room_id, seat_id, 0);
     }
 
     pub(crate) async fn reserve_in_room(&self, seat: &SeatRequest, room_id: &RoomId) -> AdapterResult<Found> {

@@ -17,7 +17,7 @@ use tokio::{
 
 use crate::{
     adapter::DistributedAdapter,
-    model::{SeatId, SeatRelease, ServerEpoch},
+    model::{RoomId, SeatId, SeatRelease, ServerEpoch},
 };
 
 /// How long releases are collected before they are written.
@@ -50,9 +50,9 @@ impl Releases {
         (Self { orders }, ReleaseWriter { adapter, server, received, queue: Queue::default(), due: None })
     }
 
-    /// Frees a seat, or keeps it for a while.
-    pub(crate) fn release(&self, release: SeatRelease) {
-        let _ = self.orders.send(Order::Release(release));
+    /// Frees a seat after `away_ms`; until then its player can come back.
+    pub(crate) fn release(&self, room_id: RoomId, seat_id: SeatId, away_ms: u64) {
+        let _ = self.orders.send(Order::Release(SeatRelease { room_id, seat_id, away_ms }));
     }
 
     /// Before a player gets its seat back: cancels a queued release that marks the seat as away, and
@@ -231,7 +231,6 @@ impl ReleaseWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::RoomId;
 
     fn release(seat_id: SeatId, away_ms: u64) -> SeatRelease {
         SeatRelease { room_id: RoomId::new("arena-1").expect("a valid id"), seat_id, away_ms }

@@ -25,10 +25,7 @@ use super::{
 use crate::{
     adapter::AdapterError,
     clock::millis,
-    model::{
-        PlayerId, Preferences, Public, RoomId, RoomRegistration, SeatId, SeatRelease, SeatRequest, SeatTarget,
-        ServerEpoch,
-    },
+    model::{PlayerId, Preferences, Public, RoomId, RoomRegistration, SeatId, SeatRequest, SeatTarget, ServerEpoch},
     registry::Rejection,
     room::{
         GroupRequest, GroupSeats, JoinError,
@@ -198,11 +195,7 @@ impl Groups {
         // A seat on this server is joined at once; until its player comes, it is away.
         let away_ms = if failure.is_none() { millis(hold) } else { 0 };
         for grant in here {
-            self.local.services.releases.release(SeatRelease {
-                room_id: room_id.clone(),
-                seat_id: grant.seat.seat_id,
-                away_ms,
-            });
+            self.local.services.releases.release(room_id.clone(), grant.seat.seat_id, away_ms);
         }
         if failure.is_some() {
             // A player who has a token already may be taking that seat.

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::{Hosting, table::RoomTable};
 use crate::{
     adapter::AdapterResult,
-    model::{RoomRegistration, SeatId, SeatRelease},
+    model::{RoomRegistration, SeatId},
     room::RoomHandle,
 };
 
@@ -35,11 +35,7 @@ impl StaleSeats {
             let seats = remote.joined_seats(room.id()).await?;
             for seat_id in seats.into_iter().filter(|seat_id| room.core().player_on_seat(*seat_id).is_none()) {
                 if before.contains(&seat_id) {
-                    hosting.local.services.releases.release(SeatRelease {
-                        room_id: room.id().clone(),
-                        seat_id,
-                        away_ms: 0,
-                    });
+                    hosting.local.services.releases.release(room.id().clone(), seat_id, 0);
                 }
                 empty.insert(seat_id);
             }
