@@ -283,22 +283,6 @@ mod tests {
     }
 
     #[test]
-    fn the_id_of_a_public_room_names_its_type() {
-        for (room_id, types) in [
-            ("arena-17", &["arena"][..]),
-            ("arena#0-hk3j", &["arena#0", "arena"]),
-            ("arena__0-hk3j2k4l5m", &["arena__0", "arena"]),
-            ("race#1#0-hk3j", &["race#1#0", "race#1"]),
-            ("arena#x-17", &["arena#x"]),
-            ("arena-HK3J", &[]),
-            ("lobby", &[]),
-        ] {
-            let found: Vec<_> = RoomId::new(room_id).unwrap().possible_types().map(|name| name.to_string()).collect();
-            assert_eq!(found, types);
-        }
-    }
-
-    #[test]
     fn a_seat_id_survives_its_text_form() {
         let id = SeatId(0x1f);
         assert_eq!(id.to_string().parse::<SeatId>(), Ok(id));

@@ -159,3 +159,31 @@ fn with_plan(seat: SeatRequest, plan: Plan) -> SeatRequest {
 fn served_type(room_id: &RoomId, servers: &[ServerRegistration]) -> Option<RoomType> {
     room_id.possible_types().find(|room_type| servers.iter().any(|server| server.room_types.contains_key(room_type)))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{Epoch, NewServer, RoomTypeSpec, ServerId};
+
+    #[test]
+    fn the_id_of_a_room_that_is_gone_names_a_type_that_is_served() {
+        let room_type = |name: &str| RoomType::new(name).expect("a valid type");
+        let room_types = ["arena", "race#1"].map(|name| (room_type(name), RoomTypeSpec::default())).into();
+        let new = NewServer::new(ServerId::new("s1").expect("a valid id"), "127.0.0.1", 1);
+        let servers = [ServerRegistration::new(&NewServer { room_types, ..new }, Epoch(1), 0)];
+        for (room_id, named) in [
+            ("arena-17", Some("arena")),
+            ("arena#0-hk3j", Some("arena")),
+            ("arena__0-hk3j2k4l5m", Some("arena")),
+            ("race#1-17", Some("race#1")),
+            ("race#1#0-hk3j", Some("race#1")),
+            ("arena#x-17", None),
+            ("chess#0-hk3j", None),
+            ("arena-HK3J", None),
+            ("lobby", None),
+        ] {
+            let room_id = RoomId::new(room_id).expect("a valid id");
+            assert_eq!(served_type(&room_id, &servers), named.map(room_type), "{room_id}");
+        }
+    }
+}
