@@ -1,12 +1,10 @@
 //! The streams between partners: their kinds, and values as frames.
 
-use quinn::{RecvStream, SendStream};
-use serde::{Serialize, de::DeserializeOwned};
+use quinn::RecvStream;
+use serde::de::DeserializeOwned;
 
-use crate::{
-    codec,
-    quic::{FRAME_BYTES_MAX, QuicError, read_frame, write_frame},
-};
+use crate::quic::QuicError;
+pub(super) use crate::quic::{read_message as read, write_message as write};
 
 /// What a stream is for. Its number is the first frame. A gateway's stream to the same socket begins with the version of
 /// the relay's frames, which stays far below these numbers.
@@ -33,18 +31,6 @@ impl Kind {
     pub(super) fn number(self) -> u32 {
         self as u32
     }
-}
-
-/// Writes one value.
-pub(super) async fn write(stream: &mut SendStream, value: &(impl Serialize + Sync)) -> Result<(), QuicError> {
-    let bytes = codec::encode(value).map_err(|error| QuicError::Malformed(error.to_string()))?;
-    write_frame(stream, bytes).await
-}
-
-/// Reads one value; `None` if the stream has ended in order.
-pub(super) async fn read<T: DeserializeOwned>(stream: &mut RecvStream) -> Result<Option<T>, QuicError> {
-    let Some(bytes) = read_frame(stream, FRAME_BYTES_MAX).await? else { return Ok(None) };
-    codec::decode(&bytes).map(Some).map_err(|error| QuicError::Malformed(error.to_string()))
 }
 
 /// Reads a value that must come.

@@ -13,7 +13,7 @@ use tracing::{debug, warn};
 use super::{
     Hello, Identity, QuicError, Refusal, StreamHandler,
     certificates::Certificates,
-    frame::{read_frame, write_frame},
+    frame::{read_frame, write_message},
     handshakes::Handshakes,
     hello::{HANDSHAKE_MAX, HELLO_BYTES_MAX},
     link::end_revoked,
@@ -154,8 +154,8 @@ async fn exchange_hellos(connection: &Connection, identity: &Identity) -> Result
     let frame = frame.ok_or_else(|| QuicError::Malformed("no hello came".to_owned()))?;
     let hello: Hello = codec::decode(&frame).map_err(|error| QuicError::malformed(&error))?;
     let verdict = identity.check(&hello, &peer_names(connection));
-    let answer = codec::encode(&verdict.clone().map(|()| identity.hello()));
-    write_frame(&mut send, answer.map_err(|error| QuicError::malformed(&error))?).await?;
+    let answer = verdict.clone().map(|()| identity.hello());
+    write_message(&mut send, &answer).await?;
     // Ending the stream flushes it. If the connection is lost already, its next use shows that.
     let _ = send.finish();
     Ok(verdict.map(|()| hello))

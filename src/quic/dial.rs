@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::{
     Endpoint, Hello, QuicError, Refusal,
-    frame::{read_frame, write_frame},
+    frame::{read_frame, write_message},
     hello::{HANDSHAKE_MAX, HELLO_BYTES_MAX},
     name::Name,
     own_certificate::COMMON_NAME,
@@ -52,8 +52,7 @@ impl Endpoint {
 
     async fn exchange(&self, connection: &Connection) -> Result<Result<Hello, Refusal>, QuicError> {
         let (mut send, mut receive) = connection.open_bi().await.map_err(|error| QuicError::malformed(&error))?;
-        let hello = codec::encode(&self.identity().hello()).map_err(|error| QuicError::malformed(&error))?;
-        write_frame(&mut send, hello).await?;
+        write_message(&mut send, &self.identity().hello()).await?;
         let answer = read_frame(&mut receive, HELLO_BYTES_MAX).await?;
         let answer = answer.ok_or_else(|| QuicError::Malformed("no hello came back".to_owned()))?;
         codec::decode(&answer).map_err(|error| QuicError::malformed(&error))

@@ -2,9 +2,11 @@
 
 use bytes::Bytes;
 use quinn::SendStream;
+use serde::Serialize;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::QuicError;
+use crate::codec;
 
 /// The largest frame in bytes: more than a replication request with its entries needs, far less than the memory.
 pub const FRAME_BYTES_MAX: usize = 32 * 1024 * 1024;
@@ -47,6 +49,21 @@ pub async fn read_frame(
         return Err(QuicError::Malformed(format!("the stream ended after {} of {length} bytes", bytes.len())));
     }
     Ok(Some(bytes))
+}
+
+/// Encodes a message and writes it as one frame.
+pub(crate) async fn write_message<T: Serialize>(stream: &mut SendStream, message: &T) -> Result<(), QuicError> {
+    let bytes = codec::encode(message).map_err(|error| QuicError::malformed(&error))?;
+    write_frame(stream, bytes).await
+}
+
+/// Reads one frame and decodes it; `None` at the end of the stream.
+#[cfg(any(feature = "raft", feature = "gateway", feature = "internals"))]
+pub(crate) async fn read_message<T: serde::de::DeserializeOwned>(
+    stream: &mut quinn::RecvStream,
+) -> Result<Option<T>, QuicError> {
+    let Some(frame) = read_frame(stream, FRAME_BYTES_MAX).await? else { return Ok(None) };
+    codec::decode(&frame).map(Some).map_err(|error| QuicError::malformed(&error))
 }
 
 /// Reads so many bytes, or fewer if the stream ends before.

@@ -25,6 +25,8 @@ mod tls;
 pub use endpoint::{Endpoint, EndpointError, LinkLimits, StreamHandler};
 pub use error::QuicError;
 pub use frame::{FRAME_BYTES_MAX, read_frame, write_frame};
+#[cfg(any(feature = "raft", feature = "gateway", feature = "internals"))]
+pub(crate) use frame::{read_message, write_message};
 pub use hello::{ClusterId, FORMAT_MAX, Hello, Identity, Refusal};
 #[cfg(feature = "raft")]
 pub(crate) use name::Name;

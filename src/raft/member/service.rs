@@ -23,7 +23,7 @@ use tracing::{debug, warn};
 use super::{duplicates::Duplicates, voter::Voter};
 use crate::{
     clock::millis,
-    quic::{FRAME_BYTES_MAX, Hello, StreamHandler, read_frame},
+    quic::{FRAME_BYTES_MAX, Hello, StreamHandler, read_frame, read_message, write_message},
     raft::{
         membership::{
             Membership,
@@ -34,7 +34,7 @@ use crate::{
             leadership::Leadership,
         },
         peers::{
-            links::{Links, read_message, write_message},
+            links::Links,
             messages::{
                 Answer, ApplicationRefusal, ApplicationRequest, ApplicationResponse, JoinAnswer, JoinRequest,
                 KnownProcesses, PeerRequest, PeerResponse, PledgeAnswer, PledgeRequest, Presence, Standing, StreamHead,

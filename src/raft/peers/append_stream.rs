@@ -27,11 +27,15 @@ use quinn::{RecvStream, SendStream};
 use tokio::{sync::Notify, task::JoinHandle, time::timeout};
 
 use super::{
-    links::{Links, read_message, write_message},
+    links::Links,
     messages::Answer,
     wire::{AppendAnswer, AppendFrame},
 };
-use crate::{raft::types::TypeConfig, util::task::spawn};
+use crate::{
+    quic::{read_message, write_message},
+    raft::types::TypeConfig,
+    util::task::spawn,
+};
 
 /// How long a frame to a remote follower waits for the answer to the one before it. Entries are batched meanwhile.
 const PIPELINE_DELAY: Duration = Duration::from_millis(5);

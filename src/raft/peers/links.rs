@@ -11,7 +11,6 @@ use std::{
 
 use parking_lot::{Mutex, RwLock};
 use quinn::{RecvStream, SendStream};
-use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, timeout};
 
 use super::{
@@ -20,7 +19,7 @@ use super::{
 };
 use crate::{
     codec::{self, CodecError},
-    quic::{Endpoint, FRAME_BYTES_MAX, Peer, QuicError, read_frame, write_frame},
+    quic::{Endpoint, Peer, QuicError, write_message},
     raft::{
         storage::binding::RecordFile,
         types::{Member, NodeNumber},
@@ -254,20 +253,6 @@ impl Links {
         let peer = peers.entry(address.to_owned());
         Ok(peer.or_insert_with(|| Peer::new(endpoint.clone(), address)).clone())
     }
-}
-
-/// Encodes a message and writes it as one frame.
-pub(in crate::raft) async fn write_message<T: Serialize>(send: &mut SendStream, message: &T) -> Result<(), QuicError> {
-    let bytes = codec::encode(message).map_err(|error| QuicError::Malformed(error.to_string()))?;
-    write_frame(send, bytes).await
-}
-
-/// Reads one frame and decodes it; `None` at the end of the stream.
-pub(in crate::raft) async fn read_message<T: DeserializeOwned>(
-    receive: &mut RecvStream,
-) -> Result<Option<T>, QuicError> {
-    let Some(frame) = read_frame(receive, FRAME_BYTES_MAX).await? else { return Ok(None) };
-    codec::decode(&frame).map(Some).map_err(|error| QuicError::Malformed(error.to_string()))
 }
 
 #[cfg(test)]

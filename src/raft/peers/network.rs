@@ -20,12 +20,12 @@ use super::{
     acknowledged::Acknowledged,
     append_stream,
     known_prefix::KnownPrefix,
-    links::{LinkError, Links, read_message, write_message},
+    links::{LinkError, Links},
     messages::{Answer, PeerRequest, PeerResponse, StreamKind, StreamRefusal},
     wire::{AppendAnswer, AppendFrame, SnapshotFrame, WireVote},
 };
 use crate::{
-    quic::write_frame,
+    quic::{read_message, write_frame, write_message},
     raft::{
         storage::snapshots::{Snapshot, read_snapshot, snapshot_file::SnapshotFile},
         timing::Timing,
