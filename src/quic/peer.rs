@@ -194,7 +194,10 @@ mod tests {
     use super::*;
     use crate::{
         model::{NodeId, ServerId},
-        quic::{ClusterId, ClusterSecret, ClusterSecurity, Identity, Refusal, StreamHandler},
+        quic::{
+            ClusterId, ClusterSecret, ClusterSecurity, EndpointError, Identity, Refusal, StreamHandler,
+            own_certificate::COMMON_NAME,
+        },
     };
 
     struct Echo;
@@ -208,14 +211,26 @@ mod tests {
         }
     }
 
-    fn endpoint(number: u64, secret: &str, cluster: Option<u128>) -> Endpoint {
+    fn parse(secret: &str) -> ClusterSecret {
+        ClusterSecret::parse(secret).expect("a secret")
+    }
+
+    fn serving(
+        port: u16,
+        number: u64,
+        secret: ClusterSecret,
+        cluster: Option<u128>,
+    ) -> Result<Endpoint, EndpointError> {
         let server_id = ServerId::new(format!("s{number}")).expect("a name");
         let identity = Identity::new(NodeId(number), server_id, cluster.map(ClusterId));
-        let security = ClusterSecurity::Secret(ClusterSecret::parse(secret).expect("a secret"));
-        let listen = "127.0.0.1:0".parse().expect("an address");
-        let endpoint = Endpoint::bind(listen, identity, &security).expect("a free port");
+        let listen = SocketAddr::from(([127, 0, 0, 1], port));
+        let endpoint = Endpoint::bind(listen, identity, &ClusterSecurity::Secret(secret))?;
         endpoint.serve(Arc::new(Echo));
-        endpoint
+        Ok(endpoint)
+    }
+
+    fn endpoint(number: u64, secret: &str, cluster: Option<u128>) -> Endpoint {
+        serving(0, number, parse(secret), cluster).expect("a free port")
     }
 
     fn peer(from: &Endpoint, to: &Endpoint) -> Peer {
@@ -227,15 +242,10 @@ mod tests {
 
     /// The node with the number 1 again, once its former socket is gone.
     async fn restarted(address: SocketAddr) -> Endpoint {
-        let identity = Identity::new(NodeId(1), ServerId::new("s1").expect("a name"), None);
-        let security = ClusterSecurity::Secret(ClusterSecret::parse(SECRET).expect("a secret"));
-        let deadline = Instant::now() + DEADLINE;
+        let (secret, deadline) = (parse(SECRET), Instant::now() + DEADLINE);
         loop {
-            match Endpoint::bind(address, identity.clone(), &security) {
-                Ok(again) => {
-                    again.serve(Arc::new(Echo));
-                    return again;
-                }
+            match serving(address.port(), 1, secret.clone(), None) {
+                Ok(again) => return again,
                 Err(error) => assert!(Instant::now() < deadline, "{error}"),
             }
             tokio::task::yield_now().await;
@@ -286,6 +296,20 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_node_is_let_in_while_others_leave_their_handshakes_unfinished() {
+        let (one, two, idler) = (endpoint(1, SECRET, None), endpoint(2, SECRET, None), endpoint(3, SECRET, None));
+        let address = one.local_addr().expect("bound");
+        let mut idle = Vec::new();
+        for _ in 0..100 {
+            let connecting = idler.inner.connect_with(idler.certificates().client(), address, COMMON_NAME);
+            idle.push(connecting.expect("it dials").await.expect("TLS ends well"));
+        }
+        let echo = peer(&two, &one).request("word", DEADLINE).await.expect("an echo");
+        assert_eq!(echo, b"word");
+        drop(idle);
+    }
+
+    #[tokio::test]
     async fn a_node_with_another_secret_is_refused_with_the_reason() {
         let (one, two) = (endpoint(1, SECRET, None), endpoint(2, "quite another secret", None));
         let error = peer(&two, &one).request("word", DEADLINE).await.expect_err("two secrets");
@@ -307,12 +331,8 @@ mod tests {
     #[tokio::test]
     async fn who_has_only_a_dropped_secret_loses_its_connections_in_both_directions() {
         const NEW: &str = "quite another secret";
-        let parse = |text: &str| ClusterSecret::parse(text).expect("a secret");
         let secret = parse(SECRET);
-        let identity = Identity::new(NodeId(1), ServerId::new("s1").expect("a name"), None);
-        let listen = "127.0.0.1:0".parse().expect("an address");
-        let one = Endpoint::bind(listen, identity, &ClusterSecurity::Secret(secret.clone())).expect("a free port");
-        one.serve(Arc::new(Echo));
+        let one = serving(0, 1, secret.clone(), None).expect("a free port");
         let (thief, friend) = (endpoint(2, SECRET, None), endpoint(3, &format!("{NEW}\n{SECRET}"), None));
         let (to_thief, from_thief, from_friend) = (peer(&one, &thief), peer(&thief, &one), peer(&friend, &one));
 

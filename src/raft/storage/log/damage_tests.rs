@@ -20,7 +20,7 @@ use super::{
     FILE_BYTES, LogStore,
     codec::{StoredLogId, StoredPayload, StoredVote},
     flush::LogTypes,
-    torn_tail::{Record, prepare},
+    torn_tail::{Record, log_files, prepare},
 };
 use crate::{
     model::{Epoch, RoomEpoch, RoomId},
@@ -39,12 +39,21 @@ fn entry(index: u64) -> Entry {
     if index == 0 {
         return Entry { log_id: LogId { leader_id: LEADER, index }, payload: EntryPayload::Blank };
     }
+    saving(LEADER.term, index, 5 + usize::try_from(index % 40).expect("small"))
+}
+
+/// An entry of 1 MiB, written by the leader of `term`.
+fn large(term: u64, index: u64) -> Entry {
+    saving(term, index, 1024 * 1024)
+}
+
+/// An entry that saves a room of `size` bytes.
+fn saving(term: u64, index: u64, size: usize) -> Entry {
     let room = RoomEpoch { room_id: RoomId::new("arena-1").expect("an id"), epoch: Epoch(3) };
-    let bytes = Bytes::from(vec![b'x'; 5 + usize::try_from(index % 40).expect("small")]);
-    let operation = Operation::SaveSnapshot { room, version: index, bytes, ttl_ms: 0 };
+    let operation = Operation::SaveSnapshot { room, version: index, bytes: Bytes::from(vec![b'x'; size]), ttl_ms: 0 };
     let proposal = Proposal::new(&operation).expect("plain data");
     let batch = Batch::new([&proposal]).expect("plain data").at(1_000 + index);
-    Entry { log_id: LogId { leader_id: LEADER, index }, payload: EntryPayload::Normal(batch) }
+    Entry { log_id: LogId { leader_id: LeaderId { term, ..LEADER }, index }, payload: EntryPayload::Normal(batch) }
 }
 
 async fn append(log: &mut LogStore, entries: Vec<Entry>) {
@@ -66,11 +75,7 @@ async fn write_log(folder: &Path, last: u64) -> PathBuf {
 
 /// The log's files, the newest last.
 fn files(folder: &Path) -> Vec<PathBuf> {
-    let files = fs::read_dir(folder).expect("listed").map(|file| file.expect("an entry").path());
-    let mut files: Vec<PathBuf> =
-        files.filter(|path| path.extension().is_some_and(|extension| extension == "wal")).collect();
-    files.sort();
-    files
+    log_files(folder).expect("listed")
 }
 
 /// The oldest file.
@@ -336,16 +341,6 @@ async fn what_a_killed_process_has_written_is_synced_before_it_counts() {
     assert_eq!(fs::read(&cut.name).expect("read"), cut.whole);
     let refused = prepare(folder, |_| Err(std::io::ErrorKind::StorageFull.into()));
     assert!(matches!(refused, Err(StorageError::DiskFull { .. })), "{refused:?}");
-}
-
-/// An entry of 1 MiB, written by the leader of `term`.
-fn large(term: u64, index: u64) -> Entry {
-    let room = RoomEpoch { room_id: RoomId::new("arena-1").expect("an id"), epoch: Epoch(3) };
-    let bytes = Bytes::from(vec![b'x'; 1024 * 1024]);
-    let proposal = Proposal::new(&Operation::SaveSnapshot { room, version: index, bytes, ttl_ms: 0 });
-    let batch = Batch::new([&proposal.expect("plain data")]).expect("plain data").at(1_000 + index);
-    let log_id = LogId { leader_id: LeaderId { term, node_id: 2 }, index };
-    Entry { log_id, payload: EntryPayload::Normal(batch) }
 }
 
 #[tokio::test]
