@@ -74,7 +74,7 @@ fn commands(bytes: &[u8]) -> Option<Vec<u8>> {
 fn snapshot(bytes: &[u8]) -> Option<Vec<u8>> {
     let whole = [bytes, &crc32fast::hash(bytes).to_be_bytes()].concat();
     let mut items = Vec::new();
-    let meta = read_items(&whole[..], |item| {
+    let meta = read_items(&mut &whole[..], &mut |item| {
         items.push(item);
         Ok(())
     });

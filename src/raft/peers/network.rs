@@ -297,7 +297,7 @@ impl NodeClient {
 /// Checks the file of a Raft snapshot that its receiver refused. If it is damaged on this node, another is made.
 async fn look_for_damage(file: SnapshotFile) {
     let looked = threads::blocking(move || {
-        if let Err(error) = read_snapshot(&file, |_| Ok(())) {
+        if let Err(error) = read_snapshot(&file, &mut |_| Ok(())) {
             error!(file = %file.path().display(), %error, "this node's Raft snapshot is damaged: another is made");
             file.note_damage();
         }

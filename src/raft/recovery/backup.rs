@@ -2,7 +2,7 @@
 
 use std::{
     fs::File,
-    io::{self, BufReader, BufWriter, Write},
+    io::{self, BufReader, BufWriter, Read, Write},
     path::Path,
     time::Duration,
 };
@@ -13,7 +13,7 @@ use tokio::{runtime::Handle, sync::mpsc};
 use super::{Contents, RecoveryError};
 use crate::{
     raft::storage::{
-        snapshots::{SnapshotItem, SnapshotWriter, read_items},
+        snapshots::{SnapshotWriter, TakeItem, read_items},
         state::{restore::Collected, shared_registry::SharedRegistry, view::StateView},
     },
     registry::Registry,
@@ -88,16 +88,21 @@ pub fn check_backup(path: &Path) -> Result<Contents, RecoveryError> {
 
 /// The registry in a backup; every byte is checked, those of rooms' states included.
 pub(super) fn read(path: &Path) -> Result<Registry, RecoveryError> {
+    File::open(path).and_then(registry_in).map_err(|source| RecoveryError::Backup { path: path.to_owned(), source })
+}
+
+/// The same from any source.
+pub(super) fn registry_in(backup: impl Read) -> io::Result<Registry> {
     let mut collected = Collected::default();
-    items(path, |item| {
+    read_items(&mut BufReader::new(backup), &mut |item| {
         collected.take(item);
         Ok(())
     })?;
-    collected.into_registry().map_err(|source| RecoveryError::Backup { path: path.to_owned(), source })
+    collected.into_registry()
 }
 
 /// Passes the items of a backup to `take`, without its head and its end.
-pub(super) fn items(path: &Path, take: impl FnMut(SnapshotItem) -> io::Result<()>) -> Result<(), RecoveryError> {
-    let read = File::open(path).and_then(|file| read_items(BufReader::new(file), take));
+pub(super) fn items(path: &Path, take: TakeItem<'_>) -> Result<(), RecoveryError> {
+    let read = File::open(path).and_then(|file| read_items(&mut BufReader::new(file), take));
     read.map(drop).map_err(|source| RecoveryError::Backup { path: path.to_owned(), source })
 }

@@ -64,7 +64,7 @@ pub fn restore_backup(backup: &Path, data_dir: &Path, now_ms: u64) -> Result<Con
         for record in registry.records() {
             writer.push(&SnapshotItem::Record(record))?;
         }
-        let copied = items(backup, |item| match &item {
+        let copied = items(backup, &mut |item| match &item {
             SnapshotItem::RoomBytes { .. } => writer.push(&item),
             _ => Ok(()),
         });

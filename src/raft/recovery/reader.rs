@@ -8,42 +8,30 @@ use std::{
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::Contents;
+use super::{Contents, backup::registry_in};
 use crate::{
     model::RoomId,
-    raft::storage::{
-        snapshots::{SnapshotItem, read_items},
-        state::restore::Collected,
-    },
+    raft::storage::snapshots::{SnapshotItem, read_items},
     registry::Registry,
 };
 
 /// Reads a backup to its end, checks every byte, and says what it holds. Blocks.
 pub(crate) fn check_backup_stream(backup: impl Read) -> io::Result<Contents> {
-    collect(backup).map(|registry| Contents::of(&registry))
+    registry_in(backup).map(|registry| Contents::of(&registry))
 }
 
 /// The registry in a backup, after every byte was checked. Blocks.
 pub(crate) fn backup_registry(mut backup: &File) -> io::Result<Registry> {
     backup.rewind()?;
-    collect(backup)
+    registry_in(backup)
 }
 
 /// Sends each room's encoded snapshot, so that they need not fit into memory together. Blocks.
 pub(crate) fn send_backup_snapshots(mut backup: &File, to: &mpsc::Sender<(RoomId, Bytes)>) -> io::Result<()> {
     backup.rewind()?;
-    let send = |item| match item {
+    let mut send = |item: SnapshotItem| match item {
         SnapshotItem::RoomBytes { room_id, bytes, .. } => to.blocking_send((room_id, bytes)).map_err(io::Error::other),
         _ => Ok(()),
     };
-    read_items(BufReader::new(backup), send).map(drop)
-}
-
-fn collect(backup: impl Read) -> io::Result<Registry> {
-    let mut collected = Collected::default();
-    read_items(BufReader::new(backup), |item| {
-        collected.take(item);
-        Ok(())
-    })?;
-    collected.into_registry()
+    read_items(&mut BufReader::new(backup), &mut send).map(drop)
 }

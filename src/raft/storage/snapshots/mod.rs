@@ -94,7 +94,7 @@ impl SnapshotFolder {
         let mut files = self.files()?;
         while let Some(path) = files.pop() {
             let checked = SnapshotFile::open(&path).and_then(|file| {
-                let meta = read_snapshot(&file, |_| Ok(()))?;
+                let meta = read_snapshot(&file, &mut |_| Ok(()))?;
                 Ok((meta, file))
             });
             match checked {
@@ -212,20 +212,17 @@ impl<W: Write> SnapshotWriter<W> {
     }
 }
 
+/// Gets the items that are read. Not generic, so that the reader is compiled only once.
+pub(in crate::raft) type TakeItem<'a> = &'a mut dyn FnMut(SnapshotItem) -> io::Result<()>;
+
 /// Reads a snapshot from start to end, passes its records and room snapshots to `take`, and returns
 /// what it covers. Use what `take` got only if this succeeds: the checksum is checked last. Blocks.
-pub(in crate::raft) fn read_snapshot(
-    file: &SnapshotFile,
-    take: impl FnMut(SnapshotItem) -> io::Result<()>,
-) -> io::Result<SnapshotMeta> {
-    read_items(BufReader::new(file.reader()), take)
+pub(in crate::raft) fn read_snapshot(file: &SnapshotFile, take: TakeItem<'_>) -> io::Result<SnapshotMeta> {
+    read_items(&mut BufReader::new(file.reader()), take)
 }
 
 /// Like [`read_snapshot`], from any source.
-pub(in crate::raft) fn read_items(
-    file: impl Read,
-    mut take: impl FnMut(SnapshotItem) -> io::Result<()>,
-) -> io::Result<SnapshotMeta> {
+pub(in crate::raft) fn read_items(file: &mut dyn Read, take: TakeItem<'_>) -> io::Result<SnapshotMeta> {
     let mut source = Source { file, checksum: crc32fast::Hasher::new() };
     let mut magic = [0; MAGIC.len()];
     source.fill(&mut magic)?;
@@ -257,16 +254,16 @@ pub(in crate::raft) fn read_items(
 
 /// Checks that a snapshot sent by a leader is intact and is the one that was announced. Blocks.
 pub(in crate::raft) fn check_snapshot(file: &SnapshotFile, announced: &SnapshotMeta) -> io::Result<()> {
-    let found = read_snapshot(file, |_| Ok(()))?;
+    let found = read_snapshot(file, &mut |_| Ok(()))?;
     if found == *announced { Ok(()) } else { Err(invalid("it is not the one that was announced")) }
 }
 
-struct Source<R> {
-    file: R,
+struct Source<'a> {
+    file: &'a mut dyn Read,
     checksum: crc32fast::Hasher,
 }
 
-impl<R: Read> Source<R> {
+impl Source<'_> {
     fn fill(&mut self, buffer: &mut [u8]) -> io::Result<()> {
         self.file.read_exact(buffer)?;
         self.checksum.update(buffer);
@@ -281,7 +278,7 @@ impl<R: Read> Source<R> {
             return Err(invalid("an item has an impossible length"));
         }
         let mut bytes = Vec::new();
-        self.file.by_ref().take(u64::from(length)).read_to_end(&mut bytes)?;
+        Read::take(&mut self.file, u64::from(length)).read_to_end(&mut bytes)?;
         if bytes.len() < length as usize {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
@@ -326,7 +323,7 @@ mod tests {
         let (found, file) = folder.newest().expect("readable").expect("there");
         assert_eq!((found, folder.files().expect("listed").len()), (meta(10), 1));
         let mut rooms = Vec::new();
-        read_snapshot(&file, |item| {
+        read_snapshot(&file, &mut |item| {
             rooms.push(format!("{item:?}"));
             Ok(())
         })

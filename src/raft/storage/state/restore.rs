@@ -93,9 +93,26 @@ pub(in crate::raft) fn new_store(data_dir: &Path) -> io::Result<Store> {
 
 /// Fills an empty store from a Raft snapshot. After an error the store is incomplete and not used. Blocks.
 pub(in crate::raft) fn fill(store: Store, file: &SnapshotFile) -> io::Result<Restored> {
-    let mut filler = Filler { store, batch: StoreBatch::default(), bytes: 0, contents: Collected::default() };
-    let meta = read_snapshot(file, |item| filler.take(item))?;
-    let Filler { store, mut batch, contents, .. } = filler;
+    let (mut batch, mut batch_bytes, mut contents) = (StoreBatch::default(), 0, Collected::default());
+    let meta = read_snapshot(file, &mut |item| {
+        match &item {
+            SnapshotItem::Record(record) => {
+                batch.put(record.kind, &record.key, &record.value);
+                batch_bytes += record.value.len();
+            }
+            SnapshotItem::RoomBytes { room_id, index, bytes } => {
+                batch.put_room_bytes(room_id, *index, bytes);
+                batch_bytes += bytes.len();
+            }
+            SnapshotItem::Meta(_) | SnapshotItem::End { .. } => {}
+        }
+        contents.take(item);
+        if batch_bytes >= FILL_BYTES {
+            batch_bytes = 0;
+            store.write(std::mem::take(&mut batch))?;
+        }
+        Ok(())
+    })?;
     let applied = AppliedState { last_applied: meta.last_log_id, membership: meta.last_membership };
     batch.put_applied(&applied)?;
     store.write(batch)?;
@@ -205,36 +222,5 @@ impl Collected {
             }
         }
         Ok(registry)
-    }
-}
-
-struct Filler {
-    store: Store,
-    batch: StoreBatch,
-    /// Bytes in the batch.
-    bytes: usize,
-    contents: Collected,
-}
-
-impl Filler {
-    fn take(&mut self, item: SnapshotItem) -> io::Result<()> {
-        match item {
-            SnapshotItem::Record(record) => {
-                self.batch.put(record.kind, &record.key, &record.value);
-                self.bytes += record.value.len();
-                self.contents.records.push(record);
-            }
-            SnapshotItem::RoomBytes { room_id, index, bytes } => {
-                self.batch.put_room_bytes(&room_id, index, &bytes);
-                self.bytes += bytes.len();
-                self.contents.note_room_bytes(room_id, index, &bytes);
-            }
-            SnapshotItem::Meta(_) | SnapshotItem::End { .. } => {}
-        }
-        if self.bytes >= FILL_BYTES {
-            self.bytes = 0;
-            self.store.write(std::mem::take(&mut self.batch))?;
-        }
-        Ok(())
     }
 }
