@@ -197,7 +197,7 @@ impl ConnectionIdGenerator for RandomIds {
 /// connection's id could else have any other socket of the cluster tell it the token that ends the connection
 /// (RFC 9000, section 21.11).
 fn reset_key(cluster: &[u8], identity: &Identity, port: u16) -> hmac::Key {
-    let socket = format!("{port} {}", identity.hello().server_id);
+    let socket = format!("{port} {}", identity.server_id());
     let key = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, cluster), socket.as_bytes());
     hmac::Key::new(hmac::HMAC_SHA256, key.as_ref())
 }

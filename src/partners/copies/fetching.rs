@@ -70,7 +70,7 @@ impl Partners {
 
     /// The newest copy of each wanted room, here or at the `holders`.
     async fn newest_copies(&self, holders: &[Partner], wanted: &Wanted) -> Vec<Option<Bytes>> {
-        let (process, offered_at) = (self.inner.endpoint.identity().hello().node_id, Instant::now());
+        let (process, offered_at) = (self.inner.endpoint.identity().node_id(), Instant::now());
         let own = self.inner.copies.store.lock().take(wanted, process, offered_at);
         let own = own.into_iter().map(|(offer, content)| Found { offer, offered_at, content });
         let others = join_all(holders.iter().map(|holder| self.copies_of(holder, wanted))).await;

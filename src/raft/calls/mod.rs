@@ -393,13 +393,6 @@ fn encode_limited(event: &DistributedEvent) -> AdapterResult<Vec<u8>> {
     Ok(encoded)
 }
 
-fn to_response(outcome: Result<Vec<Reply>, ApplicationRefusal>) -> ApplicationResponse {
-    match outcome {
-        Ok(replies) => ApplicationResponse::Replies(replies),
-        Err(refusal) => ApplicationResponse::Refused(refusal),
-    }
-}
-
 /// Handles requests of other nodes. It holds no [`RaftNode`]: the node holds it, and neither would be dropped.
 #[derive(Debug)]
 struct RequestHandler {
@@ -417,7 +410,9 @@ impl PeerHandler for RequestHandler {
                 // The node that asked waits no longer than this.
                 let proposed = timeout(COMMIT_MAX, self.leader.propose_for_another(batch)).await;
                 let silence = || Err(ApplicationRefusal::Unknown("no quorum answered".to_owned()));
-                to_response(proposed.unwrap_or_else(|_| silence()))
+                proposed
+                    .unwrap_or_else(|_| silence())
+                    .map_or_else(ApplicationResponse::Refused, ApplicationResponse::Replies)
             }
             ApplicationRequest::ReadIndex => match self.leader.confirm(Urgency::Now).await {
                 Ok(log_id) => ApplicationResponse::ReadIndex(ReadIndex::new(log_id)),

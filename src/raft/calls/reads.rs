@@ -22,8 +22,7 @@ use crate::{
 /// by itself, so that a node that is behind holds up no later round.
 const TOGETHER_MAX: Duration = Duration::from_millis(50);
 
-/// A node's linearizable reads. Cheap to clone.
-#[derive(Debug, Clone)]
+/// A node's linearizable reads.
 pub(in crate::raft) struct Reads {
     rounds: Rounds<LogId>,
     route: Arc<Route>,

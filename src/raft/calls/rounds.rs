@@ -3,8 +3,6 @@
 //!
 //! The outcome of a round is valid only for callers that asked before it began.
 
-use std::{fmt, future::Future};
-
 use tokio::{
     sync::{mpsc, oneshot},
     time::timeout,
@@ -14,21 +12,9 @@ use crate::{raft::timing::LOCAL_MAX, util::task::spawn};
 
 type Outcome<T> = Result<T, String>;
 
-/// The rounds of one kind of request. Cheap to clone; they end when the last clone is dropped.
+/// The rounds of one kind of request. They end when it is dropped.
 pub(in crate::raft) struct Rounds<T> {
     callers: mpsc::UnboundedSender<oneshot::Sender<Outcome<T>>>,
-}
-
-impl<T> Clone for Rounds<T> {
-    fn clone(&self) -> Self {
-        Self { callers: self.callers.clone() }
-    }
-}
-
-impl<T> fmt::Debug for Rounds<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Rounds")
-    }
 }
 
 impl<T: Clone + Send + 'static> Rounds<T> {

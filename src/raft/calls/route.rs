@@ -128,14 +128,7 @@ impl Route {
 
     async fn leader_changes(&self, from: NodeNumber) {
         let mut metrics = self.node.raft().server_metrics();
-        loop {
-            if metrics.borrow_and_update().current_leader != Some(from) {
-                return;
-            }
-            if metrics.changed().await.is_err() {
-                return;
-            }
-        }
+        while metrics.borrow_and_update().current_leader == Some(from) && metrics.changed().await.is_ok() {}
     }
 }
 

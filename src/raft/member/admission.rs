@@ -82,7 +82,7 @@ pub(super) struct Admission {
 }
 
 impl Admission {
-    pub(super) async fn run(self, fatal: Arc<watch::Sender<Option<String>>>) {
+    pub(super) async fn run(self, fatal: watch::Sender<Option<String>>) {
         let gate = self.links.gate();
         let timed_out = async {
             gate.contacted().await;

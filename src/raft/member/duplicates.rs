@@ -27,16 +27,12 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(250);
 
 pub(super) struct Duplicates {
-    raft: RaftHandle,
-    links: Links,
-    timing: Timing,
+    pub(super) raft: RaftHandle,
+    pub(super) links: Links,
+    pub(super) timing: Timing,
 }
 
 impl Duplicates {
-    pub(super) fn new(raft: RaftHandle, links: Links, timing: Timing) -> Self {
-        Self { raft, links, timing }
-    }
-
     /// The address of another process with the sender's node id. If there is none, the sender's address is noted.
     pub(super) async fn other_process(&self, from: &Hello, new: &Introduction) -> Option<String> {
         let node = from.node_id.0;

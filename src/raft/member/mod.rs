@@ -35,7 +35,6 @@ use super::{
     heartbeats::Heartbeats,
     peers::{
         gate::Gate,
-        links::LinkError,
         messages::{ApplicationRequest, ApplicationResponse, PeerRequest, PeerResponse},
     },
     storage::{RaftHandle, state::shared_registry::SharedRegistry},
@@ -290,7 +289,8 @@ impl RaftNode {
         match parts.links.ask(&address, Some(node), PeerRequest::Application(request), deadline).await {
             Ok(PeerResponse::Application(response)) => Ok(response),
             Ok(_) => Err(AskError::Unknown(format!("{address} sent an unexpected response"))),
-            Err(error) => Err(ask_error(&error)),
+            Err(error) if error.is_unsent() => Err(AskError::Unsent(error.to_string())),
+            Err(error) => Err(AskError::Unknown(error.to_string())),
         }
     }
 
@@ -328,8 +328,4 @@ impl RaftNode {
         }
         stopped
     }
-}
-
-fn ask_error(error: &LinkError) -> AskError {
-    if error.is_unsent() { AskError::Unsent(error.to_string()) } else { AskError::Unknown(error.to_string()) }
 }

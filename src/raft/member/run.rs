@@ -206,7 +206,7 @@ impl Running {
             leadership: self.leadership.clone(),
             voter: self.voter(),
             process: self.process,
-            duplicates: Duplicates::new(self.raft.clone(), self.links.clone(), self.timing.clone()),
+            duplicates: Duplicates { raft: self.raft.clone(), links: self.links.clone(), timing: self.timing.clone() },
             registry: self.storage.registry().clone(),
             answered: Arc::clone(&self.answered),
             handler: Arc::clone(&self.handler),
@@ -242,28 +242,17 @@ impl Running {
 
     async fn run_until_stopped(mut self, config: &RaftConfig, signals: Signals) {
         let Signals { joined, fatal, stopping } = signals;
-        let fatal = Arc::new(fatal);
         let mut tasks = std::mem::take(&mut self.tasks);
         tasks.spawn(boxed(self.leadership.clone().keep_near_majority()));
         tasks.spawn(boxed(self.leadership.clone().end_failed_transfers()));
-        tasks.spawn(boxed(self.admission().run(Arc::clone(&fatal))));
+        tasks.spawn(boxed(self.admission().run(fatal.clone())));
         tasks.spawn(boxed(self.membership.clone().maintain()));
         tasks.spawn(boxed(self.monitor().watch()));
         tasks.spawn(boxed(self.elections().run()));
         let (raft, storage, links) = (self.raft.clone(), Arc::clone(&self.storage), self.links.clone());
         tasks.spawn(boxed(trigger_snapshots(raft, storage, links, config.snapshots.log_bytes)));
-        tasks.spawn(boxed(report_end(
-            self.raft.clone(),
-            Arc::clone(&self.storage),
-            Arc::clone(&fatal),
-            stopping.clone(),
-        )));
-        tasks.spawn(boxed(become_member(
-            self.bootstrapper(config),
-            Arc::clone(&self.storage),
-            joined,
-            Arc::clone(&fatal),
-        )));
+        tasks.spawn(boxed(report_end(self.raft.clone(), Arc::clone(&self.storage), fatal.clone(), stopping.clone())));
+        tasks.spawn(boxed(become_member(self.bootstrapper(config), Arc::clone(&self.storage), joined, fatal.clone())));
         tokio::select! {
             () = stopping.cancelled() => {}
             () = first_panic(&mut tasks) => {
@@ -357,7 +346,7 @@ async fn become_member(
     bootstrapper: Bootstrapper,
     storage: Arc<Storage>,
     joined: watch::Sender<Option<ClusterId>>,
-    fatal: Arc<watch::Sender<Option<String>>>,
+    fatal: watch::Sender<Option<String>>,
 ) {
     let ended = match bootstrapper.run().await {
         Ok(cluster_id) => {
@@ -383,7 +372,7 @@ async fn become_member(
 async fn report_end(
     raft: RaftHandle,
     storage: Arc<Storage>,
-    fatal: Arc<watch::Sender<Option<String>>>,
+    fatal: watch::Sender<Option<String>>,
     stopping: CancellationToken,
 ) {
     let mut metrics = raft.metrics();

@@ -8,13 +8,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use openraft::{Raft, async_runtime::WatchReceiver};
+use openraft::async_runtime::WatchReceiver;
 
 use super::purge_marks::PurgeMarks;
 use crate::raft::{
     peers::links::Links,
-    storage::{Storage, state::StateMachine},
-    types::{LogId, TypeConfig},
+    storage::{RaftHandle, Storage},
+    types::LogId,
 };
 
 /// Time between two checks of the log.
@@ -26,22 +26,18 @@ const SPARE_BYTES: u64 = 16 * 1024 * 1024;
 /// log before a snapshot, and the most that the log keeps of what a snapshot covers, both in bytes. A leader keeps up to
 /// twice as much for followers that are slow, and at least twice the size of a Raft snapshot: whoever got one must be able to
 /// catch up by the log.
-pub(in crate::raft) async fn trigger_snapshots(
-    raft: Raft<TypeConfig, StateMachine>,
-    storage: Arc<Storage>,
-    links: Links,
-    log_bytes: u64,
-) {
+pub(in crate::raft) async fn trigger_snapshots(raft: RaftHandle, storage: Arc<Storage>, links: Links, log_bytes: u64) {
     let mut checks = tokio::time::interval(CHECK_EVERY);
     checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let (log, state) = (storage.log(), storage.state_machine());
     let (mut covered, mut asked) = (0, None);
     let (mut marks, mut overdue) = (PurgeMarks::new(log_bytes), PurgeMarks::new(log_bytes * 2));
     loop {
         checks.tick().await;
-        let written = storage.log_bytes();
-        let grown = is_due(written.saturating_sub(covered), storage.snapshot_bytes(), log_bytes);
-        let shrunk = is_oversized(storage.snapshot_bytes(), storage.live_bytes());
-        if grown || shrunk || storage.state_machine().snapshot_is_damaged() {
+        let written = log.bytes_written();
+        let grown = is_due(written.saturating_sub(covered), state.snapshot_bytes(), log_bytes);
+        let shrunk = is_oversized(state.snapshot_bytes(), storage.registry().live_bytes());
+        if grown || shrunk || state.snapshot_is_damaged() {
             covered = written;
             if raft.trigger().snapshot().await.is_err() {
                 return;
@@ -54,7 +50,7 @@ pub(in crate::raft) async fn trigger_snapshots(
             (index(metrics.last_log), index(metrics.snapshot), index(metrics.purged))
         };
         let Some(last) = last else { continue };
-        overdue.keep(log_bytes.max(storage.snapshot_bytes()) * 2);
+        overdue.keep(log_bytes.max(state.snapshot_bytes()) * 2);
         links.require_log(required(asked, overdue.note(last, written), purged));
         // Only what is in a Raft snapshot can be purged.
         asked = marks.note(last, written).min(snapshot).filter(|upto| Some(*upto) > purged);

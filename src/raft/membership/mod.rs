@@ -37,8 +37,6 @@ use super::{
     types::{LogId, Member, NodeNumber, TypeConfig},
 };
 
-use crate::util::gather::Gather;
-
 /// Time between two checks of the membership.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// How long one change may take; after that the next check decides again.
@@ -107,7 +105,7 @@ impl Membership {
         }
         let JoinRequest { node, server_id, address } = request;
         let member = Member { addr: address, server_id: server_id.clone() };
-        let known = self.nodes().get(&node).cloned();
+        let known = self.member(node);
         if known.as_ref() == Some(&member) {
             return JoinAnswer::Done;
         }
@@ -115,7 +113,7 @@ impl Membership {
         if let Some(other) = members.iter().find(same_name)
             && other.silent < DEAD_AFTER
         {
-            let at = self.nodes().get(&other.node).map(|member| member.addr.clone()).unwrap_or_default();
+            let at = self.member(other.node).map(|member| member.addr).unwrap_or_default();
             return JoinAnswer::Refused(format!(
                 "the server id {server_id} is used by the node at {at}: choose another --server-id, or stop that node"
             ));
@@ -170,10 +168,8 @@ impl Membership {
         self.raft.metrics().borrow_watched().committed_membership_config.get_node(&node).is_some()
     }
 
-    fn nodes(&self) -> BTreeMap<NodeNumber, Member> {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        metrics.membership_config.nodes().map(|(node, member)| (*node, member.clone())).gather()
+    fn member(&self, node: NodeNumber) -> Option<Member> {
+        self.raft.metrics().borrow_watched().membership_config.get_node(&node).cloned()
     }
 
     /// The next voters if a change is half done, the members, and the log id of the membership.

@@ -139,7 +139,7 @@ async fn apply_whole_log(storage: &Storage) -> io::Result<()> {
 /// Takes effect when the snapshot is on disk: after a crash, the next start installs it and purges the log.
 async fn replace_log(storage: &Storage, log_id: LogId, last_membership: StoredMembership) -> io::Result<()> {
     let mut view = StateView::new(storage.registry());
-    view.skip_lost_commands(Clock::system().wall_ms());
+    view.registry.skip_lost_commands(Clock::system().wall_ms());
     let meta = SnapshotMeta { last_log_id: Some(log_id), last_membership };
     let (snapshots, covered) = (storage.snapshots().clone(), meta.clone());
     let file = threads::blocking(move || snapshots.write(&covered, |writer| view.write(writer))).await??;

@@ -200,11 +200,6 @@ impl Storage {
         &self.snapshots
     }
 
-    /// Size in bytes of the log when it was opened, plus the entries appended since.
-    pub(in crate::raft) fn log_bytes(&self) -> u64 {
-        self.log.bytes_written()
-    }
-
     /// Which part of the folder cannot be written any more and why, as a text for operators.
     pub(in crate::raft) fn failure(&self) -> Option<String> {
         let log = self.log.failure().map(|reason| (self.data_dir.join("log"), reason));
@@ -213,16 +208,6 @@ impl Storage {
         let (path, reason) = log.or_else(store).or_else(snapshots)?;
         let advice = open_files::shortage(&reason).map_or("free some space or repair the disk", |_| open_files::ADVICE);
         Some(format!("{} cannot be written ({reason}): {advice}, and start this node again", path.display()))
-    }
-
-    /// Size in bytes of the newest Raft snapshot, 0 if there is none.
-    pub(in crate::raft) fn snapshot_bytes(&self) -> u64 {
-        self.state_machine.snapshot_bytes()
-    }
-
-    /// Size in bytes of the records and room snapshots in the store: about that of a Raft snapshot made now.
-    pub(in crate::raft) fn live_bytes(&self) -> u64 {
-        self.registry.live_bytes()
     }
 
     /// Closes the folder cleanly, so that the next start need not rebuild the store. Call it after `Raft::shutdown`.

@@ -118,7 +118,7 @@ impl SharedRegistry {
         self.core.read().failure.clone()
     }
 
-    /// See [`Store::live_bytes`].
+    /// Size in bytes of the records and room snapshots in the store: about that of a Raft snapshot made now.
     pub(in crate::raft) fn live_bytes(&self) -> u64 {
         self.core.read().store.live_bytes()
     }

@@ -63,12 +63,6 @@ pub(in crate::raft) struct StoreBatch {
     changes: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
-impl fmt::Debug for StoreBatch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("StoreBatch")
-    }
-}
-
 impl StoreBatch {
     pub(in crate::raft) fn put(&mut self, kind: RecordKind, key: &[u8], value: &[u8]) {
         self.insert(record_key(kind, key), value);

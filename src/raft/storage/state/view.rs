@@ -46,11 +46,6 @@ impl StateView {
         Self { registry, applied, in_memory, store, _build: BuildGuard(shared.clone()) }
     }
 
-    /// See [`Registry::skip_lost_commands`]. Changes only this view.
-    pub(in crate::raft) fn skip_lost_commands(&mut self, now_ms: u64) {
-        self.registry.skip_lost_commands(now_ms);
-    }
-
     /// What it covers.
     pub(in crate::raft) fn meta(&self) -> SnapshotMeta {
         SnapshotMeta { last_log_id: self.applied.last_applied, last_membership: self.applied.membership.clone() }
