@@ -10,6 +10,7 @@
 
 use std::{
     collections::{BTreeSet, VecDeque},
+    ops::Range,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -72,13 +73,6 @@ struct Waiting {
     sent: Arc<AtomicBool>,
 }
 
-/// An operation with its number, which its proposal holds too.
-#[derive(Debug)]
-struct Numbered {
-    serial: u64,
-    waiting: Waiting,
-}
-
 impl Proposer {
     /// Must be called on the Raft runtime.
     pub(in crate::raft) fn start(id: ProposerId, route: Arc<Route>) -> Self {
@@ -130,7 +124,7 @@ struct Lane {
     /// The length of the queue at which operations whose callers have given up are removed next.
     prune_at: usize,
     /// Each ends with the numbers of its commands.
-    frames: JoinSet<Vec<u64>>,
+    frames: JoinSet<Range<u64>>,
     frames_max: usize,
     remote_factor: usize,
     /// A frame is full once it has this many bytes.
@@ -187,16 +181,22 @@ impl Lane {
     fn send(&mut self, numbers: &mut Numbers, route: &Arc<Route>) {
         let factor = if route.node.timing().current().round_trip.is_zero() { 1 } else { self.remote_factor };
         while self.frames.len() < self.frames_max * factor {
+            let first = numbers.next;
             let frame = self.next_frame(numbers);
             if frame.is_empty() {
                 break;
             }
-            self.frames.spawn(boxed(send_until_answered(Arc::clone(route), frame)));
+            let (route, serials) = (Arc::clone(route), first..numbers.next);
+            self.frames.spawn(boxed(async move {
+                send_until_answered(&route, frame).await;
+                serials
+            }));
         }
         self.prune_at = prune(&mut self.waiting, self.prune_at);
     }
 
-    fn next_frame(&mut self, numbers: &mut Numbers) -> Vec<Numbered> {
+    /// Its commands get consecutive numbers.
+    fn next_frame(&mut self, numbers: &mut Numbers) -> Vec<Waiting> {
         let (mut frame, mut bytes) = (Vec::new(), 0);
         while frame.len() < FRAME_COMMANDS_MAX && bytes < self.frame_bytes {
             let Some(mut waiting) = self.waiting.pop_front() else { break };
@@ -204,9 +204,8 @@ impl Lane {
                 continue;
             }
             bytes += waiting.proposal.operation_bytes();
-            let id = numbers.assign();
-            waiting.proposal = waiting.proposal.by(id);
-            frame.push(Numbered { serial: id.serial, waiting });
+            waiting.proposal = waiting.proposal.by(numbers.assign());
+            frame.push(waiting);
         }
         frame
     }
@@ -221,7 +220,7 @@ impl Numbers {
         CommandId { proposer: self.id, serial, settled_below }
     }
 
-    fn settle(&mut self, serials: Vec<u64>) {
+    fn settle(&mut self, serials: impl IntoIterator<Item = u64>) {
         for serial in serials {
             self.unsettled.remove(&serial);
         }
@@ -251,20 +250,17 @@ fn prune(waiting: &mut VecDeque<Waiting>, at: usize) -> usize {
     PRUNE_FROM.max(waiting.len() * 2)
 }
 
-/// Sends a frame to the leader until each command is answered or its caller has given up. Returns their numbers.
-async fn send_until_answered(route: Arc<Route>, frame: Vec<Numbered>) -> Vec<u64> {
-    let serials = frame.iter().map(|numbered| numbered.serial).collect();
-    let mut unanswered = frame;
+/// Sends a frame to the leader until each command is answered or its caller has given up.
+async fn send_until_answered(route: &Route, mut unanswered: Vec<Waiting>) {
     loop {
-        unanswered.retain(|numbered| !numbered.waiting.answer.is_closed());
+        unanswered.retain(|waiting| !waiting.answer.is_closed());
         if unanswered.is_empty() {
-            return serials;
+            return;
         }
         // A command counts as sent during a try, since the outcome is unknown. A definite refusal restores the value
         // from before: an earlier try may have ended without one.
-        let before: Vec<bool> =
-            unanswered.iter().map(|numbered| numbered.waiting.sent.swap(true, Ordering::Relaxed)).collect();
-        let batch = Batch::new(unanswered.iter().map(|numbered| &numbered.waiting.proposal));
+        let before: Vec<bool> = unanswered.iter().map(|waiting| waiting.sent.swap(true, Ordering::Relaxed)).collect();
+        let batch = Batch::new(unanswered.iter().map(|waiting| &waiting.proposal));
         let tried = route.node.leader();
         let outcome = match batch {
             Ok(batch) => route.propose(batch).await,
@@ -272,17 +268,17 @@ async fn send_until_answered(route: Arc<Route>, frame: Vec<Numbered>) -> Vec<u64
         };
         match outcome {
             Ok(replies) if replies.len() == unanswered.len() => {
-                for (numbered, reply) in unanswered.into_iter().zip(replies) {
+                for (waiting, reply) in unanswered.into_iter().zip(replies) {
                     // A caller that has given up needs no answer.
-                    let _ = numbered.waiting.answer.send(reply);
+                    let _ = waiting.answer.send(reply);
                 }
-                return serials;
+                return;
             }
             // With the wrong number of replies the outcome is unknown, too.
             Ok(_) | Err(ApplicationRefusal::Unknown(_)) => {}
             Err(_) => {
-                for (numbered, before) in unanswered.iter().zip(before) {
-                    numbered.waiting.sent.store(before, Ordering::Relaxed);
+                for (waiting, before) in unanswered.iter().zip(before) {
+                    waiting.sent.store(before, Ordering::Relaxed);
                 }
             }
         }
@@ -320,9 +316,9 @@ mod tests {
     fn a_number_counts_as_settled_only_once_all_before_it_are() {
         let mut numbers = Numbers { id: ProposerId { node: 1, incarnation: 1 }, next: 1, unsettled: BTreeSet::new() };
         let [snapshot, join] = [(); 2].map(|()| numbers.assign());
-        numbers.settle(vec![join.serial]);
+        numbers.settle([join.serial]);
         assert_eq!(numbers.assign().settled_below, snapshot.serial, "the slower lane's command is still under way");
-        numbers.settle(vec![snapshot.serial]);
+        numbers.settle([snapshot.serial]);
         assert_eq!(numbers.assign().settled_below, 3);
     }
 
