@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{Stream, StreamExt, stream};
+use futures_util::{StreamExt, stream};
 use openraft::{
     base::BoxStream,
     errors::{NetworkError, RPCError},
@@ -33,15 +33,22 @@ use super::{
 };
 use crate::{
     quic::{read_message, write_message},
-    raft::types::TypeConfig,
+    raft::{
+        timing::Timing,
+        types::{NodeNumber, TypeConfig},
+    },
     util::task::spawn,
 };
 
+/// How long a follower may take to answer a frame of entries. A slow disk needs this time; a dead
+/// peer's connection ends sooner by itself.
+const PATIENCE: Duration = Duration::from_secs(10);
 /// How long a frame to a remote follower waits for the answer to the one before it. Entries are batched meanwhile.
 const PIPELINE_DELAY: Duration = Duration::from_millis(5);
 /// The most unanswered frames to a remote follower.
 const PIPELINE_FRAMES: u64 = 64;
 
+type Requests = BoxStream<'static, AppendEntriesRequest<TypeConfig>>;
 pub(super) type Item = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// How many frames were sent and answered.
@@ -68,7 +75,6 @@ struct Answers {
     receive: RecvStream,
     writer: JoinHandle<()>,
     written: Arc<Written>,
-    patience: Duration,
     links: Links,
 }
 
@@ -78,22 +84,17 @@ impl Drop for Answers {
     }
 }
 
-/// Sends all of `input` and returns the answers; ends after the last one. `patience` is how long an
-/// answer may take.
-pub(in crate::raft) fn replicate<S>(
-    send: SendStream,
-    receive: RecvStream,
-    input: S,
-    patience: Duration,
+/// Sends all of `input` to the follower `target`, and returns the answers; ends after the last one.
+pub(in crate::raft) fn replicate(
+    (send, receive): (SendStream, RecvStream),
+    input: Requests,
     links: Links,
-    is_remote: impl Fn() -> bool + Send + 'static,
-) -> BoxStream<'static, Item>
-where
-    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
-{
+    timing: Timing,
+    target: NodeNumber,
+) -> BoxStream<'static, Item> {
     let written = Arc::new(Written::default());
-    let writer = spawn(write_all(send, input, Arc::clone(&written), is_remote));
-    let answers = Answers { receive, writer, written, patience, links };
+    let writer = spawn(write_all(send, input, Arc::clone(&written), move || timing.is_remote(target)));
+    let answers = Answers { receive, writer, written, links };
     Box::pin(stream::unfold(Some(answers), |answers| async move {
         let mut answers = answers?;
         let item = answers.next().await?;
@@ -102,10 +103,7 @@ where
     }))
 }
 
-async fn write_all<S>(mut send: SendStream, mut input: S, written: Arc<Written>, is_remote: impl Fn() -> bool)
-where
-    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
-{
+async fn write_all(mut send: SendStream, mut input: Requests, written: Arc<Written>, is_remote: impl Fn() -> bool) {
     while let Some(request) = input.next().await {
         // Count the frame before sending it: its answer must not be counted first.
         let frames = written.frames.fetch_add(1, Ordering::SeqCst) + 1;
@@ -159,14 +157,14 @@ impl Answers {
 
     async fn read_in_time(&mut self) -> Result<Option<Answer<AppendAnswer>>, String> {
         let written = Arc::clone(&self.written);
-        let (answered, patience) = (written.answered.load(Ordering::SeqCst), self.patience);
+        let answered = written.answered.load(Ordering::SeqCst);
         let mut read = std::pin::pin!(read_message(&mut self.receive));
         let mut was_due = false;
         loop {
-            match timeout(patience, &mut read).await {
+            match timeout(PATIENCE, &mut read).await {
                 Ok(read) => return read.map_err(|error| error.to_string()),
-                Err(_) if was_due => return Err(format!("no answer within {} ms", patience.as_millis())),
-                // The frame may have been sent only just now: it gets one whole `patience`.
+                Err(_) if was_due => return Err(format!("no answer within {} ms", PATIENCE.as_millis())),
+                // The frame may have been sent only just now: it gets one whole `PATIENCE`.
                 Err(_) => was_due = written.frames.load(Ordering::SeqCst) > answered,
             }
         }

@@ -34,10 +34,6 @@ use crate::{
     util::threads,
 };
 
-/// How long a follower may take to answer a frame of entries. A slow disk needs this time; a dead
-/// peer's connection ends sooner by itself.
-const APPEND_PATIENCE: Duration = Duration::from_secs(10);
-
 /// How long to wait after a stream to a follower could not be opened.
 const REOPEN_PAUSE: Duration = Duration::from_millis(20);
 
@@ -188,9 +184,8 @@ impl NetStreamAppend<TypeConfig> for NodeClient {
             }
             let input = stream::iter(first).chain(input);
             let (links, timing, target) = (self.links.clone(), self.timing.clone(), self.target);
-            let is_remote = move || timing.is_remote(target);
             let opened = self.links.open(&self.address(), self.target, StreamKind::Append, option.hard_ttl()).await;
-            let (send, receive) = match opened {
+            let streams = match opened {
                 Ok(streams) => streams,
                 Err(error) => {
                     // openraft's own backoff is in `input`, which may be unread: without a pause it would retry at once.
@@ -202,10 +197,10 @@ impl NetStreamAppend<TypeConfig> for NodeClient {
                 // The first frame says nothing about the log, so its answer does not wait for the follower's disk. The
                 // second one tells a follower that was away what is committed; nobody needs its answer.
                 let input = input.flat_map(|request| stream::iter([greeting(request.vote), request]));
-                let answers = append_stream::replicate(send, receive, input, APPEND_PATIENCE, links, is_remote);
+                let answers = append_stream::replicate(streams, input.boxed(), links, timing, target);
                 return Ok(Box::pin(answers.take(1)) as BoxStream<'s, _>);
             }
-            let replicate = |input| append_stream::replicate(send, receive, input, APPEND_PATIENCE, links, is_remote);
+            let replicate = |input| append_stream::replicate(streams, input, links, timing, target);
             Ok(self.acknowledged.guard(target, self.address(), input, replicate))
         })
     }
