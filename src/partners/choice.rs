@@ -75,9 +75,9 @@ pub(super) fn ranking<'a>(own: &Member, members: &'a [Member]) -> Vec<&'a Member
         .map(|other| (own.distance_to(other), other.ring_position.wrapping_sub(own.ring_position), other))
         .collect();
     others.sort_by(|a, b| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1)));
-    let mut ranked: Vec<_> = others.into_iter().take(CONSIDERED).map(|(_, _, other)| other).collect();
-    ranked.sort_by_key(|other| own.shares_machine_with(other));
-    ranked
+    let considered = others.into_iter().take(CONSIDERED).map(|(_, _, other)| other);
+    let (here, elsewhere): (Vec<_>, Vec<_>) = considered.partition(|other| own.shares_machine_with(other));
+    [elsewhere, here].concat()
 }
 
 /// The same on every machine and in every release.

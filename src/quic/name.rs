@@ -3,7 +3,7 @@
 //! A lookup may take longer than anybody waits for a connection: the first of two name servers is down, or all are.
 //! The last addresses that were found are then good enough, since the handshake shows whether the node is still there.
 
-use std::{collections::BTreeSet, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use futures_util::{
     FutureExt,
@@ -80,9 +80,13 @@ async fn look_up(name: String) -> io::Result<Vec<SocketAddr>> {
     Ok(tokio::net::lookup_host(name).await?.collect())
 }
 
-fn usable(mut addresses: Vec<SocketAddr>, local: SocketAddr) -> io::Result<Vec<SocketAddr>> {
-    let mut seen = BTreeSet::new();
-    addresses.retain(|address| can_send(local, *address) && seen.insert(*address));
+fn usable(found: Vec<SocketAddr>, local: SocketAddr) -> io::Result<Vec<SocketAddr>> {
+    let mut addresses = Vec::new();
+    for address in found {
+        if can_send(local, address) && !addresses.contains(&address) {
+            addresses.push(address);
+        }
+    }
     if addresses.is_empty() {
         let version = if local.is_ipv4() { "IPv4" } else { "IPv6" };
         return Err(io::Error::other(format!(

@@ -80,12 +80,13 @@ impl Partners {
             let age = Duration::from_millis(copy.offer.released_ms);
             older_left_at.is_none_or(|time| copy.offered_at.checked_duration_since(time) >= Some(age))
         };
-        let mut found: Vec<_> = others.into_iter().flatten().chain(own).filter(is_valid).collect();
-        found.sort_by_key(|copy| copy.offer.serial);
-        let mut newest = vec![None; wanted.len()];
-        for Found { offer, content, .. } in found {
-            newest[offer.position] = Some(content);
+        let mut newest: Vec<Option<Found>> = wanted.iter().map(|_| None).collect();
+        for copy in others.into_iter().flatten().chain(own).filter(is_valid) {
+            let best = &mut newest[copy.offer.position];
+            if best.as_ref().is_none_or(|best| best.offer.serial <= copy.offer.serial) {
+                *best = Some(copy);
+            }
         }
-        newest
+        newest.into_iter().map(|copy| copy.map(|copy| copy.content)).collect()
     }
 }

@@ -1,10 +1,6 @@
 //! The TCP port of a watched server. It keeps only connections that present a nonce which was issued over QUIC.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tokio::{
@@ -29,7 +25,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// The nonces of one process.
 pub(super) struct Port {
     process: [u8; 8],
-    issued: Mutex<BTreeMap<Nonce, oneshot::Sender<WatchConnection>>>,
+    issued: Mutex<Vec<(Nonce, oneshot::Sender<WatchConnection>)>>,
 }
 
 impl Port {
@@ -42,8 +38,8 @@ impl Port {
         let (mut nonce, (sender, connection)) = (rand::random::<Nonce>(), oneshot::channel());
         nonce[..self.process.len()].copy_from_slice(&self.process);
         let mut issued = self.issued.lock();
-        issued.retain(|_, sender| !sender.is_closed());
-        issued.insert(nonce, sender);
+        issued.retain(|(_, sender)| !sender.is_closed());
+        issued.push((nonce, sender));
         (nonce, connection)
     }
 
@@ -74,7 +70,8 @@ impl Port {
             let Ok(received) = socket.receive().await else { return };
             *byte = received;
         }
-        match self.issued.lock().remove(&nonce).filter(|sender| !sender.is_closed()) {
+        let issued = self.issued.lock().extract_if(.., |(issued, _)| *issued == nonce).next();
+        match issued.map(|(_, sender)| sender).filter(|sender| !sender.is_closed()) {
             Some(sender) => {
                 socket.send_now(ACCEPTED);
                 drop(sender.send(WatchConnection(socket)));

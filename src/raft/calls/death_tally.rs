@@ -2,7 +2,7 @@
 //!
 //! Pure: the caller passes in the times. Every voter keeps a tally, since any of them may lead next.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use crate::{
     adapter::{REPORT_LIFETIME, WITNESSES},
@@ -18,37 +18,39 @@ const KNOWN_FOR: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(super) struct DeathTally {
     /// When each witness has reported each server.
-    reports: BTreeMap<(ServerEpoch, NodeNumber), Duration>,
+    reports: Vec<(ServerEpoch, NodeNumber, Duration)>,
     /// When enough witnesses had agreed.
-    known: BTreeMap<ServerEpoch, Duration>,
+    known: Vec<(ServerEpoch, Duration)>,
 }
 
 impl DeathTally {
     /// Counts a report. Returns whether the server's end is known now.
     pub(super) fn report(&mut self, server: &ServerEpoch, witness: NodeNumber, now: Duration) -> bool {
         self.forget_old(now);
-        self.reports.insert((server.clone(), witness), now);
-        if self.reports.keys().filter(|(reported, _)| reported == server).count() >= WITNESSES {
-            self.known.insert(server.clone(), now);
+        self.reports.retain(|(reported, by, _)| reported != server || *by != witness);
+        self.reports.push((server.clone(), witness, now));
+        if self.reports.iter().filter(|(reported, ..)| reported == server).count() >= WITNESSES {
+            self.known.retain(|(ended, _)| ended != server);
+            self.known.push((server.clone(), now));
         }
-        self.known.contains_key(server)
+        self.known.iter().any(|(ended, _)| ended == server)
     }
 
     /// A heartbeat that arrived after a report shows that the report was wrong.
     pub(super) fn refute(&mut self, server: &ServerEpoch, arrived: Duration) {
-        self.reports.retain(|(reported, _), at| reported != server || *at >= arrived);
-        self.known.retain(|ended, at| ended != server || *at >= arrived);
+        self.reports.retain(|(reported, _, at)| reported != server || *at >= arrived);
+        self.known.retain(|(ended, at)| ended != server || *at >= arrived);
     }
 
     /// The servers whose end is known.
     pub(super) fn known(&mut self, now: Duration) -> impl Iterator<Item = &ServerEpoch> {
         self.forget_old(now);
-        self.known.keys()
+        self.known.iter().map(|(ended, _)| ended)
     }
 
     fn forget_old(&mut self, now: Duration) {
-        self.reports.retain(|_, at| now.saturating_sub(*at) <= REPORT_LIFETIME);
-        self.known.retain(|_, at| now.saturating_sub(*at) <= KNOWN_FOR);
+        self.reports.retain(|(.., at)| now.saturating_sub(*at) <= REPORT_LIFETIME);
+        self.known.retain(|(_, at)| now.saturating_sub(*at) <= KNOWN_FOR);
     }
 }
 

@@ -33,7 +33,7 @@ use crate::{
         types::NodeNumber,
     },
     registry::{Format, Operation, Registry, Rejection, Reply},
-    util::task::boxed,
+    util::{gather::Gather, task::boxed},
 };
 
 /// The longest time between two looks.
@@ -116,7 +116,7 @@ impl Leases {
             self.registry.read(|registry| registry.servers().map(ServerRegistration::server_epoch).collect());
         let watch = self.watch.lock();
         let seen = servers.into_iter().filter_map(|server| Some((watch.seen_ms(&server)?, server.server_id)));
-        seen.map(|(seen_ms, server_id)| (server_id, seen_ms)).collect()
+        seen.map(|(seen_ms, server_id)| (server_id, seen_ms)).gather()
     }
 
     /// Proposes commands for ended leases and registry deadlines whenever this node leads; never ends. It goes on
@@ -167,7 +167,7 @@ impl Leases {
         let mut watch = self.watch.lock();
         let (alive, tick, limit) = self.registry.read(|registry| {
             let alive = registry.servers().filter(|server| server.status != ServerStatus::Offline);
-            let alive: BTreeSet<ServerEpoch> = alive.map(ServerRegistration::server_epoch).collect();
+            let alive: BTreeSet<ServerEpoch> = alive.map(ServerRegistration::server_epoch).gather();
             (alive, registry.next_deadline().is_some_and(|deadline| deadline <= now_ms), lease_limit(registry))
         });
         if let Some(limit) = limit {

@@ -57,6 +57,7 @@ use crate::{
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
     registry::{Format, Operation, Registry, Reply},
     util::{
+        gather::Gather,
         open_files::shortage,
         task::{boxed, spawn},
     },
@@ -307,7 +308,7 @@ impl RaftCalls {
                     || ApplicationRequest::LastHeartbeats,
                     times.answer_max,
                     |response| match response {
-                        ApplicationResponse::LastHeartbeats(seen) => Ok(seen.into_iter().collect()),
+                        ApplicationResponse::LastHeartbeats(seen) => Ok(seen.into_iter().gather::<BTreeMap<_, _>>()),
                         other => Err(other),
                     },
                 );

@@ -132,7 +132,7 @@ impl MemberMonitor {
         let leader = polling.leader.filter(|_| polling.wants_report())?;
         let address = self.links.address_of(leader, "");
         match self.links.ask(&address, Some(leader), PeerRequest::MemberReport, ANSWER_MAX).await {
-            Ok(PeerResponse::MemberReport(report)) => Some(report.into_iter().collect()),
+            Ok(PeerResponse::MemberReport(report)) => Some(report.into_iter().gather()),
             _ => None,
         }
     }
@@ -199,11 +199,11 @@ impl MemberMonitor {
         answers: &[Result<PeerResponse, LinkError>],
         logged: &mut BTreeSet<String>,
     ) -> BTreeSet<NodeNumber> {
-        let mut seen = BTreeMap::from([(self.own.node, &self.own.member.addr)]);
+        let mut seen = BTreeMap::from([(self.own.node, self.own.member.addr.clone())]);
         let mut duplicated = BTreeSet::new();
         for answer in answers {
             let Ok(PeerResponse::Status(Presence { node, member, .. })) = answer else { continue };
-            let first = *seen.entry(*node).or_insert(&member.addr);
+            let first = seen.entry(*node).or_insert_with(|| member.addr.clone());
             if *first != member.addr {
                 duplicated.insert(*node);
                 let cause = Cause::Copy { first: first.clone(), second: member.addr.clone() };

@@ -14,9 +14,12 @@ use openraft::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::raft::{
-    batch::Batch,
-    types::{Entry, EntryPayload, LogId, Member, NodeNumber, SnapshotMeta, StoredMembership, TypeConfig, Vote},
+use crate::{
+    raft::{
+        batch::Batch,
+        types::{Entry, EntryPayload, LogId, Member, NodeNumber, SnapshotMeta, StoredMembership, TypeConfig, Vote},
+    },
+    util::gather::Gather,
 };
 
 /// A vote.
@@ -82,7 +85,7 @@ impl WireMembership {
             return Some(Membership::<NodeNumber, Member>::default());
         }
         let voters = self.voters.into_iter().map(|set| set.into_iter().collect()).collect();
-        let nodes: std::collections::BTreeMap<_, _> = self.nodes.into_iter().collect();
+        let nodes: std::collections::BTreeMap<_, _> = self.nodes.into_iter().gather();
         Membership::<NodeNumber, Member>::new(voters, nodes).ok()
     }
 }

@@ -13,7 +13,7 @@ pub(super) fn listed_nodes<'a>(
 ) -> usize {
     let (mut known, mut unknown) = (BTreeSet::from([own]), 0);
     for addresses in entries {
-        let nodes: BTreeSet<_> = addresses.iter().filter_map(|address| answers.get(address)).collect();
+        let nodes: BTreeSet<_> = addresses.iter().filter_map(|address| answers.get(address)).copied().collect();
         unknown += match nodes.len() {
             0 => 1,
             // A host may have further addresses on which its node does not listen.
@@ -31,7 +31,8 @@ pub(super) fn listed_nodes<'a>(
 
 /// Each address without an answer counts as a node.
 fn nodes_at(addresses: &[&String], answers: &BTreeMap<String, NodeNumber>) -> usize {
-    addresses.iter().map(|address| answers.get(*address).ok_or(address)).collect::<BTreeSet<_>>().len()
+    let nodes: BTreeSet<_> = addresses.iter().filter_map(|address| answers.get(*address)).copied().collect();
+    nodes.len() + addresses.iter().filter(|address| !answers.contains_key(address.as_str())).count()
 }
 
 /// How many nodes found the cluster, for a node that has peers. Never one: DNS may not list the others yet.

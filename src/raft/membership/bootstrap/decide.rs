@@ -1,6 +1,6 @@
 //! Decides what a node does next that is not a member of a cluster yet. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::{
     quic::ClusterId,
@@ -52,27 +52,26 @@ pub(in crate::raft) fn decide(own: &Own, binding: &Binding, present: &[Presence]
         }
         Binding::Joining { cluster_id } => join(*cluster_id, present),
         Binding::Pledged { cluster_id, founder, .. } => pledged(*cluster_id, *founder, present),
-        Binding::Fresh => match clusters[..] {
-            [] => fresh(own, present),
-            [cluster_id] => Step::Bind(Binding::Joining { cluster_id }),
-            [one, other, ..] => Step::Wait(format!(
+        Binding::Fresh => match clusters {
+            (None, _) => fresh(own, present),
+            (Some(cluster_id), None) => Step::Bind(Binding::Joining { cluster_id }),
+            (Some(one), Some(other)) => Step::Wait(format!(
                 "--peers names nodes of two clusters, {one} and {other}: list only nodes of the one to join"
             )),
         },
-        Binding::Collecting { cluster_id } if clusters.is_empty() => collecting(own, *cluster_id, present),
+        Binding::Collecting { cluster_id } if clusters.0.is_none() => collecting(own, *cluster_id, present),
         Binding::Collecting { .. } => Step::Bind(Binding::Fresh),
     }
 }
 
-fn clusters_of(present: &[Presence]) -> Vec<ClusterId> {
+/// The two lowest ids of the clusters that have members among these nodes.
+fn clusters_of(present: &[Presence]) -> (Option<ClusterId>, Option<ClusterId>) {
     let member = |presence: &Presence| match presence.standing {
         Standing::Member(id) => Some(id),
         _ => None,
     };
-    let mut clusters: Vec<_> = present.iter().filter_map(member).collect();
-    clusters.sort_unstable();
-    clusters.dedup();
-    clusters
+    let lowest = present.iter().filter_map(member).min();
+    (lowest, present.iter().filter_map(member).filter(|id| Some(*id) != lowest).min())
 }
 
 fn join(cluster_id: ClusterId, present: &[Presence]) -> Step {
@@ -159,11 +158,11 @@ fn explain_waiting(own: &Own, there: usize, present: &[Presence]) -> String {
 /// Two nodes with the same server name, if there are any.
 fn find_same_name<'a>(own: &'a Own, present: &'a [Presence]) -> Option<(&'a Member, &'a Member)> {
     let others = present.iter().map(|presence| (presence.node, &presence.member));
-    let mut known: BTreeMap<&str, (NodeNumber, &Member)> = BTreeMap::new();
+    let mut known: Vec<(NodeNumber, &Member)> = Vec::new();
     for (node, member) in others.chain([(own.node, &own.member)]) {
-        match known.insert(&member.server_id, (node, member)) {
+        match known.iter().copied().rfind(|(_, earlier)| earlier.server_id == member.server_id) {
             Some((before, alike)) if before != node => return Some((alike, member)),
-            _ => {}
+            _ => known.push((node, member)),
         }
     }
     None

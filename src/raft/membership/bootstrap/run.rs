@@ -27,7 +27,7 @@ use crate::{
         },
         types::{Member, NodeNumber},
     },
-    util::{task::join_all, threads},
+    util::{gather::Gather, task::join_all, threads},
 };
 
 /// The shortest time between two rounds; up to as much again is added at random.
@@ -122,10 +122,10 @@ impl Bootstrapper {
     /// Asks all peers, and the founder to which this node is pledged, for their status.
     async fn ask_peers(&self, binding: &Binding) -> Found {
         let (own, entries) = (self.discovery.own(), self.discovery.entries().await);
-        let mut addresses: BTreeSet<&String> = entries.iter().flat_map(|entry| &entry.addresses).collect();
-        addresses.extend(&self.former_peers);
+        let mut addresses: BTreeSet<String> = entries.iter().flat_map(|entry| &entry.addresses).cloned().gather();
+        addresses.extend(self.former_peers.iter().cloned());
         if let Binding::Pledged { founder_address, .. } = binding {
-            addresses.insert(founder_address);
+            addresses.insert(founder_address.clone());
         }
         let asked = addresses.iter().map(|address| self.links.ask(address, None, PeerRequest::Status, STATUS_MAX));
         let responses = join_all(asked).await;
@@ -135,7 +135,7 @@ impl Bootstrapper {
         for (address, response) in addresses.into_iter().zip(responses) {
             match response {
                 Ok(PeerResponse::Status(presence)) if presence.node != own.node => {
-                    answers.insert(address.clone(), presence.node);
+                    answers.insert(address, presence.node);
                     found.present.push(presence);
                 }
                 Ok(PeerResponse::Status(presence)) if presence.member == own.member => {
@@ -209,7 +209,7 @@ impl Bootstrapper {
     }
 
     async fn initialise(&self, members: &[(NodeNumber, Member)]) -> Result<(), BootstrapError> {
-        let voters: BTreeMap<_, _> = members.iter().take(self.voters_max).cloned().collect();
+        let voters: BTreeMap<_, _> = members.iter().take(self.voters_max).cloned().gather();
         info!(nodes = members.len(), voters = voters.len(), "founding the cluster");
         match self.raft.initialize(voters).await {
             // It was initialised before a crash.
