@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use metrics::gauge;
+use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 use yasna::{ASN1Result, BERReader, tags::TAG_UTCTIME};
 
-use super::{CertificateFile, warn_once_a_day};
+use super::CertificateFile;
 use crate::{clock::Clock, util::task::spawn};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
-pub(super) const DAY_SECONDS: u64 = 86_400;
+const DAY_SECONDS: u64 = 86_400;
 const NOTICE_SECONDS_MAX: u64 = 21 * DAY_SECONDS;
 
 /// Watches the certificates of one file, as they were read, until it is dropped.
@@ -70,6 +71,18 @@ fn reporter(flag: &'static str, file: String, validity: Validity) -> impl Fn() {
             Stage::Expired => ("has expired", "renew it"),
         };
         warn_once_a_day(&format!("{file}: certificate {} {problem} ({}): {fix}", validity.position, validity.text));
+    }
+}
+
+/// Logs `warning`, unless this process has already done so today: the Raft and relay endpoints each read the same files.
+pub(crate) fn warn_once_a_day(warning: &str) {
+    static LOGGED: Mutex<Vec<(u64, String)>> = Mutex::new(Vec::new());
+    let today = Clock::system().wall_ms() / 1000 / DAY_SECONDS;
+    let mut logged = LOGGED.lock();
+    logged.retain(|(day, _)| *day == today);
+    if logged.iter().all(|(_, earlier)| earlier != warning) {
+        logged.push((today, warning.to_owned()));
+        tracing::warn!("{warning}");
     }
 }
 

@@ -1,7 +1,6 @@
 //! Certificates and keys that operators supply, for the cluster, the gateway and Redis.
 
 mod expiry;
-mod warning;
 
 use std::{fmt, path::Path, time::Duration};
 
@@ -12,7 +11,7 @@ use rustls::{
 use webpki::{EndEntityCert, KeyUsage};
 
 use self::expiry::Validity;
-pub(crate) use self::{expiry::ExpiryMonitor, warning::warn_once_a_day};
+pub(crate) use self::expiry::{ExpiryMonitor, warn_once_a_day};
 use crate::util::{
     cryptography::provider,
     saved_text::{
