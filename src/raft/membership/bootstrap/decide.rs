@@ -43,7 +43,7 @@ pub(in crate::raft) enum Step {
 
 /// Decides the next step. `present` has the answers of other nodes; they were asked after `binding` was read.
 pub(in crate::raft) fn decide(own: &Own, binding: &Binding, present: &[Presence]) -> Step {
-    let clusters = clusters_of(present);
+    let (lowest, second) = clusters_of(present);
     match binding {
         Binding::Member { .. } => Step::Done,
         Binding::Left { cluster_id } => Step::Wait(format!("this node has left cluster {cluster_id} for good")),
@@ -52,14 +52,14 @@ pub(in crate::raft) fn decide(own: &Own, binding: &Binding, present: &[Presence]
         }
         Binding::Joining { cluster_id } => join(*cluster_id, present),
         Binding::Pledged { cluster_id, founder, .. } => pledged(*cluster_id, *founder, present),
-        Binding::Fresh => match clusters {
+        Binding::Fresh => match (lowest, second) {
             (None, _) => fresh(own, present),
             (Some(cluster_id), None) => Step::Bind(Binding::Joining { cluster_id }),
             (Some(one), Some(other)) => Step::Wait(format!(
                 "--peers names nodes of two clusters, {one} and {other}: list only nodes of the one to join"
             )),
         },
-        Binding::Collecting { cluster_id } if clusters.0.is_none() => collecting(own, *cluster_id, present),
+        Binding::Collecting { cluster_id } if lowest.is_none() => collecting(own, *cluster_id, present),
         Binding::Collecting { .. } => Step::Bind(Binding::Fresh),
     }
 }
