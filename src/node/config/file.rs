@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
+use serde::{Deserialize, de::value::MapDeserializer};
 use serde_json::{Map, Value};
+use toml::de::DeTable;
 
 use super::{
     ConfigError, NodeArguments,
@@ -19,13 +21,18 @@ pub(super) fn merge_file(flags: &NodeArguments, path: &Path) -> Result<NodeArgum
 pub(super) fn merge(flags: &NodeArguments, path: &Path, text: &str) -> Result<NodeArguments, ConfigError> {
     let fix = "write key = \"text\" or key = 1, with the flags of `roomraft node --help` as keys, without the dashes in front";
     // Unknown keys are refused before the flags are merged.
-    let file: NodeArguments =
-        toml::from_str(text).map_err(|error| ConfigError::file(path, toml_problem(text, &error), fix))?;
+    let file = parse(text).map_err(|error| ConfigError::file(path, toml_problem(text, &error), fix))?;
     let merged = given_values(&file).and_then(|mut values| {
         values.extend(given_values(flags)?);
-        serde_json::from_value(values.into())
+        NodeArguments::deserialize(MapDeserializer::new(values.into_iter()))
     });
     merged.map_err(|error| ConfigError::flag("config", "cannot be combined with the other settings", error))
+}
+
+/// `toml::from_str` would compile the long code that reads the arguments also for lists, dates and spans.
+fn parse(text: &str) -> Result<NodeArguments, toml::de::Error> {
+    let entries = DeTable::parse(text)?.into_inner().into_iter().map(|(key, value)| (key.into_inner(), value));
+    NodeArguments::deserialize(MapDeserializer::new(entries))
 }
 
 /// Fails for a path that is not UTF-8.

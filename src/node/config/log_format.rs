@@ -5,6 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use toml::de::DeTable;
+
 use super::{LogFormat, NodeArguments};
 
 impl LogFormat {
@@ -36,7 +38,9 @@ fn flag_value<'a>(words: &'a [String], flag: &str) -> Option<&'a str> {
 
 /// Reads line by line, because the error may be in the file's syntax.
 fn file_value(file: &Path) -> Option<String> {
-    let value = |line| Some(toml::from_str::<toml::Table>(line).ok()?.get("log-format")?.as_str()?.to_owned());
     let text = std::fs::read_to_string(file).ok()?;
-    text.lines().find_map(value)
+    text.lines().find_map(|line| {
+        let table = DeTable::parse(line).ok()?.into_inner();
+        table.get("log-format")?.get_ref().as_str().map(str::to_owned)
+    })
 }
