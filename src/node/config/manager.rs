@@ -1,6 +1,9 @@
 //! The flags about where players and rooms go.
 
-use super::{ConfigError, NodeArguments, values::number};
+use super::{
+    ConfigError, NodeArguments,
+    values::{number, parsed_or_default},
+};
 use crate::{
     gateway::GatewayConfig,
     model::{Coordinates, Place},
@@ -39,8 +42,7 @@ pub(super) fn place(given: &NodeArguments) -> Result<Place, ConfigError> {
 }
 
 pub(super) fn router(given: &NodeArguments) -> Result<LoadBalancedRouter, ConfigError> {
-    let strategy = given.strategy.as_deref().unwrap_or("least-rooms").parse::<Strategy>();
-    let strategy = strategy.map_err(|error| ConfigError::new(&format!("--strategy: {error}")))?;
+    let strategy: Strategy = parsed_or_default("strategy", given.strategy.as_deref())?;
     let percent = number("local-preference-percent", given.local_preference_percent, 80_u8, 0..=100)?;
     let router = LoadBalancedRouter::new(strategy).prefer_local(given.prefer_local.unwrap_or(true));
     Ok(router.local_preference_threshold(f64::from(percent) / 100.0))

@@ -38,7 +38,7 @@ pub(crate) use self::{
 use self::{
     findings::Findings,
     redis::RedisUrl,
-    values::{choice, number, player_data_share, rooms, socket, time},
+    values::{choice, number, parsed, parsed_or_default, player_data_share, rooms, socket, time},
 };
 use crate::{
     adapter::MemoryOptions,
@@ -88,13 +88,6 @@ pub(crate) struct NodeConfig {
     /// The players' login, unless the game has one of its own.
     pub(crate) login: Option<Login>,
     pub(crate) findings: Findings,
-}
-
-/// A certificate and its key.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct TlsFiles {
-    pub(crate) cert: PathBuf,
-    pub(crate) key: PathBuf,
 }
 
 /// Where the registry is kept.
@@ -257,16 +250,10 @@ fn server_id(given: Option<&str>) -> Result<ServerId, ConfigError> {
 fn gateway(given: &NodeArguments) -> Result<GatewayConfig, ConfigError> {
     let (cert, key) = (given.gateway_tls_cert.as_ref(), given.gateway_tls_key.as_ref());
     let tls = pair("gateway-tls-cert", cert, "gateway-tls-key", key)?;
-    let policy = given.duplicate_join_policy.as_deref().map(str::parse).transpose();
-    let redirect = given.redirect.as_deref().map(str::parse).transpose();
     let mut config = GatewayConfig {
-        redirect: redirect
-            .map_err(|error: String| ConfigError::new(&format!("--redirect: {error}")))?
-            .unwrap_or_default(),
-        tls: tls.map(|TlsFiles { cert, key }| GatewayTls { certificate: cert, key }),
-        duplicate_join_policy: policy
-            .map_err(|error: String| ConfigError::new(&format!("--duplicate-join-policy: {error}")))?
-            .unwrap_or_default(),
+        tls: tls.map(|(certificate, key)| GatewayTls { certificate, key }),
+        redirect: parsed_or_default("redirect", given.redirect.as_deref())?,
+        duplicate_join_policy: parsed_or_default("duplicate-join-policy", given.duplicate_join_policy.as_deref())?,
         ..GatewayConfig::default()
     };
     config.listen = socket("gateway", given.gateway.as_deref(), config.listen)?;
@@ -317,9 +304,9 @@ fn pair(
     cert: Option<&PathBuf>,
     key_name: &str,
     key: Option<&PathBuf>,
-) -> Result<Option<TlsFiles>, ConfigError> {
+) -> Result<Option<(PathBuf, PathBuf)>, ConfigError> {
     match (cert, key) {
-        (Some(cert), Some(key)) => Ok(Some(TlsFiles { cert: cert.clone(), key: key.clone() })),
+        (Some(cert), Some(key)) => Ok(Some((cert.clone(), key.clone()))),
         (None, None) => Ok(None),
         (Some(_), None) => {
             Err(ConfigError::flag(key_name, "missing", format!("give it too, or leave out --{cert_name}")))
@@ -330,11 +317,8 @@ fn pair(
     }
 }
 
-/// A list of values that say themselves what is wrong with them.
 fn list<T: FromStr<Err = String>>(name: &str, given: Option<&[String]>) -> Result<Vec<T>, ConfigError> {
-    let texts = split(given, ',').unwrap_or_default();
-    let parsed = texts.iter().map(|text| text.parse());
-    parsed.collect::<Result<_, _>>().map_err(|error| ConfigError::new(&format!("--{name}: {error}")))
+    split(given, ',').unwrap_or_default().iter().map(|text| parsed(name, text)).collect()
 }
 
 fn split(given: Option<&[String]>, separator: char) -> Option<Vec<String>> {
@@ -420,7 +404,7 @@ fn data_dir(given: &NodeArguments, server_id: &ServerId) -> Result<PathBuf, Conf
 fn security(given: &NodeArguments) -> Result<ClusterSecurity, ConfigError> {
     let own = pair("cert", given.cert.as_ref(), "key", given.key.as_ref())?;
     match (given.ca.clone(), own) {
-        (Some(ca), Some(TlsFiles { cert, key })) if given.secret_file.is_none() => {
+        (Some(ca), Some((cert, key))) if given.secret_file.is_none() => {
             return Ok(ClusterSecurity::Pem { ca, cert, key });
         }
         (Some(_), Some(_)) => {

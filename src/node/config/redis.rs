@@ -1,11 +1,11 @@
 //! The part of a node's configuration about Redis.
 
-use std::{convert::Infallible, fmt, str::FromStr};
+use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::{
-    ConfigError, Findings, HOUR_MS, NodeArguments, TlsFiles, pair,
+    ConfigError, Findings, HOUR_MS, NodeArguments, pair,
     secret::redis_password,
     values::{number, time},
 };
@@ -18,7 +18,7 @@ use crate::{
 const KEPT_MAX_MS: u64 = 100 * 365 * 24 * HOUR_MS;
 
 /// A URL that may hold a password: not shown by `Debug`.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize)]
 #[serde(transparent)]
 pub(crate) struct RedisUrl(String);
 
@@ -32,14 +32,6 @@ impl RedisUrl {
 impl From<String> for RedisUrl {
     fn from(text: String) -> Self {
         Self(text)
-    }
-}
-
-impl FromStr for RedisUrl {
-    type Err = Infallible;
-
-    fn from_str(text: &str) -> Result<Self, Infallible> {
-        Ok(Self(text.to_owned()))
     }
 }
 
@@ -97,7 +89,7 @@ fn tls(given: &NodeArguments, findings: &mut Findings) -> Result<RedisTls, Confi
         findings.redis_certificates.push(authorities);
     }
     let files = pair("redis-cert", given.redis_cert.as_ref(), "redis-key", given.redis_key.as_ref())?;
-    if let Some(TlsFiles { cert, key }) = files {
+    if let Some((cert, key)) = files {
         let chain = CertificateFile::chain("redis-cert", &cert).map_err(unusable("redis-cert"))?;
         tls.identity = Some((chain.pem().to_vec(), chain.read_key(&key).map_err(unusable("redis-key"))?.pem));
         findings.warnings.extend(chain.missing_usage(Usage::Client));

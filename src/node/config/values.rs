@@ -1,6 +1,6 @@
 //! Parses and checks single values of the configuration; each error says how to fix the value.
 
-use std::{collections::BTreeMap, net::SocketAddr, ops::RangeInclusive, time::Duration};
+use std::{collections::BTreeMap, fmt::Display, net::SocketAddr, ops::RangeInclusive, str::FromStr, time::Duration};
 
 use serde::{Deserialize, Deserializer};
 
@@ -99,7 +99,7 @@ pub(crate) fn player_data_share(most: usize, snapshot_bytes_max: usize, seats: u
 /// A whole number in a range, or the default if none was given.
 pub(crate) fn number<T>(name: &str, given: Option<i64>, default: T, range: RangeInclusive<T>) -> Result<T, ConfigError>
 where
-    T: TryFrom<i64> + PartialOrd + std::fmt::Display,
+    T: TryFrom<i64> + PartialOrd + Display,
 {
     let Some(given) = given else { return Ok(default) };
     T::try_from(given).ok().filter(|number| range.contains(number)).ok_or_else(|| {
@@ -130,6 +130,19 @@ pub(crate) fn choice<T: Copy>(
         let names: Vec<&str> = known.iter().map(|(known, _)| *known).collect();
         ConfigError::flag(name, format!("unknown value {given:?}"), format!("give one of {}", names.join(", ")))
     })
+}
+
+/// A value whose parser says itself what is wrong.
+pub(crate) fn parsed<T: FromStr<Err: Display>>(name: &str, given: &str) -> Result<T, ConfigError> {
+    T::from_str(given).map_err(|error| ConfigError::new(&format!("--{name}: {error}")))
+}
+
+/// The same, or the default if none was given.
+pub(crate) fn parsed_or_default<T: FromStr<Err: Display> + Default>(
+    name: &str,
+    given: Option<&str>,
+) -> Result<T, ConfigError> {
+    given.map_or_else(|| Ok(T::default()), |given| parsed(name, given))
 }
 
 /// An address to listen on.
