@@ -6,14 +6,11 @@ use super::{
     NodeFault,
     config::{Backend, NodeConfig},
     identity::Identity,
-    view::{PlainView, RaftView},
 };
 use crate::{
     adapter::{DistributedAdapter, MemoryAdapter},
-    ops::NodeView,
     raft::{RaftAdapter, RaftConfig, RaftOptions},
     redis::{RedisAdapter, RedisOptions},
-    room::DistributedRoomManager,
 };
 
 /// The adapter of each kind of backend.
@@ -47,17 +44,6 @@ impl NodeBackend {
             Self::Memory(adapter) => Arc::clone(adapter) as Arc<dyn DistributedAdapter>,
             Self::Raft(adapter) => Arc::clone(adapter) as Arc<dyn DistributedAdapter>,
             Self::Redis(adapter, _) => Arc::clone(adapter) as Arc<dyn DistributedAdapter>,
-        }
-    }
-
-    pub(super) fn view(&self, manager: DistributedRoomManager) -> Arc<dyn NodeView> {
-        match self {
-            Self::Memory(_) => Arc::new(PlainView { adapter: self.adapter(), manager, node_id: None }),
-            Self::Redis(adapter, identity) => {
-                let adapter = Arc::clone(adapter) as Arc<dyn DistributedAdapter>;
-                Arc::new(PlainView { adapter, manager, node_id: Some(identity.node_id) })
-            }
-            Self::Raft(adapter) => Arc::new(RaftView { adapter: Arc::clone(adapter), manager }),
         }
     }
 

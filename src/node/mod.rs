@@ -156,7 +156,7 @@ impl Node {
         let adapter = backend.adapter();
         let server = Arc::new(server(config, setup, Arc::clone(&adapter)).await?);
         let (left, stopping) = (CancellationToken::new(), CancellationToken::new());
-        let view = backend.view(server.manager().clone());
+        let view = ProcessView { backend: backend.clone(), server: Arc::clone(&server), stopping: stopping.clone() };
         let control = Control { backend: backend.clone(), server: Arc::clone(&server), left: left.clone() };
         let tokens = config.operators_tokens();
         let token = (!tokens.is_empty()).then(|| OpsToken::any_of(&tokens));
@@ -167,7 +167,7 @@ impl Node {
         });
         let state = OpsState {
             manager: server.manager().clone(),
-            node: Arc::new(ProcessView { view, server: Arc::clone(&server), stopping: stopping.clone() }),
+            node: Arc::new(view),
             control: Arc::new(control),
             token,
             backend_key: config.backend_key.as_deref().map(OpsToken::new),

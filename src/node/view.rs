@@ -6,9 +6,9 @@ use async_trait::async_trait;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use super::backend::NodeBackend;
 use crate::{
-    adapter::DistributedAdapter,
-    model::{NodeId, ServerId},
+    model::ServerId,
     ops::{ClusterStatus, MemberStatus, NodeView, Role},
     raft::{self, RaftAdapter, RaftRole, RaftStatus},
     room::DistributedRoomManager,
@@ -18,30 +18,9 @@ use crate::{
 /// The time in which the backend must answer to count as reachable.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 
-/// The status of a node whose backend is not Raft.
-pub(super) struct PlainView {
-    pub(super) adapter: Arc<dyn DistributedAdapter>,
-    pub(super) manager: DistributedRoomManager,
-    /// The node's id, if it keeps one.
-    pub(super) node_id: Option<NodeId>,
-}
-
-#[async_trait]
-impl NodeView for PlainView {
-    async fn cluster(&self) -> ClusterStatus {
-        let answer = timeout(ANSWER_TIME, self.adapter.server(&self.manager.options().server_id)).await;
-        let node_id = self.node_id.map(|node_id| node_id.to_string());
-        ClusterStatus { node_id, quorum: matches!(answer, Ok(Ok(_))), ..ClusterStatus::default() }
-    }
-
-    async fn readiness(&self) -> Result<(), String> {
-        serving(&self.manager)
-    }
-}
-
 /// The status of a whole process: its node's, its players', and that it is not ready any more once it stops.
 pub(super) struct ProcessView {
-    pub(super) view: Arc<dyn NodeView>,
+    pub(super) backend: NodeBackend,
     pub(super) server: Arc<Server>,
     pub(super) stopping: CancellationToken,
 }
@@ -49,18 +28,33 @@ pub(super) struct ProcessView {
 #[async_trait]
 impl NodeView for ProcessView {
     async fn cluster(&self) -> ClusterStatus {
-        self.view.cluster().await
+        let manager = self.server.manager();
+        let node_id = match &self.backend {
+            NodeBackend::Raft(raft) => {
+                let status = raft.status().map_or_else(ClusterStatus::default, cluster_status);
+                return without_stale_leader(status, manager.is_serving());
+            }
+            NodeBackend::Redis(_, identity) => Some(identity.node_id.to_string()),
+            NodeBackend::Memory(_) => None,
+        };
+        let adapter = self.backend.adapter();
+        let answer = timeout(ANSWER_TIME, adapter.server(&manager.options().server_id)).await;
+        ClusterStatus { node_id, quorum: matches!(answer, Ok(Ok(_))), ..ClusterStatus::default() }
     }
 
     async fn readiness(&self) -> Result<(), String> {
         if self.stopping.is_cancelled() {
             return Err("this node is stopping".to_owned());
         }
-        self.view.readiness().await
+        if let NodeBackend::Raft(raft) = &self.backend {
+            in_quorum(raft)?;
+        }
+        serving(self.server.manager())
     }
 
     fn configuration_warning(&self) -> Option<String> {
-        self.view.configuration_warning()
+        let NodeBackend::Raft(raft) = &self.backend else { return None };
+        raft.timing_warning()
     }
 
     fn relayed_players(&self) -> usize {
@@ -68,30 +62,12 @@ impl NodeView for ProcessView {
     }
 }
 
-/// The status of a node in a Raft group.
-pub(super) struct RaftView {
-    pub(super) adapter: Arc<RaftAdapter>,
-    pub(super) manager: DistributedRoomManager,
-}
-
-#[async_trait]
-impl NodeView for RaftView {
-    async fn cluster(&self) -> ClusterStatus {
-        let status = self.adapter.status().map_or_else(ClusterStatus::default, cluster_status);
-        without_stale_leader(status, self.manager.is_serving())
-    }
-
-    async fn readiness(&self) -> Result<(), String> {
-        match self.adapter.status() {
-            None => Err("this node has not started yet".to_owned()),
-            Some(status) if status.cluster_id.is_none() => Err("this node waits for its cluster to form".to_owned()),
-            Some(status) if !status.quorum => Err("this node has not heard from a quorum lately".to_owned()),
-            Some(_) => serving(&self.manager),
-        }
-    }
-
-    fn configuration_warning(&self) -> Option<String> {
-        self.adapter.timing_warning()
+fn in_quorum(raft: &RaftAdapter) -> Result<(), String> {
+    match raft.status() {
+        None => Err("this node has not started yet".to_owned()),
+        Some(status) if status.cluster_id.is_none() => Err("this node waits for its cluster to form".to_owned()),
+        Some(status) if !status.quorum => Err("this node has not heard from a quorum lately".to_owned()),
+        Some(_) => Ok(()),
     }
 }
 
@@ -137,7 +113,7 @@ fn without_stale_leader(status: ClusterStatus, holds_lease: bool) -> ClusterStat
 }
 
 /// Whether this server is registered and holds its lease.
-pub(super) fn serving(manager: &DistributedRoomManager) -> Result<(), String> {
+fn serving(manager: &DistributedRoomManager) -> Result<(), String> {
     if manager.is_serving() {
         Ok(())
     } else if manager.server_epoch().is_none() {
