@@ -1,7 +1,5 @@
 //! Errors that end a node.
 
-use std::{io, net::SocketAddr};
-
 use super::config::ConfigError;
 use crate::server::ServerError;
 
@@ -11,16 +9,6 @@ pub(crate) enum NodeFault {
     /// Something that the configuration names cannot be used.
     #[error(transparent)]
     Configuration(#[from] ConfigError),
-    /// The node cannot listen on an address.
-    #[error("--{flag}: cannot listen on {address} ({source}): stop what uses it, or give another address")]
-    Listen {
-        /// The flag without its dashes.
-        flag: &'static str,
-        /// The address.
-        address: SocketAddr,
-        /// The cause.
-        source: io::Error,
-    },
     /// The game server could not be built or started.
     #[error(transparent)]
     Server(#[from] ServerError),

@@ -2,7 +2,6 @@
 
 use std::{
     fmt,
-    io::Write,
     time::{Duration, Instant},
 };
 
@@ -10,7 +9,7 @@ use axum::Router;
 use clap::Parser;
 
 use super::{
-    NodeFault, Ready, Setup, StopSignals,
+    NodeFault, Setup, StopSignals,
     config::{ConfigError, LogFormat, NodeArguments, NodeConfig, check_worker_threads, clap_line},
     logs, run,
 };
@@ -195,7 +194,7 @@ impl Game {
             _ = signals.next() => return Ok(()),
         };
         loaded(&config, began)?;
-        Ok(Box::pin(run(config, setup, signals, print)).await?)
+        Ok(Box::pin(run(config, setup, signals)).await?)
     }
 }
 
@@ -209,11 +208,6 @@ fn start_logs(config: &NodeConfig, began: Instant) -> Result<(), ConfigError> {
         );
     }
     Ok(())
-}
-
-/// Tells whoever has started the program that players can come. A closed output is no error.
-fn print(ready: &Ready) {
-    let _ = writeln!(std::io::stdout(), "{ready}");
 }
 
 impl fmt::Debug for Game {

@@ -27,7 +27,7 @@ mod shutdown;
 mod signal;
 mod view;
 
-use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
+use std::{io::Write, net::SocketAddr, sync::Arc, time::Duration};
 
 use tokio::task::JoinHandle;
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
@@ -47,7 +47,6 @@ use crate::{
     adapter::DistributedAdapter,
     certificate::ExpiryMonitor,
     matchmaking::{Queue, SEATS_MAX, SkillMatcher},
-    model::ServerId,
     ops::{OpsListener, OpsState, OpsToken, install_metrics},
     platform::process::raise_open_files_limit,
     registry::limits::ROOM_TYPES_MAX,
@@ -70,27 +69,8 @@ struct Setup {
 /// Done with the server before it starts.
 type Prepare = Box<dyn FnOnce(&Server) -> Result<(), InvalidRoomType> + Send>;
 
-/// What a node prints once it serves players.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Ready {
-    server_id: ServerId,
-    gateway: SocketAddr,
-    ops: SocketAddr,
-}
-
-impl fmt::Display for Ready {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ready server={} gateway={} ops={}", self.server_id, self.gateway, self.ops)
-    }
-}
-
-/// Runs a node until a signal stops it; `ready` is called once, when it serves players.
-async fn run(
-    config: NodeConfig,
-    setup: Setup,
-    mut signals: StopSignals,
-    ready: impl FnOnce(&Ready),
-) -> Result<(), NodeFault> {
+/// Runs a node until a signal stops it. Prints one line once it serves players.
+async fn run(config: NodeConfig, setup: Setup, mut signals: StopSignals) -> Result<(), NodeFault> {
     let _crash_points = crash_point::arm();
     raise_open_files_limit();
     let build = async {
@@ -110,7 +90,7 @@ async fn run(
     let mut signals = signals.with_hangup();
     let _expiry: Vec<_> = config.findings.redis_certificates.iter().map(ExpiryMonitor::start).collect();
     let outcome = tokio::select! {
-        outcome = node.serve(&config, ready) => outcome,
+        outcome = node.serve(&config) => outcome,
         signal = signals.next() => {
             tracing::info!(signal, "stopping; a second SIGTERM or Ctrl-C stops at once");
             node.stopping.cancel();
@@ -149,8 +129,10 @@ impl Node {
     /// Binds every socket and starts the ops listener; no player is let in yet.
     async fn build(config: &NodeConfig, setup: Setup) -> Result<Self, NodeFault> {
         install_metrics();
-        let listener = OpsListener::bind(config.ops).await;
-        let listener = listener.map_err(|source| NodeFault::Listen { flag: "ops", address: config.ops, source })?;
+        let listener = OpsListener::bind(config.ops).await.map_err(|error| {
+            let fix = "stop what uses it, or give another address";
+            NodeFault::Other(format!("--ops: cannot listen on {} ({error}): {fix}", config.ops))
+        })?;
         let ops_address = listener.address().map_err(|error| NodeFault::Other(format!("--ops: {error}")))?;
         let backend = NodeBackend::new(config)?;
         let adapter = backend.adapter();
@@ -179,14 +161,12 @@ impl Node {
     }
 
     /// Serves players; returns only if something fails.
-    async fn serve(&self, config: &NodeConfig, ready: impl FnOnce(&Ready)) -> Result<(), NodeFault> {
+    async fn serve(&self, config: &NodeConfig) -> Result<(), NodeFault> {
         self.start().await?;
         secret_check::remember(config);
-        ready(&Ready {
-            server_id: config.manager.server_id.clone(),
-            gateway: self.server.address(),
-            ops: self.ops_address,
-        });
+        let (server_id, gateway, ops) = (&config.manager.server_id, self.server.address(), self.ops_address);
+        // Tells whoever has started the program that players can come. A closed output is no error.
+        let _ = writeln!(std::io::stdout(), "ready server={server_id} gateway={gateway} ops={ops}");
         Err(NodeFault::Backend(self.backend.wait_for_fault().await))
     }
 
