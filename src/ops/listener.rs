@@ -19,7 +19,7 @@ use tokio_util::{
 };
 use tower_http::limit::RequestBodyLimitLayer;
 
-use super::{Memory, OpsState, admin::Caller, resting, resting::Resting, router};
+use super::{OpsState, admin::Caller, history::History, journal::Journal, resting, resting::Resting, router};
 use crate::util::{
     open_files::{Shares, pause_after},
     task::{boxed, spawn},
@@ -59,14 +59,14 @@ impl OpsListener {
 
     /// Answers requests until `stop`, then finishes the open answers, for 1 s at most.
     pub async fn serve(self, state: OpsState, stop: CancellationToken) {
-        let memory = Memory::default();
+        let (journal, history) = (Arc::new(Journal::default()), Arc::new(History::default()));
         let _work = [
-            spawn(Arc::clone(&memory.journal).follow_events(Arc::clone(state.manager.adapter()))),
-            spawn(Arc::clone(&memory.journal).follow_leader(Arc::clone(&state.node))),
-            spawn(Arc::clone(&memory.history).record()),
+            spawn(Arc::clone(&journal).follow_events(Arc::clone(state.manager.adapter()))),
+            spawn(Arc::clone(&journal).follow_leader(Arc::clone(&state.node))),
+            spawn(Arc::clone(&history).record()),
         ]
         .map(AbortOnDropHandle::new);
-        self.serve_router(router(state, &memory), Shares::of_this_process().operators, stop).await;
+        self.serve_router(router(state, journal, history), Shares::of_this_process().operators, stop).await;
     }
 
     /// For one connection more than `connections_max`, the one is ended that has waited longest for a request.

@@ -8,11 +8,8 @@ use futures_util::future::try_join;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use tokio::{runtime::Handle, time::timeout};
 
-use super::{
-    OpsState, Role,
-    status::{self, Counts},
-};
-use crate::adapter::{Freshness, server_list};
+use super::{OpsState, Role};
+use crate::adapter::{Freshness, Totals, server_list};
 
 /// The timeout for reading the registry. A scrape must succeed while Redis is down, or no alert can report that.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
@@ -161,11 +158,13 @@ async fn refresh_node(state: &OpsState) {
 
 /// If the registry cannot be read, the counts keep their old values.
 async fn refresh_counts(state: &OpsState) {
-    let read = try_join(server_list(state.manager.adapter().as_ref(), Freshness::Cached), status::counts(state));
-    let Ok(Ok((servers, Counts { rooms, failed_rooms, players }))) = timeout(READ_TIMEOUT, read).await else { return };
+    let (adapter, server_id) = (state.manager.adapter().as_ref(), &state.manager.options().server_id);
+    let read = try_join(server_list(adapter, Freshness::Cached), adapter.totals(server_id));
+    let Ok(Ok((servers, totals))) = timeout(READ_TIMEOUT, read).await else { return };
+    let Totals { rooms, failed_rooms, players, own_rooms, own_players } = totals;
     set("roomraft_servers", servers.len() as u64);
     set("roomraft_failed_rooms", failed_rooms);
-    for (scope, rooms, players) in [("cluster", rooms.total, players.total), ("server", rooms.local, players.local)] {
+    for (scope, rooms, players) in [("cluster", rooms, players), ("server", own_rooms, own_players)] {
         gauge!("roomraft_rooms", "scope" => scope).set(float(rooms));
         gauge!("roomraft_players", "scope" => scope).set(float(players));
     }

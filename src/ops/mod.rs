@@ -106,15 +106,7 @@ impl std::fmt::Debug for OpsState {
     }
 }
 
-/// What the listener remembers for the page.
-#[derive(Debug, Clone, Default)]
-struct Memory {
-    journal: Arc<Journal>,
-    history: Arc<History>,
-}
-
-fn router(state: OpsState, memory: &Memory) -> Router {
-    let Memory { journal, history } = memory.clone();
+fn router(state: OpsState, journal: Arc<Journal>, history: Arc<History>) -> Router {
     let hosts: Arc<[String]> = state.hosts.clone().into();
     Router::new()
         .route("/", get(page::index))

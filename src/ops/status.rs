@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::OpsState;
 use crate::{
-    adapter::{AdapterResult, Consistency},
+    adapter::Consistency,
     model::{ServerId, ServerRegistration},
     registry::Format,
 };
@@ -91,10 +91,10 @@ impl ClusterStatus {
 }
 
 /// A count in the whole cluster and on this server.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub(super) struct Count {
-    pub(super) total: u64,
-    pub(super) local: u64,
+#[derive(Debug, Serialize)]
+struct Count {
+    total: u64,
+    local: u64,
 }
 
 #[derive(Debug, Serialize)]
@@ -128,47 +128,28 @@ struct Players {
 }
 
 pub(super) async fn status(State(state): State<OpsState>) -> Response {
-    let read = try_join(state.manager.adapter().servers(Consistency::Local), counts(&state));
+    let (adapter, server_id) = (state.manager.adapter(), &state.manager.options().server_id);
+    let read = try_join(adapter.servers(Consistency::Local), adapter.totals(server_id));
     let (cluster, read) = tokio::join!(state.node.cluster(), timeout(READ_TIMEOUT, read));
     let read = match read {
         Ok(read) => read.map_err(|error| error.to_string()),
         Err(_) => Err(format!("the backend did not answer within {} s", READ_TIMEOUT.as_secs())),
     };
     let registry_error = read.as_ref().err().cloned();
-    let (servers, Counts { rooms, failed_rooms, players }) = read.unwrap_or_default();
-    let players = Players { count: players, relayed: state.node.relayed_players() };
-    let (version, adapter) = (env!("CARGO_PKG_VERSION"), state.manager.adapter().name());
-    let (server_id, spare_voters) = (state.manager.options().server_id.clone(), cluster.spare_voters());
+    let (servers, totals) = read.unwrap_or_default();
+    let players = Count { total: totals.players, local: totals.own_players };
     Json(Status {
-        version,
+        version: env!("CARGO_PKG_VERSION"),
         data_format: Format::NEWEST.number(),
-        adapter,
-        server_id,
+        adapter: adapter.name(),
+        server_id: server_id.clone(),
+        spare_voters: cluster.spare_voters(),
         cluster,
-        spare_voters,
         servers,
-        rooms,
-        failed_rooms,
-        players,
+        rooms: Count { total: totals.rooms, local: totals.own_rooms },
+        failed_rooms: totals.failed_rooms,
+        players: Players { count: players, relayed: state.node.relayed_players() },
         registry_error,
     })
     .into_response()
-}
-
-/// What runs on the servers.
-#[derive(Debug, Default)]
-pub(super) struct Counts {
-    pub(super) rooms: Count,
-    pub(super) failed_rooms: u64,
-    pub(super) players: Count,
-}
-
-pub(super) async fn counts(state: &OpsState) -> AdapterResult<Counts> {
-    let adapter = state.manager.adapter();
-    let totals = adapter.totals(&state.manager.options().server_id).await?;
-    Ok(Counts {
-        rooms: Count { total: totals.rooms, local: totals.own_rooms },
-        failed_rooms: totals.failed_rooms,
-        players: Count { total: totals.players, local: totals.own_players },
-    })
 }
