@@ -42,6 +42,53 @@ const COUNTERS: [(&str, &str); 19] = [
     ("roomraft_ops_refused_total", "Requests to the ops listener that were refused"),
 ];
 
+/// The counters that appear with their first event.
+const OTHER_COUNTERS: [(&str, &str); 6] = [
+    ("roomraft_gateway_errors_total", "Refused calls of players, by their code"),
+    ("roomraft_gateway_packets_dropped_total", "Packets of players that were dropped, and why"),
+    ("roomraft_gateway_connections_dropped_total", "Connections that this server ended, and why"),
+    ("roomraft_queue_matches_total", "Matches that a queue has started or filled"),
+    ("roomraft_skipped_ticks_total", "Ticks that rooms had no time for"),
+    ("roomraft_slow_hooks_total", "Hooks of rooms that took too long"),
+];
+
+const GAUGES: [(&str, &str); 19] = [
+    ("roomraft_servers", "Servers online, as this node knows them"),
+    ("roomraft_rooms", "Rooms, in the cluster and on this server"),
+    ("roomraft_failed_rooms", "Rooms that several servers could not restore"),
+    ("roomraft_players", "Players, in the cluster and on this server"),
+    ("roomraft_witnesses", "Servers that watch this process; fast failover needs 2"),
+    ("roomraft_quorum", "Whether the backend answers (1) or not (0)"),
+    ("roomraft_standby_lag_seconds", "How far the copies of this server's rooms were behind"),
+    ("roomraft_standby_bytes", "Memory for the copies of other servers' rooms"),
+    ("roomraft_tasks", "Asynchronous tasks that are alive, by runtime"),
+    ("roomraft_ready", "Whether players can be sent here (1) or not (0)"),
+    ("roomraft_certificate_expiry_timestamp_seconds", "When a certificate in use expires"),
+    ("roomraft_certificate_expiring", "Whether it expires soon or has expired (1) or not (0)"),
+    ("roomraft_raft_leader", "Whether this node is the leader (1) or not (0)"),
+    ("roomraft_raft_term", "The term of this node"),
+    ("roomraft_raft_last_applied", "The last log index that this node applied"),
+    ("roomraft_raft_members", "Members of the cluster"),
+    ("roomraft_raft_spare_voters", "How many more voters may be lost before nothing can be changed"),
+    ("roomraft_raft_busy_seconds", "How long the thread of consensus has worked: its rate is 1 at most"),
+    ("roomraft_queue_players", "Players who wait in a queue that this server owns"),
+];
+
+const HISTOGRAMS: [(&str, &str); 9] = [
+    ("roomraft_raft_log_sync_seconds", "How long the disk took to make entries of the log durable"),
+    ("roomraft_commit_seconds", "How long changes of the registry took, from this server"),
+    ("roomraft_gateway_join_seconds", "How long players waited for a room, or for a redirect to it"),
+    ("roomraft_message_seconds", "How long it took until a room here had handled a player's message, one in 64"),
+    (
+        "roomraft_relay_seconds",
+        "How long it took until a room on another server had handled a message and this one knew, one in 64",
+    ),
+    ("roomraft_room_save_seconds", "How long it took to save the state of a room"),
+    ("roomraft_room_move_seconds", "How long rooms stood still while they moved to another server"),
+    ("roomraft_late_timer_seconds", "Ticks and saves of rooms that came 10 ms late or more"),
+    ("roomraft_queue_wait_seconds", "How long players waited for their match"),
+];
+
 static RECORDER: OnceLock<Option<PrometheusHandle>> = OnceLock::new();
 
 /// Installs the recorder of metrics for `GET /metrics`; a second call does nothing.
@@ -52,74 +99,26 @@ pub fn install_metrics() -> bool {
             let builder = PrometheusBuilder::new().set_buckets(&SECONDS).ok()?;
             let waits = Matcher::Full("roomraft_queue_wait_seconds".to_owned());
             let handle = builder.set_buckets_for_metric(waits, &WAIT_SECONDS).ok()?.install_recorder().ok()?;
-            describe_gauge!("roomraft_servers", "Servers online, as this node knows them");
-            describe_gauge!("roomraft_rooms", "Rooms, in the cluster and on this server");
-            describe_gauge!("roomraft_failed_rooms", "Rooms that several servers could not restore");
-            describe_gauge!("roomraft_players", "Players, in the cluster and on this server");
-            describe_gauge!("roomraft_witnesses", "Servers that watch this process; fast failover needs 2");
-            describe_gauge!("roomraft_quorum", "Whether the backend answers (1) or not (0)");
-            describe_gauge!("roomraft_standby_lag_seconds", "How far the copies of this server's rooms were behind");
-            describe_gauge!("roomraft_standby_bytes", "Memory for the copies of other servers' rooms");
-            describe_gauge!("roomraft_tasks", "Asynchronous tasks that are alive, by runtime");
-            describe_gauge!("roomraft_ready", "Whether players can be sent here (1) or not (0)");
-            describe_gauge!("roomraft_certificate_expiry_timestamp_seconds", "When a certificate in use expires");
-            describe_gauge!("roomraft_certificate_expiring", "Whether it expires soon or has expired (1) or not (0)");
-            describe_gauge!("roomraft_raft_leader", "Whether this node is the leader (1) or not (0)");
-            describe_gauge!("roomraft_raft_term", "The term of this node");
-            describe_gauge!("roomraft_raft_last_applied", "The last log index that this node applied");
-            describe_gauge!("roomraft_raft_members", "Members of the cluster");
-            describe_gauge!(
-                "roomraft_raft_spare_voters",
-                "How many more voters may be lost before nothing can be changed"
-            );
-            describe_gauge!(
-                "roomraft_raft_busy_seconds",
-                "How long the thread of consensus has worked: its rate is 1 at most"
-            );
-            describe_histogram!(
-                "roomraft_raft_log_sync_seconds",
-                "How long the disk took to make entries of the log durable"
-            );
-            describe_histogram!("roomraft_commit_seconds", "How long changes of the registry took, from this server");
-            describe_histogram!(
-                "roomraft_gateway_join_seconds",
-                "How long players waited for a room, or for a redirect to it"
-            );
-            describe_histogram!(
-                "roomraft_message_seconds",
-                "How long it took until a room here had handled a player's message, one in 64"
-            );
-            describe_histogram!(
-                "roomraft_relay_seconds",
-                "How long it took until a room on another server had handled a message and this one knew, one in 64"
-            );
-            describe_histogram!("roomraft_room_save_seconds", "How long it took to save the state of a room");
-            describe_histogram!(
-                "roomraft_room_move_seconds",
-                "How long rooms stood still while they moved to another server"
-            );
-            describe_histogram!("roomraft_late_timer_seconds", "Ticks and saves of rooms that came 10 ms late or more");
-            describe_counter!("roomraft_gateway_errors_total", "Refused calls of players, by their code");
-            describe_counter!(
-                "roomraft_gateway_packets_dropped_total",
-                "Packets of players that were dropped, and why"
-            );
-            describe_counter!(
-                "roomraft_gateway_connections_dropped_total",
-                "Connections that this server ended, and why"
-            );
-            describe_gauge!("roomraft_queue_players", "Players who wait in a queue that this server owns");
-            describe_histogram!("roomraft_queue_wait_seconds", "How long players waited for their match");
-            describe_counter!("roomraft_queue_matches_total", "Matches that a queue has started or filled");
-            describe_counter!("roomraft_skipped_ticks_total", "Ticks that rooms had no time for");
-            describe_counter!("roomraft_slow_hooks_total", "Hooks of rooms that took too long");
-            for (name, what) in COUNTERS {
-                describe_counter!(name, what);
-                counter!(name).increment(0);
-            }
+            describe_metrics();
             Some(handle)
         })
         .is_some()
+}
+
+fn describe_metrics() {
+    for (name, what) in COUNTERS {
+        describe_counter!(name, what);
+        counter!(name).increment(0);
+    }
+    for (name, what) in OTHER_COUNTERS {
+        describe_counter!(name, what);
+    }
+    for (name, what) in GAUGES {
+        describe_gauge!(name, what);
+    }
+    for (name, what) in HISTOGRAMS {
+        describe_histogram!(name, what);
+    }
 }
 
 pub(super) async fn metrics(State(state): State<OpsState>) -> impl IntoResponse {
