@@ -24,7 +24,7 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult},
     clock::millis,
-    model::{Epoch, ServerId},
+    model::{Epoch, RoomId, ServerId},
     registry::Rejection,
 };
 
@@ -181,6 +181,18 @@ impl Core {
     ) -> AdapterResult<Answer> {
         let answer = self.shard_call_maybe(script, shard, &mut call, extra).await?;
         answer.ok_or_else(|| AdapterError::Damaged("a shard's script gave no result".to_owned()))
+    }
+
+    /// Calls a script in the shard of a room that must exist.
+    pub(super) async fn room_call(
+        &self,
+        script: &Script,
+        room_id: &RoomId,
+        call: Arguments,
+        extra: &[u8],
+    ) -> AdapterResult<Answer> {
+        let shard = self.shard_of(room_id).await?.ok_or_else(|| Rejection::RoomUnknown(room_id.clone()))?;
+        self.shard_call(script, &shard, call, extra).await
     }
 
     /// Copies a server's record into a shard that lacks it. If calling the script again cannot help, it fails with the

@@ -68,12 +68,6 @@ impl Core {
         redis::from_redis_value(reply.ok()?).ok()
     }
 
-    /// The shard of a room that must exist.
-    pub(super) async fn known_shard_of(&self, room_id: &RoomId) -> AdapterResult<ShardName> {
-        let shard = self.shard_of(room_id).await?;
-        shard.ok_or_else(|| Rejection::RoomUnknown(room_id.clone()).into())
-    }
-
     /// Reserves a room id that a server chose, for a room in this shard.
     pub(super) async fn take_name(&self, room_id: &RoomId, shard: &ShardName) -> AdapterResult<()> {
         // Restores the key of a room that has this id in another shard.

@@ -73,9 +73,7 @@ impl Core {
             "room": claim.room.room_id,
             "room_epoch": number(claim.room.epoch.0),
         });
-        let shard = self.known_shard_of(&claim.room.room_id).await?;
-        let mut answer = self.shard_call(&scripts::CLAIMS, &shard, call, &[]).await?;
-        records::room(&answer.fields()?)
+        records::room(&self.room_call(&scripts::CLAIMS, &claim.room.room_id, call, &[]).await?.fields()?)
     }
 
     pub(super) async fn offer_room(&self, offer: &RoomOffer) -> AdapterResult<()> {
@@ -88,8 +86,7 @@ impl Core {
             "version": number(offer.version),
             "ttl_ms": offer.ttl_ms,
         });
-        let shard = self.known_shard_of(&offer.room.room_id).await?;
-        self.shard_call(&scripts::CLAIMS, &shard, call, &[]).await.map(|_| ())
+        self.room_call(&scripts::CLAIMS, &offer.room.room_id, call, &[]).await.map(|_| ())
     }
 
     /// Finds the ownerless rooms in all shards, and claims the claimant's share.

@@ -16,9 +16,7 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult},
     clock::millis,
-    model::{
-        DistributedEvent, Epoch, NewRoom, RoomEpoch, RoomId, RoomRegistration, RoomState, RoomUpdate, ServerEpoch,
-    },
+    model::{DistributedEvent, NewRoom, RoomEpoch, RoomId, RoomRegistration, RoomState, RoomUpdate, ServerEpoch},
     registry::{Rejection, limits},
 };
 
@@ -110,8 +108,7 @@ impl Core {
                 return Err(Rejection::Invalid(problem.to_owned()).into());
             }
         }
-        let shard = self.known_shard_of(&room.room_id).await?;
-        self.shard_call(&scripts::ROOMS, &shard, call, &[]).await.map(|_| ())
+        self.room_call(&scripts::ROOMS, &room.room_id, call, &[]).await.map(|_| ())
     }
 
     /// `is_final`: no server of this release is to try again.
@@ -122,14 +119,12 @@ impl Core {
         }
         call.insert("once".to_owned(), call_name().into());
         call.insert("reason".to_owned(), limits::reason(reason).into());
-        let shard = self.known_shard_of(&room.room_id).await?;
-        self.shard_call(&scripts::ROOMS, &shard, call, &[]).await.map(|_| ())
+        self.room_call(&scripts::ROOMS, &room.room_id, call, &[]).await.map(|_| ())
     }
 
     pub(super) async fn retry_room(&self, room_id: &RoomId) -> AdapterResult<()> {
-        let shard = self.known_shard_of(room_id).await?;
         let call = arguments!({ "op": "retry", "room": room_id });
-        self.shard_call(&scripts::ROOMS, &shard, call, &[]).await.map(|_| ())
+        self.room_call(&scripts::ROOMS, room_id, call, &[]).await.map(|_| ())
     }
 
     pub(super) async fn save_snapshot(
@@ -143,14 +138,12 @@ impl Core {
         call.insert("version".to_owned(), number(version).into());
         call.insert("ttl_ms".to_owned(), number(time(millis(ttl))).into());
         call.insert("by".to_owned(), call_name().into());
-        let shard = self.known_shard_of(&room.room_id).await?;
-        self.shard_call(&scripts::NEW_DATA, &shard, call, bytes).await.map(|_| ())
+        self.room_call(&scripts::NEW_DATA, &room.room_id, call, bytes).await.map(|_| ())
     }
 
     pub(super) async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()> {
-        let shard = self.known_shard_of(&room.room_id).await?;
         let call = room_arguments("delete_snapshot", room);
-        self.shard_call(&scripts::ROOMS, &shard, call, &[]).await.map(|_| ())
+        self.room_call(&scripts::ROOMS, &room.room_id, call, &[]).await.map(|_| ())
     }
 
     /// The bytes of a room's last snapshot.
@@ -162,14 +155,12 @@ impl Core {
 
     /// Sends a message to the node of a room's owner, at most once.
     pub(super) async fn send_to_room(&self, room_id: &RoomId, event: &DistributedEvent) -> AdapterResult<()> {
-        let shard = self.known_shard_of(room_id).await?;
         let call = arguments!({ "op": "message", "once": call_name(), "room": room_id });
         let payload = records::json_text(&event.to_json()["payload"])?;
-        self.shard_call(&scripts::ROOMS, &shard, call, payload.as_bytes()).await.map(|_| ())
+        self.room_call(&scripts::ROOMS, room_id, call, payload.as_bytes()).await.map(|_| ())
     }
 }
 
 fn room_arguments(operation: &str, room: &RoomEpoch) -> Arguments {
-    let Epoch(epoch) = room.epoch;
-    arguments!({ "op": operation, "room": room.room_id, "epoch": number(epoch) })
+    arguments!({ "op": operation, "room": room.room_id, "epoch": number(room.epoch.0) })
 }

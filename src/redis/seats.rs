@@ -191,7 +191,6 @@ impl Core {
     }
 
     pub(super) async fn confirm_seat(&self, confirmation: &SeatConfirmation) -> AdapterResult<SeatGrant> {
-        let shard = self.known_shard_of(&confirmation.room.room_id).await?;
         let call = arguments!({
             "op": "confirm",
             "room": confirmation.room.room_id,
@@ -199,7 +198,7 @@ impl Core {
             "seat": confirmation.seat_id,
             "token": records::token_text(&confirmation.token),
         });
-        let mut answer = self.shard_call(&scripts::SEATS, &shard, call, &[]).await?;
+        let mut answer = self.room_call(&scripts::SEATS, &confirmation.room.room_id, call, &[]).await?;
         records::grant(&mut answer)
     }
 

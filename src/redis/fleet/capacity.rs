@@ -84,7 +84,6 @@ impl Core {
             "op": "withdraw", "room": room.room_id, "epoch": number(room.epoch.0), "reason": "its server is full",
             "seats": u8::from(call.contains_key("seat")),
         });
-        let shard = self.known_shard_of(&room.room_id).await?;
-        Ok(!self.shard_call(&scripts::ROOMS, &shard, withdrawal, &[]).await?.text()?.is_empty())
+        Ok(!self.room_call(&scripts::ROOMS, &room.room_id, withdrawal, &[]).await?.text()?.is_empty())
     }
 }
