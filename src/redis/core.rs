@@ -101,10 +101,7 @@ impl Core {
     pub(super) async fn servers_call(&self, call: &Arguments) -> AdapterResult<Answer> {
         let mut call = call.clone();
         call.insert("ttl_ms".to_owned(), time(millis(self.options.server_ttl)).into());
-        match self.call(&scripts::SERVERS, &servers_base(&self.options.prefix), &call, &[]).await? {
-            Outcome::Done(answer) => Ok(answer),
-            other => Err(AdapterError::Damaged(format!("the servers' script gave an unexpected reply: {other:?}"))),
-        }
+        self.call(&scripts::SERVERS, &servers_base(&self.options.prefix), &call, &[]).await?.done("the servers' script")
     }
 
     async fn shard_step(
@@ -132,10 +129,7 @@ impl Core {
         shard: &ShardName,
         mut call: Arguments,
     ) -> AdapterResult<Answer> {
-        match self.shard_step(script, shard, &mut call, &[]).await? {
-            Outcome::Done(answer) => Ok(answer),
-            other => Err(AdapterError::Damaged(format!("a shard's script gave an unexpected reply: {other:?}"))),
-        }
+        self.shard_step(script, shard, &mut call, &[]).await?.done("a shard's script")
     }
 
     /// Whether a server has ever had rooms in this shard, or could have had some.

@@ -7,7 +7,7 @@ use super::{
     keys::lock_base,
     scripts::{
         self, Script,
-        answer::{Answer, Outcome},
+        answer::Answer,
         arguments::{Arguments, arguments, call_name, number, time},
     },
 };
@@ -50,10 +50,7 @@ impl Core {
     }
 
     async fn lock_call(&self, script: &Script, key: &str, call: &Arguments) -> AdapterResult<Answer> {
-        match self.call(script, &lock_base(&self.options.prefix, key), call, &[]).await? {
-            Outcome::Done(answer) => Ok(answer),
-            other => Err(AdapterError::Damaged(format!("a lock's script gave an unexpected reply: {other:?}"))),
-        }
+        self.call(script, &lock_base(&self.options.prefix, key), call, &[]).await?.done("a lock's script")
     }
 }
 

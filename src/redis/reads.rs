@@ -5,7 +5,7 @@ use futures_util::future::try_join_all;
 use super::{
     core::Core,
     keys::ShardName,
-    scripts::{self, arguments::arguments, records},
+    scripts::{self, answer::Answer, arguments::arguments, records},
 };
 use crate::{
     adapter::{AdapterResult, Totals},
@@ -55,10 +55,8 @@ impl Core {
         let skipped = query.offset.unwrap_or(0);
         let enough = query.limit.map_or(usize::MAX, |limit| limit.saturating_add(skipped));
         let reads = shards.iter().map(|shard| self.rooms_in(shard, query, enough));
-        let mut all: Vec<Numbered> = try_join_all(reads).await?.into_iter().flatten().collect();
-        all.sort_by_key(|(number, _)| *number);
-        let picked = all.into_iter().skip(skipped).take(query.limit.unwrap_or(usize::MAX));
-        Ok(picked.map(|(_, room)| room).collect())
+        let all = oldest_first(try_join_all(reads).await?.into_iter().flatten().collect());
+        Ok(all.skip(skipped).take(query.limit.unwrap_or(usize::MAX)).collect())
     }
 
     async fn shards_to_search(&self, query: &RoomQuery) -> AdapterResult<Vec<ShardName>> {
@@ -66,10 +64,13 @@ impl Core {
             return Ok(ShardName::of_type(room_type, self.options.shards).collect());
         }
         if let Some(server_id) = &query.server_id {
-            let servers = self.records(&[server_id]).await?;
-            return Ok(servers.into_iter().flat_map(|server| server.shards).collect());
+            return self.shards_of_server(server_id).await;
         }
         Ok(self.list(Some(&[])).await?.shards)
+    }
+
+    async fn shards_of_server(&self, server_id: &ServerId) -> AdapterResult<Vec<ShardName>> {
+        Ok(self.records(&[server_id]).await?.into_iter().flat_map(|server| server.shards).collect())
     }
 
     /// The oldest matching rooms of a shard, at least `enough` of them if there are so many.
@@ -80,11 +81,7 @@ impl Core {
             call.insert("server".to_owned(), server_id.as_str().into());
         }
         while found.len() < enough {
-            let mut answer = self.shard_plain(&scripts::READS, shard, call.clone()).await?;
-            let chunk = answer.list()?.each(|answer| {
-                let fields = answer.fields()?;
-                Ok((records::room_number(&fields)?, records::room(&fields)?))
-            })?;
+            let chunk = numbered_rooms(self.shard_plain(&scripts::READS, shard, call.clone()).await?)?;
             let last = chunk.last().map(|(number, _)| *number);
             let is_last = chunk.len() < CHUNK;
             found.extend(chunk.into_iter().filter(|(_, room)| query.matches(room)));
@@ -96,19 +93,14 @@ impl Core {
 
     /// The rooms that are offered to a server.
     pub(super) async fn offered_rooms(&self, server_id: &ServerId) -> AdapterResult<Vec<RoomRegistration>> {
-        let servers = self.records(&[server_id]).await?;
-        let shards: Vec<ShardName> = servers.into_iter().flat_map(|server| server.shards).collect();
-        let reads = shards.iter().map(|shard| async move {
-            let call = arguments!({ "op": "rooms", "limit": CHUNK, "server": server_id, "offered": true });
-            let mut answer = self.shard_plain(&scripts::READS, shard, call).await?;
-            answer.list()?.each(|answer| {
-                let fields = answer.fields()?;
-                Ok((records::room_number(&fields)?, records::room(&fields)?))
-            })
-        });
-        let mut all: Vec<Numbered> = try_join_all(reads).await?.into_iter().flatten().collect();
-        all.sort_by_key(|(number, _)| *number);
-        Ok(all.into_iter().map(|(_, room)| room).collect())
+        let shards = self.shards_of_server(server_id).await?;
+        let call = arguments!({ "op": "rooms", "limit": CHUNK, "server": server_id, "offered": true });
+        let reads = shards.iter().map(|shard| self.shard_plain(&scripts::READS, shard, call.clone()));
+        let mut all = Vec::new();
+        for answer in try_join_all(reads).await? {
+            all.extend(numbered_rooms(answer)?);
+        }
+        Ok(oldest_first(all).collect())
     }
 
     /// The oldest room of a type that accepts players.
@@ -143,4 +135,16 @@ impl Core {
         }
         Ok(totals)
     }
+}
+
+fn numbered_rooms(mut answer: Answer) -> AdapterResult<Vec<Numbered>> {
+    answer.list()?.each(|answer| {
+        let fields = answer.fields()?;
+        Ok((records::room_number(&fields)?, records::room(&fields)?))
+    })
+}
+
+fn oldest_first(mut rooms: Vec<Numbered>) -> impl Iterator<Item = RoomRegistration> {
+    rooms.sort_by_key(|(number, _)| *number);
+    rooms.into_iter().map(|(_, room)| room)
 }

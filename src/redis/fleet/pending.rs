@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
+use super::directory::stored;
 use crate::{
     adapter::{AdapterError, AdapterResult},
     model::{Epoch, RoomType, RoomTypeSpec, ServerId},
@@ -70,8 +71,7 @@ impl Core {
     /// A server's record and the shards that have, or had, a copy of it.
     pub(super) async fn record_of(&self, server_id: &ServerId) -> AdapterResult<(Fields, Vec<ShardName>)> {
         let mut answer = self.servers_call(&arguments!({ "op": "pending", "caller": server_id })).await?;
-        let (record, shards) = (answer.fields()?, answer.texts()?);
-        Ok((record, shards.iter().map(|name| ShardName::stored(name)).collect()))
+        Ok((answer.fields()?, stored(&answer.texts()?)))
     }
 
     /// `together`: how many servers this handle sweeps at the same time.

@@ -47,6 +47,16 @@ pub(in crate::redis) fn outcome(reply: Value) -> AdapterResult<Outcome> {
     }
 }
 
+impl Outcome {
+    /// The result of a script that has no other outcome. `script` names it in the error.
+    pub(in crate::redis) fn done(self, script: &str) -> AdapterResult<Answer> {
+        match self {
+            Self::Done(answer) => Ok(answer),
+            other => Err(AdapterError::Damaged(format!("{script} gave an unexpected reply: {other:?}"))),
+        }
+    }
+}
+
 impl Answer {
     fn new(reply: Value) -> AdapterResult<Self> {
         match reply {
