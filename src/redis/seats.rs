@@ -248,7 +248,7 @@ fn describe(
     limits::metadata("the wanted metadata", metadata)?;
     limits::options(options)?;
     call.insert("type".to_owned(), room_type.as_str().into());
-    call.insert("wanted".to_owned(), json!(records::metadata_text(metadata)?));
+    call.insert("wanted".to_owned(), records::metadata_texts(metadata)?);
     call.insert("options".to_owned(), options.into());
     Ok(())
 }

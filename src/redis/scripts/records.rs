@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::{Map, Value};
+
 use super::{
     answer::{Answer, Fields, field, optional, parsed},
     arguments::{Arguments, arguments, number, time},
@@ -31,25 +33,21 @@ fn word<T: serde::de::DeserializeOwned>(fields: &Fields, name: &str) -> AdapterR
 ///
 /// # Errors
 /// `Invalid` for values that could not be read again: nobody could list the rooms any more.
-pub(in crate::redis) fn metadata_text(metadata: &Metadata) -> AdapterResult<BTreeMap<&str, String>> {
-    let texts = metadata.entries().iter().map(|(key, value)| {
+pub(in crate::redis) fn metadata_texts(metadata: &Metadata) -> AdapterResult<Value> {
+    let mut texts = Map::new();
+    for (key, value) in metadata.entries() {
         let text = value.to_string();
-        match check_readable(text.as_bytes()) {
-            Ok(()) => Ok((key.as_str(), text)),
-            Err(problem) => Err(Rejection::Invalid(format!("the metadata `{key}` cannot be kept: {problem}")).into()),
-        }
-    });
-    texts.collect()
-}
-
-pub(in crate::redis) fn json_text(value: &impl serde::Serialize) -> AdapterResult<String> {
-    serde_json::to_string(value).map_err(|error| damaged("a value that cannot be written as JSON", error))
+        check_readable(text.as_bytes())
+            .map_err(|problem| Rejection::Invalid(format!("the metadata `{key}` cannot be kept: {problem}")))?;
+        texts.insert(key.clone(), text.into());
+    }
+    Ok(texts.into())
 }
 
 fn metadata(text: &str) -> AdapterResult<Metadata> {
     let texts: BTreeMap<String, String> = serde_json::from_str(text).map_err(|error| damaged("metadata", error))?;
     let values = texts.into_iter().map(|(key, text)| serde_json::from_str(&text).map(|value| (key, value)));
-    let values: Result<Vec<(String, serde_json::Value)>, _> = values.collect();
+    let values: Result<Vec<(String, Value)>, _> = values.collect();
     Ok(values.map_err(|error| damaged("metadata", error))?.into_iter().collect())
 }
 
@@ -71,7 +69,7 @@ pub(in crate::redis) fn spec(spec: &RoomTypeSpec) -> AdapterResult<Arguments> {
     Ok(arguments!({
         "max": spec.max_players.to_string(),
         "grace": number(time(spec.reconnect_grace_ms)),
-        "meta": json_text(&metadata_text(&spec.metadata)?)?,
+        "meta": metadata_texts(&spec.metadata)?.to_string(),
     }))
 }
 
@@ -177,10 +175,14 @@ pub(in crate::redis) fn server(server_id: &str, fields: &Fields) -> AdapterResul
 /// The release of the game that a server runs, as text; `0` if its attributes do not say.
 pub(in crate::redis) fn release(fields: &Fields) -> AdapterResult<String> {
     let attributes = metadata(field(fields, "metadata")?)?;
-    Ok(number(attributes.entries().get("release").and_then(serde_json::Value::as_u64).unwrap_or(0)))
+    Ok(number(attributes.entries().get("release").and_then(Value::as_u64).unwrap_or(0)))
 }
 
 /// The room types that a server serves, from its fields.
 pub(in crate::redis) fn room_types(fields: &Fields) -> AdapterResult<BTreeMap<RoomType, RoomTypeSpec>> {
     serde_json::from_str(field(fields, "types")?).map_err(|error| damaged("a server's room types", error))
+}
+
+pub(in crate::redis) fn room_types_text(room_types: &BTreeMap<RoomType, RoomTypeSpec>) -> AdapterResult<String> {
+    serde_json::to_string(room_types).map_err(|error| damaged("a value that cannot be written as JSON", error))
 }
