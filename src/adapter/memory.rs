@@ -385,24 +385,13 @@ impl Drop for MemoryAdapter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        adapter::DistributedAdapter,
-        model::{Metadata, NewServer},
-    };
+    use crate::{adapter::DistributedAdapter, model::NewServer};
 
     #[tokio::test(start_paused = true)]
     async fn a_server_stays_registered_when_its_process_has_slept_but_not_without_heartbeats() {
         let adapter = MemoryAdapter::new(MemoryOptions { clock: Clock::runtime(), ..MemoryOptions::default() });
         adapter.connect().await.expect("memory");
-        let registration = NewServer {
-            server_id: ServerId::new("s1").expect("a name"),
-            address: "game.example".to_owned(),
-            port: 3000,
-            capacity: 1,
-            metadata: Metadata::default(),
-            room_types: BTreeMap::new(),
-            node_id: NodeId(0),
-        };
+        let registration = NewServer::new(ServerId::new("s1").expect("a name"), "game.example", 3000);
         let server_id = registration.server_id.clone();
         let epoch = adapter.register_server(registration).await.expect("a free name");
         let server = ServerEpoch { server_id, epoch };

@@ -75,10 +75,7 @@ fn label(room_type: &RoomType) -> String {
     if text.len() <= TYPE_BYTES_MAX {
         return text.to_owned();
     }
-    let mut end = TYPE_BYTES_MAX - 9;
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
+    let end = text.floor_char_boundary(TYPE_BYTES_MAX - 9);
     format!("{}~{:08x}", &text[..end], crc32fast::hash(text.as_bytes()))
 }
 

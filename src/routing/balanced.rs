@@ -69,9 +69,7 @@ impl LoadBalancedRouter {
         }
         servers
     }
-}
 
-impl LoadBalancedRouter {
     /// Servers that can take a room, in tiers: the preferred server first, then the others, by nearness if it counts.
     fn tiers<'s>(
         &self,

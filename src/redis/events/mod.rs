@@ -20,7 +20,7 @@ use tokio::{
     sync::{mpsc, oneshot, watch},
     time::{Instant, sleep, timeout},
 };
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::task::AbortOnDropHandle;
 
 use self::inbox::Source;
 use super::{
@@ -51,7 +51,7 @@ pub(super) struct Bus {
     own_channel: String,
     waiting: MarkerWaiters,
     requests_for_all: mpsc::UnboundedSender<oneshot::Sender<()>>,
-    _stop: DropGuard,
+    _task: AbortOnDropHandle<()>,
 }
 
 /// The calls that wait for their marker, by its text.
@@ -87,10 +87,8 @@ impl Bus {
             }
             sleep(RETRY.first).await;
         };
-        let stop = CancellationToken::new();
-        let stopped = stop.clone();
-        spawn(async move { stopped.run_until_cancelled(listener.run(subscription)).await });
-        Ok(Self { own_channel, waiting, requests_for_all, _stop: stop.drop_guard() })
+        let task = AbortOnDropHandle::new(spawn(listener.run(subscription)));
+        Ok(Self { own_channel, waiting, requests_for_all, _task: task })
     }
 
     /// Subscribes to the channel of all events. If that takes too long, subscribers get `Lagged` once it is done.

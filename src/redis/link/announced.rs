@@ -3,7 +3,7 @@
 //! By default they are IP addresses, while certificates usually contain only names. Such a node is reached by the host
 //! name of a URL that resolves to its address. The certificate is always verified.
 
-use std::{collections::HashSet, net::IpAddr};
+use std::net::IpAddr;
 
 use redis::cluster::NodeAddress;
 use tokio::{net::lookup_host, time::timeout};
@@ -60,7 +60,8 @@ async fn name_of(access: &Access, address: &NodeAddress) -> Option<NodeAddress> 
 
 /// Whether `ip` is the only resolved address of its family. A name with several would lead to any of those nodes.
 fn is_only(ip: IpAddr, resolved: impl Iterator<Item = IpAddr>) -> bool {
-    resolved.filter(|other| other.is_ipv4() == ip.is_ipv4()).collect::<HashSet<_>>() == HashSet::from([ip])
+    let mut family = resolved.filter(|other| other.is_ipv4() == ip.is_ipv4());
+    family.next() == Some(ip) && family.all(|other| other == ip)
 }
 
 #[cfg(test)]
