@@ -27,7 +27,7 @@ use crate::{
     clock::{Clock, millis},
     model::{DistributedEvent, NodeId, Revision, RoomId, ServerEpoch, ServerId, ServerRegistration, ServerStatus},
     registry::{Change, Command, Operation, Registry, Rejection, Reply},
-    util::task::spawn,
+    util::{gather::Gather, task::spawn},
 };
 
 /// Options of a [`MemoryAdapter`].
@@ -344,7 +344,7 @@ impl RegistryBackend for MemoryAdapter {
             let seen = inner.leases.seen_ms(&server.server_epoch())?;
             Some((server.server_id.clone(), seen))
         });
-        Ok(seen.collect())
+        Ok(seen.gather())
     }
 
     async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {

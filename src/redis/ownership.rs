@@ -1,6 +1,6 @@
 //! Offers and claims rooms, and shares rooms without an owner among the servers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use tokio::time::timeout;
 
@@ -21,7 +21,7 @@ use crate::{
         OrphanClaim, RoomClaim, RoomId, RoomOffer, RoomRegistration, RoomType, ServerEpoch, ServerId, ServerStatus,
     },
     registry::{CLAIMED_ROOMS_MAX, Rejection, SHARE_MS, limits},
-    util::task::join_all,
+    util::{gather::Gather, task::join_all},
 };
 
 /// A room without an owner. The order is that in which rooms are claimed: orphaned ones first, oldest first.
@@ -117,7 +117,7 @@ impl Core {
 
     /// For large fleets: each shard decides the share by its own counts, so that no claimant reads all servers.
     async fn claim_shares(&self, ownerless: &Ownerless, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
-        let shards: BTreeSet<&ShardName> = ownerless.waiting.iter().map(|room| &room.shard).collect();
+        let shards: BTreeSet<&ShardName> = ownerless.waiting.iter().map(|room| &room.shard).gather();
         let limit = usize::try_from(claim.limit).unwrap_or(usize::MAX).min(CLAIMED_ROOMS_MAX);
         let mut taken = Vec::new();
         for shard in shards {
@@ -175,7 +175,7 @@ impl Core {
         if taken.is_empty() && !chosen.is_empty() && all_answered {
             return Ok(None);
         }
-        let order: BTreeMap<RoomId, usize> =
+        let order: HashMap<RoomId, usize> =
             chosen.iter().enumerate().filter_map(|(place, one)| Some((one.room_id().ok()?, place))).collect();
         taken.sort_by_key(|room| order.get(&room.room_id).copied());
         Ok(Some(taken))
@@ -184,7 +184,7 @@ impl Core {
     /// Counts the ownerless rooms, and lists up to `listed` of each kind from each shard.
     async fn ownerless(&self, claim: &OrphanClaim, listed: usize) -> AdapterResult<Ownerless> {
         let shards: BTreeSet<ShardName> =
-            claim.room_types.iter().flat_map(|room_type| ShardName::of_type(room_type, self.options.shards)).collect();
+            claim.room_types.iter().flat_map(|room_type| ShardName::of_type(room_type, self.options.shards)).gather();
         if shards.is_empty() {
             self.check_present(&claim.claimant).await?;
         }

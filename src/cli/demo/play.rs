@@ -28,7 +28,7 @@ use crate::{
     cli::output,
     client::JoinOptions,
     model::{RoomId, RoomType},
-    util::task::boxed,
+    util::{gather::Gather, task::boxed},
 };
 
 /// The room type that the demo serves: small rooms, so that there are several, and with seats left for people.
@@ -175,7 +175,7 @@ async fn kill_the_leader(
         disturbed.iter().map(|seat| format!("bot {} was disturbed though its room's server lives", seat.bot));
     report.broken.extend(disturbed);
     let is_dead = |room: &RoomSeen| room.server_id.as_ref() == Some(&leader);
-    let dead_rooms = before.iter().filter(|(_, room)| is_dead(room)).map(|(room_id, _)| room_id.clone()).collect();
+    let dead_rooms = before.iter().filter(|(_, room)| is_dead(room)).map(|(room_id, _)| room_id.clone()).gather();
     report.killed = leader;
     Ok((killed, dead_rooms))
 }

@@ -28,7 +28,7 @@ use crate::{
     raft::{backup_registry, send_backup_snapshots},
     redis::{RedisAdapter, RedisOptions, registry_exists},
     registry::Registry,
-    util::crash_point,
+    util::{crash_point, gather::Gather},
 };
 
 /// Every run registers as the same server and node, which fences an earlier run without waiting for its lease.
@@ -88,7 +88,7 @@ fn open_backup(arguments: &Arguments) -> Result<File, Failure> {
 fn require_drained(source: &Registry) -> Result<(), Failure> {
     let online = source.servers().filter(|server| server.status == ServerStatus::Online);
     let owners = source.rooms(&RoomQuery::default()).into_iter().filter_map(|room| room.server_id);
-    let active: BTreeSet<_> = online.map(|server| server.server_id.clone()).chain(owners).collect();
+    let active: BTreeSet<_> = online.map(|server| server.server_id.clone()).chain(owners).gather();
     if active.is_empty() {
         return Ok(());
     }
@@ -141,7 +141,7 @@ async fn warn_of_unserved_types(
     let servers = target.servers(Consistency::Linearizable).await?;
     let unserved =
         rooms.iter().filter(|room| !servers.iter().any(|server| server.room_types.contains_key(&room.room_type)));
-    let types: BTreeSet<_> = unserved.map(|room| room.room_type.defined()).collect();
+    let types: BTreeSet<_> = unserved.map(|room| room.room_type.defined()).gather();
     let (prefix, ttl) = (&options.prefix, options.snapshots.ttl);
     let limit = if ttl.is_zero() { String::new() } else { format!(" for {}", indicatif::HumanDuration(ttl)) };
     for room_type in types {

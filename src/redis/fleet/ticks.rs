@@ -28,7 +28,10 @@ use crate::{
             arguments::{Arguments, arguments},
         },
     },
-    util::task::{boxed, join_all},
+    util::{
+        gather::Gather,
+        task::{boxed, join_all},
+    },
 };
 
 /// The longest time between two checks for deadlines that have passed.
@@ -73,7 +76,7 @@ pub(in crate::redis) async fn keep_requesting_events(core: Arc<Core>) {
 
 /// The work of some servers, chosen at random so that concurrent ticks seldom do the same.
 fn some_of(mut work: Vec<Pending>) -> Vec<Pending> {
-    let servers: BTreeSet<ServerId> = work.iter().map(|one| one.server.clone()).collect();
+    let servers: BTreeSet<ServerId> = work.iter().map(|one| one.server.clone()).gather();
     let chosen = servers.into_iter().choose_multiple(&mut rand::rng(), FINISHED_SERVERS_MAX);
     work.retain(|one| chosen.contains(&one.server));
     work

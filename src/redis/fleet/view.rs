@@ -28,7 +28,7 @@ use crate::{
             records,
         },
     },
-    util::task::join_all,
+    util::{gather::Gather, task::join_all},
 };
 
 /// How long a read waits for one shard, or for pending work: the other shards must not wait for one that is silent.
@@ -132,7 +132,7 @@ impl Core {
         servers: &[ServerRecord],
         except: Option<&ShardName>,
     ) -> AdapterResult<BTreeMap<ServerId, Counts>> {
-        let shards: BTreeSet<&ShardName> = servers.iter().flat_map(|record| &record.shards).collect();
+        let shards: BTreeSet<&ShardName> = servers.iter().flat_map(|record| &record.shards).gather();
         let reads = shards.into_iter().filter(|shard| Some(*shard) != except).map(|shard| async move {
             let there: Vec<&ServerRecord> = servers.iter().filter(|record| record.shards.contains(shard)).collect();
             let names: Vec<String> = there.iter().map(|record| record.registration()).collect();

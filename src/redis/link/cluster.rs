@@ -11,7 +11,7 @@ use super::{
     failure::Failure,
     mode::is_cluster_node,
 };
-use crate::util::{log_limit::log_limited, task::join_all};
+use crate::util::{gather::Gather, log_limit::log_limited, task::join_all};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
@@ -78,5 +78,5 @@ fn members_in(slots: &[Vec<Value>], asked: &ConnectionInfo) -> Members {
         let role = if position == 0 { Role::Master } else { Role::Replica };
         Some((announced_address(asked, host, u16::try_from(*port).ok()?)?, role))
     });
-    members.collect()
+    members.gather()
 }

@@ -1,6 +1,6 @@
 //! Finds out what kind of server a URL leads to.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use redis::{Cmd, FromRedisValue, RedisConnectionInfo, Value, aio::MultiplexedConnection};
 
@@ -17,7 +17,7 @@ pub(super) async fn is_cluster_node(connection: &mut MultiplexedConnection) -> R
         return Ok(info.contains("cluster_enabled:1"));
     }
     // An ACL can forbid `INFO`, but not `HELLO`.
-    let hello: BTreeMap<String, Value> = ask(connection, &redis::cmd("HELLO")).await?;
+    let hello: HashMap<String, Value> = ask(connection, &redis::cmd("HELLO")).await?;
     let mode = hello.get("mode").and_then(|mode| String::from_redis_value_ref(mode).ok()).unwrap_or_default();
     if mode == "sentinel" {
         let problem = "the Redis URL is that of a Sentinel: append ?sentinel_master=NAME with the name of its master";
