@@ -37,6 +37,7 @@ use crate::{
     node::StopSignals,
     platform::process::cpu_time,
     protocol::JoinRoomInput,
+    util::task::boxed,
 };
 
 /// Players of one caller while joins are measured; each caller takes this many seats at a time.
@@ -141,23 +142,22 @@ async fn measure(
         if arguments.only.is_some_and(|only| only != phase) || stop.is_cancelled() {
             continue;
         }
-        let tally = Arc::new(tally()?);
         let task = Arc::new(Task {
             room_type: room_type.clone(),
-            tally: Arc::clone(&tally),
+            tally: tally()?,
             seconds: Duration::from_secs(arguments.seconds.into()),
             stop: stop.clone(),
             message_bytes: usize::try_from(arguments.message_bytes).unwrap_or(usize::MAX),
         });
         let (own, began) = (cpu_time(), Instant::now());
-        let time = task.seconds;
-        let (back, took) = match phase {
-            Phase::Joins => progress::show_progress(name, time, &tally, phase::joins(callers, task)).await,
-            Phase::Messages => progress::show_progress(name, time, &tally, phase::messages(callers, task)).await,
+        let work = match phase {
+            Phase::Joins => boxed(phase::joins(callers, Arc::clone(&task))),
+            Phase::Messages => boxed(phase::messages(callers, Arc::clone(&task))),
         };
+        let (back, took) = progress::show_progress(name, task.seconds, &task.tally, work).await;
         callers = back;
         let own_cores = cpu_time().zip(own).map(|(now, own)| now.saturating_sub(own).div_duration_f64(began.elapsed()));
-        rows.push(Row { phase: name, seconds: Some(took.as_secs_f64()), own_cores, summary: tally.summary() });
+        rows.push(Row { phase: name, seconds: Some(took.as_secs_f64()), own_cores, summary: task.tally.summary() });
     }
     rows.insert(0, Row { phase: "connects", seconds: None, own_cores: None, summary: common.connects.summary() });
     Ok(rows)

@@ -15,6 +15,7 @@ use super::{MESSAGE_PLAYERS, player::Player, tally::Tally, trouble::Trouble};
 use crate::{
     model::{Metadata, RoomType},
     protocol::{JoinQuery, JoinRoomInput},
+    util::task::boxed,
 };
 
 /// The pause after something failed.
@@ -30,7 +31,7 @@ const ATTRIBUTE: &str = "loadtest";
 #[derive(Debug)]
 pub(super) struct Task {
     pub(super) room_type: RoomType,
-    pub(super) tally: Arc<Tally>,
+    pub(super) tally: Tally,
     pub(super) seconds: Duration,
     pub(super) stop: CancellationToken,
     /// Length of each message's text.
@@ -49,29 +50,19 @@ pub(super) struct Caller {
 pub(super) async fn joins(callers: Vec<Caller>, task: Arc<Task>) -> (Vec<Caller>, Duration) {
     let began = Instant::now();
     let working: JoinSet<Caller> =
-        callers.into_iter().map(|caller| caller.join_and_leave(Arc::clone(&task), began)).collect();
+        callers.into_iter().map(|caller| boxed(caller.join_and_leave(Arc::clone(&task), began))).collect();
     (working.join_all().await, began.elapsed())
 }
 
 /// The first two players of each caller send each other messages through a room of their own, one at a
 /// time. Returns the callers, and how long it took without the joins.
 pub(super) async fn messages(callers: Vec<Caller>, task: Arc<Task>) -> (Vec<Caller>, Duration) {
-    let entering: JoinSet<Caller> = callers
-        .into_iter()
-        .map(|mut caller| {
-            let task = Arc::clone(&task);
-            async move {
-                caller.players.truncate(MESSAGE_PLAYERS);
-                if let Err(trouble) = caller.enter(&task).await {
-                    task.tally.failed(&trouble);
-                }
-                caller
-            }
-        })
-        .collect();
+    let entering: JoinSet<Caller> =
+        callers.into_iter().map(|caller| boxed(caller.pair_up(Arc::clone(&task)))).collect();
     let callers = entering.join_all().await;
     let began = Instant::now();
-    let talking: JoinSet<Caller> = callers.into_iter().map(|caller| caller.talk(Arc::clone(&task), began)).collect();
+    let talking: JoinSet<Caller> =
+        callers.into_iter().map(|caller| boxed(caller.talk(Arc::clone(&task), began))).collect();
     (talking.join_all().await, began.elapsed())
 }
 
@@ -134,6 +125,14 @@ impl Caller {
                 tally.failed(&trouble);
             }
         }
+    }
+
+    async fn pair_up(mut self, task: Arc<Task>) -> Self {
+        self.players.truncate(MESSAGE_PLAYERS);
+        if let Err(trouble) = self.enter(&task).await {
+            task.tally.failed(&trouble);
+        }
+        self
     }
 
     /// Takes two seats in a room that nobody else is sent to.

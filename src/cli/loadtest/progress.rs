@@ -1,7 +1,6 @@
 //! A progress bar on standard error while a phase runs; nothing if that is not a terminal.
 
 use std::{
-    future::Future,
     pin::pin,
     time::{Duration, Instant},
 };
@@ -9,6 +8,7 @@ use std::{
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::tally::Tally;
+use crate::clock::millis;
 
 /// Time between two updates of the bar.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(100);
@@ -22,8 +22,7 @@ pub(super) async fn show_progress<T>(
     work: impl Future<Output = T>,
 ) -> T {
     let style = ProgressStyle::with_template(TEMPLATE).unwrap_or_else(|_| ProgressStyle::default_bar());
-    let length = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-    let bar = ProgressBar::new(length).with_style(style).with_prefix(name);
+    let bar = ProgressBar::new(millis(time)).with_style(style).with_prefix(name);
     let began = Instant::now();
     let mut updates = tokio::time::interval(UPDATE_INTERVAL);
     let mut work = pin!(work);
@@ -36,7 +35,7 @@ pub(super) async fn show_progress<T>(
             _ = updates.tick() => {
                 let (done, failed) = tally.counts();
                 let passed = began.elapsed();
-                bar.set_position(u64::try_from(passed.as_millis()).unwrap_or(u64::MAX));
+                bar.set_position(millis(passed));
                 bar.set_message(format!("{:.0} of {} s, {done} {name}, {failed} errors", passed.as_secs_f64(), time.as_secs()));
             }
         }
