@@ -86,6 +86,11 @@ impl Cluster {
         self.nodes.iter().filter(|node| node.child.id().is_some())
     }
 
+    /// The gateways of those nodes.
+    pub(super) fn gateways(&self) -> Vec<String> {
+        self.living().map(|node| node.gateway.clone()).collect()
+    }
+
     /// Kills a node with SIGKILL, and waits for its end.
     pub(super) async fn kill(&mut self, server_id: &str) -> Result<()> {
         match self.nodes.iter_mut().find(|node| node.server_id == server_id) {
@@ -126,9 +131,8 @@ impl Cluster {
     }
 
     /// Describes a node that ended although the demo did not kill it, with the last line of its log.
-    pub(super) fn find_unexpected_end(&mut self, killed: Option<&str>) -> Option<String> {
-        let others = self.nodes.iter_mut().filter(|node| Some(node.server_id.as_str()) != killed);
-        others.into_iter().find_map(|node| {
+    pub(super) fn find_unexpected_end(&mut self, killed: &str) -> Option<String> {
+        self.nodes.iter_mut().filter(|node| node.server_id != killed).find_map(|node| {
             let status = node.child.try_wait().ok()??;
             Some(format!("{} ended by itself ({status}): {}", node.server_id, node.last_log_line()))
         })

@@ -58,7 +58,7 @@ pub(super) async fn deploy(cluster: &mut Cluster, nodes: usize, players: usize) 
     let tell = |text: String| progress.tell(&text);
     tell(format!("starting {nodes} nodes with the first release of a game"));
     cluster.start(nodes, &program(1)).await.map_err(|error| error.to_string())?;
-    let gateways: Vec<String> = cluster.living().map(|node| node.gateway.clone()).collect();
+    let gateways = cluster.gateways();
     let (turn, turns) = watch::channel(0);
     let mut playing = JoinSet::new();
     for player in 0..players {

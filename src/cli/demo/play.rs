@@ -68,7 +68,7 @@ pub(super) async fn play(
 
     page.show(cluster.places());
     let room_type = RoomType::new(ROOM_TYPE).map_err(|error| error.to_string())?;
-    let board = Arc::new(Board::new(players, cluster.living().map(|node| node.gateway.clone()).collect()));
+    let board = Arc::new(Board::new(players, cluster.gateways()));
     let stop = CancellationToken::new();
     let watch = Watch::default();
     let mut tasks = JoinSet::new();
@@ -91,7 +91,7 @@ pub(super) async fn play(
     read_back(bots, &board, &dead_rooms, &mut report).await;
     (report.joins, report.redirects, report.acknowledged) = board.counts();
     report.overfull = watch.overfull();
-    report.broken.extend(cluster.find_unexpected_end(Some(&report.killed)));
+    report.broken.extend(cluster.find_unexpected_end(&report.killed));
     tell(format!("the bots stop; the state of {} rooms was read back", report.rooms_checked));
     Ok(report)
 }
@@ -110,7 +110,7 @@ fn start_bots(
 pub(super) async fn go_on(cluster: &mut Cluster, page: &Page, players: usize) -> Result<Infallible, String> {
     let room_type = RoomType::new(ROOM_TYPE).map_err(|error| error.to_string())?;
     cluster.revive().await.map_err(|error| error.to_string())?;
-    let board = Arc::new(Board::new(players, cluster.living().map(|node| node.gateway.clone()).collect()));
+    let board = Arc::new(Board::new(players, cluster.gateways()));
     let _bots = start_bots(players, &room_type, &board, &CancellationToken::new());
     output::line("\nThe cluster and its bots go on until Ctrl-C.");
     output::line(&format!("Play among them, and kill servers: http://{}/", page.address));
@@ -146,7 +146,7 @@ async fn kill_the_leader(
     tell(format!("kill -9 {leader}, the leader, with {} players in its rooms", displaced.len()));
     let killed = Instant::now();
     cluster.kill(&leader).await.map_err(|error| format!("{leader} cannot be killed ({error})"))?;
-    let gateways: Vec<String> = cluster.living().map(|node| node.gateway.clone()).collect();
+    let gateways = cluster.gateways();
     board.set_gateways(gateways.clone());
 
     report.joins_again = joins_through_all(&gateways, room_type, killed).await;
