@@ -89,7 +89,7 @@ impl Core {
         }
         if let Some(metadata) = &update.metadata {
             limits::metadata("the room's metadata", metadata)?;
-            call.insert("meta".to_owned(), records::metadata_texts(metadata)?.to_string().into());
+            call.insert("meta".to_owned(), records::json_text(&records::metadata_texts(metadata)?)?.into());
         }
         if let Some(max_players) = update.max_players {
             limits::max_players(max_players)?;
@@ -156,7 +156,7 @@ impl Core {
     /// Sends a message to the node of a room's owner, at most once.
     pub(super) async fn send_to_room(&self, room_id: &RoomId, event: &DistributedEvent) -> AdapterResult<()> {
         let call = arguments!({ "op": "message", "once": call_name(), "room": room_id });
-        let payload = event.to_json()["payload"].to_string();
+        let payload = records::json_text(&event.to_json()["payload"])?;
         self.room_call(&scripts::ROOMS, room_id, call, payload.as_bytes()).await.map(|_| ())
     }
 }

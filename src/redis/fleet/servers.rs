@@ -142,11 +142,11 @@ pub(super) fn server_arguments(operation: &str, server: &ServerEpoch) -> Argumen
 }
 
 fn put_metadata(record: &mut Arguments, metadata: &Metadata) -> AdapterResult<()> {
-    record.insert("metadata".to_owned(), records::metadata_texts(metadata)?.to_string().into());
+    record.insert("metadata".to_owned(), records::json_text(&records::metadata_texts(metadata)?)?.into());
     Ok(())
 }
 
 fn put_types(record: &mut Arguments, room_types: &BTreeMap<RoomType, RoomTypeSpec>) -> AdapterResult<()> {
-    record.insert("types".to_owned(), records::room_types_text(room_types)?.into());
+    record.insert("types".to_owned(), records::json_text(room_types)?.into());
     Ok(())
 }

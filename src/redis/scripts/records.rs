@@ -44,6 +44,10 @@ pub(in crate::redis) fn metadata_texts(metadata: &Metadata) -> AdapterResult<Val
     Ok(texts.into())
 }
 
+pub(in crate::redis) fn json_text(value: &impl serde::Serialize) -> AdapterResult<String> {
+    serde_json::to_string(value).map_err(|error| damaged("a value that cannot be written as JSON", error))
+}
+
 fn metadata(text: &str) -> AdapterResult<Metadata> {
     let texts: BTreeMap<String, String> = serde_json::from_str(text).map_err(|error| damaged("metadata", error))?;
     let values = texts.into_iter().map(|(key, text)| serde_json::from_str(&text).map(|value| (key, value)));
@@ -69,7 +73,7 @@ pub(in crate::redis) fn spec(spec: &RoomTypeSpec) -> AdapterResult<Arguments> {
     Ok(arguments!({
         "max": spec.max_players.to_string(),
         "grace": number(time(spec.reconnect_grace_ms)),
-        "meta": metadata_texts(&spec.metadata)?.to_string(),
+        "meta": json_text(&metadata_texts(&spec.metadata)?)?,
     }))
 }
 
@@ -181,8 +185,4 @@ pub(in crate::redis) fn release(fields: &Fields) -> AdapterResult<String> {
 /// The room types that a server serves, from its fields.
 pub(in crate::redis) fn room_types(fields: &Fields) -> AdapterResult<BTreeMap<RoomType, RoomTypeSpec>> {
     serde_json::from_str(field(fields, "types")?).map_err(|error| damaged("a server's room types", error))
-}
-
-pub(in crate::redis) fn room_types_text(room_types: &BTreeMap<RoomType, RoomTypeSpec>) -> AdapterResult<String> {
-    serde_json::to_string(room_types).map_err(|error| damaged("a value that cannot be written as JSON", error))
 }
