@@ -49,13 +49,13 @@ struct OpenCall {
     reply: Reply<Value>,
 }
 
-/// What came of a call; the connection may end before the answer.
-enum Exchange {
-    Answered(Value),
+/// Why a step of a journey has failed.
+enum Failure {
     Refused(ErrorCode, String),
+    /// There is no connection, or it has ended before the answer.
     Lost(String),
-    /// A size limit: a retry would not help.
-    Failed(ClientError),
+    /// A retry would not help, as with a size limit.
+    Final(ClientError),
 }
 
 #[derive(Debug)]
@@ -228,10 +228,7 @@ impl Session {
         } else {
             journey.dial()
         };
-        match self.run_journey(journey, step).await? {
-            Some(joined) => Ok(joined),
-            None => Err(ClientError::ConnectionLost),
-        }
+        self.run_journey(journey, step).await?.ok_or(ClientError::ConnectionLost)
     }
 
     /// Connects again, and takes the seat again if there was one.
@@ -267,12 +264,12 @@ impl Session {
     async fn run_journey(&mut self, mut journey: Journey, mut step: Step) -> Result<Option<Joined>, ClientError> {
         self.connect_timeout.on_new_goal();
         loop {
-            step = match step {
-                Step::Dial(address) => self.dial(&mut journey, &address).await,
+            let outcome = match step {
+                Step::Dial(address) => self.dial(&journey, &address).await,
                 Step::Ask(ask) => self.ask(&mut journey, ask).await,
                 Step::Pause(until) => {
                     sleep_until(self.started + until).await;
-                    journey.on_paused(self.started.elapsed())
+                    Ok(journey.on_paused(self.started.elapsed()))
                 }
                 Step::Arrived(Some(JoinRoomOutput::Joined { room_id, player_id, session_token, .. })) => {
                     self.seat_token = Some(session_token.clone());
@@ -283,28 +280,26 @@ impl Session {
                 }
                 Step::Arrived(_) => return Ok(None),
                 Step::GiveUp(error) => return Err(error),
-            }
+            };
+            step = match outcome {
+                Ok(next) => next,
+                Err(Failure::Refused(code, message)) => journey.on_refused(code, message, self.started.elapsed()),
+                Err(Failure::Lost(problem)) => {
+                    self.disconnect(&problem);
+                    journey.on_lost(&problem, self.started.elapsed())
+                }
+                Err(Failure::Final(error)) => return Err(error),
+            };
         }
     }
 
-    async fn dial(&mut self, journey: &mut Journey, address: &str) -> Step {
+    async fn dial(&mut self, journey: &Journey, address: &str) -> Result<Step, Failure> {
         self.disconnect("a new connection replaces it");
-        let problem = match self.open(address, journey.end()).await {
-            Ok(()) => match self.credentials.clone() {
-                None => return journey.on_connected(),
-                Some(credentials) => match self.exchange(call::AUTHENTICATE, credentials, journey.end()).await {
-                    Exchange::Answered(_) => return journey.on_connected(),
-                    Exchange::Refused(code, message) => {
-                        return journey.on_refused(code, message, self.started.elapsed());
-                    }
-                    Exchange::Lost(problem) => problem,
-                    Exchange::Failed(error) => return Step::GiveUp(error),
-                },
-            },
-            Err(problem) => problem,
-        };
-        self.disconnect(&problem);
-        journey.on_lost(&problem, self.started.elapsed())
+        self.open(address, journey.end()).await.map_err(Failure::Lost)?;
+        if let Some(credentials) = self.credentials.clone() {
+            self.exchange(call::AUTHENTICATE, credentials, journey.end()).await?;
+        }
+        Ok(journey.on_connected())
     }
 
     async fn open(&mut self, address: &str, end: Duration) -> Result<(), String> {
@@ -329,9 +324,9 @@ impl Session {
         Ok(())
     }
 
-    async fn ask(&mut self, journey: &mut Journey, ask: Ask) -> Step {
+    async fn ask(&mut self, journey: &mut Journey, ask: Ask) -> Result<Step, Failure> {
         let (name, mut input) = match ask {
-            Ask::Nothing => return Step::Arrived(None),
+            Ask::Nothing => return Ok(Step::Arrived(None)),
             Ask::Join(input) => (call::JOIN_ROOM, json!(input)),
             Ask::Reconnect { token: session_token, unreachable } => (
                 call::RECONNECT_ROOM,
@@ -340,59 +335,42 @@ impl Session {
         };
         input[WANTS_ADDRESSES] = true.into();
         input[WANTS_REASONS] = true.into();
-        let exchange = self.exchange(name, input, journey.end()).await;
-        let now = self.started.elapsed();
-        match exchange {
-            Exchange::Answered(output) => match serde_json::from_value::<JoinRoomOutput>(output) {
-                Ok(output) => {
-                    if let JoinRoomOutput::Redirect { redirect, .. } = &output {
-                        self.events.push(Event::Redirected { address: redirect.clone() });
-                    }
-                    journey.on_answered(output, now)
-                }
-                Err(error) => Step::GiveUp(bad_answer(name, &error)),
-            },
-            Exchange::Refused(code, message) => journey.on_refused(code, message, now),
-            Exchange::Failed(error) => Step::GiveUp(error),
-            Exchange::Lost(problem) => {
-                self.disconnect(&problem);
-                journey.on_lost(&problem, now)
-            }
+        let output = self.exchange(name, input, journey.end()).await?;
+        let output: JoinRoomOutput =
+            serde_json::from_value(output).map_err(|error| Failure::Final(bad_answer(name, &error)))?;
+        if let JoinRoomOutput::Redirect { redirect, .. } = &output {
+            self.events.push(Event::Redirected { address: redirect.clone() });
         }
+        Ok(journey.on_answered(output, self.started.elapsed()))
     }
 
     /// Sends a call and waits for its answer. Other messages that arrive meanwhile are handled as usual.
-    async fn exchange(&mut self, name: &'static str, input: Value, end: Duration) -> Exchange {
+    async fn exchange(&mut self, name: &'static str, input: Value, end: Duration) -> Result<Value, Failure> {
         let patience = self.config.call_timeout.min(end.saturating_sub(self.started.elapsed()));
         let (own, text) = self.encode_call(name, input);
-        if let Err(error) = self.check_size(&text) {
-            return Exchange::Failed(error);
-        }
+        self.check_size(&text).map_err(Failure::Final)?;
+        let not_connected = || Failure::Lost("not connected".to_owned());
         let answered = timeout(patience, async {
-            let Some(socket) = self.socket.as_mut() else { return Exchange::Lost("not connected".to_owned()) };
-            if let Err(problem) = socket.send(text).await {
-                return Exchange::Lost(problem);
-            }
+            let socket = self.socket.as_mut().ok_or_else(not_connected)?;
+            socket.send(text).await.map_err(Failure::Lost)?;
             loop {
                 self.events.flush().await;
-                let Some(socket) = self.socket.as_mut() else { return Exchange::Lost("not connected".to_owned()) };
+                let socket = self.socket.as_mut().ok_or_else(not_connected)?;
                 match socket.next().await {
-                    Ok(Incoming::Packet(Packet::Response { id, output })) if id == own => {
-                        return Exchange::Answered(output);
-                    }
+                    Ok(Incoming::Packet(Packet::Response { id, output })) if id == own => return Ok(output),
                     Ok(Incoming::Packet(Packet::Error { id, code, message })) if id == own => {
-                        return Exchange::Refused(code, message);
+                        return Err(Failure::Refused(code, message));
                     }
                     Ok(incoming) => drop(self.handle(incoming)),
                     Err(problem) => {
                         let error = socket.exceeded.and_then(Exceeded::final_error);
                         self.disconnect(&problem);
-                        return error.map_or(Exchange::Lost(problem), Exchange::Failed);
+                        return Err(error.map_or(Failure::Lost(problem), Failure::Final));
                     }
                 }
             }
         });
-        answered.await.unwrap_or_else(|_| Exchange::Lost(format!("`{name}` got no answer within {patience:?}")))
+        answered.await.unwrap_or_else(|_| Err(Failure::Lost(format!("`{name}` got no answer within {patience:?}"))))
     }
 
     fn encode_call(&mut self, name: &str, input: Value) -> (u64, String) {
