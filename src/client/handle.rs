@@ -1,7 +1,7 @@
 //! The client that a game uses: a handle to the session's task.
 
 use std::{
-    collections::BTreeSet,
+    collections::HashSet,
     future::Future,
     sync::{Arc, OnceLock},
     time::Duration,
@@ -182,7 +182,7 @@ impl Client {
     /// # Errors
     /// [`ClientError::Refused`] if the query is refused; [`ClientError::TimedOut`].
     pub async fn list_rooms(&self, mut query: ListRoomsInput) -> Result<Vec<RoomInfo>, ClientError> {
-        let (limit, mut rooms, mut seen) = (query.limit, Vec::new(), BTreeSet::new());
+        let (limit, mut rooms, mut seen) = (query.limit, Vec::new(), HashSet::new());
         loop {
             let listed = self.ask(call::LIST_ROOMS, json!(query), true);
             let page: Page = within(self.config.call_timeout, call::LIST_ROOMS, listed).await?;

@@ -12,6 +12,7 @@ use crate::{
     model::{EventKind, Metadata, Place, ServerId, ServerRegistration, ServerStatus},
     relay::RelayHost,
     room::{DistributedRoomManager, ServerChange},
+    util::gather::Gather,
 };
 
 /// The attribute of a server without a relay whose operator has set its public address. A relay says that itself.
@@ -65,7 +66,7 @@ impl Addresses {
         let own = servers.iter().find(|server| server.server_id == *own_id);
         let region = own.and_then(|own| Place::of(&own.metadata).region);
         // Servers that share an address are behind one load balancer.
-        let mut seen: BTreeSet<String> = own.iter().map(|own| own.player_address()).collect();
+        let mut seen: BTreeSet<String> = own.iter().map(|own| own.player_address()).gather();
         let mut addresses = Self::default();
         for server in servers.iter().filter(|server| server.status == ServerStatus::Online && is_public(server)) {
             if seen.insert(server.player_address()) {

@@ -1,6 +1,6 @@
 //! The queues that one server defines, and their tasks.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use parking_lot::RwLock;
 use tokio::{runtime::Handle, sync::mpsc};
@@ -22,7 +22,8 @@ const BATCHES_WAITING: usize = 1024;
 /// Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Queues {
-    clients: Arc<RwLock<BTreeMap<String, Arc<QueueClient>>>>,
+    /// Sorted by name.
+    clients: Arc<RwLock<Vec<Arc<QueueClient>>>>,
     charge: Charge,
     runtime: Handle,
     stopping: CancellationToken,
@@ -51,9 +52,10 @@ impl Queues {
     /// The error names the queues that there are.
     pub(crate) fn client(&self, name: &str) -> Result<Arc<QueueClient>, String> {
         let clients = self.clients.read();
-        clients.get(name).cloned().ok_or_else(|| {
+        clients.iter().find(|client| client.name() == name).cloned().ok_or_else(|| {
             let name: String = name.chars().take(NAME_BYTES_MAX).collect();
-            format!("there is no queue {name:?}; this server has {:?}", clients.keys())
+            let names: Vec<_> = clients.iter().map(|client| client.name()).collect();
+            format!("there is no queue {name:?}; this server has {names:?}")
         })
     }
 
@@ -68,9 +70,9 @@ impl Queues {
 
     fn try_define(&self, manager: &DistributedRoomManager, name: &str, options: Queue) -> Result<(), String> {
         let mut clients = self.clients.write();
-        if clients.contains_key(name) {
+        let Err(position) = clients.binary_search_by(|client| client.name().cmp(name)) else {
             return Err("it is defined twice".to_owned());
-        }
+        };
         if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
             return Err(format!("a name has 1 to {NAME_BYTES_MAX} bytes"));
         }
@@ -91,7 +93,7 @@ impl Queues {
         let (client, link) = QueueClient::new(Arc::clone(&queue), Arc::clone(&self.charge));
         self.runtime.spawn(boxed(self.stopping.clone().run_until_cancelled_owned(link.run())));
         self.runtime.spawn(boxed(self.stopping.clone().run_until_cancelled_owned(owner::run(queue, inbox))));
-        clients.insert(name.to_owned(), client);
+        clients.insert(position, client);
         Ok(())
     }
 }

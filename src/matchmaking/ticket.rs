@@ -147,14 +147,13 @@ pub(super) fn attributes_key(attributes: &Metadata) -> u64 {
         return 0;
     }
     let mut text = String::new();
-    write_fields(&mut text, attributes.entries().iter());
+    write_fields(&mut text, attributes.entries().iter().collect());
     key(&text)
 }
 
-fn write_fields<'v>(text: &mut String, fields: impl Iterator<Item = (&'v String, &'v Value)>) {
+fn write_fields(text: &mut String, mut fields: Vec<(&String, &Value)>) {
     // A dependent crate may have turned on serde_json's `preserve_order`.
-    let mut fields: Vec<_> = fields.collect();
-    fields.sort_by_key(|(name, _)| *name);
+    fields.sort_unstable_by_key(|(name, _)| *name);
     text.push('{');
     for (name, value) in fields {
         let _ = write!(text, "{name:?}");
@@ -165,7 +164,7 @@ fn write_fields<'v>(text: &mut String, fields: impl Iterator<Item = (&'v String,
 
 fn write_value(text: &mut String, value: &Value) {
     match (value, safe_integer(value)) {
-        (Value::Object(fields), _) => write_fields(text, fields.iter()),
+        (Value::Object(fields), _) => write_fields(text, fields.iter().collect()),
         (Value::Array(items), _) => {
             text.push('[');
             for item in items {

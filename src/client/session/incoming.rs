@@ -4,7 +4,7 @@ use std::mem;
 
 use serde_json::Value;
 
-use super::Session;
+use super::{OpenCall, Session};
 use crate::{
     client::{ClientError, Event, exceeded::Exceeded, socket::Incoming},
     protocol::{Packet, RedirectMessage, RoomMessage, StateUpdate, Taken, message},
@@ -22,7 +22,7 @@ impl Session {
                 self.events.push(Event::Binary(data));
             }
             Incoming::Packet(Packet::Response { id, output }) => {
-                if let Some(call) = id.as_u64().and_then(|id| self.open_calls.remove(&id)) {
+                if let Some(call) = self.take_call(&id) {
                     if call.credentials.is_some() && output["success"] == true {
                         self.credentials = call.credentials;
                     }
@@ -30,7 +30,7 @@ impl Session {
                 }
             }
             Incoming::Packet(Packet::Error { id, code, message }) => {
-                if let Some(call) = id.as_u64().and_then(|id| self.open_calls.remove(&id)) {
+                if let Some(call) = self.take_call(&id) {
                     let _ = call.reply.send(Err(ClientError::Refused { code, message }));
                 }
             }
@@ -64,6 +64,11 @@ impl Session {
             Incoming::Packet(_) => {}
         }
         None
+    }
+
+    fn take_call(&mut self, id: &Value) -> Option<OpenCall> {
+        let position = self.open_calls.iter().position(|call| *id == call.id)?;
+        Some(self.open_calls.remove(position))
     }
 
     fn take_message(&mut self, message_type: String, data: Value, update: StateUpdate) {

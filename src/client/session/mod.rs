@@ -3,7 +3,7 @@
 mod incoming;
 mod room_requests;
 
-use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
+use std::{mem, sync::Arc, time::Duration};
 
 use serde_json::{Value, json};
 use tokio::{
@@ -44,6 +44,7 @@ pub(crate) enum Request {
 
 #[derive(Debug)]
 struct OpenCall {
+    id: u64,
     /// The input of an `Authenticate` call, to be sent again to later servers.
     credentials: Option<Value>,
     reply: Reply<Value>,
@@ -79,7 +80,7 @@ pub(crate) struct Session {
     /// The room of that seat.
     room_id: String,
     credentials: Option<Value>,
-    open_calls: BTreeMap<u64, OpenCall>,
+    open_calls: Vec<OpenCall>,
     next_id: u64,
     room_requests: RoomRequests,
     requests: mpsc::Receiver<Request>,
@@ -108,7 +109,7 @@ impl Session {
             has_unsaved: false,
             room_id: String::new(),
             credentials: None,
-            open_calls: BTreeMap::new(),
+            open_calls: Vec::new(),
             next_id: 1,
             room_requests: RoomRequests::new(),
             requests,
@@ -200,7 +201,7 @@ impl Session {
         if name == call::LEAVE_ROOM {
             self.seat_token = None;
         }
-        self.open_calls.retain(|_, call| !call.reply.is_closed());
+        self.open_calls.retain(|call| !call.reply.is_closed());
         let credentials = (name == call::AUTHENTICATE).then(|| input.clone());
         let (id, text) = self.encode_call(name, input);
         if let Err(error) = self.check_size(&text) {
@@ -211,7 +212,7 @@ impl Session {
             let _ = reply.send(Err(ClientError::ConnectionLost));
             return;
         };
-        self.open_calls.insert(id, OpenCall { credentials, reply });
+        self.open_calls.push(OpenCall { id, credentials, reply });
         if let Err(problem) = socket.send(text).await {
             self.lose(&problem);
         }
@@ -398,7 +399,7 @@ impl Session {
     }
 
     fn fail_calls(&mut self, error: &ClientError) {
-        for (_, call) in mem::take(&mut self.open_calls) {
+        for call in mem::take(&mut self.open_calls) {
             let _ = call.reply.send(Err(error.clone()));
         }
     }

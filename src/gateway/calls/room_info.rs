@@ -1,6 +1,6 @@
 //! Describes a room on any server: the response to `GetRoomInfo`, and the reason of a refused join.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 
 use tokio::time::timeout;
 
@@ -23,10 +23,12 @@ pub(in crate::gateway) async fn room_info(
     // A local read may miss a join or a leave that another server has already answered.
     let consistency = if running.is_some() { Consistency::Local } else { Consistency::Linearizable };
     let Some(record) = read(manager, room_id, consistency).await? else { return Ok(None) };
-    let players: BTreeSet<PlayerId> = match running {
+    let mut players: Vec<PlayerId> = match running {
         Some(room) => room.players().iter().map(|player| player.id().clone()).collect(),
-        None => adapter.players(room_id).await?.into_iter().collect(),
+        None => adapter.players(room_id).await?,
     };
+    players.sort_unstable();
+    players.dedup();
     // The record may be older than the list.
     let player_count = u32::try_from(players.len()).unwrap_or(u32::MAX);
     let players = Some(players.into_iter().map(|id| PlayerInfo { id }).collect());

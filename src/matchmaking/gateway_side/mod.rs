@@ -86,6 +86,10 @@ impl QueueClient {
         (Arc::clone(&client), Link::new(client))
     }
 
+    pub(super) fn name(&self) -> &str {
+        &self.queue.name
+    }
+
     /// The players of the queue's smallest match; at least 1.
     pub(crate) fn players_min(&self) -> usize {
         self.queue.options.teams.count * self.queue.options.teams.players_min
