@@ -61,7 +61,7 @@ impl Default for ClientConfig {
 /// Which room to join, and the options.
 #[derive(Debug, Clone, PartialEq)]
 pub struct JoinOptions {
-    input: JoinRoomInput,
+    pub(super) input: JoinRoomInput,
 }
 
 impl JoinOptions {
@@ -109,9 +109,5 @@ impl JoinOptions {
     pub fn place(mut self, place: Place) -> Self {
         self.input.preferences.place = place;
         self
-    }
-
-    pub(crate) fn into_input(self) -> JoinRoomInput {
-        self.input
     }
 }

@@ -88,7 +88,7 @@ impl Client {
     /// after `join_deadline`; [`ClientError::TooLarge`].
     pub async fn join(&self, options: JoinOptions) -> Result<Joined, ClientError> {
         let patience = self.config.join_deadline.saturating_add(self.config.call_timeout);
-        let mut input = Box::new(options.into_input());
+        let mut input = Box::new(options.input);
         if let Some(limit) = self.config.measure_limit
             && input.room_id.is_none()
             && input.preferences.round_trips.is_empty()
@@ -122,8 +122,7 @@ impl Client {
     /// seat again, but the seat may stay taken until the room's grace is over.
     pub async fn leave(&self) -> Result<(), ClientError> {
         let _alone = self.seat.write().await;
-        let left = self.ask(call::LEAVE_ROOM, json!({}), false);
-        within(self.config.call_timeout, call::LEAVE_ROOM, left).await.map(|_: LeaveRoomOutput| ())
+        self.call(call::LEAVE_ROOM, json!({}), false).await.map(|_: LeaveRoomOutput| ())
     }
 
     /// Sends a message to the player's room. `Ok` does not mean that it arrived.
@@ -184,8 +183,7 @@ impl Client {
     pub async fn list_rooms(&self, mut query: ListRoomsInput) -> Result<Vec<RoomInfo>, ClientError> {
         let (limit, mut rooms, mut seen) = (query.limit, Vec::new(), HashSet::new());
         loop {
-            let listed = self.ask(call::LIST_ROOMS, json!(query), true);
-            let page: Page = within(self.config.call_timeout, call::LIST_ROOMS, listed).await?;
+            let page: Page = self.call(call::LIST_ROOMS, json!(query), true).await?;
             // Rooms can shift between two pages.
             rooms.extend(page.rooms.into_iter().filter(|room| seen.insert(room.room_id.clone())));
             if page.next_offset <= query.offset {
@@ -201,8 +199,7 @@ impl Client {
     /// # Errors
     /// [`ClientError::Refused`] if there is no such room; [`ClientError::TimedOut`].
     pub async fn room_info(&self, room_id: RoomId) -> Result<RoomInfo, ClientError> {
-        let input = json!(GetRoomInfoInput { room_id });
-        within(self.config.call_timeout, call::GET_ROOM_INFO, self.ask(call::GET_ROOM_INFO, input, true)).await
+        self.call(call::GET_ROOM_INFO, json!(GetRoomInfoInput { room_id }), true).await
     }
 
     /// Logs the player in. The client sends an accepted token again to every server that it connects
@@ -213,11 +210,16 @@ impl Client {
     /// error: `success` in the answer is false.
     pub async fn authenticate(&self, token: impl Into<String>) -> Result<AuthenticateOutput, ClientError> {
         let input = json!(AuthenticateInput { token: token.into() });
-        within(self.config.call_timeout, call::AUTHENTICATE, self.ask(call::AUTHENTICATE, input, true)).await
+        self.call(call::AUTHENTICATE, input, true).await
     }
 
-    /// Calls the server; with `retry`, until there is an answer. The caller limits the time.
-    async fn ask<T: DeserializeOwned>(&self, name: &'static str, input: Value, retry: bool) -> Result<T, ClientError> {
+    /// Calls the server, for at most `call_timeout`; with `retry`, until there is an answer.
+    async fn call<T: DeserializeOwned>(&self, name: &'static str, input: Value, retry: bool) -> Result<T, ClientError> {
+        let output = within(self.config.call_timeout, name, self.ask(name, input, retry)).await?;
+        serde_json::from_value(output).map_err(|error| bad_answer(name, &error))
+    }
+
+    async fn ask(&self, name: &'static str, input: Value, retry: bool) -> Result<Value, ClientError> {
         for round in 1.. {
             let answer = self.command(|reply| Request::Call { name, input: input.clone(), reply }).await;
             let is_retried = match &answer {
@@ -228,8 +230,7 @@ impl Client {
                 _ => false,
             };
             if !is_retried {
-                let read = |output| serde_json::from_value(output).map_err(|error| bad_answer(name, &error));
-                return answer.and_then(read);
+                return answer;
             }
             sleep(backoff(round, &Session::limits(&self.config, self.config.call_timeout))).await;
         }
