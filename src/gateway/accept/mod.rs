@@ -64,11 +64,8 @@ struct Accepted {
     place: Arc<Mutex<Place>>,
 }
 
-enum Place {
-    Free(Permit),
-    /// Why there is none.
-    Refused(StatusCode, String),
-}
+/// The error says why there is none.
+type Place = Result<Permit, (StatusCode, String)>;
 
 /// A place among the connections of the gateway, and among those of its address.
 struct Permit {
@@ -96,12 +93,10 @@ pub(super) async fn accept_all(
                 }
             };
             let place = place(&shared, remote);
-            let is_refused = matches!(place, Place::Refused(..));
-            let refusal = if is_refused { Arc::clone(&refusals).try_acquire_owned().ok() } else { None };
-            if is_refused && refusal.is_none() {
+            let Ok(refusal) = place.is_err().then(|| Arc::clone(&refusals).try_acquire_owned()).transpose() else {
                 count_refused();
                 continue;
-            }
+            };
             let accepted = Accepted { remote, place: Arc::new(Mutex::new(place)) };
             let (router, certificate, shared) = (router.clone(), certificate.clone(), Arc::clone(&shared));
             spawn(async move {
@@ -117,13 +112,17 @@ pub(super) async fn accept_all(
 fn place(shared: &Shared, remote: SocketAddr) -> Place {
     let Ok(of_all) = Arc::clone(&shared.permits).try_acquire_owned() else {
         let text = "this gateway is full or stopping: try another one";
-        return Place::Refused(StatusCode::SERVICE_UNAVAILABLE, text.to_owned());
+        return Err((StatusCode::SERVICE_UNAVAILABLE, text.to_owned()));
     };
-    let of_address = if shared.is_proxy(remote) { Ok(None) } else { shared.address_limit.enter(remote.ip()) };
-    match of_address {
-        Ok(of_address) => Place::Free(Permit { _of_all: of_all, of_address }),
-        Err(problem) => Place::Refused(StatusCode::TOO_MANY_REQUESTS, problem),
+    Ok(Permit { _of_all: of_all, of_address: count_address(shared, remote)? })
+}
+
+/// Counts a connection for its address, unless that is of a trusted proxy.
+fn count_address(shared: &Shared, address: SocketAddr) -> Result<Option<Counted>, (StatusCode, String)> {
+    if shared.is_proxy(address) {
+        return Ok(None);
     }
+    shared.address_limit.enter(address.ip()).map_err(|problem| (StatusCode::TOO_MANY_REQUESTS, problem))
 }
 
 async fn answer(
@@ -262,18 +261,13 @@ async fn upgraded(upgrade: OnUpgrade, config: &GatewayConfig) -> Option<Box<Play
 }
 
 /// Takes the connection's place; one that came through a trusted proxy is now counted for the player's address.
-fn take_place(shared: &Shared, place: &Mutex<Place>, sender: Sender) -> Result<Permit, (StatusCode, String)> {
-    let taken = Place::Refused(StatusCode::BAD_REQUEST, "one connection carries one WebSocket".to_owned());
-    match std::mem::replace(&mut *place.lock(), taken) {
-        Place::Free(mut permit) => {
-            if permit.of_address.is_none() && !shared.is_proxy(sender.address) {
-                let of_address = shared.address_limit.enter(sender.address.ip());
-                permit.of_address = of_address.map_err(|problem| (StatusCode::TOO_MANY_REQUESTS, problem))?;
-            }
-            Ok(permit)
-        }
-        Place::Refused(status, problem) => Err((status, problem)),
+fn take_place(shared: &Shared, place: &Mutex<Place>, sender: Sender) -> Place {
+    let taken = Err((StatusCode::BAD_REQUEST, "one connection carries one WebSocket".to_owned()));
+    let mut permit = std::mem::replace(&mut *place.lock(), taken)?;
+    if permit.of_address.is_none() {
+        permit.of_address = count_address(shared, sender.address)?;
     }
+    Ok(permit)
 }
 
 fn refuse(status: StatusCode, text: &str) -> Response {
