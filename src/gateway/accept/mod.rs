@@ -25,7 +25,6 @@ use hyper_util::{
 use metrics::counter;
 use parking_lot::Mutex;
 use tokio::{
-    io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
     sync::{OwnedSemaphorePermit, Semaphore},
     time::timeout,
@@ -34,7 +33,7 @@ use tokio_tungstenite::{
     WebSocketStream,
     tungstenite::protocol::{Role, WebSocketConfig},
 };
-use tokio_util::sync::CancellationToken;
+use tokio_util::{either::Either, sync::CancellationToken};
 
 use self::{
     address::{Sender, address_hash, client_hash, sender},
@@ -45,7 +44,7 @@ use self::{
 use super::{
     AuthError, AuthRequest, GatewayConfig, User, connection, sdk_files,
     shared::{Shared, Visitor},
-    socket::{PlayerSocket, Socket, transfer::Transfers},
+    socket::{HttpStream, PlayerSocket, Socket, transfer::Transfers},
 };
 use crate::util::{
     open_files::{Shares, pause_after},
@@ -139,19 +138,16 @@ async fn answer(
     {
         accepted.remote = source;
     }
-    let service = router.layer(Extension(accepted));
-    match certificate {
-        None => serve_request(stream, service, limit).await,
-        Some(certificate) => {
-            let encrypted = timeout(limit, certificate.acceptor().accept(stream)).await??;
-            serve_request(encrypted, service, limit).await;
-        }
-    }
+    let stream = match certificate {
+        None => Either::Left(stream),
+        Some(certificate) => Either::Right(Box::new(timeout(limit, certificate.acceptor().accept(stream)).await??)),
+    };
+    serve_request(stream, router.layer(Extension(accepted)), limit).await;
     Ok(())
 }
 
 /// Answers the request, which ends the connection unless it is upgraded; an upgraded connection goes on in a task of its own.
-async fn serve_request(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, service: Router, limit: Duration) {
+async fn serve_request(stream: HttpStream, service: Router, limit: Duration) {
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limit)

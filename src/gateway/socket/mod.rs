@@ -39,9 +39,13 @@ use tokio_tungstenite::tungstenite::protocol::frame::{
     FrameHeader,
     coding::{Data, OpCode},
 };
+use tokio_util::either::Either;
 
 use self::transfer::Transfers;
 use crate::room::{DirectSocket, Outgoing, Written};
+
+/// A connection before its upgrade. It is one type with and without TLS, so that hyper is not compiled for each.
+pub(super) type HttpStream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
 /// A player's WebSocket.
 pub(super) type PlayerSocket = tokio_tungstenite::WebSocketStream<Socket>;
@@ -58,17 +62,15 @@ pub(super) enum Socket {
 impl Socket {
     /// The stream that an upgraded connection was on, and what was already read from it.
     pub(super) fn of(upgraded: Upgraded, transfers: Arc<Transfers>) -> Option<(Self, Bytes)> {
-        match upgraded.downcast::<TokioIo<TcpStream>>() {
-            Ok(parts) => {
-                let (reading, stream) = parts.io.into_inner().into_split();
-                let writing = Arc::new(Frames { stream, rest: Mutex::default(), transfers });
-                Some((Self::Plain { reading, writing }, parts.read_buf))
+        let parts = upgraded.downcast::<TokioIo<HttpStream>>().ok()?;
+        let socket = match parts.io.into_inner() {
+            Either::Left(plain) => {
+                let (reading, stream) = plain.into_split();
+                Self::Plain { reading, writing: Arc::new(Frames { stream, rest: Mutex::default(), transfers }) }
             }
-            Err(upgraded) => {
-                let parts = upgraded.downcast::<TokioIo<TlsStream<TcpStream>>>().ok()?;
-                Some((Self::Encrypted(Box::new(parts.io.into_inner()), transfers), parts.read_buf))
-            }
-        }
+            Either::Right(encrypted) => Self::Encrypted(encrypted, transfers),
+        };
+        Some((socket, parts.read_buf))
     }
 
     pub(super) fn transfers(&self) -> &Arc<Transfers> {
