@@ -5,14 +5,14 @@ use std::{collections::HashMap, fmt, net::SocketAddr, sync::Arc};
 use axum::Router;
 use metrics::{Counter, gauge};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use tokio::{sync::Semaphore, time::timeout};
 use tokio_util::task::TaskTracker;
 
 use super::{
     accept::address_limit::AddressLimit,
     calls::{budget::CallBudget, room_quota::RoomQuota},
     config::GatewayConfig,
-    login::{AuthError, Authenticator},
+    login::{AuthError, Authenticator, User},
     other_servers::OtherServers,
     room_lists::RoomLists,
 };
@@ -103,6 +103,12 @@ impl Shared {
     /// Whether an address is that of a trusted proxy.
     pub(super) fn is_proxy(&self, address: SocketAddr) -> bool {
         self.config.trusted_proxies.iter().any(|range| range.contains(address.ip()))
+    }
+
+    /// Has the game's login check a token, within the time limit of a handshake.
+    pub(super) async fn authenticate(&self, token: &str) -> Result<User, AuthError> {
+        let asked = timeout(self.config.handshake_timeout, self.authenticator.authenticate(token)).await;
+        asked.map_err(|_| AuthError::late())?.and_then(User::checked)
     }
 
     /// Waits until a connection whose player is gone may end. When thousands of players leave in the same moment, their

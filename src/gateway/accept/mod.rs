@@ -197,8 +197,7 @@ async fn upgrade(
         Err(refusal) => return refuse(StatusCode::UNAUTHORIZED, &refusal.to_string()),
     };
     if let Some(token) = token.filter(|_| user.is_none()) {
-        let asked = timeout(shared.config.handshake_timeout, shared.authenticator.authenticate(&token)).await;
-        match asked.unwrap_or_else(|_| Err(AuthError::late())).and_then(User::checked) {
+        match shared.authenticate(&token).await {
             Ok(known) => user = Some(known),
             // Browsers hide the reason for a refused handshake, and `ReconnectRoom` must work after the token has expired.
             Err(refusal) => visitor.token_refusal = Some(refusal),

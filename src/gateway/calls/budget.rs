@@ -64,13 +64,8 @@ impl CallBudget {
     /// # Errors
     /// For the player, if its address has no points left.
     pub(in crate::gateway) fn check(&self, address: IpAddr, now: Instant) -> Result<(), String> {
-        if self
-            .spent
-            .lock()
-            .by_address
-            .get(&customer_address(address))
-            .is_some_and(|spent| !spent.debt(now, BURST).is_zero())
-        {
+        let spent = self.spent.lock().by_address.get(&customer_address(address)).copied().unwrap_or_default();
+        if !spent.debt(now, BURST).is_zero() {
             return Err(
                 "too many lists, lookups, tickets or logins from your network address: slow down, then try again"
                     .to_owned(),

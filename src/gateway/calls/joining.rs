@@ -10,7 +10,10 @@ use super::{Caller, budget::MISS_PRICE, room_info::refusal_reason, route::Route,
 use crate::{
     gateway::{
         config::DuplicateJoinPolicy,
-        socket::packets::{JoinCheck, check_join},
+        socket::{
+            packets::{JoinCheck, check_join},
+            state::send,
+        },
     },
     model::{KeptLogin, PlayerId, Public, RoomId, RoomType},
     protocol::{
@@ -299,7 +302,7 @@ impl Caller {
         let Redirect { server_id: _, address, room_type, room_id, reservation, session_token } = redirect;
         let room_type = room_type.defined();
         let redirect = RedirectMessage { address, room_type, room_id, reservation, session_token };
-        self.send(&Packet::Message { name: message::REDIRECT.to_owned(), data: json!(redirect) });
+        send(&self.connection, &Packet::Message { name: message::REDIRECT.to_owned(), data: json!(redirect) });
     }
 }
 

@@ -17,16 +17,10 @@ const BYTES_MAX: usize = MESSAGE_BYTES_MAX - 1024;
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(in crate::gateway) struct Page {
-    rooms: Vec<RoomInfo>,
+    pub(super) rooms: Vec<RoomInfo>,
     /// Where to continue, if the server's limits have cut the list.
     #[serde(skip_serializing_if = "Option::is_none")]
     next_offset: Option<usize>,
-}
-
-impl Page {
-    pub(in crate::gateway) fn len(&self) -> usize {
-        self.rooms.len()
-    }
 }
 
 pub(in crate::gateway) async fn list(manager: &DistributedRoomManager, input: ListRoomsInput) -> AdapterResult<Page> {

@@ -15,10 +15,7 @@ use std::sync::{Arc, atomic::AtomicBool};
 use metrics::counter;
 use serde::Serialize;
 use serde_json::json;
-use tokio::{
-    sync::OwnedSemaphorePermit,
-    time::{Instant, timeout},
-};
+use tokio::{sync::OwnedSemaphorePermit, time::Instant};
 
 use self::{
     budget::{list_price, price},
@@ -28,7 +25,7 @@ use self::{
 };
 use super::{
     config::DuplicateJoinPolicy,
-    login::{AuthError, User},
+    login::User,
     room_lists::ListWatch,
     shared::{Shared, Visitor},
     socket::{
@@ -41,8 +38,8 @@ use crate::{
     matchmaking::TicketGuard,
     model::{Epoch, PlayerId, RoomId, RoomQuery},
     protocol::{
-        AuthenticateInput, AuthenticateOutput, CallId, ErrorCode, LeaveRoomOutput, ListRoomsInput, Packet,
-        RefusalReason, RoomMessage, check_kept,
+        AuthenticateInput, AuthenticateOutput, CallId, ErrorCode, LeaveRoomOutput, ListRoomsInput, RefusalReason,
+        RoomMessage, check_kept,
     },
     registry::METADATA_BYTES_MAX,
     room::{Connection, PlayerMessage},
@@ -105,7 +102,7 @@ impl Caller {
             Call::Leave { id } => self.leave_room(id).await,
             Call::List { id, input } => match list(&self.shared.manager, input.into_inner()).await {
                 Ok(page) => {
-                    self.charge(list_price(page.len()));
+                    self.charge(list_price(page.rooms.len()));
                     self.respond(id, &page);
                 }
                 Err(failure) => self.fail_adapter(id, &failure),
@@ -185,10 +182,6 @@ impl Caller {
         }
     }
 
-    pub(super) fn send(&self, packet: &Packet) {
-        send(&self.connection, packet);
-    }
-
     async fn watch_rooms(&mut self, id: CallId, input: ListRoomsInput) {
         let manager = &self.shared.manager;
         if let Err(problem) = check_kept("metadata", &input.metadata, METADATA_BYTES_MAX) {
@@ -231,9 +224,7 @@ impl Caller {
     }
 
     async fn authenticate(&mut self, id: CallId, input: &AuthenticateInput) {
-        let limit = self.shared.config.handshake_timeout;
-        let asked = timeout(limit, self.shared.authenticator.authenticate(&input.token)).await;
-        let output = match asked.unwrap_or_else(|_| Err(AuthError::late())).and_then(User::checked) {
+        let output = match self.shared.authenticate(&input.token).await {
             Ok(user) => {
                 if !self.is_in_room() {
                     self.player_id = user.player_id.clone();
@@ -259,13 +250,13 @@ impl Caller {
 
     pub(super) fn respond(&self, id: CallId, output: &impl Serialize) {
         match serde_json::to_value(output) {
-            Ok(output) => self.send(&id.response(output)),
+            Ok(output) => send(&self.connection, &id.response(output)),
             Err(failure) => self.fail(id, ErrorCode::InternalError, &failure.to_string()),
         }
     }
 
     pub(super) fn fail(&self, id: CallId, code: ErrorCode, message: &str) {
-        self.send(&id.error(code, message));
+        send(&self.connection, &id.error(code, message));
     }
 
     pub(super) fn not_found(&self, id: CallId, message: &str, reason: RefusalReason) {

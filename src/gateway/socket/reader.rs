@@ -23,7 +23,7 @@ use super::{
     packet_rate::PacketRate,
     packets::{Action, Call, Sorter},
     state::{ConnectionState, Waiting, send},
-    transfer::Incoming,
+    transfer::{Incoming, busy},
 };
 use crate::{
     gateway::shared::Shared,
@@ -106,7 +106,7 @@ impl Reader {
         let found = loop {
             match timeout(BUSY_EVERY, &mut awaited).await {
                 Ok(found) => break found,
-                Err(_) => send(&self.connection, &busy()),
+                Err(_) => _ = self.connection.send(busy(json!({}))),
             }
             // Who waits for a sign of life may be what this waits for.
             self.state.answered.notify_waiters();
@@ -137,7 +137,7 @@ impl Reader {
             Action::Ignore(reason) => count_dropped(reason),
             // The answer to a heartbeat says that everything before it has arrived.
             Action::Reply(Packet::Heartbeat) if self.state.is_unsure.load(Ordering::Acquire) => {
-                send(&self.connection, &busy());
+                self.connection.send(busy(json!({})));
             }
             Action::Reply(packet) => {
                 if matches!(packet, Packet::Message { .. }) {
@@ -206,11 +206,6 @@ impl Reader {
         self.state.queue(place, Box::new((call, memory)));
         None
     }
-}
-
-/// A sign of life that promises nothing.
-fn busy() -> Packet {
-    Packet::Message { name: message::BUSY.to_owned(), data: json!({}) }
 }
 
 fn count_dropped(reason: &'static str) {

@@ -151,7 +151,8 @@ impl<S: Stream<Item = tungstenite::Result<Message>> + Unpin> Incoming<S> {
     }
 }
 
-fn busy(data: Value) -> Outgoing {
+/// A sign of life that promises nothing.
+pub(super) fn busy(data: Value) -> Outgoing {
     Outgoing::Text(Packet::Message { name: message::BUSY.to_owned(), data }.encode().into())
 }
 
