@@ -21,7 +21,6 @@
 //! The owner keeps nothing that the other servers cannot send again. After a lost message, a move or a failover, each
 //! starts a new session and sends all its tickets and matches. Only rooms and seats are written to the registry.
 
-mod defined_queue;
 mod deposit;
 mod gateway_side;
 #[cfg(feature = "internals")]

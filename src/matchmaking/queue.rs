@@ -8,8 +8,9 @@ use serde_json::Value;
 
 use super::{Matcher, SkillMatcher, Teams};
 use crate::{
-    model::{Metadata, Place, PlayerId, RoundTrips},
+    model::{Metadata, Place, PlayerId, RoomId, RoomType, RoundTrips},
     protocol::check_kept,
+    room::DistributedRoomManager,
 };
 
 /// The most players in a match: their ids must fit into the options of its room.
@@ -37,6 +38,16 @@ pub struct Queue {
     pub(super) seat_hold: Duration,
     pub(super) fill_timeout: Option<Duration>,
     pub(super) is_exclusive: bool,
+}
+
+/// A queue as one server has defined it.
+pub(super) struct DefinedQueue {
+    pub(super) name: String,
+    pub(super) options: Queue,
+    /// The queue's own single room.
+    pub(super) room_id: RoomId,
+    pub(super) match_type: RoomType,
+    pub(super) manager: DistributedRoomManager,
 }
 
 /// A number of players, such as `4`, or a range, such as `2..=8`.

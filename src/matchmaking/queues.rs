@@ -6,9 +6,7 @@ use parking_lot::RwLock;
 use tokio::{runtime::Handle, sync::mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    InvalidQueue, Queue, QueueClient, defined_queue::DefinedQueue, deposit::Charge, owner, queue_room::QueueRoom,
-};
+use super::{InvalidQueue, Queue, QueueClient, deposit::Charge, owner, queue::DefinedQueue, queue_room::QueueRoom};
 use crate::{
     model::{RoomId, RoomType},
     room::{DistributedRoomManager, RoomConfig},

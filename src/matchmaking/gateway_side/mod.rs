@@ -22,8 +22,8 @@ use tickets::{Seeker, Tickets};
 
 use super::{
     Deposit, Entrant,
-    defined_queue::DefinedQueue,
     deposit::Charge,
+    queue::DefinedQueue,
     resume::ResumeKey,
     ticket::key,
     wire::{PlayerTicket, TicketId},

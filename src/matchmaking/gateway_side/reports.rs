@@ -59,7 +59,7 @@ impl Reports {
     pub(super) fn departure(&mut self, room_id: &RoomId, seat_id: SeatId) -> Option<Update> {
         let watched = self.matches.get_mut(room_id)?;
         let has_left = watched.room.core().former_players().iter().any(|(_, seat)| *seat == seat_id);
-        has_left.then(|| watched.change(&self.server_address)).flatten().map(|report| Update::Running(Box::new(report)))
+        has_left.then(|| watched.change(&self.server_address)).flatten()
     }
 
     /// The changes since the last call.
@@ -71,7 +71,7 @@ impl Reports {
                 updates.push(Update::Ended(room_id.clone()));
             } else {
                 watched.end_if_unfilled(self.teams, now);
-                updates.extend(watched.change(&self.server_address).map(|report| Update::Running(Box::new(report))));
+                updates.extend(watched.change(&self.server_address));
             }
             !has_ended
         });
@@ -92,7 +92,7 @@ impl Watched {
         }
     }
 
-    fn change(&mut self, server_address: &str) -> Option<MatchReport> {
+    fn change(&mut self, server_address: &str) -> Option<Update> {
         let players = self.room.players();
         let seat = |player: &Player| player.team().map(|_| (player.id().clone(), player.seat_id()));
         let seats: Vec<_> = players.iter().filter_map(seat).collect();
@@ -110,6 +110,6 @@ impl Watched {
         let (room_id, label) = (self.room.id().clone(), self.label.clone());
         let (server_address, former) = (server_address.to_owned(), core.former_players());
         let report = MatchReport { room_id, server_address, label, seats, free_seats, former, is_filling };
-        Some(self.reported.insert(report).clone())
+        Some(Update::Running(Box::new(self.reported.insert(report).clone())))
     }
 }

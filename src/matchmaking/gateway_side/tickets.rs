@@ -1,7 +1,7 @@
 //! The tickets of one gateway's players, and the messages that these players get.
 
 use std::{
-    collections::{HashMap, hash_map::Entry},
+    collections::HashMap,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -105,9 +105,7 @@ impl Tickets {
 
     /// Returns whether the connection still had a ticket.
     pub(super) fn leave(&mut self, player_id: &PlayerId, connection: ConnectionId) -> bool {
-        let Some(left) = self.remove_if(player_id, |waiting| waiting.seeker.connection.id() == connection) else {
-            return false;
-        };
+        let Some(left) = self.remove_of_connection(player_id, connection) else { return false };
         if let Some(unsent) = &mut self.unsent {
             unsent.push(Update::Left(left.ticket.id));
         }
@@ -118,7 +116,7 @@ impl Tickets {
     pub(super) fn cancel(&mut self, player_id: &PlayerId, connection: ConnectionId, matched: &OnceLock<TicketId>) {
         // For an older owner, the ticket ends as with its connection.
         if self.status.as_ref().is_some_and(|status| status.version > 0) {
-            let waiting = self.remove_if(player_id, |waiting| waiting.seeker.connection.id() == connection);
+            let waiting = self.remove_of_connection(player_id, connection);
             let id = waiting.map(|waiting| waiting.ticket.id).or_else(|| matched.get().cloned());
             match &mut self.unsent {
                 Some(unsent) => unsent.extend(id.map(Update::Cancelled)),
@@ -136,23 +134,21 @@ impl Tickets {
     }
 
     pub(super) fn matched(&mut self, id: &TicketId, room_id: &RoomId, seat_id: SeatId) {
-        if let Some(matched) = self.remove_if(&id.player_id, |waiting| waiting.ticket.id == *id) {
+        if let Some(matched) = self.remove(id) {
             matched.seeker.matched.get_or_init(|| id.clone());
             matched.send(message::MATCH, json!({ "roomId": room_id, "reservation": seat_id, "team": seat_id.team() }));
         }
     }
 
     pub(super) fn refused(&mut self, id: &TicketId, refusal: &Refusal) {
-        if let Some(refused) = self.remove_if(&id.player_id, |waiting| waiting.ticket.id == *id) {
+        if let Some(refused) = self.remove(id) {
             refused.refuse(refusal);
         }
     }
 
     /// Lets the player of a used ticket wait as if it had come without a token.
     pub(super) fn restart(&mut self, id: &TicketId, now: Instant) {
-        let Some(Waiting { ticket, has_login, deposit, seeker, .. }) =
-            self.remove_if(&id.player_id, |waiting| waiting.ticket.id == *id)
-        else {
+        let Some(Waiting { ticket, has_login, deposit, seeker, .. }) = self.remove(id) else {
             return;
         };
         let id = TicketId { entered_us: self.next_entry_us(), ..id.clone() };
@@ -198,11 +194,14 @@ impl Tickets {
         }
     }
 
-    fn remove_if(&mut self, player_id: &PlayerId, is_meant: impl Fn(&Waiting) -> bool) -> Option<Waiting> {
-        match self.waiting.entry(player_id.clone()) {
-            Entry::Occupied(entry) if is_meant(entry.get()) => Some(entry.remove()),
-            _ => None,
-        }
+    fn remove(&mut self, id: &TicketId) -> Option<Waiting> {
+        self.waiting.get(&id.player_id).filter(|waiting| waiting.ticket.id == *id)?;
+        self.waiting.remove(&id.player_id)
+    }
+
+    fn remove_of_connection(&mut self, player_id: &PlayerId, connection: ConnectionId) -> Option<Waiting> {
+        self.waiting.get(player_id).filter(|waiting| waiting.seeker.connection.id() == connection)?;
+        self.waiting.remove(player_id)
     }
 }
 

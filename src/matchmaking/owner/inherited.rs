@@ -7,7 +7,7 @@ use futures_util::future::try_join_all;
 use super::matches::Seat;
 use crate::{
     adapter::{AdapterResult, Consistency},
-    matchmaking::defined_queue::DefinedQueue,
+    matchmaking::queue::DefinedQueue,
     model::{PlayerId, RoomQuery, RoomRegistration},
 };
 

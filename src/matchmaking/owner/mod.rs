@@ -23,7 +23,7 @@ use state::State;
 
 use super::{
     Pool,
-    defined_queue::DefinedQueue,
+    queue::DefinedQueue,
     queue_room::OwnerRun,
     wire::{Batch, Reply, reply_kind},
 };

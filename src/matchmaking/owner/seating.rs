@@ -6,7 +6,7 @@ use super::waiting::Waiting;
 use crate::{
     matchmaking::{
         Party, Ticket,
-        defined_queue::DefinedQueue,
+        queue::DefinedQueue,
         ticket::key,
         wire::{MatchLabel, TicketId, member_key},
     },

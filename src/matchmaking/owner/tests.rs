@@ -250,12 +250,9 @@ fn a_new_owner_does_not_match_a_player_for_whom_the_old_one_holds_a_seat() {
 fn a_player_who_turns_up_in_a_match_of_the_old_owner_loses_its_other_seat() {
     let mut rig = Rig::new(true);
     rig.send("source", vec![entered("ada", None), entered("ben", None)]);
-    let seat_of_ada = rig.run(2).into_iter().find_map(|order| match order {
-        Order::Matched(ticket, room_id, seat_id) if ticket == id("ada") => Some(Order::Withdraw(room_id, seat_id)),
-        _ => None,
-    });
+    let seat_id = seat_of("ada", &rig.run(2));
     rig.send("b", vec![running("old", &[("ada", SeatId::in_match(0, None))], 0)]);
-    assert_eq!(rig.run(1), [seat_of_ada.unwrap()]);
+    assert_eq!(rig.run(1), [Order::Withdraw("new".parse().unwrap(), seat_id)]);
 }
 
 #[test]
