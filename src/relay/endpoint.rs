@@ -343,14 +343,21 @@ mod tests {
         quic::ClusterSecret,
     };
 
-    #[tokio::test(start_paused = true)]
-    async fn a_gateway_in_a_large_fleet_keeps_only_the_connections_in_use() {
+    fn relay() -> Relay {
         let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests").unwrap());
         let options = RelayOptions::new("127.0.0.1:0".parse().unwrap(), security);
-        let relay = Relay::bind(&options, &ServerId::random(), false).unwrap();
-        let attribute =
-            Attribute { address: relay.inner.address.clone(), version: VERSION, public: false, rejoins: true };
-        let peer = |_| relay.inner.peer(&RelayHost { server_id: ServerId::random(), attribute: attribute.clone() });
+        Relay::bind(&options, &ServerId::random(), false).unwrap()
+    }
+
+    fn host_at(address: String) -> RelayHost {
+        let attribute = Attribute { address, version: VERSION, public: false, rejoins: true };
+        RelayHost { server_id: ServerId::random(), attribute }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_gateway_in_a_large_fleet_keeps_only_the_connections_in_use() {
+        let relay = relay();
+        let peer = |_| relay.inner.peer(&host_at(relay.inner.address.clone()));
         let mut used: Vec<_> = (0..20).map(peer).collect();
         used.truncate(2);
         sleep(IDLE_CHECK * 3).await;
@@ -359,13 +366,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_witnessed_death_ends_the_streams_to_that_server_without_a_timeout() {
-        let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests").unwrap());
-        let options = RelayOptions::new("127.0.0.1:0".parse().unwrap(), security);
-        let relay = Relay::bind(&options, &ServerId::random(), false).unwrap();
+        let relay = relay();
         let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
-        let address = silent.local_addr().unwrap().to_string();
-        let attribute = Attribute { address, version: VERSION, public: false, rejoins: true };
-        let (host, (connection, _queue)) = (RelayHost { server_id: ServerId::random(), attribute }, Connection::new(8));
+        let (host, (connection, _queue)) = (host_at(silent.local_addr().unwrap().to_string()), Connection::new(8));
         let session = relay.add_player(&host, &RoomId::new("arena-1").unwrap(), &connection);
         let (events, received) = broadcast::channel(1);
         tokio::spawn(follow_deaths(Arc::downgrade(&relay.inner), received));

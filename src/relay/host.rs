@@ -50,8 +50,7 @@ impl StreamHandler for Host {
             return partners.serve(kind, from, send, receive).await;
         }
         let _open = self.streams.token();
-        let (manager, leaves_first) = (self.manager.clone(), self.leaves_first);
-        let players = RemotePlayers { manager, leaves_first, queue: Arc::default(), present: Mutex::default() };
+        let players = RemotePlayers { host: self, queue: Arc::default(), present: Mutex::default() };
         tokio::select! {
             () = players.queue.write_to(&mut send) => {}
             ended = players.receive(version, &mut receive) => {
@@ -65,9 +64,8 @@ impl StreamHandler for Host {
 }
 
 /// The players of one stream.
-struct RemotePlayers {
-    manager: DistributedRoomManager,
-    leaves_first: bool,
+struct RemotePlayers<'h> {
+    host: &'h Host,
     queue: Arc<GatewayQueue>,
     present: Mutex<HashMap<u32, Arc<RemotePlayer>>>,
 }
@@ -81,7 +79,7 @@ struct RemotePlayer {
     wants_to_leave: Notify,
 }
 
-impl RemotePlayers {
+impl RemotePlayers<'_> {
     async fn receive(&self, version: u32, stream: &mut RecvStream) -> Result<(), QuicError> {
         if !(1..=VERSION).contains(&version) {
             let problem = format!("frames of version {version}, this server reads up to {VERSION}");
@@ -131,7 +129,8 @@ impl RemotePlayers {
             }
             self.queue.set_players(present.len());
         }
-        let (manager, leaves_first, queue) = (self.manager.clone(), self.leaves_first, Arc::clone(&self.queue));
+        let (manager, leaves_first, queue) =
+            (self.host.manager.clone(), self.host.leaves_first, Arc::clone(&self.queue));
         spawn(async move {
             // Boxed, so that the task does not keep the memory of the join for as long as the player plays.
             let entered = Box::pin(enter(&manager, entry, call, &remote, leaves_first)).await;
