@@ -1,6 +1,8 @@
-//! The error codes that clients get.
+//! The error codes that clients get, and the reasons of a refusal.
 
 use std::{convert::Infallible, fmt, str::FromStr};
+
+use serde::{Deserialize, Serialize};
 
 /// The code of an API error.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +26,19 @@ pub enum ErrorCode {
     RateLimited,
     /// A code that this program does not know.
     Other(String),
+}
+
+/// What the code `NOT_FOUND` stands for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum RefusalReason {
+    /// The room has no free seat, or takes no more spectators.
+    Full,
+    /// The room is locked.
+    Locked,
+    /// There is no such room, room type or session.
+    Unknown,
 }
 
 const NAMES: [(ErrorCode, &str); 8] = [

@@ -24,7 +24,6 @@ mod limits;
 mod names;
 mod packet;
 mod readable;
-mod reason;
 mod request;
 mod shown_state;
 
@@ -34,7 +33,7 @@ pub use calls::{
     AuthenticateInput, AuthenticateOutput, GetRoomInfoInput, JoinQuery, JoinRoomInput, JoinRoomOutput, LeaveRoomOutput,
     ListRoomsInput, ListRoomsOutput, PlayerInfo, ReconnectRoomInput, RedirectMessage, RoomInfo, RoomMessage, call,
 };
-pub use error_code::ErrorCode;
+pub use error_code::{ErrorCode, RefusalReason};
 #[cfg(feature = "gateway")]
 pub(crate) use fields::settle_names;
 #[cfg(feature = "gateway")]
@@ -50,9 +49,6 @@ pub(crate) use packet::{call_id, encode_refusal, is_message};
 pub(crate) use readable::check_readable;
 #[cfg(feature = "gateway")]
 pub(crate) use readable::is_reserved;
-pub use reason::RefusalReason;
-#[cfg(any(feature = "gateway", feature = "client"))]
-pub(crate) use reason::WANTS_REASONS;
 pub use request::RequestError;
 pub(crate) use request::{RequestMessage, read_answer, read_response};
 pub(crate) use shown_state::{ShownState, StateUpdate, Taken};
@@ -67,6 +63,11 @@ pub(crate) const READ_BYTES: usize = 8 * 1024;
 /// The field of `JoinRoom` and `ReconnectRoom` that asks for `$addresses`. Their input types cannot get another field.
 #[cfg(any(feature = "gateway", feature = "client"))]
 pub(crate) const WANTS_ADDRESSES: &str = "addresses";
+
+/// The field of a request that asks for the reason of a refusal. A client of an older release may expect exactly four
+/// elements in an error packet.
+#[cfg(any(feature = "gateway", feature = "client"))]
+pub(crate) const WANTS_REASONS: &str = "reasons";
 
 /// The names of messages.
 pub mod message {

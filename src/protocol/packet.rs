@@ -71,7 +71,7 @@ impl Packet {
     pub fn decode(text: &[u8]) -> Result<Self, PacketError> {
         let value = lenient::parse(text)
             .map_err(|error| PacketError { id: call_id(text), problem: format!("not JSON: {error}") })?;
-        let Value::Array(parts) = value else { return Err(without_id("not an array".to_owned())) };
+        let Value::Array(parts) = value else { return Err(without_id("not an array")) };
         let mut parts = parts.into_iter();
         let kind = parts.next().and_then(|kind| safe_integer(&kind));
         match kind {
@@ -90,7 +90,7 @@ impl Packet {
             }
             Some(MESSAGE) => {
                 let Some(Value::String(name)) = parts.next() else {
-                    return Err(without_id("a message needs a name".to_owned()));
+                    return Err(without_id("a message needs a name"));
                 };
                 Ok(Self::Message { name, data: parts.next().unwrap_or(Value::Null) })
             }
@@ -154,12 +154,12 @@ fn leading_scalar(text: &[u8]) -> Option<(Value, &[u8])> {
 fn id(value: Option<Value>) -> Result<Value, PacketError> {
     match value {
         Some(id @ (Value::Number(_) | Value::String(_))) => Ok(id),
-        _ => Err(without_id("an id is a number or a string".to_owned())),
+        _ => Err(without_id("an id is a number or a string")),
     }
 }
 
-fn without_id(problem: String) -> PacketError {
-    PacketError { id: None, problem }
+fn without_id(problem: &str) -> PacketError {
+    PacketError { id: None, problem: problem.to_owned() }
 }
 
 fn with_id(id: Value, problem: &str) -> PacketError {
