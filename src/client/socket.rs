@@ -18,15 +18,16 @@ use tokio_tungstenite::{
     },
 };
 
-use super::error::refusal_text;
 use super::{
     ClientConfig, address,
+    error::refusal_text,
     exceeded::Exceeded,
     metered::{Metered, Traffic},
 };
-use crate::protocol::refusal_reason;
-use crate::protocol::{Packet, READ_BYTES};
+use crate::protocol::{Packet, refusal_reason};
 
+/// How many bytes are read at once. Most packets are small; larger ones take several reads.
+const READ_BYTES: usize = 8 * 1024;
 /// The maximum number of pings in a row without an answer.
 const PINGS_UNANSWERED_MAX: u32 = 3;
 

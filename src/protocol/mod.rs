@@ -56,10 +56,6 @@ pub(crate) use shown_state::{ShownState, StateUpdate, Taken};
 /// The largest message in bytes, either way, unless configured otherwise.
 pub const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 
-/// How many bytes a client reads at once. Most packets are small; larger ones take several reads.
-#[cfg(feature = "client")]
-pub(crate) const READ_BYTES: usize = 8 * 1024;
-
 /// The field of `JoinRoom` and `ReconnectRoom` that asks for `$addresses`. Their input types cannot get another field.
 #[cfg(any(feature = "gateway", feature = "client"))]
 pub(crate) const WANTS_ADDRESSES: &str = "addresses";
