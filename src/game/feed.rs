@@ -12,10 +12,7 @@ use serde_json::json;
 use super::{Room, saved};
 use crate::{
     model::SeatId,
-    protocol::{
-        Packet,
-        message::{BOTH, OWN, STATE},
-    },
+    protocol::message::{BOTH, OWN, STATE},
     room::{
         Connection, ConnectionId, Outgoing, Player, RoomContext, RoomError, StateCheck, patch_message, state_message,
     },
@@ -151,8 +148,7 @@ impl Feed {
         let get_both: Vec<_> =
             to.iter().filter(|connection| own_messages.contains_key(&connection.id())).cloned().collect();
         if !get_both.is_empty() {
-            let both = Packet::Message { name: BOTH.to_owned(), data: json!({}) };
-            ctx.send_state(&get_both, &Outgoing::Text(both.encode().into()))?;
+            ctx.send_state(&get_both, &Outgoing::message(BOTH, json!({})))?;
         }
         ctx.send_state(to, &message)
     }

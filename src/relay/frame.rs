@@ -4,13 +4,12 @@
 //! numbers, which their gateway chooses for one stream and never uses twice on it.
 
 use bytes::Bytes;
-use quinn::RecvStream;
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize};
 
 use crate::{
     codec,
     model::{KeptLogin, PlayerId, RoomId, SeatId},
-    quic::{FRAME_BYTES_MAX, QuicError, read_frame},
+    quic::FRAME_BYTES_MAX,
     room::{Goal, JoinError, JoinedRoom, Outgoing, Redirect},
 };
 
@@ -124,12 +123,6 @@ pub(super) fn append(frame: &impl Serialize, buffer: &mut Vec<u8>) -> bool {
             false
         }
     }
-}
-
-/// Reads one frame; `None` if the stream has ended in order.
-pub(super) async fn read<T: DeserializeOwned>(stream: &mut RecvStream) -> Result<Option<T>, QuicError> {
-    let Some(bytes) = read_frame(stream, FRAME_BYTES_MAX).await? else { return Ok(None) };
-    codec::decode(&bytes).map(Some).map_err(|error| QuicError::Malformed(error.to_string()))
 }
 
 /// What reads frames, for tests that feed it with bytes of any kind.

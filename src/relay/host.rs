@@ -16,14 +16,14 @@ use tokio::sync::{Notify, SetOnce};
 use tokio_util::task::TaskTracker;
 
 use super::{
-    frame::{Entry, Opening, ToGateway, ToHost, VERSION, read},
+    frame::{Entry, Opening, ToGateway, ToHost, VERSION},
     gateway_queue::{GatewayQueue, PlayerQueue},
 };
 use crate::{
     model::KeptLogin,
     partners::{Kind, Partners},
     protocol::CallId,
-    quic::{Hello, QuicError, StreamHandler},
+    quic::{Hello, QuicError, StreamHandler, read_message},
     room::{
         Connection, DistributedRoomManager, Entered, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, NoGateway,
         PlayerMessage, Responder, SeatEnd, Session, SharedQueue, joined_response,
@@ -45,7 +45,7 @@ pub(super) struct Host {
 #[async_trait]
 impl StreamHandler for Host {
     async fn handle(&self, from: Hello, mut send: SendStream, mut receive: RecvStream) {
-        let Ok(Some(Opening { version })) = read(&mut receive).await else { return };
+        let Ok(Some(Opening { version })) = read_message(&mut receive).await else { return };
         if let (Some(kind), Some(partners)) = (Kind::from_number(version), &self.partners) {
             return partners.serve(kind, from, send, receive).await;
         }
@@ -85,7 +85,7 @@ impl RemotePlayers<'_> {
             let problem = format!("frames of version {version}, this server reads up to {VERSION}");
             return Err(QuicError::Malformed(problem));
         }
-        while let Some(frame) = read(stream).await? {
+        while let Some(frame) = read_message(stream).await? {
             match frame {
                 ToHost::Enter { player, entry, call } => self.let_in(player, entry, call, KeptLogin::Unknown, version),
                 ToHost::EnterAs { player, entry, call, login } => self.let_in(player, entry, call, login, version),

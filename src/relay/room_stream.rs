@@ -20,13 +20,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     backlog::Backlog,
-    frame::{Opening, ToGateway, ToHost, append, read},
+    frame::{Opening, ToGateway, ToHost, append},
     timing::Timing,
 };
 use crate::{
     model::ServerId,
     protocol::message::{LEFT, REQUEST, ROOM_MESSAGE, UNCERTAIN},
-    quic::Peer,
+    quic::{Peer, read_message},
     room::{Connection, JoinError, JoinOutcome, Outgoing, SeatEnd},
 };
 
@@ -175,7 +175,7 @@ impl RoomStream {
     }
 
     async fn read(&self, mut stream: RecvStream) -> Result<(), String> {
-        while let Some(frame) = read(&mut stream).await.map_err(|error| error.to_string())? {
+        while let Some(frame) = read_message(&mut stream).await.map_err(|error| error.to_string())? {
             self.receive(frame);
         }
         Err("the other server has ended it".to_owned())

@@ -26,7 +26,6 @@ use crate::{
     game::{self, Room, SavedCheck},
     gateway::{Authenticator, BoundGateway, Gateway, Hooks},
     matchmaking::{InvalidQueue, Queue, Queues},
-    protocol::Packet,
     relay::Relay,
     room::{
         ConnectionId, DistributedRoomManager, DrainReport, DrainedRoom, InvalidRoomType, Outgoing, RoomConfig,
@@ -197,12 +196,12 @@ impl Server {
 
     /// Queues a message for every connection, and returns for how many.
     pub fn broadcast(&self, name: &str, data: Value) -> usize {
-        self.gateway().map_or(0, |gateway| gateway.broadcast(&message(name, data)))
+        self.gateway().map_or(0, |gateway| gateway.broadcast(&Outgoing::message(name, data)))
     }
 
     /// Queues a message for one connection; `false` if it is closed.
     pub fn send(&self, connection: ConnectionId, name: &str, data: Value) -> bool {
-        self.gateway().is_some_and(|gateway| gateway.send(connection, message(name, data)))
+        self.gateway().is_some_and(|gateway| gateway.send(connection, Outgoing::message(name, data)))
     }
 
     fn gateway(&self) -> Option<Arc<Gateway>> {
@@ -240,8 +239,4 @@ impl fmt::Debug for Server {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Server").field("address", &self.address).field("manager", &self.manager).finish_non_exhaustive()
     }
-}
-
-fn message(name: &str, data: Value) -> Outgoing {
-    Outgoing::Text(Packet::Message { name: name.to_owned(), data }.encode().into())
 }

@@ -10,20 +10,17 @@ use super::{Caller, budget::MISS_PRICE, room_info::refusal_reason, route::Route,
 use crate::{
     gateway::{
         config::DuplicateJoinPolicy,
-        socket::{
-            packets::{JoinCheck, check_join},
-            state::send,
-        },
+        socket::packets::{JoinCheck, check_join},
     },
     model::{KeptLogin, PlayerId, Public, RoomId, RoomType},
     protocol::{
-        CallId, ErrorCode, JoinRoomInput, JoinRoomOutput, Packet, ReconnectRoomInput, RedirectMessage, RefusalReason,
+        CallId, ErrorCode, JoinRoomInput, JoinRoomOutput, ReconnectRoomInput, RedirectMessage, RefusalReason,
         check_kept, message, values,
     },
     registry::{METADATA_BYTES_MAX, OPTIONS_BYTES_MAX},
     room::{
-        EntryRequest, Join, JoinError, JoinRequest, JoinTarget, Redirect, Responder, RoomBudget, joined_response,
-        left_message,
+        EntryRequest, Join, JoinError, JoinRequest, JoinTarget, Outgoing, Redirect, Responder, RoomBudget,
+        joined_response, left_message,
     },
 };
 
@@ -302,7 +299,7 @@ impl Caller {
         let Redirect { server_id: _, address, room_type, room_id, reservation, session_token } = redirect;
         let room_type = room_type.defined();
         let redirect = RedirectMessage { address, room_type, room_id, reservation, session_token };
-        send(&self.connection, &Packet::Message { name: message::REDIRECT.to_owned(), data: json!(redirect) });
+        self.connection.send(Outgoing::message(message::REDIRECT, json!(redirect)));
     }
 }
 

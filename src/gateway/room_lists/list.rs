@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::{
     model::{RoomQuery, RoomRegistration},
-    protocol::{MESSAGE_BYTES_MAX, Packet, RoomInfo, json_bytes, message},
+    protocol::{MESSAGE_BYTES_MAX, RoomInfo, json_bytes, message},
     room::Outgoing,
 };
 
@@ -33,8 +33,8 @@ impl Version {
         if last.is_some_and(|last| last.rooms == rooms) {
             return None;
         }
-        let changes = rooms_message(changes(last.map_or(&[], |last| &last.rooms), &rooms));
-        let whole = rooms_message(json!({ "whole": true, "rooms": rooms }));
+        let changes = Outgoing::message(message::ROOMS, changes(last.map_or(&[], |last| &last.rooms), &rooms));
+        let whole = Outgoing::message(message::ROOMS, json!({ "whole": true, "rooms": rooms }));
         Some(Self { number: last.map_or(0, |last| last.number + 1), rooms, whole, changes })
     }
 
@@ -47,7 +47,7 @@ impl Version {
 
 /// Tells a client that this server cannot keep its list current.
 pub(super) fn stale_message() -> Outgoing {
-    rooms_message(json!({ "stale": true }))
+    Outgoing::message(message::ROOMS, json!({ "stale": true }))
 }
 
 /// Leaves out the largest rooms until the rest fits, so that whoever fills a list with metadata hides only its own rooms.
@@ -70,10 +70,6 @@ fn changes(before: &[RoomInfo], now: &[RoomInfo]) -> Value {
     let changed: Vec<_> = now.iter().filter(|room| known.get(&room.room_id) != Some(room)).collect();
     let removed: Vec<_> = before.iter().map(|room| &room.room_id).filter(|id| !present.contains(id)).collect();
     json!({ "rooms": changed, "removed": removed })
-}
-
-fn rooms_message(data: Value) -> Outgoing {
-    Outgoing::Text(Packet::Message { name: message::ROOMS.to_owned(), data }.encode().into())
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ use super::{
 use crate::{
     gateway::shared::Shared,
     protocol::{MESSAGE_BYTES_MAX, Packet, check_message, message},
-    room::Connection,
+    room::{Connection, Outgoing},
 };
 
 /// The memory that the calls of one connection may take while they wait, here or in a room's mailbox, roughly; a single
@@ -172,8 +172,7 @@ impl Reader {
         {
             let addresses = self.shared.other_servers.sample();
             if !addresses.is_empty() {
-                let data = json!({ "addresses": addresses });
-                send(&self.connection, &Packet::Message { name: message::ADDRESSES.to_owned(), data });
+                self.connection.send(Outgoing::message(message::ADDRESSES, json!({ "addresses": addresses })));
             }
         }
     }
@@ -188,7 +187,7 @@ impl Reader {
         };
         if compact_state || (reservations && self.shared.config.message_bytes_max != MESSAGE_BYTES_MAX) {
             let data = json!({ "messageBytes": self.shared.config.message_bytes_max });
-            send(&self.connection, &Packet::Message { name: message::LIMITS.to_owned(), data });
+            self.connection.send(Outgoing::message(message::LIMITS, data));
         }
     }
 

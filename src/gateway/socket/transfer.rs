@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::{self, Message};
 
 use crate::{
-    protocol::{Packet, message},
+    protocol::message,
     room::{Connection, Outgoing},
 };
 
@@ -153,7 +153,7 @@ impl<S: Stream<Item = tungstenite::Result<Message>> + Unpin> Incoming<S> {
 
 /// A sign of life that promises nothing.
 pub(super) fn busy(data: Value) -> Outgoing {
-    Outgoing::Text(Packet::Message { name: message::BUSY.to_owned(), data }.encode().into())
+    Outgoing::message(message::BUSY, data)
 }
 
 #[cfg(test)]

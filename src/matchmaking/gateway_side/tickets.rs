@@ -17,7 +17,7 @@ use crate::{
         wire::{PlayerTicket, Refusal, Status, TicketId, Update},
     },
     model::{PlayerId, RoomId, SeatId},
-    protocol::{ErrorCode, Packet, message},
+    protocol::{ErrorCode, message},
     room::{Connection, ConnectionId, Outgoing},
 };
 
@@ -269,6 +269,6 @@ impl Waiting {
     }
 
     fn send(&self, name: &str, data: Value) {
-        self.seeker.connection.send(Outgoing::Text(Packet::Message { name: name.to_owned(), data }.encode().into()));
+        self.seeker.connection.send(Outgoing::message(name, data));
     }
 }

@@ -8,10 +8,7 @@ use tokio::time::Instant;
 use super::{RoomActor, begin::MOVE_GRACE};
 use crate::{
     model::SeatId,
-    protocol::{
-        Packet,
-        message::{RESTORED, SAVED},
-    },
+    protocol::message::{RESTORED, SAVED},
     room::{Connection, Outgoing, Player},
 };
 
@@ -41,7 +38,7 @@ impl RoomActor {
         let epoch = self.core().epoch();
         if let Some(Rollback { untold, .. }) = &mut self.absent.rollback
             && untold.contains(&seat_id)
-            && connection.send(notice(RESTORED, json!({ "epoch": epoch })))
+            && connection.send(Outgoing::message(RESTORED, json!({ "epoch": epoch })))
         {
             untold.remove(&seat_id);
         }
@@ -50,19 +47,15 @@ impl RoomActor {
     /// The room does not know its former spectators, so it tells all who come while those may return.
     pub(super) fn tell_watcher_of_rollback(&self, connection: &Connection) {
         if self.absent.rollback.as_ref().is_some_and(|rollback| rollback.at.elapsed() < MOVE_GRACE) {
-            connection.send(notice(RESTORED, json!({ "epoch": self.core().epoch() })));
+            connection.send(Outgoing::message(RESTORED, json!({ "epoch": self.core().epoch() })));
         }
     }
 
     /// Tells everybody that the room stops with all saved. Its next owner cannot tell that snapshot from any other.
     pub(super) fn tell_of_last_save(&self) {
-        let saved = notice(SAVED, json!({}));
+        let saved = Outgoing::message(SAVED, json!({}));
         for player in self.core().players().into_iter().chain(self.core().watchers()) {
             player.send_outgoing(&saved);
         }
     }
-}
-
-fn notice(name: &str, data: serde_json::Value) -> Outgoing {
-    Outgoing::Text(Packet::Message { name: name.to_owned(), data }.encode().into())
 }

@@ -11,6 +11,7 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use tokio::sync::{
     Notify,
     mpsc::{
@@ -20,7 +21,7 @@ use tokio::sync::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::model::KeptLogin;
+use crate::{model::KeptLogin, protocol::Packet};
 
 /// How many bytes a send queue holds, unless configured otherwise.
 pub const SEND_QUEUE_BYTES: usize = 4 * 1024 * 1024;
@@ -35,6 +36,11 @@ pub enum Outgoing {
 }
 
 impl Outgoing {
+    /// A [message packet](Packet::Message).
+    pub(crate) fn message(name: &str, data: Value) -> Self {
+        Self::Text(Packet::Message { name: name.to_owned(), data }.encode().into())
+    }
+
     pub(crate) fn bytes(&self) -> usize {
         match self {
             Self::Text(text) => text.len(),

@@ -14,7 +14,7 @@ use crate::room::JoinedRoom;
 use crate::{
     model::{RoomId, RoomRegistration},
     protocol::{
-        Packet, RedirectMessage,
+        RedirectMessage,
         message::{LEFT, REDIRECT, ROOM_MESSAGE},
     },
     room::{
@@ -114,7 +114,7 @@ pub(crate) fn redirect_message(room: &RoomRegistration, session_token: String) -
         reservation: None,
         session_token: Some(session_token),
     };
-    Outgoing::Text(Packet::Message { name: REDIRECT.to_owned(), data: json!(redirect) }.encode().into())
+    Outgoing::message(REDIRECT, json!(redirect))
 }
 
 #[cfg(test)]
