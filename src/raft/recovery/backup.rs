@@ -27,29 +27,32 @@ const PIECES_MAX: usize = 4;
 /// How long a reader may take for the next piece. Until the copy ends, no old snapshot of a room is deleted.
 const READ_MAX: Duration = Duration::from_secs(30);
 
-/// Copies the state as it is now. An error in the stream means that the copy is of no use; so does one that ends early.
+/// Copies the state as it is now. An error in the stream means that the copy is of no use.
 ///
 /// The copy's cluster time is set by `wall_ms_of`, since whoever reads the file cannot convert it.
 pub(in crate::raft) fn stream(
     shared: &SharedRegistry,
     wall_ms_of: impl FnOnce(u64) -> u64,
 ) -> mpsc::Receiver<io::Result<Bytes>> {
-    let (sender, pieces) = mpsc::channel(PIECES_MAX);
     let mut view = StateView::new(shared);
     let as_of = wall_ms_of(view.registry.now_ms());
-    let runtime = Handle::current();
-    let work = threads::blocking(move || {
+    pieces_of(move |pieces| {
         view.registry.set_time(as_of);
-        let pieces = Pieces { sender: sender.clone(), runtime, is_over: false };
-        let written = write(&view, BufWriter::with_capacity(PIECE_BYTES, pieces));
-        drop(view);
-        if let Err(error) = written {
-            // Nobody reads any more, or the state cannot be read: then the reader is told.
-            let _ = sender.try_send(Err(error));
+        write(&view, BufWriter::with_capacity(PIECE_BYTES, pieces))
+    })
+}
+
+/// What `write` writes, and then its error, if any.
+fn pieces_of(write: impl FnOnce(Pieces) -> io::Result<()> + Send + 'static) -> mpsc::Receiver<io::Result<Bytes>> {
+    let (sender, received) = mpsc::channel(PIECES_MAX);
+    let pieces = Pieces { sender: sender.clone(), runtime: Handle::current(), is_over: false };
+    spawn(async move {
+        if let Err(error) = threads::blocking(move || write(pieces)).await.map_err(io::Error::other).flatten() {
+            // Waits for a slow reader, which would otherwise take the copy for complete.
+            let _ = sender.send(Err(error)).await;
         }
     });
-    spawn(work);
-    pieces
+    received
 }
 
 fn write(view: &StateView, file: impl Write) -> io::Result<()> {
@@ -105,4 +108,23 @@ pub(super) fn registry_in(backup: impl Read) -> io::Result<Registry> {
 pub(super) fn items(path: &Path, take: TakeItem<'_>) -> Result<(), RecoveryError> {
     let read = File::open(path).and_then(|file| read_items(&mut BufReader::new(file), take));
     read.map(drop).map_err(|source| RecoveryError::Backup { path: path.to_owned(), source })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_reader_that_has_fallen_behind_gets_the_error_after_the_pieces() {
+        let mut received = pieces_of(|mut pieces| {
+            (0..PIECES_MAX).try_for_each(|_| pieces.write_all(b"piece"))?;
+            Err(io::ErrorKind::InvalidData.into())
+        });
+        // Virtual time passes only once the writer's thread has ended.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        for _ in 0..PIECES_MAX {
+            received.recv().await.unwrap().unwrap();
+        }
+        assert_eq!(received.recv().await.unwrap().unwrap_err().kind(), io::ErrorKind::InvalidData);
+    }
 }
