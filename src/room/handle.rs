@@ -224,7 +224,7 @@ impl RoomHandle {
         if let Err(mpsc::error::TrySendError::Full(command)) = self.mailbox.try_send(command) {
             let mailbox = self.mailbox.clone();
             // It must not be lost: the player would never leave.
-            spawn(async move { mailbox.send(command).await });
+            spawn(async move { drop(mailbox.send(command).await) });
         }
     }
 }

@@ -33,8 +33,7 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
     }
     // All callers share one type of task: see `util::task`.
     let work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send> = Box::new(move || Box::new(work()));
-    let result = tokio::task::spawn_blocking(work).await?;
-    Ok(*result.downcast().unwrap_or_else(|_| unreachable!("it is what `work` has returned")))
+    tokio::task::spawn_blocking(work).await.map(super::task::restore)
 }
 
 /// A thread with a runtime of its own.

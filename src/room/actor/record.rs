@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use tokio::time::Instant;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::{Done, RoomActor, command::Vacancy, is_loss};
 use crate::{
@@ -14,7 +13,7 @@ use crate::{
         core::{Ended, RoomCore},
         services::Services,
     },
-    util::{log_limit::log_limited, task::spawn},
+    util::{log_limit::log_limited, task::spawn_attached},
 };
 
 /// How long to wait before a failed update is sent again.
@@ -105,7 +104,7 @@ pub(super) async fn in_own_task<T: Send + 'static>(
     calls: impl Future<Output = AdapterResult<T>> + Send + 'static,
 ) -> AdapterResult<T> {
     // Ended together with the room.
-    let task = AbortOnDropHandle::new(spawn(calls));
+    let task = spawn_attached(calls);
     task.await.unwrap_or_else(|error| Err(AdapterError::Unavailable(format!("a task of the room has failed: {error}"))))
 }
 

@@ -10,7 +10,10 @@ use crate::{
         core::{Ended, RoomCore},
         requests::{Asked, OpenRequest, RemoteAnswer},
     },
-    util::{log_limit::log_limited, task::spawn},
+    util::{
+        log_limit::log_limited,
+        task::{spawn, spawn_detached},
+    },
 };
 
 impl RoomActor {
@@ -63,7 +66,7 @@ impl RoomActor {
     fn send_request(&self, open: OpenRequest) {
         let (services, core) = (Arc::clone(&self.services), Arc::clone(self.handle.core_arc()));
         let (request, timeout, was_sent) = (open.request.clone(), open.timeout, open.is_restored());
-        let task = spawn(async move {
+        let task = spawn_detached(async move {
             let asked = tokio::select! {
                 asked = services.dispatcher.ask(request, Some(core.room_id.clone()), timeout, was_sent) => asked,
                 () = has_left(&core) => return None,

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures_util::FutureExt;
 use parking_lot::Mutex;
 use tokio::{
     sync::{Notify, watch},
@@ -15,6 +16,7 @@ use crate::{
     model::{DistributedEvent, EventKind, EventPayload, NewServer, ServerEpoch, ServerStatus, ServerUpdate},
     registry::Rejection,
     room::{JoinError, entry::policy::SENDINGS_MAX, services::Services},
+    util::task::boxed,
 };
 
 /// How long players wait for this server's lease after its end. Soon after that, others take over its rooms.
@@ -79,6 +81,11 @@ impl LocalServer {
 
     pub(crate) fn registration(&self) -> Option<ServerEpoch> {
         self.registered.borrow().clone()
+    }
+
+    /// Starts a task that is dropped when this server stops.
+    pub(crate) fn spawn_until_stopped(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.spawn(boxed(self.cancel.clone().run_until_cancelled_owned(task).map(drop)));
     }
 
     /// What the registry is told of this server.

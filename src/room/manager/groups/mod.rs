@@ -31,7 +31,7 @@ use crate::{
         GroupRequest, GroupSeats, JoinError,
         entry::{policy::ROOMS_TRIED_MAX, token::SessionToken},
     },
-    util::{gather::Gather, task::boxed},
+    util::{gather::Gather, task::spawn_detached},
 };
 
 impl DistributedRoomManager {
@@ -60,8 +60,8 @@ impl DistributedRoomManager {
         preferences: Vec<Preferences>,
     ) -> Result<GroupSeats, JoinError> {
         let (groups, request) = (Arc::clone(&self.parts.groups), Public::parse(request)?);
-        let seats =
-            self.parts.local.tasks.spawn(boxed(async move { groups.reserve_once(request, &preferences).await }));
+        let reserve = async move { groups.reserve_once(request, &preferences).await };
+        let seats = spawn_detached(self.parts.local.tasks.track_future(reserve));
         seats.await.unwrap_or_else(|error| Err(JoinError::Internal(format!("the task of the group failed: {error}"))))
     }
 }

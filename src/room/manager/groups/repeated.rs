@@ -19,7 +19,6 @@ use crate::{
     adapter::Consistency,
     model::{PlayerId, Preferences, Public, RoomId},
     room::{GroupRequest, GroupSeats, JoinError, manager::refusal::refusal},
-    util::task::boxed,
 };
 
 /// Session tokens by player.
@@ -47,14 +46,14 @@ impl Groups {
         drop(earlier);
         let kept = Duration::from_millis(if seats.is_ok() { request.hold_ms } else { 0 });
         let groups = Arc::clone(self);
-        self.local.tasks.spawn(boxed(self.local.cancel.clone().run_until_cancelled_owned(async move {
+        self.local.spawn_until_stopped(async move {
             sleep(kept).await;
             let mut recent = groups.recent.lock();
             drop(entry);
             if recent.get(&key).is_some_and(|entry| Arc::strong_count(entry) == 1) {
                 recent.remove(&key);
             }
-        })));
+        });
         seats
     }
 

@@ -17,7 +17,6 @@ use crate::{
         manager::{hosting::launch::options_text, refusal::refusal},
     },
     routing::{Plan, best_for_group},
-    util::task::boxed,
 };
 
 /// Time between two attempts to remove a room that was placed in vain.
@@ -127,7 +126,7 @@ impl Placement {
     pub(crate) async fn take_back(&self, room: &RoomRegistration) {
         let (adapter, room) = (Arc::clone(&self.local.adapter), room.room_epoch());
         if adapter.unregister_room(&room, "nobody came").await.is_err_and(|error| error.is_temporary()) {
-            let again = async move {
+            self.local.spawn_until_stopped(async move {
                 loop {
                     tokio::time::sleep(TAKE_BACK_PAUSE).await;
                     let removed = match adapter.room(&room.room_id, Consistency::Linearizable).await {
@@ -141,8 +140,7 @@ impl Placement {
                         return;
                     }
                 }
-            };
-            self.local.tasks.spawn(boxed(self.local.cancel.clone().run_until_cancelled_owned(again)));
+            });
         }
     }
 }
