@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::{
     Player, RoomContext, RoomError, RoomHooks, SaveConfig,
     output::packets::{room_message, short_name, state_message},
 };
-use crate::protocol::message::{ERROR, STATE};
+use crate::{
+    protocol::message::{ERROR, STATE},
+    util::gather::Gather,
+};
 
 /// The largest state: the size of its JSON text, in bytes.
 const STATE_BYTES_MAX: usize = 64 * 1024;
@@ -71,7 +74,7 @@ impl RelayRoom {
     }
 
     fn whole(&self) -> Value {
-        Value::Object(self.state.iter().map(|(key, value)| (key.clone(), value.clone())).collect::<Map<_, _>>())
+        Value::Object(self.state.iter().map(|(key, value)| (key.clone(), value.clone())).gather())
     }
 }
 
@@ -83,12 +86,12 @@ fn pair_bytes(key: &str, value: &Value) -> usize {
 #[async_trait]
 impl RoomHooks for RelayRoom {
     async fn on_join(&mut self, _ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
-        player.send_outgoing(&state_message(STATE, &self.whole().to_string()));
+        player.send_outgoing(&state_message(STATE, &serde_json::to_string(&self.state)?));
         Ok(())
     }
 
     async fn on_player_reconnected(&mut self, _ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
-        player.send_outgoing(&state_message(STATE, &self.whole().to_string()));
+        player.send_outgoing(&state_message(STATE, &serde_json::to_string(&self.state)?));
         Ok(())
     }
 

@@ -1,6 +1,6 @@
 //! A room's messages to other rooms. Those to one room go one after the other, and hold up none to others.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::HashMap, sync::Arc};
 
 use tokio::{sync::Semaphore, task::JoinHandle};
 
@@ -16,7 +16,7 @@ const WAITING_MAX: usize = 1_000;
 /// What is on its way to each room.
 #[derive(Debug, Default)]
 pub(super) struct RoomMessages {
-    under_way: BTreeMap<RoomId, Queue>,
+    under_way: HashMap<RoomId, Queue>,
 }
 
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 //! A request travels as a message to its room. The answer goes to the server that has asked, so it also reaches a program,
 //! or a room that has ended. Either may be lost.
 
-use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
+use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -97,7 +97,7 @@ pub(crate) struct Dispatcher {
     server_id: ServerId,
     clock: Clock,
     /// By ticket.
-    waiting: Mutex<BTreeMap<u64, mpsc::UnboundedSender<RemoteAnswer>>>,
+    waiting: Mutex<HashMap<u64, mpsc::UnboundedSender<RemoteAnswer>>>,
     /// The program's clients that have no request now, with their last ids. Each makes one request at a time, so a room
     /// keeps one answer for each, however many requests the program makes.
     idle_clients: Mutex<Vec<(String, u64)>>,

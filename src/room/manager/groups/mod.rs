@@ -145,10 +145,11 @@ impl Groups {
         issued: &Tokens,
     ) -> Result<Option<Tokens>, JoinError> {
         let seated = self.seated(room_id, &request.players).await?;
-        let missing: Vec<PlayerId> = request.players.iter().filter(|id| !seated.contains_key(id)).cloned().collect();
+        let is_missing = |id: &&PlayerId| seated.iter().all(|(present, _)| present != *id);
+        let missing: Vec<PlayerId> = request.players.iter().filter(is_missing).cloned().collect();
         let known =
             seated.into_iter().map(|(id, token)| token.or_else(|| issued.get(&id).cloned()).map(|token| (id, token)));
-        match known.collect::<Option<Tokens>>() {
+        match known.collect::<Option<Vec<_>>>() {
             Some(known) => {
                 let added =
                     self.seat_group(server, room_id, &missing, Duration::from_millis(request.hold_ms), issued).await?;

@@ -35,7 +35,7 @@ impl Groups {
         preferences: &[Preferences],
     ) -> Result<GroupSeats, JoinError> {
         let mut request = request.into_inner();
-        request.players.sort();
+        request.players.sort_unstable();
         let key: [u8; 32] = Sha256::digest(json!(request).to_string()).into();
         let entry = Arc::clone(self.recent.lock().entry(key).or_default());
         let mut earlier = entry.lock().await;
@@ -62,7 +62,7 @@ impl Groups {
         &self,
         room_id: &RoomId,
         players: &[PlayerId],
-    ) -> Result<BTreeMap<PlayerId, Option<String>>, JoinError> {
+    ) -> Result<Vec<(PlayerId, Option<String>)>, JoinError> {
         let room = self.hosting.table.room(room_id);
         if room.is_some() {
             self.local.services.releases.flush().await;

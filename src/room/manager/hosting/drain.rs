@@ -1,7 +1,7 @@
 //! Draining: moves all rooms of this server to other servers.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
     time::Duration,
 };
@@ -85,7 +85,7 @@ impl Drain {
 
     /// Moves the rooms that other servers can take.
     async fn move_rooms(&self, drained: &mut BTreeMap<RoomId, DrainedRoom>) {
-        let mut excluded: BTreeMap<RoomId, BTreeSet<ServerId>> = BTreeMap::new();
+        let mut excluded: HashMap<RoomId, BTreeSet<ServerId>> = HashMap::new();
         for _ in 0..ROUNDS {
             let rooms: Vec<RoomHandle> =
                 self.hosting.table.rooms().into_iter().filter(|room| !room.has_ended()).collect();

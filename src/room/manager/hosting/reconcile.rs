@@ -4,7 +4,6 @@
 //! the same few steps, and each step may be repeated safely.
 
 use std::{
-    collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -14,7 +13,7 @@ use tokio::time::{Instant, sleep_until};
 use super::{Hosting, stale_seats::StaleSeats};
 use crate::{
     adapter::{AdapterResult, Consistency},
-    model::{Epoch, RoomEpoch, RoomId, RoomQuery, RoomRegistration, ServerEpoch, ServerUpdate},
+    model::{RoomEpoch, RoomQuery, RoomRegistration, ServerEpoch, ServerUpdate},
     room::manager::local_server::{LocalServer, Phase},
 };
 
@@ -62,17 +61,17 @@ struct Differences {
     doubtful: Vec<RoomEpoch>,
 }
 
-/// Compares this server's rooms in the registry with those that run.
-fn compare(listed: Vec<RoomRegistration>, mut running: BTreeMap<RoomId, Epoch>) -> Differences {
-    let mut start = Vec::new();
+/// Compares this server's rooms in the registry with those that run, which are in order of their ids.
+fn compare(listed: Vec<RoomRegistration>, running: Vec<RoomEpoch>) -> Differences {
+    let (mut start, mut is_listed) = (Vec::new(), vec![false; running.len()]);
     for record in listed {
-        if running.get(&record.room_id).is_some_and(|epoch| *epoch >= record.epoch) {
-            running.remove(&record.room_id);
-        } else {
-            start.push(record);
+        match running.binary_search_by(|room| room.room_id.cmp(&record.room_id)) {
+            Ok(index) if running[index].epoch >= record.epoch => is_listed[index] = true,
+            _ => start.push(record),
         }
     }
-    let doubtful = running.into_iter().map(|(room_id, epoch)| RoomEpoch { room_id, epoch }).collect();
+    let doubtful =
+        running.into_iter().zip(is_listed).filter_map(|(room, is_listed)| (!is_listed).then_some(room)).collect();
     Differences { start, doubtful }
 }
 
@@ -178,8 +177,8 @@ mod tests {
 
     #[test]
     fn a_listed_room_that_does_not_run_starts_and_a_running_room_that_is_not_listed_is_doubtful() {
-        let running = [("both", 3), ("older", 1), ("newer", 9), ("unlisted", 4)];
-        let running = running.map(|(name, epoch)| (RoomRegistration::sample(name, epoch).room_id, Epoch(epoch)));
+        let running = [("both", 3), ("newer", 9), ("older", 1), ("unlisted", 4)];
+        let running = running.map(|(name, epoch)| RoomRegistration::sample(name, epoch).room_epoch());
         let listed = vec![
             RoomRegistration::sample("both", 3),
             RoomRegistration::sample("older", 2),

@@ -1,7 +1,7 @@
 //! The rooms that run on this server.
 
 use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
+    collections::{HashMap, VecDeque},
     sync::Arc,
 };
 
@@ -102,9 +102,9 @@ impl RoomTable {
         rooms
     }
 
-    /// The present epoch of each room.
-    pub(crate) fn epochs(&self) -> BTreeMap<RoomId, Epoch> {
-        self.inner.lock().rooms.iter().map(|(room_id, entry)| (room_id.clone(), entry.handle.epoch())).collect()
+    /// The present epoch of each room, in order of their ids.
+    pub(crate) fn epochs(&self) -> Vec<RoomEpoch> {
+        self.rooms().iter().map(|room| room.core().room_epoch()).collect()
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -9,6 +9,7 @@ use crate::{
     adapter::{AdapterResult, Consistency, Freshness, server_list},
     model::{RoomId, RoomType},
     room::DistributedRoomManager,
+    util::gather::Gather,
 };
 
 impl DistributedRoomManager {
@@ -20,10 +21,14 @@ impl DistributedRoomManager {
             return Ok(typed.clone());
         }
         let servers = server_list(adapter, Freshness::Cached).await?;
-        let room_types: BTreeSet<&RoomType> = servers.iter().flat_map(|server| server.room_types.keys()).collect();
-        let candidates: Vec<RoomId> = room_types
-            .into_iter()
+        let room_types: BTreeSet<RoomType> = servers
+            .iter()
+            .flat_map(|server| server.room_types.keys())
             .filter(|room_type| room_type.is_private() && !room_type.is_single())
+            .cloned()
+            .gather();
+        let candidates: Vec<RoomId> = room_types
+            .iter()
             .filter(|room_type| prefix.is_empty() || normalized(room_type.defined().as_str()) == prefix)
             .filter_map(|room_type| id_with(room_type, &code).ok())
             .filter(|room_id| room_id != typed)
