@@ -41,8 +41,11 @@ macro_rules! log_limited {
         static LIMIT: $crate::util::log_limit::LineLimit =
             $crate::util::log_limit::LineLimit::every($crate::util::log_limit::PAUSE);
         match LIMIT.admit(std::time::Instant::now()) {
-            Some(0) => tracing::$level!($($line)+),
-            Some(left_out) => tracing::$level!(left_out, $($line)+),
+            Some(left_out) => {
+                // A field that is `None` is not written.
+                let left_out = (left_out > 0).then_some(left_out);
+                tracing::$level!(left_out, $($line)+);
+            }
             None => tracing::debug!($($line)+),
         }
     }};
