@@ -168,7 +168,7 @@ impl LocalServer {
     }
 
     pub(crate) async fn server_list(&self, freshness: Freshness) -> Result<ServerList, JoinError> {
-        server_list(self.adapter.as_ref(), freshness).await.map_err(|error| refusal(&error))
+        server_list(self.adapter.as_ref(), freshness).await.map_err(refusal)
     }
 
     /// Sends an event to all servers.

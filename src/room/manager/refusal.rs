@@ -3,12 +3,12 @@
 use crate::{adapter::AdapterError, model::RoomId, registry::Rejection, room::JoinError};
 
 /// The error that a player gets when a call of the backend fails.
-pub(super) fn refusal(error: &AdapterError) -> JoinError {
+pub(super) fn refusal(error: AdapterError) -> JoinError {
     let text = error.to_string();
     match error {
         AdapterError::Rejected(rejection) => match rejection {
             Rejection::RoomUnknown(room_id) | Rejection::RoomFull(room_id) | Rejection::RoomLocked(room_id) => {
-                room_not_open(room_id)
+                room_not_open(&room_id)
             }
             Rejection::SeatUnknown(_) | Rejection::TokenMismatch(_) => JoinError::NotFound(text),
             Rejection::RoomOrphaned(_)

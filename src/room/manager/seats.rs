@@ -114,7 +114,7 @@ impl Seats {
         match self.confirm_seat(room, seat_id, token).await {
             Ok(grant) => Ok(Some(grant)),
             Err(error) if is_seat_lost(&error) => Ok(None),
-            Err(error) => Err(refusal(&error)),
+            Err(error) => Err(refusal(error)),
         }
     }
 
@@ -172,14 +172,14 @@ impl Seats {
         room: &RoomHandle,
     ) -> Result<Option<Found>, JoinError> {
         self.local.services.releases.flush().await;
-        let record = self.local.adapter.room(room.id(), Consistency::Local).await.map_err(|error| refusal(&error))?;
+        let record = self.local.adapter.room(room.id(), Consistency::Local).await.map_err(refusal)?;
         let record = record.ok_or_else(|| room_not_open(room.id()))?;
         if record.is_locked || !record.has_space() {
             return Ok(None);
         }
         match self.reserve_in_room(seat, &record.room_id).await {
             Err(error) if is_room_closed(&error) => Ok(None),
-            found => found.map(Some).map_err(|error| refusal(&error)),
+            found => found.map(Some).map_err(refusal),
         }
     }
 }

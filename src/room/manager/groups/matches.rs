@@ -72,7 +72,7 @@ impl DistributedRoomManager {
         let (grants, failure) =
             self.parts.groups.seats.take_seats(&seats.iter().map(request).collect::<Vec<_>>()).await;
         let error = match (failure, grants.last()) {
-            (Some(error), _) => refusal(&error),
+            (Some(error), _) => refusal(error),
             (None, Some(last)) if grants.iter().all(|grant| grant.seat.state == SeatState::Held) => {
                 return Ok(last.room.clone());
             }

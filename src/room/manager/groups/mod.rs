@@ -207,7 +207,7 @@ impl Groups {
             None => Ok(Some(tokens)),
             Some(error) if is_room_closed(&error) => Ok(None),
             Some(AdapterError::Rejected(Rejection::RoomParked(_))) => Ok(None),
-            Some(error) => Err(refusal(&error)),
+            Some(error) => Err(refusal(error)),
         }
     }
 }

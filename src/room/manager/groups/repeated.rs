@@ -68,9 +68,9 @@ impl Groups {
             self.local.services.releases.flush().await;
         } else {
             // Brings this server's copy of the registry up to date.
-            self.local.adapter.room(room_id, Consistency::Linearizable).await.map_err(|error| refusal(&error))?;
+            self.local.adapter.room(room_id, Consistency::Linearizable).await.map_err(refusal)?;
         }
-        let present = self.local.adapter.players(room_id).await.map_err(|error| refusal(&error))?;
+        let present = self.local.adapter.players(room_id).await.map_err(refusal)?;
         let token = |player_id| room.as_ref()?.player(player_id)?.session_token();
         let seated = players.iter().filter(|player_id| present.contains(player_id));
         Ok(seated.map(|player_id| (player_id.clone(), token(player_id))).collect())

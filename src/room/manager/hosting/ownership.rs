@@ -29,8 +29,7 @@ impl Hosting {
     /// Finds a room's owner. A parked room is claimed; if this server cannot, the result is a server that can.
     pub(crate) async fn owner(self: &Arc<Self>, server: &ServerEpoch, room_id: &RoomId) -> Result<Owner, JoinError> {
         for _ in 0..SENDINGS_MAX {
-            let room =
-                self.local.adapter.room(room_id, Consistency::Linearizable).await.map_err(|error| refusal(&error))?;
+            let room = self.local.adapter.room(room_id, Consistency::Linearizable).await.map_err(refusal)?;
             let record = room.ok_or_else(|| room_not_open(room_id))?;
             match record.state {
                 RoomState::Orphaned => break,
@@ -45,7 +44,7 @@ impl Hosting {
                 RoomState::Creating | RoomState::Live => return Ok(Owner::Elsewhere(record)),
             }
         }
-        Err(refusal(&AdapterError::Rejected(Rejection::RoomOrphaned(room_id.clone()))))
+        Err(refusal(AdapterError::Rejected(Rejection::RoomOrphaned(room_id.clone()))))
     }
 
     /// Claims a parked room, or finds a server that can. `None` if another server has claimed it first.
@@ -58,14 +57,14 @@ impl Hosting {
         if let Some(failure) = record.failure.as_ref().filter(is_hopeless) {
             // Its players ask again and again: the registry need not refuse each of them.
             let failed = Rejection::RoomFailed { room_id: record.room_id.clone(), reason: failure.reason.clone() };
-            return Err(refusal(&AdapterError::Rejected(failed)));
+            return Err(refusal(AdapterError::Rejected(failed)));
         }
         if self.local.types.definition(&record.room_type).is_some() {
             match self.claim(server, record.room_epoch()).await {
                 Ok(claimed) => return Ok(Some(Owner::Here(claimed))),
                 Err(AdapterError::Rejected(Rejection::RoomOwned(_))) => return Ok(None),
                 Err(AdapterError::Rejected(Rejection::ServerFull(_) | Rejection::ServerDraining(_))) => {}
-                Err(error) => return Err(refusal(&error)),
+                Err(error) => return Err(refusal(error)),
             }
         }
         let servers = self.local.server_list(Freshness::Current).await?;

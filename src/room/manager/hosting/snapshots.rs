@@ -28,11 +28,11 @@ impl DistributedRoomManager {
         let definition = self.parts.local.types.definition(room_type);
         let config = definition.ok_or_else(|| not_defined(room_type))?.config;
         if self.parts.hosting.is_reserving() && !room_type.is_single() {
-            return Err(refusal(&Rejection::ServerFull(server.server_id).into()));
+            return Err(refusal(Rejection::ServerFull(server.server_id).into()));
         }
         let options = options_text(&options);
         let room = NewRoom { options, ..NewRoom::new(room_type.clone(), config.spec()) };
-        let record = self.parts.local.adapter.register_room(&server, room).await.map_err(|error| refusal(&error))?;
+        let record = self.parts.local.adapter.register_room(&server, room).await.map_err(refusal)?;
         let room =
             self.parts.hosting.ensure_running(&server, &record)?.ok_or_else(|| room_not_open(&record.room_id))?;
         wait_until_running(&room).await?;
@@ -57,16 +57,15 @@ impl DistributedRoomManager {
         if let Some(room) = self.room(room_id) {
             return Ok(room);
         }
-        let record =
-            self.parts.local.adapter.room(room_id, Consistency::Linearizable).await.map_err(|error| refusal(&error))?;
+        let record = self.parts.local.adapter.room(room_id, Consistency::Linearizable).await.map_err(refusal)?;
         let record = record.ok_or_else(|| room_not_open(room_id))?;
         if self.parts.local.types.definition(&record.room_type).is_none() {
             return Err(not_defined(&record.room_type));
         }
         let record = match record.server_id.as_ref() {
             Some(owner) if *owner == server.server_id => record,
-            Some(_) => return Err(refusal(&AdapterError::Rejected(Rejection::RoomOwned(room_id.clone())))),
-            None => self.parts.hosting.claim(&server, record.room_epoch()).await.map_err(|error| refusal(&error))?,
+            Some(_) => return Err(refusal(AdapterError::Rejected(Rejection::RoomOwned(room_id.clone())))),
+            None => self.parts.hosting.claim(&server, record.room_epoch()).await.map_err(refusal)?,
         };
         let room = self.parts.hosting.ensure_running(&server, &record)?.ok_or_else(|| room_not_open(room_id))?;
         wait_until_running(&room).await?;

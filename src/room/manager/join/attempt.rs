@@ -167,8 +167,7 @@ impl Joins {
                     ..RoomQuery::default()
                 };
                 let query = RoomQuery { limit: Some(1), is_private: Some(false), ..query };
-                let rooms =
-                    self.local.adapter.rooms(&query, Consistency::Local).await.map_err(|error| refusal(&error))?;
+                let rooms = self.local.adapter.rooms(&query, Consistency::Local).await.map_err(refusal)?;
                 let none = || JoinError::NotFound(format!("there is no room of type {room_type} to watch"));
                 rooms.into_iter().next().ok_or_else(none)?.room_id
             }

@@ -300,7 +300,7 @@ impl Joins {
             Some(room_id) if self.local.types.defines_single(room_id) => RoomType::of_single(room_id),
             Some(room_id) => {
                 let record = self.local.adapter.room(room_id, Consistency::Linearizable).await;
-                record.map_err(|error| refusal(&error))?.map(|record| record.room_type)
+                record.map_err(refusal)?.map(|record| record.room_type)
             }
         };
         Ok(room_type.is_some_and(|room_type| sessions.is_side_type(&room_type.defined())))

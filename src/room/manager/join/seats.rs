@@ -61,7 +61,7 @@ impl Joins {
             // Without candidate servers the registry finds an open room, but creates none.
             self.seats.reserve(seat.clone()).await.map_err(|error| match error {
                 AdapterError::Rejected(Rejection::NoCapacity(_)) => exhausted,
-                error => refusal(&error),
+                error => refusal(error),
             })?
         } else {
             let request = RoutingRequest {
@@ -83,15 +83,15 @@ impl Joins {
             Err(AdapterError::Rejected(Rejection::RoomParked(_))) => {
                 match self.hosting.owner(&seat.caller, room_id).await? {
                     Owner::Elsewhere(record) => Ok(Found::Elsewhere(Redirect::to(&record, None))),
-                    Owner::Here(_) => self.seats.reserve_in_room(seat, room_id).await.map_err(|error| refusal(&error)),
+                    Owner::Here(_) => self.seats.reserve_in_room(seat, room_id).await.map_err(refusal),
                 }
             }
             Err(AdapterError::Rejected(Rejection::RoomUnknown(_)))
                 if self.placement.ensure_single(room_id).await?.is_some() =>
             {
-                self.seats.reserve_in_room(seat, room_id).await.map_err(|error| refusal(&error))
+                self.seats.reserve_in_room(seat, room_id).await.map_err(refusal)
             }
-            outcome => outcome.map_err(|error| refusal(&error)),
+            outcome => outcome.map_err(refusal),
         }
     }
 
@@ -129,7 +129,7 @@ impl Joins {
         };
         match self.seats.reserve_in_room(seat, room_id).await {
             Err(error) if is_room_closed(&error) => Ok(Err(room_type)),
-            outcome => outcome.map(Ok).map_err(|error| refusal(&error)),
+            outcome => outcome.map(Ok).map_err(refusal),
         }
     }
 }

@@ -83,7 +83,7 @@ impl Placement {
         }
         outcome.map_err(|error| match error {
             AdapterError::Rejected(Rejection::NoCapacity(room_type)) => no_server(request, room_type, &servers),
-            error => refusal(&error),
+            error => refusal(error),
         })
     }
 
@@ -121,7 +121,7 @@ impl Placement {
 fn no_server(request: &RoutingRequest, room_type: RoomType, servers: &[ServerRegistration]) -> JoinError {
     let registered = request.room_type.as_ref().unwrap_or(&room_type);
     if servers.iter().any(|server| server.room_types.contains_key(registered)) {
-        return refusal(&Rejection::NoCapacity(room_type).into());
+        return refusal(Rejection::NoCapacity(room_type).into());
     }
     JoinError::NotFound(format!("room type {room_type} is not served by any server"))
 }

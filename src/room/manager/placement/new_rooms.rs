@@ -54,7 +54,7 @@ impl Placement {
             limit: Some(ROOMS_MAX),
             ..RoomQuery::default()
         };
-        let mut rooms = self.local.adapter.rooms(&query, Consistency::Local).await.map_err(|error| refusal(&error))?;
+        let mut rooms = self.local.adapter.rooms(&query, Consistency::Local).await.map_err(refusal)?;
         let fits = |room: &RoomRegistration| free_seats(room) >= request.players.len().max(1);
         rooms.retain(|room| room.server_id.is_some() && fits(room) && is_wanted(room));
         let own = rooms.iter().position(|room| room.server_id.as_ref() == Some(&self.local.options.server_id));

@@ -37,7 +37,7 @@ impl Placement {
     pub(crate) async fn ensure_single(&self, name: &RoomId) -> Result<Option<RoomRegistration>, JoinError> {
         let is_defined = self.local.types.defines_single(name);
         let freshness = if is_defined { Freshness::Current } else { Freshness::Cached };
-        match single::ensure(self.local.adapter.as_ref(), name, freshness).await.map_err(|error| refusal(&error))? {
+        match single::ensure(self.local.adapter.as_ref(), name, freshness).await.map_err(refusal)? {
             None if is_defined => {
                 Err(JoinError::Unavailable(format!("no server offers the single room {name} yet: try again")))
             }
@@ -54,7 +54,7 @@ impl Placement {
         let name = room_type.as_room_id();
         let Some(registered) = RoomType::of_single(&name) else { return Ok(()) };
         let is_listed = is_served(self.local.adapter.as_ref(), &registered, Freshness::Cached);
-        if self.local.types.defines_single(&name) || is_listed.await.map_err(|error| refusal(&error))? {
+        if self.local.types.defines_single(&name) || is_listed.await.map_err(refusal)? {
             *target = JoinTarget::Room(name);
         }
         Ok(())
