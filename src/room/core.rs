@@ -10,6 +10,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use serde_json::Value;
 use tokio::sync::{Notify, mpsc::UnboundedSender};
 use tokio_util::sync::CancellationToken;
 
@@ -212,6 +213,11 @@ impl RoomCore {
 
     pub(crate) fn player_count(&self) -> usize {
         self.state.lock().players.len()
+    }
+
+    /// A player or spectator of this room. It is not connected, and not in the room yet.
+    pub(crate) fn new_player(&self, id: PlayerId, seat_id: SeatId, data: Value) -> Player {
+        Player::new(id, seat_id, data, self.room_id.clone(), Arc::clone(&self.outbox), self.effects.clone())
     }
 
     pub(crate) fn insert(&self, player: Player) {

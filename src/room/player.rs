@@ -67,17 +67,15 @@ struct Waiting {
     bytes: usize,
 }
 
-/// The fields of a new player, without its connection.
-pub(crate) struct Identity {
-    pub(crate) id: PlayerId,
-    pub(crate) room_id: RoomId,
-    pub(crate) seat_id: SeatId,
-    pub(crate) data: Value,
-}
-
 impl Player {
-    pub(crate) fn new(identity: Identity, outbox: Arc<Outbox>, effects: Effects) -> Self {
-        let Identity { id, room_id, seat_id, data } = identity;
+    pub(super) fn new(
+        id: PlayerId,
+        seat_id: SeatId,
+        data: Value,
+        room_id: RoomId,
+        outbox: Arc<Outbox>,
+        effects: Effects,
+    ) -> Self {
         let left = CancellationToken::new();
         let (takeovers, unseated) = (Takeovers::default(), left.child_token());
         let state = Mutex::new(State {

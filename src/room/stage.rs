@@ -10,7 +10,6 @@ use super::{
     core::RoomCore,
     effect::Effect,
     output::outbox::Outbox,
-    player::Identity,
     services::{lease_deadline::LeaseDeadline, shared_values::SharedValues},
 };
 use crate::{
@@ -53,8 +52,7 @@ impl Stage {
     pub(crate) fn enter(&mut self, id: PlayerId, data: Value, team: Option<usize>) -> (Player, SendQueue) {
         self.seats += 1;
         let seat_id = team.map_or(SeatId(self.seats), |team| SeatId(self.seats).with_team(team));
-        let identity = Identity { id, room_id: self.core.room_id.clone(), seat_id, data };
-        let player = Player::new(identity, Arc::clone(&self.core.outbox), self.core.effects.clone());
+        let player = self.core.new_player(id, seat_id, data);
         self.core.insert(player.clone());
         let queue = connect(&player);
         (player, queue)

@@ -10,7 +10,7 @@ use crate::{
     adapter::AdapterResult,
     model::{RoomSnapshot, RoomState, RoomUpdate, SavedLogins},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
-    room::{Player, RoomError, core::Ended, player::Identity},
+    room::{RoomError, core::Ended},
     util::crash_point::crash_point,
 };
 
@@ -142,18 +142,12 @@ impl RoomActor {
     /// Adds the players of the snapshot; they may reconnect for their grace period, or for 15 s. If the room could not be
     /// restored for a while, they no longer ask for it all the time, and get longer.
     fn expect_players(&mut self, snapshot: &RoomSnapshot, logins: &SavedLogins, has_failed: bool) {
-        let core = std::sync::Arc::clone(self.handle.core_arc());
+        let core = self.handle.core();
         let (grace, wait) = if has_failed { (REPAIRED_WAIT, REPAIRED_WAIT) } else { (MOVE_GRACE, RESTORED_WAIT) };
         // They did not leave: their server did.
         let due = Instant::now() + core.config.reconnect_grace.max(grace);
         for kept in &snapshot.players {
-            let identity = Identity {
-                id: kept.id.clone(),
-                room_id: core.room_id.clone(),
-                seat_id: kept.seat_id,
-                data: kept.data.clone(),
-            };
-            let player = Player::new(identity, std::sync::Arc::clone(&core.outbox), core.effects.clone());
+            let player = core.new_player(kept.id.clone(), kept.seat_id, kept.data.clone());
             player.set_login(logins.on_seat(kept.seat_id));
             player.await_return();
             core.insert(player);

@@ -9,12 +9,9 @@ use super::{
 use crate::{
     adapter::AdapterError,
     clock::millis,
-    model::{PlayerId, SeatConfirmation, SeatId},
+    model::{PlayerId, SeatConfirmation},
     registry::{MOVE_GRACE_MS, Rejection},
-    room::{
-        Connection, JoinError, JoinedRoom, Player, RoomError, core::Ended, output::packets::left_message,
-        player::Identity,
-    },
+    room::{Connection, JoinError, JoinedRoom, Player, RoomError, core::Ended, output::packets::left_message},
 };
 
 impl RoomActor {
@@ -26,7 +23,7 @@ impl RoomActor {
         if !self.is_still_owner().await {
             return;
         }
-        let player = self.add_player(player_id, entry.seat_id, data, &entry);
+        let player = self.add_player(player_id, data, &entry);
         self.core().outbox.begin_join();
         let Some(outcome) = self.run_hook(Hook::Join(&player)).await else { return };
         self.core().outbox.end_join(outcome.is_ok());
@@ -136,10 +133,9 @@ impl RoomActor {
     }
 
     /// Adds a player to the room, with its seat and its connection.
-    fn add_player(&mut self, player_id: PlayerId, seat_id: SeatId, data: Value, entry: &SeatEntry) -> Player {
+    fn add_player(&mut self, player_id: PlayerId, data: Value, entry: &SeatEntry) -> Player {
         let core = self.handle.core();
-        let identity = Identity { id: player_id, room_id: core.room_id.clone(), seat_id, data };
-        let player = Player::new(identity, std::sync::Arc::clone(&core.outbox), core.effects.clone());
+        let player = core.new_player(player_id, entry.seat_id, data);
         player.connect(entry.connection.clone(), entry.token.text(&core.room_id));
         core.insert(player.clone());
         self.services.sessions.enter_room(player.id(), self.handle.clone());

@@ -1,7 +1,7 @@
 //! Those who only watch the room. They have no seats: neither the registry nor the room's hooks know of them.
 
 use super::{PlayerJoin, RoomActor, SeatEntry};
-use crate::room::{JoinError, JoinedRoom, Player, core::Ended, output::packets::left_message, player::Identity};
+use crate::room::{JoinError, JoinedRoom, core::Ended, output::packets::left_message};
 
 impl RoomActor {
     /// Lets somebody watch, if there is a place.
@@ -9,8 +9,7 @@ impl RoomActor {
         let PlayerJoin { player_id, data, entry } = join;
         let SeatEntry { seat_id, connection, respond, reply, .. } = entry;
         let core = self.handle.core();
-        let identity = Identity { id: player_id.clone(), room_id: core.room_id.clone(), seat_id, data };
-        let watcher = Player::new(identity, std::sync::Arc::clone(&core.outbox), core.effects.clone());
+        let watcher = core.new_player(player_id.clone(), seat_id, data);
         watcher.connect(connection.clone(), String::new());
         if !core.insert_watcher(connection.id(), watcher.clone()) {
             let refusal = match core.config.spectators {
