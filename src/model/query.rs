@@ -27,6 +27,12 @@ pub struct RoomQuery {
 }
 
 impl RoomQuery {
+    /// Public rooms with these attributes that a player can join now.
+    pub(crate) fn open(room_type: RoomType, metadata: Metadata) -> Self {
+        let (has_space, not_locked, is_private) = (Some(true), Some(true), Some(false));
+        Self { room_type: Some(room_type), has_space, not_locked, is_private, metadata, ..Self::default() }
+    }
+
     /// Whether a room matches the filter, ignoring `limit` and `offset`.
     pub fn matches(&self, room: &RoomRegistration) -> bool {
         self.room_type.as_ref().is_none_or(|wanted| *wanted == room.room_type)

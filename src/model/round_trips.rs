@@ -60,22 +60,20 @@ impl RoundTrips {
         samples.sort_unstable();
         samples.get(samples.len() / 2).copied()
     }
-}
 
-impl FromIterator<(String, Duration)> for RoundTrips {
-    /// Leaves out empty names and names that are too long. Keeps the [`ROUND_TRIPS_MAX`] shortest times.
-    fn from_iter<I: IntoIterator<Item = (String, Duration)>>(measured: I) -> Self {
-        Self::shortest(measured.into_iter().collect())
-    }
-}
-
-impl RoundTrips {
     fn shortest(mut measured: Vec<(String, Duration)>) -> Self {
         measured.retain(|(name, _)| is_name(bare(name)));
         measured.sort_by_key(|(_, time)| *time);
         measured.truncate(ROUND_TRIPS_MAX);
         let in_ms = |time: Duration| (time.as_secs_f64() * 1000.0).min(ROUND_TRIP_MS_MAX);
         Self(measured.into_iter().map(|(name, time)| (bare(&name).to_owned(), in_ms(time))).gather())
+    }
+}
+
+impl FromIterator<(String, Duration)> for RoundTrips {
+    /// Leaves out empty names and names that are too long. Keeps the [`ROUND_TRIPS_MAX`] shortest times.
+    fn from_iter<I: IntoIterator<Item = (String, Duration)>>(measured: I) -> Self {
+        Self::shortest(measured.into_iter().collect())
     }
 }
 

@@ -133,17 +133,17 @@ impl RoomContext {
 
     /// Removes a player, or one who watches, and tells it why; its session token is no longer valid.
     pub fn kick(&self, player_id: &PlayerId, reason: &str) {
-        self.effect(Effect::Remove { player_id: player_id.clone(), reason: reason.to_owned() });
+        self.core.ask(Effect::Remove { player_id: player_id.clone(), reason: reason.to_owned() });
     }
 
     /// Takes no new players from now on. A player whose seat was reserved before can still join.
     pub fn lock(&self) {
-        self.set_locked(true);
+        self.core.lock(true);
     }
 
     /// Takes new players again.
     pub fn unlock(&self) {
-        self.set_locked(false);
+        self.core.lock(false);
     }
 
     /// Replaces its attributes, here and in the registry. Above 16 KiB of JSON the old ones stay, and `on_error` is called.
@@ -155,13 +155,13 @@ impl RoomContext {
         }
         self.effects().resolve(&Problem::Metadata);
         self.core.set_metadata(metadata.clone());
-        self.effect(Effect::Update(RoomUpdate { metadata: Some(metadata), ..RoomUpdate::default() }));
+        self.core.ask(Effect::Update(RoomUpdate { metadata: Some(metadata), ..RoomUpdate::default() }));
     }
 
     /// Ends the room for good, once the current hook has returned. A crash right afterwards can bring the room back: with
     /// [`save`](Self::save), the hook's output waits until that is no longer possible.
     pub fn dispose(&self, reason: &str) {
-        self.effect(Effect::Dispose { reason: reason.to_owned() });
+        self.core.ask(Effect::Dispose { reason: reason.to_owned() });
     }
 
     /// Saves the room's state as it is when the hook returns. So a purchase or a score that a player hears of is never lost.
@@ -171,7 +171,7 @@ impl RoomContext {
     /// than 2 s, or 4 MiB wait, the room pauses. If this server loses the room meanwhile, nothing of it goes out. If the
     /// state cannot be saved at all, for example since it is too large, `on_error` hears of it, and what has waited is dropped.
     pub fn save(&self) {
-        self.effect(Effect::Save);
+        self.core.ask(Effect::Save);
     }
 
     /// Waits for something, such as an answer of a database, while the room goes on. Then `then` is called like a hook, with
@@ -190,7 +190,7 @@ impl RoomContext {
             let then: Then<R> = Box::new(move |room, ctx| then(room, ctx, outcome));
             Box::new(then) as Box<dyn Any + Send>
         };
-        self.effect(Effect::Work(HookWork(Box::pin(work))));
+        self.core.ask(Effect::Work(HookWork(Box::pin(work))));
     }
 
     /// Sends a message to another room, wherever it runs; its `on_remote_message` gets it at most once, and after
@@ -212,7 +212,7 @@ impl RoomContext {
                 report_unsent(&effects, &room_id, &message_type, &error);
             }
         };
-        self.effect(Effect::SendToRoom(MessageToRoom { to, send: Box::pin(send) }));
+        self.core.ask(Effect::SendToRoom(MessageToRoom { to, send: Box::pin(send) }));
     }
 
     /// What the program has given all rooms with [`share`](super::DistributedRoomManager::share), such as a database.
@@ -264,14 +264,6 @@ impl RoomContext {
     fn send_outgoing(&self, player_id: &PlayerId, message: &Outgoing) -> bool {
         let player = self.core.player(player_id);
         player.is_some_and(|player| player.send_outgoing(message))
-    }
-
-    fn set_locked(&self, locked: bool) {
-        self.core.lock(locked);
-    }
-
-    fn effect(&self, effect: Effect) {
-        self.core.ask(effect);
     }
 }
 

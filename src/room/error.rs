@@ -95,6 +95,10 @@ pub enum JoinError {
     },
 }
 
+pub(super) fn session_over() -> JoinError {
+    JoinError::NotFound("the session is unknown or over: join again".to_owned())
+}
+
 /// Whether the error says that this server no longer owns the room.
 pub(crate) fn is_loss(error: &AdapterError) -> bool {
     matches!(

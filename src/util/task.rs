@@ -4,7 +4,10 @@
 use std::any::Any;
 
 use futures_util::future::{BoxFuture, FutureExt, JoinAll};
-use tokio::task::{JoinError, JoinHandle};
+use tokio::{
+    task::{JoinError, JoinHandle},
+    time::Instant,
+};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Use this in place of `tokio::spawn`.
@@ -42,6 +45,14 @@ pub(crate) fn join_all<'a, F: Future + Send + 'a>(
         all.push(Box::pin(future));
     }
     futures_util::future::join_all(all)
+}
+
+/// A branch of `select!` for a timer that may be off: without a time it never returns.
+pub(crate) async fn until(time: Option<Instant>) {
+    match time {
+        Some(time) => tokio::time::sleep_until(time).await,
+        None => std::future::pending().await,
+    }
 }
 
 fn erase<T: Send + 'static>(output: T) -> Box<dyn Any + Send> {

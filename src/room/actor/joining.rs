@@ -11,7 +11,10 @@ use crate::{
     clock::millis,
     model::{PlayerId, SeatConfirmation},
     registry::{MOVE_GRACE_MS, Rejection},
-    room::{Connection, JoinError, JoinedRoom, Player, RoomError, core::Ended, output::packets::left_message},
+    room::{
+        Connection, JoinError, JoinedRoom, Player, RoomError, core::Ended, error::session_over,
+        output::packets::left_message,
+    },
 };
 
 impl RoomActor {
@@ -188,8 +191,4 @@ impl RoomActor {
             self.check(Err(error)).await;
         }
     }
-}
-
-fn session_over() -> JoinError {
-    JoinError::NotFound("the session is unknown or over: join again".to_owned())
 }

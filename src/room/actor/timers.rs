@@ -6,6 +6,7 @@ use rand::Rng;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::ticks::Ticks;
+use crate::util::task::until;
 
 /// How soon a new room saves for the first time, and any room after a player has joined: until then the room, or what the
 /// player came with, is lost with the server.
@@ -144,13 +145,6 @@ async fn due(interval: Option<&mut Interval>) {
                 metrics::histogram!("roomraft_late_timer_seconds").record(late);
             }
         }
-        None => std::future::pending().await,
-    }
-}
-
-async fn until(time: Option<Instant>) {
-    match time {
-        Some(time) => tokio::time::sleep_until(time).await,
         None => std::future::pending().await,
     }
 }

@@ -7,9 +7,9 @@ use proptest::prelude::*;
 use super::{FrozenRoom, NextStep};
 use crate::{
     model::{
-        Epoch, Metadata, MigrationStage, NewRoom, NewServer, NodeId, OrphanClaim, RoomClaim, RoomEpoch, RoomId,
-        RoomOffer, RoomRegistration, RoomState, RoomType, RoomTypeSpec, RoomUpdate, ServerEpoch, ServerId,
-        ServerStatus, ServerUpdate,
+        Epoch, MigrationStage, NewRoom, NewServer, OrphanClaim, RoomClaim, RoomEpoch, RoomId, RoomOffer,
+        RoomRegistration, RoomState, RoomType, RoomTypeSpec, RoomUpdate, ServerEpoch, ServerId, ServerStatus,
+        ServerUpdate,
     },
     registry::{Command, Operation, Registry, Reply},
 };
@@ -259,15 +259,8 @@ impl World {
         }
         let server_id = self.hosts[host].server.server_id.clone();
         let spec = RoomTypeSpec { max_players: 1, ..RoomTypeSpec::default() };
-        let server = NewServer {
-            server_id,
-            address: "host".to_owned(),
-            port: 1,
-            capacity: 1,
-            metadata: Metadata::default(),
-            room_types: BTreeMap::from([(room_type(), spec)]),
-            node_id: NodeId(0),
-        };
+        let room_types = BTreeMap::from([(room_type(), spec)]);
+        let server = NewServer { capacity: 1, room_types, ..NewServer::new(server_id, "host", 1) };
         let Reply::Epoch(epoch) = self.apply(Operation::RegisterServer(server)) else { panic!("not registered") };
         self.hosts[host].server.epoch = epoch;
         self.hosts[host].up = true;

@@ -18,6 +18,7 @@ use tokio::{
 use crate::{
     adapter::DistributedAdapter,
     model::{RoomId, SeatId, SeatRelease, ServerEpoch},
+    util::task::until,
 };
 
 /// How long releases are collected before they are written.
@@ -151,19 +152,12 @@ impl ReleaseWriter {
     /// Runs until the last [`Releases`] is dropped.
     pub(crate) async fn run(mut self) {
         loop {
-            let due = self.due;
-            let wait = async move {
-                match due {
-                    Some(due) => tokio::time::sleep_until(due).await,
-                    None => std::future::pending().await,
-                }
-            };
             tokio::select! {
                 order = self.received.recv() => match order {
                     Some(order) => self.take(order),
                     None => return self.write_rest().await,
                 },
-                () = wait => {}
+                () = until(self.due) => {}
             }
             // When a crowd leaves, each of its rooms asks for a flush: together they need few writes.
             while let Ok(order) = self.received.try_recv() {

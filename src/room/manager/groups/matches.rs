@@ -11,8 +11,7 @@ use tokio::sync::mpsc;
 use crate::{
     clock::millis,
     model::{
-        Epoch, Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatId, SeatRequest, SeatState,
-        SeatTarget, ServerRegistration,
+        Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatId, SeatRequest, SeatState, SeatTarget,
     },
     room::{
         DistributedRoomManager, JoinError,
@@ -114,6 +113,6 @@ impl DistributedRoomManager {
 
     /// The address under which players know this server.
     pub(crate) fn player_address(&self) -> String {
-        ServerRegistration::new(&self.options().registration(), Epoch(0), 0).player_address()
+        self.options().registration().player_address()
     }
 }

@@ -1,13 +1,13 @@
 //! Creates, saves and restores single rooms on request, and replaces snapshots that the backend has lost.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 
 use serde_json::Value;
 
 use super::{Hosting, launch::options_text};
 use crate::{
     adapter::{AdapterError, Consistency},
-    model::{NewRoom, RoomId, RoomRegistration, RoomType},
+    model::{NewRoom, RoomId, RoomRegistration, RoomType, ServerEpoch},
     registry::Rejection,
     room::{
         DistributedRoomManager, Effect, JoinError, RoomError, RoomHandle,
@@ -33,10 +33,7 @@ impl DistributedRoomManager {
         let options = options_text(&options);
         let room = NewRoom { options, ..NewRoom::new(room_type.clone(), config.spec()) };
         let record = self.parts.local.adapter.register_room(&server, room).await.map_err(refusal)?;
-        let room =
-            self.parts.hosting.ensure_running(&server, &record)?.ok_or_else(|| room_not_open(&record.room_id))?;
-        wait_until_running(&room).await?;
-        Ok(room)
+        self.parts.hosting.start_and_wait(&server, &record).await
     }
 
     /// Saves the current state of a room of this server. Returns the snapshot's version once the backend has it.
@@ -67,9 +64,7 @@ impl DistributedRoomManager {
             Some(_) => return Err(refusal(AdapterError::Rejected(Rejection::RoomOwned(room_id.clone())))),
             None => self.parts.hosting.claim(&server, record.room_epoch()).await.map_err(refusal)?,
         };
-        let room = self.parts.hosting.ensure_running(&server, &record)?.ok_or_else(|| room_not_open(room_id))?;
-        wait_until_running(&room).await?;
-        Ok(room)
+        self.parts.hosting.start_and_wait(&server, &record).await
     }
 }
 
@@ -77,6 +72,20 @@ impl DistributedRoomManager {
 pub(super) struct SavedVersions(HashMap<RoomId, (u64, RoomHandle)>);
 
 impl Hosting {
+    /// Returns the room of a record once it has started.
+    async fn start_and_wait(
+        self: &Arc<Self>,
+        server: &ServerEpoch,
+        record: &RoomRegistration,
+    ) -> Result<RoomHandle, JoinError> {
+        let room = self.ensure_running(server, record)?.ok_or_else(|| room_not_open(&record.room_id))?;
+        match room.begun().await {
+            Ok(()) => Ok(room),
+            Err(Ended::Failed(reason)) => Err(JoinError::Internal(format!("the room could not be started: {reason}"))),
+            Err(_) => Err(JoinError::Unavailable("the room ended before it had started: try again".to_owned())),
+        }
+    }
+
     /// Empty unless the registry is remote: the others lose no acknowledged write.
     pub(super) fn saved_versions(&self) -> SavedVersions {
         let rooms = self.local.adapter.remote_registry().into_iter().flat_map(|_| self.table.rooms());
@@ -94,15 +103,6 @@ impl SavedVersions {
                 room.core().ask(Effect::SaveAgain);
             }
         }
-    }
-}
-
-/// Returns once a room has started.
-async fn wait_until_running(room: &RoomHandle) -> Result<(), JoinError> {
-    match room.begun().await {
-        Ok(()) => Ok(()),
-        Err(Ended::Failed(reason)) => Err(JoinError::Internal(format!("the room could not be started: {reason}"))),
-        Err(_) => Err(JoinError::Unavailable("the room ended before it had started: try again".to_owned())),
     }
 }
 

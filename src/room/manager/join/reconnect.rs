@@ -14,6 +14,7 @@ use crate::{
             policy::Setback,
             token::SessionToken,
         },
+        error::session_over,
         manager::{
             hosting::ownership::Owner,
             local_server::{LEASE_PATIENCE, NO_LEASE},
@@ -88,7 +89,7 @@ impl Joins {
         player: &Requester,
         round: &Round,
     ) -> Attempt {
-        let (room_id, token) = SessionToken::parse(text).ok_or_else(unknown)?;
+        let (room_id, token) = SessionToken::parse(text).ok_or_else(session_over)?;
         // It waits while no server runs the room, or only the unreachable one.
         let is_final = |found: &Result<RoomLocation, JoinError>| match found {
             Ok(RoomLocation::Elsewhere(redirect)) => Some(redirect.address.as_str()) != unreachable,
@@ -107,7 +108,7 @@ impl Joins {
                 Ok(Entered::Redirected(Redirect { session_token, ..redirect }))
             }
             // It has ended here after its record was read. If it has moved, the next record says where.
-            RoomLocation::Here(None) => Err(Setback::RoomEnded(unknown())),
+            RoomLocation::Here(None) => Err(Setback::RoomEnded(session_over())),
             RoomLocation::Here(Some(room)) => {
                 let command = |entry| RoomCommand::Reconnect(Box::new(entry));
                 self.enter_room(&room, player, token, command, "the room is moving: try again").await
@@ -134,12 +135,8 @@ impl Joins {
         match self.hosting.owner(server, room_id).await {
             Ok(Owner::Here(record)) => self.hosting.ensure_running(server, &record).map(RoomLocation::Here),
             Ok(Owner::Elsewhere(record)) => Ok(RoomLocation::Elsewhere(Redirect::to(&record, None))),
-            Err(JoinError::NotFound(_)) => Err(unknown()),
+            Err(JoinError::NotFound(_)) => Err(session_over()),
             Err(error) => Err(error),
         }
     }
-}
-
-fn unknown() -> JoinError {
-    JoinError::NotFound("the session is unknown or over: join again".to_owned())
 }

@@ -74,14 +74,9 @@ impl Joins {
             return None;
         }
         let open = |server_id| RoomQuery {
-            room_type: Some(room_type.clone()),
             server_id,
-            has_space: Some(true),
-            not_locked: Some(true),
-            is_private: Some(false),
-            metadata: metadata.clone(),
             limit: Some(OPEN_ROOMS_MAX),
-            ..RoomQuery::default()
+            ..RoomQuery::open(room_type.clone(), metadata.clone())
         };
         if !self.local.adapter.rooms(&open(Some(own)), Consistency::Local).await.ok()?.is_empty() {
             return None;

@@ -187,7 +187,7 @@ impl LeaseKeeper {
         if other.status == ServerStatus::Offline || (&other.address, other.port) == (&own.address, own.port) {
             return false;
         }
-        let (here, there) = (format!("{}:{}", own.address, own.port), format!("{}:{}", other.address, other.port));
+        let (here, there) = (own.player_address(), other.player_address());
         log_limited!(
             error,
             server = %own.server_id,

@@ -46,13 +46,8 @@ impl Placement {
         is_wanted: impl Fn(&RoomRegistration) -> bool,
     ) -> Result<Option<RoomRegistration>, JoinError> {
         let query = RoomQuery {
-            room_type: Some(request.room_type.clone()),
-            has_space: Some(true),
-            not_locked: Some(true),
-            is_private: Some(false),
-            metadata: request.metadata.clone(),
             limit: Some(ROOMS_MAX),
-            ..RoomQuery::default()
+            ..RoomQuery::open(request.room_type.clone(), request.metadata.clone())
         };
         let mut rooms = self.local.adapter.rooms(&query, Consistency::Local).await.map_err(refusal)?;
         let fits = |room: &RoomRegistration| free_seats(room) >= request.players.len().max(1);
@@ -107,12 +102,8 @@ impl Placement {
             spec.metadata = spec.metadata.merged(metadata);
             // A new code for each attempt: on Redis a failed one keeps its id reserved for a while.
             let room_id = room.room_type.is_private().then(|| private_id(&room.room_type)).transpose()?;
-            match self
-                .local
-                .adapter
-                .register_room(&server.server_epoch(), NewRoom { room_id, spec, ..room.clone() })
-                .await
-            {
+            let room = NewRoom { room_id, spec, ..room.clone() };
+            match self.local.adapter.register_room(&server.server_epoch(), room).await {
                 Ok(record) => return Ok(Some(record)),
                 Err(error) if error.is_server_unfit() => {}
                 Err(error) => return Err(error),

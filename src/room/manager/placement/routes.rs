@@ -58,7 +58,9 @@ fn route_to_tier(
 fn route_to_room(room: &RoomRegistration, own: &ServerId) -> RoutingResult {
     match &room.server_id {
         Some(owner) if owner == own => RoutingResult::Local { room_id: room.room_id.clone() },
-        Some(_) => redirect_to(room),
+        Some(_) => {
+            RoutingResult::Redirect { server_address: room.server_address.clone(), room_id: Some(room.room_id.clone()) }
+        }
         None => unavailable("no server runs the room at the moment"),
     }
 }
@@ -66,8 +68,7 @@ fn route_to_room(room: &RoomRegistration, own: &ServerId) -> RoutingResult {
 /// An open room: one of this server, or else the oldest.
 fn route_to_open_room(rooms: &[RoomRegistration], own: &ServerId) -> Option<RoutingResult> {
     let here = rooms.iter().find(|room| room.server_id.as_ref() == Some(own));
-    let here = here.map(|room| RoutingResult::Local { room_id: room.room_id.clone() });
-    here.or_else(|| rooms.iter().find(|room| room.server_id.is_some()).map(redirect_to))
+    here.or_else(|| rooms.iter().find(|room| room.server_id.is_some())).map(|room| route_to_room(room, own))
 }
 
 /// A new room, on the best candidate.
@@ -77,10 +78,6 @@ fn route_to_new_room(best: Option<&ServerRegistration>, own: &ServerId) -> Routi
         Some(server) => RoutingResult::Redirect { server_address: server.player_address(), room_id: None },
         None => unavailable("no room is open, and no server has capacity for a new one"),
     }
-}
-
-fn redirect_to(room: &RoomRegistration) -> RoutingResult {
-    RoutingResult::Redirect { server_address: room.server_address.clone(), room_id: Some(room.room_id.clone()) }
 }
 
 fn unavailable(reason: &str) -> RoutingResult {
