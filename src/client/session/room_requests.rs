@@ -13,6 +13,7 @@ use super::Session;
 use crate::{
     client::ClientError,
     protocol::{Packet, RequestError, RequestMessage, RoomMessage, message, read_response},
+    util::task::until,
 };
 
 /// All are sent at once after a reconnect, so they must fit into a burst of the server's rate limit.
@@ -69,10 +70,7 @@ impl RoomRequests {
 
     /// Waits until a request is to be sent again.
     pub(super) async fn due(&self) {
-        match self.pending.values().map(|(_, due)| *due).min() {
-            Some(due) => tokio::time::sleep_until(due).await,
-            None => std::future::pending().await,
-        }
+        until(self.pending.values().map(|(_, due)| *due).min()).await;
     }
 
     pub(super) fn fail_all(&mut self, cause: &ClientError) {

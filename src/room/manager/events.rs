@@ -23,7 +23,7 @@ use crate::{
         migration::FORWARDED,
         requests::{ANSWER, ORDER},
     },
-    util::task::boxed,
+    util::task::spawn,
 };
 
 /// How many events about servers are kept for a slow reader.
@@ -111,11 +111,11 @@ impl Events {
             {
                 // In a task of its own: events of other rooms must not wait for this one.
                 let (events, room_id) = (Arc::clone(self), room_id.clone());
-                self.local.tasks.spawn(boxed(async move {
+                spawn(async move {
                     if let Err(error) = events.answer_offer(&room_id).await {
                         tracing::debug!(room = %room_id, %error, "an offered room is left to the next comparison");
                     }
-                }));
+                });
             }
             (EventKind::RoomDisposed | EventKind::RoomMigrated, Some(room_id)) => {
                 let server = self.local.registration();

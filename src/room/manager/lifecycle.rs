@@ -15,7 +15,7 @@ use crate::{
     room::actor::Stop,
     util::{
         log_limit::{self, log_limited},
-        task::{boxed, spawn},
+        task::spawn,
     },
 };
 
@@ -47,9 +47,9 @@ impl DistributedRoomManager {
             spawn(writer.run());
         }
         lease.start_heartbeats(granted);
-        local.tasks.spawn(boxed(Arc::clone(events).follow()));
-        local.tasks.spawn(boxed(Reconciler::new(Arc::clone(hosting)).run()));
-        local.tasks.spawn(boxed(summarise_rooms(Arc::clone(local))));
+        spawn(Arc::clone(events).follow());
+        spawn(Reconciler::new(Arc::clone(hosting)).run());
+        spawn(summarise_rooms(Arc::clone(local)));
         Ok(())
     }
 
@@ -89,7 +89,6 @@ impl DistributedRoomManager {
         };
         local.registered.send_replace(None);
         *local.phase.lock() = Phase::Stopped;
-        local.tasks.close();
         outcome
     }
 }

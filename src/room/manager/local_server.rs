@@ -8,7 +8,7 @@ use tokio::{
     sync::{Notify, watch},
     time::Instant,
 };
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 
 use super::{ManagerOptions, refusal::refusal, room_types::RoomTypes};
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
     model::{DistributedEvent, EventKind, EventPayload, NewServer, ServerEpoch, ServerStatus, ServerUpdate},
     registry::Rejection,
     room::{JoinError, entry::policy::SENDINGS_MAX, services::Services},
-    util::task::boxed,
+    util::task::spawn,
 };
 
 /// How long players wait for this server's lease after its end. Soon after that, others take over its rooms.
@@ -52,7 +52,6 @@ pub(crate) struct LocalServer {
     /// Sends the next heartbeat at once: the registration may be over.
     pub(super) heartbeat_now: Notify,
     pub(super) cancel: CancellationToken,
-    pub(super) tasks: TaskTracker,
 }
 
 impl LocalServer {
@@ -85,7 +84,7 @@ impl LocalServer {
 
     /// Starts a task that is dropped when this server stops.
     pub(crate) fn spawn_until_stopped(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn(boxed(self.cancel.clone().run_until_cancelled_owned(task).map(drop)));
+        spawn(self.cancel.clone().run_until_cancelled_owned(task).map(drop));
     }
 
     /// What the registry is told of this server.

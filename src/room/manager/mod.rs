@@ -51,7 +51,7 @@ use std::{
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::{Notify, watch};
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 
 #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
 pub(crate) use self::server_changes::{ServerChange, ServerChanges};
@@ -145,7 +145,6 @@ impl DistributedRoomManager {
             registered: server,
             heartbeat_now: Notify::new(),
             cancel: CancellationToken::new(),
-            tasks: TaskTracker::new(),
         });
         let (hosting, handovers) = (Arc::new(Hosting::new(Arc::clone(&local))), Arc::<Handovers>::default());
         let placement = Arc::new(Placement::new(Arc::clone(&hosting), Arc::clone(&handovers)));

@@ -18,7 +18,7 @@ use crate::{
     model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomClaim, RoomId, RoomRegistration, ServerId},
     registry::Rejection,
     room::{DistributedRoomManager, RoomHandle, requests::ORDER},
-    util::task::boxed,
+    util::task::spawn,
 };
 
 /// The kind of the event that asks the server of a player to remove it.
@@ -216,12 +216,12 @@ pub(super) fn carry_out(hosting: &Arc<Hosting>, room: RoomHandle, order: &Value)
         Ok(RoomOrder::Unlock) => room.set_locked(false),
         Ok(RoomOrder::Dispose { reason }) => room.dispose(&reason),
         Ok(RoomOrder::Move { to }) => {
-            let (tasks, hosting) = (&hosting.local.tasks, Arc::clone(hosting));
-            tasks.spawn(boxed(async move {
+            let hosting = Arc::clone(hosting);
+            spawn(async move {
                 if let Err(error) = hosting.move_room(&room, &to).await {
                     tracing::warn!(room = %room.id(), to = %to, %error, "an operator wanted to move a room");
                 }
-            }));
+            });
         }
         Err(error) => tracing::warn!(room = %room.id(), %error, "an order for a room is not understood"),
     }

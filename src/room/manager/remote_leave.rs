@@ -9,7 +9,7 @@ use crate::{
     adapter::{AdapterResult, Freshness, own_events, server_list},
     model::{EventKind, EventPayload, PlayerId},
     room::{Connection, actor::Leaver},
-    util::task::boxed,
+    util::task::spawn,
 };
 
 /// The kind of the event that asks for it.
@@ -42,8 +42,8 @@ pub(super) fn carry_out(local: &Arc<LocalServer>, request: &EventPayload) {
     let EventPayload::Json(fields) = request else { return };
     let Some(Ok(player_id)) = fields["playerId"].as_str().map(PlayerId::new) else { return };
     let Some(room) = local.services.sessions.room(&player_id) else { return };
-    let (tasks, local, request) = (&local.tasks, Arc::clone(local), request.clone());
-    tasks.spawn(boxed(async move {
+    let (local, request) = (Arc::clone(local), request.clone());
+    spawn(async move {
         // Stands for the caller's connection, so that the one that has the seat gets `$left`.
         let (caller, _) = Connection::new(1);
         room.take_out(&player_id, Leaver::Newcomer(caller.id()), "left").await;
@@ -51,5 +51,5 @@ pub(super) fn carry_out(local: &Arc<LocalServer>, request: &EventPayload) {
         if let Err(error) = local.publish(LEFT, request).await {
             tracing::debug!(%error, "a freed seat could not be reported");
         }
-    }));
+    });
 }

@@ -14,7 +14,7 @@ use crate::{
     },
     registry::{Rejection, limits::RELEASES_MAX},
     room::{JoinError, Redirect, RoomHandle, entry::token::SessionToken},
-    util::task::{boxed, join_all},
+    util::task::{join_all, spawn},
 };
 
 /// Time between attempts to find out whether a seat was granted.
@@ -90,7 +90,7 @@ impl Seats {
         F: Future<Output = AdapterResult<SeatGrant>> + Send,
     {
         let seats = self.clone();
-        self.local.tasks.spawn(boxed(async move {
+        spawn(async move {
             while !seats.local.cancel.is_cancelled() {
                 tokio::time::sleep(SEAT_CHECK_INTERVAL).await;
                 match ask(Arc::clone(&seats.local.adapter)).await {
@@ -101,7 +101,7 @@ impl Seats {
                     }
                 }
             }
-        }));
+        });
     }
 
     /// Turns a held seat into a joined one; `None` if the seat is gone, or the room has another epoch by now.

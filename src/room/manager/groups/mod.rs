@@ -60,8 +60,7 @@ impl DistributedRoomManager {
         preferences: Vec<Preferences>,
     ) -> Result<GroupSeats, JoinError> {
         let (groups, request) = (Arc::clone(&self.parts.groups), Public::parse(request)?);
-        let reserve = async move { groups.reserve_once(request, &preferences).await };
-        let seats = spawn_detached(self.parts.local.tasks.track_future(reserve));
+        let seats = spawn_detached(async move { groups.reserve_once(request, &preferences).await });
         seats.await.unwrap_or_else(|error| Err(JoinError::Internal(format!("the task of the group failed: {error}"))))
     }
 }

@@ -21,7 +21,7 @@ use crate::{
         manager::room_types::Definition,
         output::outbox::Outbox,
     },
-    util::{log_limit::log_limited, task::boxed},
+    util::{log_limit::log_limited, task::spawn},
 };
 
 impl Hosting {
@@ -92,7 +92,6 @@ impl Hosting {
         let exit = ExitGuard { table: Arc::clone(&self.table), core };
         let task_handle = handle.clone();
         let factory = definition.factory;
-        let tasks = self.local.tasks.clone();
         let hosting = Arc::downgrade(self);
         let task = async move {
             let exit = exit;
@@ -126,7 +125,7 @@ impl Hosting {
                 _ => {}
             }
         };
-        (handle, move || tasks.spawn(boxed(task)).abort_handle())
+        (handle, move || spawn(task).abort_handle())
     }
 }
 

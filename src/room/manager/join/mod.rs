@@ -36,7 +36,7 @@ use crate::{
         },
         services::seated::{Joining, Occupied},
     },
-    util::task::boxed,
+    util::task::spawn_detached,
 };
 
 /// How long to wait for a room to start or to end.
@@ -77,7 +77,7 @@ impl DistributedRoomManager {
     /// The same without a gateway, in a task of its own: it completes even if this future is dropped.
     async fn enter_to_the_end(&self, request: EntryRequest) -> Result<JoinOutcome, JoinError> {
         let parts = Arc::clone(&self.parts);
-        let task = self.parts.local.tasks.spawn(boxed(async move { parts.joins.enter(request, &mut NoGateway).await }));
+        let task = spawn_detached(async move { parts.joins.enter(request, &mut NoGateway).await });
         match task.await.map_err(|error| JoinError::Internal(format!("the task of the join failed: {error}")))?? {
             Entered::Seated(joined, _) => Ok(JoinOutcome::Joined(joined)),
             Entered::Redirected(redirect) => Ok(JoinOutcome::Redirect(redirect)),
@@ -160,9 +160,8 @@ impl Joins {
         {
             return gateway.relay(&mut request.goal, redirect).await;
         }
-        // A stop waits for it. Routers and adapters may be the game's own, so it may panic.
-        let here =
-            self.local.tasks.track_future(AssertUnwindSafe(self.attempt_here(request, round)).catch_unwind()).await;
+        // Routers and adapters may be the game's own, so it may panic.
+        let here = AssertUnwindSafe(self.attempt_here(request, round)).catch_unwind().await;
         let redirect = match here
             .unwrap_or_else(|_| Err(JoinError::Internal("the join has panicked".to_owned()).into()))
         {

@@ -24,7 +24,7 @@ use crate::{
     model::{ServerEpoch, ServerStatus},
     registry::Rejection,
     room::actor::Stop,
-    util::{log_limit::log_limited, task::boxed, threads::OwnThread},
+    util::{log_limit::log_limited, task::spawn, threads::OwnThread},
 };
 
 /// How long a start waits at most for the end of another node's lease, if that has the same server id.
@@ -90,7 +90,7 @@ impl LeaseKeeper {
         let pulse = Pulse::new(Handle::current());
         if let Err(error) = OwnThread::start("heartbeats", Arc::clone(self).keep_alive(pulse, lease)) {
             tracing::warn!(%error, "no thread for heartbeats: they share the rooms' threads, and a slow hook delays them");
-            self.local.tasks.spawn(boxed(Arc::clone(self).keep_alive(Pulse::new(Handle::current()), lease)));
+            spawn(Arc::clone(self).keep_alive(Pulse::new(Handle::current()), lease));
         }
     }
 
