@@ -24,7 +24,7 @@ use crate::{
     adapter::{AdapterError, Consistency},
     model::{PlayerId, RoomId, ServerId, ServerStatus},
     room::{DrainReport, OrderError, RoomOrder},
-    util::task::spawn,
+    util::task::spawn_detached,
 };
 
 /// From where a request comes.
@@ -84,7 +84,7 @@ pub(super) async fn admin(
         return failure(status, problem);
     }
     // A task of its own: the action is finished even if the client disconnects.
-    let work = spawn(async move { respond(act(&state, &audit.action, details).await, audit) });
+    let work = spawn_detached(async move { respond(act(&state, &audit.action, details).await, audit) });
     work.await.unwrap_or_else(|error| failure(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
 }
 

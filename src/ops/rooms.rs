@@ -13,6 +13,7 @@ use super::{OpsState, failure};
 use crate::{
     adapter::Consistency,
     model::{RoomId, RoomQuery, RoomRegistration, RoomType, ServerId},
+    util::gather::Gather,
 };
 
 #[derive(Debug, Deserialize)]
@@ -45,7 +46,7 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
             let rooms: Vec<_> = rooms.into_iter().map(|room| with_wall_times(&state, room)).collect();
             let running =
                 rooms.iter().filter_map(|room| Some((room.room_id.to_string(), stats_of(&state, &room.room_id)?)));
-            let figures: Map<String, Value> = running.collect();
+            let figures: Map<String, Value> = running.gather();
             Json(json!({ "rooms": rooms, "stats": figures })).into_response()
         }
         Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),

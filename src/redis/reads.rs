@@ -1,7 +1,5 @@
 //! Finds and reads rooms.
 
-use futures_util::future::try_join_all;
-
 use super::{
     core::Core,
     keys::ShardName,
@@ -10,6 +8,7 @@ use super::{
 use crate::{
     adapter::{AdapterResult, Totals},
     model::{PlayerId, RoomId, RoomQuery, RoomRegistration, RoomType, SeatId, ServerId},
+    util::task::try_join_all,
 };
 
 /// How many rooms one script call reads at most.

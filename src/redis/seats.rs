@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::try_join_all;
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -24,7 +23,7 @@ use crate::{
         ServerId,
     },
     registry::{HELD_BY_ADDRESS_MAX, Rejection, limits},
-    util::task::join_all,
+    util::task::{join_all, try_join_all},
 };
 
 /// How many times a join is tried in a shard if its new room exceeds the server's capacity.

@@ -3,12 +3,14 @@
 
 use std::any::Any;
 
-use futures_util::future::{BoxFuture, FutureExt, JoinAll};
+use futures_util::future::{self, BoxFuture, FutureExt};
 use tokio::{
     task::{JoinError, JoinHandle},
     time::Instant,
 };
 use tokio_util::task::AbortOnDropHandle;
+
+type Erased = Box<dyn Any + Send>;
 
 /// Use this in place of `tokio::spawn`.
 pub(crate) fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
@@ -36,15 +38,28 @@ pub(crate) fn boxed<T>(task: impl Future<Output = T> + Send + 'static) -> BoxFut
     Box::pin(task)
 }
 
-/// Use this in place of the function of `futures_util`.
-pub(crate) fn join_all<'a, F: Future + Send + 'a>(
-    futures: impl IntoIterator<Item = F>,
-) -> JoinAll<BoxFuture<'a, F::Output>> {
-    let mut all: Vec<BoxFuture<'a, F::Output>> = Vec::new();
+/// Use this in place of the function of `futures_util`. All outputs share one copy of that.
+pub(crate) fn join_all<'a, T: Send + 'static>(
+    futures: impl IntoIterator<Item: Future<Output = T> + Send + 'a>,
+) -> BoxFuture<'a, Vec<T>> {
+    let mut all: Vec<BoxFuture<'a, Erased>> = Vec::new();
     for future in futures {
-        all.push(Box::pin(future));
+        all.push(Box::pin(async move { erase(future.await) }));
     }
-    futures_util::future::join_all(all)
+    let all = future::join_all(all);
+    Box::pin(async move { restore_all(all.await) })
+}
+
+/// The same for `try_join_all`, which returns at the first error.
+pub(crate) fn try_join_all<'a, T: Send + 'static, E: Send + 'a>(
+    futures: impl IntoIterator<Item: Future<Output = Result<T, E>> + Send + 'a>,
+) -> BoxFuture<'a, Result<Vec<T>, E>> {
+    let mut all: Vec<BoxFuture<'a, Result<Erased, E>>> = Vec::new();
+    for future in futures {
+        all.push(Box::pin(async move { future.await.map(erase) }));
+    }
+    let all = future::try_join_all(all);
+    Box::pin(async move { all.await.map(restore_all) })
 }
 
 /// A branch of `select!` for a timer that may be off: without a time it never returns.
@@ -55,11 +70,19 @@ pub(crate) async fn until(time: Option<Instant>) {
     }
 }
 
-fn erase<T: Send + 'static>(output: T) -> Box<dyn Any + Send> {
+fn erase<T: Send + 'static>(output: T) -> Erased {
     Box::new(output)
 }
 
 /// Takes a task's output out of its box.
-pub(super) fn restore<T: 'static>(output: Box<dyn Any + Send>) -> T {
+pub(super) fn restore<T: 'static>(output: Erased) -> T {
     *output.downcast().unwrap_or_else(|_| unreachable!("it is what the task has returned"))
+}
+
+fn restore_all<T: 'static>(outputs: Vec<Erased>) -> Vec<T> {
+    let mut all = Vec::with_capacity(outputs.len());
+    for output in outputs {
+        all.push(restore(output));
+    }
+    all
 }

@@ -7,7 +7,6 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join_all;
 use serde_json::Value;
 use tokio::{
     task::JoinSet,
@@ -28,7 +27,10 @@ use crate::{
     cli::output,
     client::JoinOptions,
     model::{RoomId, RoomType},
-    util::{gather::Gather, task::boxed},
+    util::{
+        gather::Gather,
+        task::{boxed, join_all},
+    },
 };
 
 /// The room type that the demo serves: small rooms, so that there are several, and with seats left for people.

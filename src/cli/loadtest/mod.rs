@@ -20,7 +20,7 @@ use std::{
 };
 
 use clap::{Args, ValueEnum};
-use futures_util::{StreamExt, TryStreamExt, future::try_join_all, stream};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio_util::sync::CancellationToken;
 
 use self::{
@@ -37,7 +37,7 @@ use crate::{
     node::StopSignals,
     platform::process::cpu_time,
     protocol::JoinRoomInput,
-    util::task::boxed,
+    util::task::{boxed, try_join_all},
 };
 
 /// Players of one caller while joins are measured; each caller takes this many seats at a time.

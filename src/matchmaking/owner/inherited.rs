@@ -2,13 +2,12 @@
 //!
 //! No server can report those: only the registry knows them.
 
-use futures_util::future::try_join_all;
-
 use super::matches::Seat;
 use crate::{
     adapter::{AdapterResult, Consistency},
     matchmaking::queue::DefinedQueue,
     model::{PlayerId, RoomQuery, RoomRegistration},
+    util::task::try_join_all,
 };
 
 /// How many rooms are read at the same time.

@@ -2,14 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use futures_util::future::try_join_all;
-
 use super::{ALPHABET, LENGTH, id_with};
 use crate::{
     adapter::{AdapterResult, Consistency, Freshness, server_list},
     model::{RoomId, RoomType},
     room::DistributedRoomManager,
-    util::gather::Gather,
+    util::{gather::Gather, task::try_join_all},
 };
 
 impl DistributedRoomManager {
