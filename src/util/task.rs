@@ -51,6 +51,7 @@ pub(crate) fn join_all<'a, T: Send + 'static>(
 }
 
 /// The same for `try_join_all`, which returns at the first error.
+#[cfg(any(feature = "redis", feature = "gateway"))]
 pub(crate) fn try_join_all<'a, T: Send + 'static, E: Send + 'a>(
     futures: impl IntoIterator<Item: Future<Output = Result<T, E>> + Send + 'a>,
 ) -> BoxFuture<'a, Result<Vec<T>, E>> {
