@@ -3,6 +3,7 @@
 use std::{
     collections::HashSet,
     future::Future,
+    panic::AssertUnwindSafe,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -47,8 +48,8 @@ struct Page {
 pub struct Client {
     requests: mpsc::Sender<Request>,
     config: Arc<ClientConfig>,
-    /// Open requests to the room read it, and `leave` writes it.
-    seat: Arc<RwLock<()>>,
+    /// Open requests to the room read it, and `leave` writes it. The lock alone would keep `Client` from being `UnwindSafe`.
+    seat: Arc<AssertUnwindSafe<RwLock<()>>>,
     _alive: Arc<DropGuard>,
 }
 
