@@ -54,9 +54,7 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
     };
     let (connection, queue) = Connection::with_bytes(config.send_queue, config.send_queue_bytes);
     let info = ConnectionInfo { id: connection.id(), remote: visitor.remote };
-    if let Some(direct) = socket.get_ref().direct() {
-        connection.set_direct(direct);
-    }
+    connection.set_direct(socket.get_ref().direct());
     shared.connected(info, &connection);
 
     let (state, room_lost) = (Arc::new(ConnectionState::new()), Arc::new(AtomicBool::new(false)));
@@ -197,10 +195,10 @@ async fn write<S: Sink<Message> + Unpin>(
             if let Some(announcement) = announcement {
                 sink.feed(announcement).await?;
             }
-            match message {
-                Some(message) => sink.send(message).await,
-                None => sink.flush().await,
+            if let Some(message) = message {
+                sink.feed(message).await?;
             }
+            if queue.is_empty() { sink.flush().await } else { Ok(()) }
         };
         // A player that does not read blocks this.
         let sent = tokio::select! {

@@ -68,9 +68,9 @@ pub use manager::{DistributedRoomManager, ManagerOptions, OrderError, RoomOrder}
 pub(crate) use manager::{ServerChange, ServerChanges};
 pub(crate) use migration::Forwarded;
 pub use migration::{DrainReport, DrainedRoom, MigrationError, RoomFate, RoomMoved};
-pub use output::connection::{Connection, ConnectionId, Outgoing, SEND_QUEUE_BYTES, SendQueue};
 #[cfg(feature = "gateway")]
-pub(crate) use output::connection::{DirectSocket, Queued, SharedQueue, Written};
+pub(crate) use output::connection::{Buffered, DirectSocket, Queued, SharedQueue};
+pub use output::connection::{Connection, ConnectionId, Outgoing, SEND_QUEUE_BYTES, SendQueue};
 #[cfg(feature = "gateway")]
 pub(crate) use output::packets::joined_response;
 pub(crate) use output::packets::{left_message, patch_message, state_message};

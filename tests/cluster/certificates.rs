@@ -1,13 +1,12 @@
 //! Certificates of the operators' own: between the nodes, and towards the players.
 
-use std::{path::Path, sync::Arc};
+use std::path::Path;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
-use rustls::{ClientConfig, RootCertStore, crypto::ring::default_provider};
 use serde_json::json;
 use tokio_tungstenite::Connector;
 
-use crate::support::{player::Player, process::Node, wait::until};
+use crate::support::{player::Player, process::Node, tls::trust, wait::until};
 
 /// An authority with its certificate in a file.
 struct Authority {
@@ -44,11 +43,7 @@ impl Authority {
 
     /// The trust of a player's machine.
     fn trust(&self) -> Connector {
-        let mut roots = RootCertStore::empty();
-        roots.add(self.issuer.der().clone()).expect("a certificate");
-        let config = ClientConfig::builder_with_provider(Arc::new(default_provider()));
-        let config = config.with_safe_default_protocol_versions().expect("versions").with_root_certificates(roots);
-        Connector::Rustls(Arc::new(config.with_no_client_auth()))
+        trust(self.issuer.der().to_vec())
     }
 }
 

@@ -37,3 +37,4 @@ mod strangers;
 #[path = "../support/mod.rs"]
 mod support;
 mod watching;
+mod writing;

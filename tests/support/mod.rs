@@ -25,5 +25,6 @@ pub mod shop;
 pub mod signals;
 pub mod snapshots;
 pub mod standby;
+pub mod tls;
 pub mod wait;
 pub mod witnesses;

@@ -44,7 +44,11 @@ use self::{
 use super::{
     AuthError, AuthRequest, GatewayConfig, User, connection, sdk_files,
     shared::{Shared, Visitor},
-    socket::{HttpStream, PlayerSocket, Socket, transfer::Transfers},
+    socket::{
+        PlayerSocket,
+        stream::{HttpStream, Socket},
+        transfer::Transfers,
+    },
 };
 use crate::util::{
     open_files::{Shares, pause_after},
@@ -54,6 +58,8 @@ use crate::util::{
 /// How many bytes are read of a player at once. Each connection keeps such a buffer, and the library clears it before every
 /// read: with 8 KiB that alone empties the processor's caches. Most packets are small; larger ones take several reads.
 const READ_BYTES: usize = 1024;
+/// How much of a player's queue is written at once. A WebSocket keeps this memory once it has needed it.
+const WRITE_BYTES: usize = 8 * 1024;
 
 /// What is known of a connection when its request arrives.
 #[derive(Clone)]
@@ -250,7 +256,8 @@ async fn upgraded(upgrade: OnUpgrade, config: &GatewayConfig) -> Option<Box<Play
     let config = WebSocketConfig::default()
         .max_message_size(Some(bytes_max))
         .max_frame_size(Some(bytes_max))
-        .read_buffer_size(READ_BYTES);
+        .read_buffer_size(READ_BYTES)
+        .write_buffer_size(WRITE_BYTES);
     // A copy: the WebSocket keeps the memory that it gets, and these few bytes are part of 8 KiB.
     Some(Box::new(WebSocketStream::from_partially_read(stream, read.to_vec(), Role::Server, Some(config)).await))
 }

@@ -66,6 +66,7 @@ use super::{
     RoomContext, RoomError, RoomHandle, RoomHooks,
     core::{Ended, RoomCore},
     error::is_loss,
+    output::write_batch,
     requests::{REMOTE_REQUEST, Receipts},
     saves::Reason,
     services::Services,
@@ -348,6 +349,12 @@ impl RoomActor {
         );
         if !runs_no_hook {
             self.copy_soon();
+        }
+        // Other items may take long, and seldom add to what waits.
+        if matches!(item, Item::Command(RoomCommand::Message { .. })) {
+            write_batch::write_if_due();
+        } else {
+            write_batch::write();
         }
         match item {
             Item::Stop(stop) => self.ending = Some(stop.into()),

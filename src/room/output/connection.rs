@@ -21,6 +21,7 @@ use tokio::sync::{
 };
 use tokio_util::sync::CancellationToken;
 
+use super::write_batch::{self, Flush};
 use crate::{model::KeptLogin, protocol::Packet};
 
 /// How many bytes a send queue holds, unless configured otherwise.
@@ -94,27 +95,31 @@ pub(crate) trait SharedQueue: fmt::Debug + Send + Sync {
 
 /// A socket to which messages can be written without its connection's task.
 pub(crate) trait DirectSocket: fmt::Debug + Send + Sync {
-    /// Writes what the player takes at once, all messages together. Does not wait.
-    fn write(&self, messages: &[Outgoing]) -> Written;
+    /// Adds a message to what the next [`flush`](Self::flush) writes.
+    fn buffer(&self, message: &Outgoing) -> Buffered;
+    /// Writes what the player takes at once. Returns the size of the rest, which the connection's task must flush.
+    fn flush(&self) -> Option<usize>;
 }
 
-/// How much of some messages was written.
+/// What a socket has done with a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only players of gateways have sockets"))]
-pub(crate) enum Written {
-    /// All of it.
-    All,
-    /// A part. The socket keeps the rest, which the connection's task must flush.
-    Part,
-    /// Nothing: the messages can be queued.
-    Nothing,
+pub(crate) enum Buffered {
+    /// It is the first since the last flush.
+    First,
+    /// It follows others.
+    Later,
+    /// It has filled the buffer, which must be flushed now.
+    Full,
+    /// The player has not taken earlier messages yet: this one must be queued.
+    Refused,
 }
 
 /// What waits in a player's own queue.
 #[derive(Debug)]
 pub(crate) enum Queued {
     Message(Outgoing),
-    /// The rest of messages of so many bytes, which the socket keeps.
+    /// So many bytes that the socket has not written yet.
     Rest(usize),
 }
 
@@ -204,17 +209,25 @@ impl Connection {
 
     /// Writes or queues a message; `false` if the connection is closed, or was closed just now because its queue is full.
     pub fn send(&self, message: Outgoing) -> bool {
-        self.send_together(&[message])
-    }
-
-    /// The same for several messages, which are written at once where that is possible.
-    pub(crate) fn send_together(&self, messages: &[Outgoing]) -> bool {
         if self.is_closed() {
             return false;
         }
         let sent = match &self.0.queue {
-            Queue::Own { messages: queue, load } => load.send(queue, messages),
-            Queue::Shared(queue) => messages.iter().all(|message| queue.send(message.clone())),
+            Queue::Own { messages, load } => {
+                match load.socket().map_or(Buffered::Refused, |socket| socket.buffer(&message)) {
+                    Buffered::First => {
+                        write_batch::add(Arc::<Inner>::clone(&self.0));
+                        true
+                    }
+                    Buffered::Later => true,
+                    Buffered::Full => {
+                        self.0.flush();
+                        !self.is_closed()
+                    }
+                    Buffered::Refused => load.queue(messages, Queued::Message(message)),
+                }
+            }
+            Queue::Shared(queue) => queue.send(message),
         };
         if !sent {
             self.close();
@@ -306,8 +319,7 @@ impl Connection {
 
     /// Closes the connection; what is queued is still written.
     pub fn close(&self) {
-        self.0.is_closed.store(true, Ordering::Release);
-        self.0.closed.cancel();
+        self.0.close();
     }
 
     /// Whether it was closed.
@@ -343,16 +355,26 @@ impl Connection {
     }
 }
 
-impl Load {
-    /// Writes messages or queues them; `false` if the queue is full, or nobody reads it any more.
-    fn send(&self, queue: &mpsc::Sender<Queued>, messages: &[Outgoing]) -> bool {
-        match self.write(messages) {
-            Written::All => true,
-            Written::Part => self.queue(queue, Queued::Rest(messages.iter().map(Outgoing::bytes).sum())),
-            Written::Nothing => messages.iter().all(|message| self.queue(queue, Queued::Message(message.clone()))),
+impl Inner {
+    fn close(&self) {
+        self.is_closed.store(true, Ordering::Release);
+        self.closed.cancel();
+    }
+}
+
+impl Flush for Inner {
+    fn flush(&self) {
+        if let Queue::Own { messages, load } = &self.queue
+            && let Some(rest) = load.direct.get().and_then(Weak::upgrade).and_then(|socket| socket.flush())
+            && !load.queue(messages, Queued::Rest(rest))
+        {
+            self.close();
         }
     }
+}
 
+impl Load {
+    /// `false` if the queue is full, or nobody reads it any more.
     fn queue(&self, queue: &mpsc::Sender<Queued>, queued: Queued) -> bool {
         let bytes = queued.bytes();
         let oversized = self.oversized.load(Ordering::Acquire);
@@ -371,17 +393,13 @@ impl Load {
             true
         };
         self.bytes.fetch_sub(bytes, Ordering::AcqRel);
-        self.overrun.store(full, Ordering::Release);
+        self.overrun.fetch_or(full, Ordering::Release);
         false
     }
 
-    /// Writes messages directly if nothing is queued, so that they stay in order.
-    fn write(&self, messages: &[Outgoing]) -> Written {
-        if self.bytes.load(Ordering::Acquire) > 0 {
-            return Written::Nothing;
-        }
-        let socket = self.direct.get().and_then(Weak::upgrade);
-        socket.map_or(Written::Nothing, |socket| socket.write(messages))
+    /// Only while nothing is queued, so that messages stay in order.
+    fn socket(&self) -> Option<Arc<dyn DirectSocket>> {
+        self.direct.get().filter(|_| self.bytes.load(Ordering::Acquire) == 0)?.upgrade()
     }
 }
 
@@ -401,6 +419,11 @@ impl SendQueue {
         let next = self.messages.recv().await;
         self.writing = next.as_ref().map_or(0, Queued::bytes);
         next
+    }
+
+    #[cfg(feature = "gateway")]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.messages.is_empty()
     }
 
     /// The next message, if one is queued. The message before it then counts as written.

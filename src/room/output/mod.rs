@@ -5,3 +5,4 @@ pub(super) mod join_output;
 pub(super) mod outbox;
 pub(super) mod packets;
 pub(super) mod unsafe_integers;
+pub(super) mod write_batch;

@@ -16,8 +16,6 @@ use crate::room::{Connection, ConnectionId, Outgoing, services::lease_deadline::
 /// The most messages that wait for a hook to return. If a hook sends more, they are sent while it still runs; in a room
 /// with a state, as soon as it has returned.
 const HELD_MAX: usize = 65_536;
-/// Messages to one player are written together up to this size, so that one who reads slowly has them in the limited queue.
-const TOGETHER_BYTES: usize = 64 * 1024;
 
 /// The send queue of one room. While it is corked, messages wait in order. They are sent only while
 /// the server's lease runs, so that a room that another server has taken over sends nothing.
@@ -247,20 +245,8 @@ fn bytes(messages: &Messages) -> usize {
     messages.iter().map(|(_, message)| message.bytes()).sum()
 }
 
-/// Sends messages, those to one player together. Others stay in their order, in which they share a queue.
 fn send(messages: &mut Messages) {
-    messages.sort_by_key(|(connection, _)| connection.has_own_queue().then(|| connection.id()));
-    let mut together = Vec::new();
-    let mut bytes = 0;
-    let mut messages = messages.drain(..).peekable();
-    while let Some((connection, message)) = messages.next() {
-        bytes += message.bytes();
-        together.push(message);
-        let is_last = messages.peek().is_none_or(|(next, _)| next.id() != connection.id());
-        if is_last || bytes >= TOGETHER_BYTES {
-            connection.send_together(&together);
-            together.clear();
-            bytes = 0;
-        }
+    for (connection, message) in messages.drain(..) {
+        connection.send(message);
     }
 }

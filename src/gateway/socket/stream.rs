@@ -1,0 +1,181 @@
+//! The byte stream of one player's WebSocket, with or without TLS. Rooms write to it too.
+//!
+//! That saves waking the connection's task for each message. Rooms write as long as nothing else waits for the player to
+//! read, and the task writes everything else: pings, answers to them, the close frame, and what the player did not take at
+//! once. All of them add whole frames to one buffer.
+
+use std::{
+    fmt,
+    future::poll_fn,
+    io::{self, ErrorKind},
+    pin::Pin,
+    sync::{Arc, Weak},
+    task::{Context, Poll, ready},
+};
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use hyper::upgrade::Upgraded;
+use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    net::TcpStream,
+    task::coop::unconstrained,
+};
+use tokio_rustls::server::TlsStream;
+use tokio_tungstenite::tungstenite::protocol::frame::{
+    FrameHeader,
+    coding::{Data, OpCode},
+};
+use tokio_util::either::Either;
+
+use super::transfer::Transfers;
+use crate::room::{Buffered, DirectSocket, Outgoing};
+
+/// A connection before its upgrade. It is one type with and without TLS, so that hyper is not compiled for each.
+pub(in crate::gateway) type HttpStream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
+
+/// The longest head of a frame to a player.
+const HEAD_BYTES: usize = 10;
+/// A buffer is written once it has this size, so that what a slow player does not take waits in its limited queue.
+const BUFFER_BYTES: usize = 64 * 1024;
+
+/// A player's byte stream, as the task of its connection has it.
+pub(in crate::gateway) struct Socket(Arc<Shared>);
+
+struct Shared {
+    wire: Mutex<Wire>,
+    transfers: Arc<Transfers>,
+}
+
+struct Wire {
+    stream: HttpStream,
+    frames: Vec<u8>,
+    /// How much of `frames` the stream has taken.
+    written: usize,
+    /// Whether rooms have added frames that nobody has begun to write.
+    awaits_flush: bool,
+    /// Whether the last attempt to write has not ended. Then only the task writes: the stream has one waker for that.
+    is_blocked: bool,
+}
+
+impl Socket {
+    /// The stream that an upgraded connection was on, and what was already read from it.
+    pub(in crate::gateway) fn of(upgraded: Upgraded, transfers: Arc<Transfers>) -> Option<(Self, Bytes)> {
+        let parts = upgraded.downcast::<TokioIo<HttpStream>>().ok()?;
+        Some((Self::new(parts.io.into_inner(), transfers), parts.read_buf))
+    }
+
+    fn new(stream: HttpStream, transfers: Arc<Transfers>) -> Self {
+        let wire = Wire { stream, frames: Vec::new(), written: 0, awaits_flush: false, is_blocked: false };
+        Self(Arc::new(Shared { wire: Mutex::new(wire), transfers }))
+    }
+
+    pub(in crate::gateway) fn transfers(&self) -> &Arc<Transfers> {
+        &self.0.transfers
+    }
+
+    /// Where rooms can write.
+    pub(in crate::gateway) fn direct(&self) -> Weak<dyn DirectSocket> {
+        Arc::<Shared>::downgrade(&self.0)
+    }
+}
+
+impl Wire {
+    fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        (self.is_blocked, self.awaits_flush) = (true, false);
+        while self.written < self.frames.len() {
+            match ready!(Pin::new(&mut self.stream).poll_write(context, &self.frames[self.written..]))? {
+                0 => return Poll::Ready(Err(ErrorKind::WriteZero.into())),
+                bytes => self.written += bytes,
+            }
+        }
+        // Its memory too: most of the time a player needs none.
+        (self.frames, self.written) = (Vec::new(), 0);
+        ready!(Pin::new(&mut self.stream).poll_flush(context))?;
+        self.is_blocked = false;
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl DirectSocket for Shared {
+    fn buffer(&self, message: &Outgoing) -> Buffered {
+        let announcement = self.transfers.announcement(message);
+        let mut wire = self.wire.lock();
+        if wire.is_blocked {
+            return Buffered::Refused;
+        }
+        for message in announcement.iter().chain([message]) {
+            append_frame(&mut wire.frames, message);
+        }
+        match std::mem::replace(&mut wire.awaits_flush, true) {
+            _ if wire.frames.len() >= BUFFER_BYTES => Buffered::Full,
+            true => Buffered::Later,
+            false => Buffered::First,
+        }
+    }
+
+    fn flush(&self) -> Option<usize> {
+        let mut wire = self.wire.lock();
+        if !wire.awaits_flush {
+            return None;
+        }
+        self.transfers.record_write(wire.frames.len());
+        // Tokio would refuse a task's 129th write in a row. An error is found again by the connection's task.
+        let _ = unconstrained(poll_fn(|context| wire.poll_flush(context))).now_or_never();
+        wire.is_blocked.then(|| wire.frames.len() - wire.written)
+    }
+}
+
+fn append_frame(frames: &mut Vec<u8>, message: &Outgoing) {
+    let (code, payload) = match message {
+        Outgoing::Text(text) => (Data::Text, text.as_bytes()),
+        Outgoing::Binary(bytes) => (Data::Binary, &**bytes),
+    };
+    frames.reserve(HEAD_BYTES + payload.len());
+    let head = FrameHeader { opcode: OpCode::Data(code), ..FrameHeader::default() };
+    // Writing to a vector cannot fail.
+    let _ = head.format(payload.len() as u64, frames);
+    frames.extend_from_slice(payload);
+}
+
+impl fmt::Debug for Shared {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Socket").finish_non_exhaustive()
+    }
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let polled = Pin::new(&mut self.0.wire.lock().stream).poll_read(context, buffer);
+        if polled.is_ready() {
+            self.0.transfers.record_read();
+        }
+        polled
+    }
+}
+
+impl AsyncWrite for Socket {
+    /// Takes all bytes or none.
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, frames: &[u8]) -> Poll<io::Result<usize>> {
+        let mut wire = self.0.wire.lock();
+        if wire.is_blocked {
+            ready!(wire.poll_flush(context))?;
+        }
+        wire.frames.extend_from_slice(frames);
+        // No flush follows the answer to a close frame.
+        let _ = wire.poll_flush(context)?;
+        Poll::Ready(Ok(frames.len()))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.0.wire.lock().poll_flush(context)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut wire = self.0.wire.lock();
+        ready!(wire.poll_flush(context))?;
+        Pin::new(&mut wire.stream).poll_shutdown(context)
+    }
+}

@@ -1,0 +1,126 @@
+//! What is sent to a player arrives whole, in order and without waiting for more, with and without TLS.
+
+use std::{
+    sync::{Arc, mpsc},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use futures_util::SinkExt;
+use parking_lot::Mutex;
+use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use roomraft::{
+    adapter::MemoryAdapter,
+    gateway::{GatewayConfig, GatewayTls},
+    room::{Player as Seated, RoomConfig, RoomContext, RoomError, RoomHooks},
+};
+use serde_json::{Value, json};
+use tokio::task::yield_now;
+use tokio_tungstenite::tungstenite::Message;
+
+use super::{
+    cluster::{address, builder, limited},
+    raw::Raw,
+    support::{
+        player::Player,
+        tls::{SelfSigned, trust},
+        wait::until,
+    },
+};
+
+/// Around the sizes of a frame's head, a TLS record and the gateway's buffer, and more than the system keeps for a socket.
+const SIZES: [usize; 9] = [0, 1, 100, 100, 1_000, 16_370, 65_500, 70_000, 1_500_000];
+
+async fn read_on(player: &mut Raw, sent: &[usize], read: &mut usize, count: usize) {
+    for (number, size) in sent.iter().enumerate().skip(*read).take(count) {
+        let data = player.packet().await[2].take();
+        assert_eq!((&data[0], data[1].as_str().map(str::len)), (&json!(number), Some(*size)));
+        *read += 1;
+    }
+}
+
+#[tokio::test]
+async fn messages_arrive_whole_and_in_order_however_writes_reads_and_pings_alternate() {
+    let certificate = SelfSigned::new();
+    let tls = GatewayTls { certificate: certificate.file.clone(), key: certificate.key.clone() };
+    for (scheme, tls) in [("ws", None), ("wss", Some(tls))] {
+        let server = limited(GatewayConfig { tls, send_queue_bytes: 1 << 30, ..GatewayConfig::default() }).await;
+        let url = format!("{scheme}://{}/", server.address());
+        let player = Player::connect_by(&url, Some(trust(certificate.der.clone())), None).await;
+        let mut player = Raw { socket: player.expect("connected").into_socket() };
+        until("its connection", async || if server.connections() == 1 { Ok(()) } else { Err(()) }).await;
+        let (mut chance, mut sent, mut read) = (StdRng::seed_from_u64(1), Vec::new(), 0);
+        for _ in 0..6 {
+            for _ in 0..chance.random_range(1..120) {
+                match chance.random_range(0..20) {
+                    0 => read_on(&mut player, &sent, &mut read, chance.random_range(0..10)).await,
+                    1 => player.send(Message::Ping("?".into())).await,
+                    2..8 => yield_now().await,
+                    _ => {
+                        let size = *SIZES.choose(&mut chance).expect("sizes");
+                        assert_eq!(server.broadcast("text", json!([sent.len(), "x".repeat(size)])), 1);
+                        sent.push(size);
+                    }
+                }
+            }
+            read_on(&mut player, &sent, &mut read, usize::MAX).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn what_a_player_does_not_take_at_once_counts_once_against_its_queue() {
+    let server = limited(GatewayConfig::default()).await;
+    let mut player = Raw::to(&server).await;
+    player.beats().await;
+    let sent = [1, 12_000_000];
+    for (number, size) in sent.into_iter().enumerate() {
+        server.broadcast("text", json!([number, "x".repeat(size)]));
+    }
+    read_on(&mut player, &sent, &mut 0, usize::MAX).await;
+    player.beats().await;
+}
+
+/// Keeps its thread busy, for 10 ms or until it is released.
+struct Busy(Arc<Mutex<mpsc::Receiver<()>>>);
+
+#[async_trait]
+impl RoomHooks for Busy {
+    async fn on_message(
+        &mut self,
+        _: &mut RoomContext,
+        player: &Seated,
+        kind: &str,
+        _: Value,
+    ) -> Result<(), RoomError> {
+        match kind {
+            "compute" => std::thread::sleep(Duration::from_millis(10)),
+            "block" => _ = self.0.lock().recv(),
+            _ => player.send(kind, &()),
+        }
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn a_message_does_not_wait_for_a_room_that_never_runs_out_of_work() {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a thread");
+    let (release, released) = mpsc::channel();
+    let released = Arc::new(Mutex::new(released));
+    let start = async move {
+        let server = builder(MemoryAdapter::default(), "busy").build().await.expect("a free port");
+        server.define("busy", RoomConfig::new(), move || Busy(Arc::clone(&released))).expect("a valid type");
+        server.start().await.expect("memory");
+        server
+    };
+    let server = runtime.spawn(start).await.expect("no panic");
+    let (player, _) = Player::join(&address(&server), "busy").await.expect("a seat");
+    let mut player = Raw { socket: player.into_socket() };
+    for kind in ["echo", "compute", "block"] {
+        player.socket.feed(Message::text(json!([3, "RoomMessage", { "type": kind }]).to_string())).await.expect("open");
+    }
+    player.socket.flush().await.expect("open");
+    assert_eq!(player.packet().await[2]["type"], "echo");
+    drop(release);
+    runtime.shutdown_background();
+}
