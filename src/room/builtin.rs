@@ -11,6 +11,7 @@ use super::{
     output::packets::{room_message, short_name, state_message},
 };
 use crate::{
+    model::PlayerId,
     protocol::message::{ERROR, STATE},
     util::gather::Gather,
 };
@@ -43,6 +44,13 @@ struct Setting {
     key: String,
     #[serde(default)]
     value: Value,
+}
+
+/// What the others get of a player's message.
+#[derive(Serialize)]
+struct Relayed<'a> {
+    data: Value,
+    from: &'a PlayerId,
 }
 
 impl RelayRoom {
@@ -109,8 +117,7 @@ impl RoomHooks for RelayRoom {
             return Ok(());
         }
         if message_type != SET {
-            let relayed = json!({ "from": player.id(), "data": data });
-            ctx.broadcast(message_type, &relayed, Some(player.id()));
+            ctx.broadcast(message_type, &Relayed { data, from: player.id() }, Some(player.id()));
             return Ok(());
         }
         let setting = serde_json::from_value(data)

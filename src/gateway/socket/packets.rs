@@ -55,6 +55,13 @@ impl Sorter {
 
     /// Decides what to do with a message from the player.
     pub(in crate::gateway) fn sort(&mut self, text: &[u8]) -> Action {
+        if let Some(message) = usual_message(text) {
+            return Action::Call(Call::RoomMessage(message));
+        }
+        self.decode(text)
+    }
+
+    fn decode(&mut self, text: &[u8]) -> Action {
         match Packet::decode(text) {
             Ok(Packet::Heartbeat) => Action::Reply(Packet::Heartbeat),
             Ok(Packet::Request { id, name, input }) => {
@@ -92,6 +99,11 @@ impl Sorter {
             None => Action::Ignore("malformed"),
         }
     }
+}
+
+/// Reads a message as the clients write it, without building the packet around it first.
+fn usual_message(text: &[u8]) -> Option<RoomMessage> {
+    serde_json::from_slice(text.strip_prefix(br#"[3,"RoomMessage","#)?.strip_suffix(b"]")?).ok()
 }
 
 fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
@@ -193,6 +205,20 @@ mod tests {
 
     fn sort(sorter: &mut Sorter, text: &str) -> Action {
         sorter.sort(text.as_bytes())
+    }
+
+    proptest! {
+        #[test]
+        fn the_short_way_reads_a_message_as_the_long_one(
+            parts in prop::collection::vec(
+                r#""type":"a"|"type":1|"data":(1|-0|1e3|0.1|null|"\\ud800"|\[\{\}\]|\{"a":1,"a":2\})|"other":\[\]"#,
+                0..4,
+            ),
+            around in r#"\{_\}| \{_\} |\{_\},1|\{_\}\]|\["a"\]|\["a",\{_\}\]"#,
+        ) {
+            let text = format!(r#"[3,"RoomMessage",{}]"#, around.replace('_', &parts.join(",")));
+            prop_assert_eq!(Sorter::new(1).sort(text.as_bytes()), Sorter::new(1).decode(text.as_bytes()));
+        }
     }
 
     fn code(action: &Action) -> Option<&ErrorCode> {

@@ -5,10 +5,12 @@ use std::{
     future::poll_fn,
     panic::AssertUnwindSafe,
     pin::Pin,
+    task::Poll,
     time::{Duration, Instant},
 };
 
 use futures_util::FutureExt;
+use tokio::time::timeout;
 
 use crate::{
     model::RoomType,
@@ -24,45 +26,49 @@ const SLOW: Duration = Duration::from_millis(100);
 #[derive(Debug, Clone, Copy)]
 pub(super) struct HookOf<'a>(pub(super) &'a RoomType, pub(super) &'static str);
 
-async fn measure<T>(
-    name: HookOf<'_>,
-    hook: Pin<Box<dyn Future<Output = Result<T, RoomError>> + Send + '_>>,
-) -> Result<T, RoomError> {
-    let mut time = HookTime { name, begun: Instant::now(), computed: Duration::ZERO };
-    let mut hook = AssertUnwindSafe(hook).catch_unwind();
-    let outcome = poll_fn(|context| {
-        let polled = Instant::now();
-        let progress = hook.poll_unpin(context);
-        time.computed += polled.elapsed();
-        progress
-    });
-    outcome.await.unwrap_or_else(|panic| Err(panicked(&*panic)))
-}
-
 /// Awaits a hook for at most `limit`; a panic becomes [`RoomError::Panicked`].
 pub(super) async fn guard<T>(
     name: HookOf<'_>,
     limit: Duration,
     hook: Pin<Box<dyn Future<Output = Result<T, RoomError>> + Send + '_>>,
 ) -> Result<T, RoomError> {
-    let late = |_| RoomError::TimedOut { hook: name.1, seconds: limit.as_secs() };
-    tokio::time::timeout(limit, measure(name, hook)).await.map_err(late)?
+    let mut time = HookTime::begin(name);
+    let mut hook = AssertUnwindSafe(hook).catch_unwind();
+    // Most hooks return at once, and need no timer.
+    let outcome = if let Poll::Ready(outcome) = poll_fn(|context| Poll::Ready(hook.poll_unpin(context))).await {
+        outcome
+    } else {
+        time.computed = Some(time.begun.elapsed());
+        let measured = poll_fn(|context| {
+            let polled = Instant::now();
+            let progress = hook.poll_unpin(context);
+            time.computed = time.computed.map(|computed| computed + polled.elapsed());
+            progress
+        });
+        let late = |_| RoomError::TimedOut { hook: name.1, seconds: limit.as_secs() };
+        timeout(limit, measured).await.map_err(late)?
+    };
+    outcome.unwrap_or_else(|panic| Err(panicked(&*panic)))
 }
 
 /// Calls code of a game that is not async.
 pub(super) fn guard_call<T>(name: HookOf<'_>, call: impl FnOnce() -> T) -> Result<T, RoomError> {
-    let mut time = HookTime { name, begun: Instant::now(), computed: Duration::ZERO };
-    let outcome = std::panic::catch_unwind(AssertUnwindSafe(call));
-    time.computed = time.begun.elapsed();
-    outcome.map_err(|panic| panicked(&*panic))
+    let _time = HookTime::begin(name);
+    std::panic::catch_unwind(AssertUnwindSafe(call)).map_err(|panic| panicked(&*panic))
 }
 
 /// Measures one call of a hook. It reports when it is dropped, so also if the hook did not end in time.
 struct HookTime<'a> {
     name: HookOf<'a>,
     begun: Instant,
-    /// How long the hook kept a thread busy; the rest of the time it waited for something.
-    computed: Duration,
+    /// How long the hook kept a thread busy, if it has also waited for something.
+    computed: Option<Duration>,
+}
+
+impl<'a> HookTime<'a> {
+    fn begin(name: HookOf<'a>) -> Self {
+        Self { name, begun: Instant::now(), computed: None }
+    }
 }
 
 impl Drop for HookTime<'_> {
@@ -76,7 +82,7 @@ impl Drop for HookTime<'_> {
         metrics::counter!("roomraft_slow_hooks_total", "room_type" => room_type.to_string(), "hook" => hook)
             .increment(1);
         if let Some(left_out) = LIMIT.admit(Instant::now()) {
-            let (ms, computing_ms) = (crate::clock::millis(took), crate::clock::millis(self.computed));
+            let (ms, computing_ms) = (crate::clock::millis(took), crate::clock::millis(self.computed.unwrap_or(took)));
             tracing::warn!(%room_type, hook, ms, computing_ms, left_out, "a hook took long, or the machine is too busy: its room did nothing else meanwhile");
         }
     }

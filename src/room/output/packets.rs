@@ -1,7 +1,5 @@
 //! The packets that rooms send to players.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -86,9 +84,11 @@ pub(crate) fn patch_message(message_type: &str, patch: &Patch) -> Outgoing {
 }
 
 pub(in crate::room) fn written_message(message_type: &str, data: &str, fields: &str) -> Outgoing {
-    // Formatted as text, because building a `Value` would copy the data.
-    let message_type = Value::from(message_type);
-    Outgoing::Text(Arc::from(format!(r#"[3,"{ROOM_MESSAGE}",{{"type":{message_type},"data":{data}{fields}}}]"#)))
+    // Joined as text, because building a `Value` would copy the data.
+    let message_type = serde_json::to_string(message_type).unwrap_or_default();
+    Outgoing::Text(
+        [r#"[3,""#, ROOM_MESSAGE, r#"",{"type":"#, &message_type, r#","data":"#, data, fields, "}]"].concat().into(),
+    )
 }
 
 /// The message to a player that is out of its room. `can_reconnect`: its session token may still be valid elsewhere.
