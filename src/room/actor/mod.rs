@@ -196,7 +196,7 @@ impl RoomActor {
 
     /// Runs the room until it is told to stop; an error if it ends otherwise.
     async fn serve(&mut self, is_new: bool) -> Result<Stop, Ended> {
-        self.timers.start(is_new);
+        self.timers.start(is_new, self.services.tick_origin);
         // One future for the whole time: to ask anew each time takes longer than most hooks.
         let mut stop = self.receivers.stop.clone();
         let mut stopped = pin!(wait_for_stop(&mut stop));

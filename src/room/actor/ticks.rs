@@ -13,6 +13,17 @@ const WINDOW: u32 = 100;
 /// How late a timer is on an idle machine.
 const TIMER_DELAY: Duration = Duration::from_millis(2);
 
+/// Rooms tick in groups that are at least this far apart: waking a thread for each of them costs as much as a small tick.
+const SLOT: Duration = Duration::from_millis(5);
+
+/// The first time from `now` on at which a group of rooms with this period ticks.
+pub(super) fn next_slot(origin: Instant, now: Instant, period: Duration) -> Instant {
+    let period = period.as_nanos().max(1);
+    let step = period.div_ceil((period / SLOT.as_nanos()).max(1));
+    let passed = now.saturating_duration_since(origin).as_nanos() % period;
+    now + Duration::from_nanos_u128(passed.next_multiple_of(step).min(period) - passed)
+}
+
 #[derive(Debug)]
 pub(super) struct Ticks {
     period: Duration,
@@ -92,6 +103,20 @@ impl Ticks {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rooms_of_one_rate_share_few_times_to_tick_and_start_less_than_two_slots_later() {
+        let origin = Instant::now();
+        for (rate, groups) in [(1, 200), (20, 10), (60, 3), (128, 1), (1_000, 1)] {
+            let (period, mut phases) = (Duration::from_secs(1) / rate, std::collections::BTreeSet::new());
+            for now in (0..5_000).map(|step| origin + Duration::from_micros(step * 617)) {
+                let start = next_slot(origin, now, period);
+                assert!(start >= now && start - now < period.min(SLOT * 2));
+                phases.insert((start - origin).as_nanos() % period.as_nanos());
+            }
+            assert_eq!(phases.len(), groups, "at {rate} a second");
+        }
+    }
 
     /// The skipped ticks and the warnings, for ticks of 30 ms that begin after these pauses.
     fn count(pauses_ms: impl IntoIterator<Item = u64>) -> (u32, usize) {

@@ -1,12 +1,11 @@
 //! A room's timers: ticks, snapshots, grace periods, and the check whether it is empty.
 
-use std::time::Duration;
+use std::{pin::Pin, time::Duration};
 
 use rand::Rng;
-use tokio::time::{Instant, Interval, MissedTickBehavior};
+use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::ticks::Ticks;
-use crate::util::task::until;
+use super::ticks::{Ticks, next_slot};
 
 /// How soon a new room saves for the first time, and any room after a player has joined: until then the room, or what the
 /// player came with, is lost with the server.
@@ -15,7 +14,11 @@ const SOON: Duration = Duration::from_secs(1);
 /// Ticks and snapshots that come later than this are counted: the processor has too much to do.
 const LATE: Duration = Duration::from_millis(10);
 
+/// A timer that is no later than this has missed nothing, however short its period is.
+const JITTER: Duration = Duration::from_millis(5);
+
 /// The timer that has fired.
+#[derive(Clone, Copy)]
 pub(super) enum Timer {
     /// A tick is due.
     Tick,
@@ -35,9 +38,11 @@ pub(super) enum Timer {
 
 /// A room's timers. Those that are off are `None`.
 pub(super) struct Timers {
-    tick: Option<Interval>,
+    /// Until the earliest of them. It stays registered while the room handles other items.
+    sleep: Option<Pin<Box<Sleep>>>,
+    tick: Option<Instant>,
     pub(super) ticks: Ticks,
-    snapshot: Option<Interval>,
+    snapshot: Option<Instant>,
     /// Whether the next snapshot comes earlier than usual.
     saves_soon: bool,
     /// When the next copy is due.
@@ -58,6 +63,7 @@ impl Timers {
     pub(super) fn new(tick_rate: u32, snapshot_interval: Duration) -> Self {
         let tick_period = Duration::from_secs(1).checked_div(tick_rate);
         Self {
+            sleep: None,
             tick: None,
             ticks: Ticks::new(tick_period.unwrap_or_default(), Instant::now()),
             snapshot: None,
@@ -73,9 +79,11 @@ impl Timers {
     }
 
     /// Starts ticks and snapshots, once the room is live. `is_new`: it was not restored from a snapshot.
-    pub(super) fn start(&mut self, is_new: bool) {
-        self.tick = self.tick_period.map(interval);
-        self.ticks = Ticks::new(self.tick_period.unwrap_or_default(), Instant::now());
+    pub(super) fn start(&mut self, is_new: bool, origin: Instant) {
+        if let Some(period) = self.tick_period {
+            let start = next_slot(origin, Instant::now(), period);
+            (self.tick, self.ticks) = (Some(start + period), Ticks::new(period, start));
+        }
         if is_new {
             self.save_soon();
         } else {
@@ -95,10 +103,10 @@ impl Timers {
     }
 
     /// Regular snapshots, from a random moment on, so that rooms that started together do not save together.
-    fn snapshots(&self, first_within: Duration) -> Option<Interval> {
+    fn snapshots(&self, first_within: Duration) -> Option<Instant> {
         let period = self.snapshot_period?;
         let first = period.min(first_within).mul_f64(rand::rng().random_range(0.0..=1.0));
-        Some(interval_from(Instant::now() + first, period))
+        Some(Instant::now() + first)
     }
 
     /// The room goes on after it has stood still.
@@ -108,43 +116,44 @@ impl Timers {
 
     /// Waits for the next timer. Cancel-safe.
     pub(super) async fn next(&mut self) -> Timer {
-        tokio::select! {
-            () = due(self.tick.as_mut()) => Timer::Tick,
-            () = due(self.snapshot.as_mut()) => {
-                if std::mem::take(&mut self.saves_soon) {
-                    self.snapshot = self.snapshots(Duration::MAX);
-                }
-                Timer::Snapshot
-            }
-            () = until(self.copy) => Timer::Copy,
-            () = until(self.grace) => Timer::Grace,
-            () = until(self.vacancy) => Timer::Vacancy,
-            () = until(self.patch) => Timer::Patch,
-            () = until(self.flush) => Timer::Flush,
+        let Some((time, timer)) = self.earliest() else { return std::future::pending().await };
+        let sleep = self.sleep.get_or_insert_with(|| Box::pin(sleep_until(time)));
+        if sleep.deadline() != time {
+            sleep.as_mut().reset(time);
         }
+        sleep.await;
+        match timer {
+            Timer::Tick => self.tick = self.tick_period.map(|period| repeat(time, period)),
+            Timer::Snapshot => {
+                let next = self.snapshot_period.map(|period| repeat(time, period));
+                self.snapshot = if std::mem::take(&mut self.saves_soon) { self.snapshots(Duration::MAX) } else { next };
+            }
+            _ => {}
+        }
+        timer
+    }
+
+    fn earliest(&self) -> Option<(Instant, Timer)> {
+        let timers = [
+            (self.tick, Timer::Tick),
+            (self.snapshot, Timer::Snapshot),
+            (self.copy, Timer::Copy),
+            (self.grace, Timer::Grace),
+            (self.vacancy, Timer::Vacancy),
+            (self.patch, Timer::Patch),
+            (self.flush, Timer::Flush),
+        ];
+        timers.into_iter().filter_map(|(time, timer)| Some((time?, timer))).min_by_key(|(time, _)| *time)
     }
 }
 
-fn interval(period: Duration) -> Interval {
-    interval_from(Instant::now() + period, period)
-}
-
-fn interval_from(first: Instant, period: Duration) -> Interval {
-    let mut interval = tokio::time::interval_at(first, period);
-    // Missed ticks are skipped: to repeat them would delay a slow room even more.
-    interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    interval
-}
-
-async fn due(interval: Option<&mut Interval>) {
-    match interval {
-        Some(interval) => {
-            let planned = interval.tick().await;
-            let late = planned.elapsed();
-            if late >= LATE {
-                metrics::histogram!("roomraft_late_timer_seconds").record(late);
-            }
-        }
-        None => std::future::pending().await,
+/// The next time of a periodic timer that has just fired. Missed ones are skipped: to repeat them would delay a slow room
+/// even more.
+fn repeat(planned: Instant, period: Duration) -> Instant {
+    let late = planned.elapsed();
+    if late >= LATE {
+        metrics::histogram!("roomraft_late_timer_seconds").record(late);
     }
+    let missed = if late > JITTER { late.as_nanos() / period.as_nanos().max(1) } else { 0 };
+    planned + period.saturating_mul(u32::try_from(missed + 1).unwrap_or(u32::MAX))
 }

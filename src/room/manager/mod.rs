@@ -131,6 +131,7 @@ impl DistributedRoomManager {
             restarts: Restarts::default(),
             tally: RoomTally::default(),
             shared: Arc::default(),
+            tick_origin: tokio::time::Instant::now(),
             standby: OnceLock::new(),
             snapshot_interval: options.snapshot_interval,
             // The rest is for its last save.

@@ -27,6 +27,8 @@ use crate::{adapter::DistributedAdapter, clock::Clock};
 pub(crate) struct Services {
     pub(crate) adapter: Arc<dyn DistributedAdapter>,
     pub(crate) clock: Clock,
+    /// From when the times of all rooms' ticks are counted.
+    pub(crate) tick_origin: tokio::time::Instant,
     pub(crate) lease: Arc<LeaseDeadline>,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) releases: Releases,
