@@ -14,7 +14,7 @@ use crate::{
     model::SeatId,
     protocol::message::{BOTH, OWN, STATE},
     room::{
-        Connection, ConnectionId, Outgoing, Player, RoomContext, RoomError, StateCheck, patch_message, state_message,
+        Connected, Connection, ConnectionId, Outgoing, RoomContext, RoomError, StateCheck, patch_message, state_message,
     },
     state::{NullFields, Tape},
 };
@@ -27,6 +27,10 @@ const VIEWER_WEIGHT: usize = 25;
 pub(super) struct Feed {
     shared: Shown,
     viewers: BTreeMap<ConnectionId, Viewer>,
+    /// In place of the own view of all who have never had one. It shows null.
+    nothing: Shown,
+    /// Counts the calls of `show`.
+    round: u64,
 }
 
 /// A value as it was shown last.
@@ -45,7 +49,9 @@ struct Viewer {
     connects: u64,
     reads_compact: bool,
     /// What only this player sees.
-    own: Shown,
+    own: Option<Box<Shown>>,
+    /// The last one in which it was there.
+    round: u64,
 }
 
 type OwnMessage = (Connection, Outgoing);
@@ -54,35 +60,15 @@ impl Feed {
     /// Shows everybody what is new to them. `anew`: everything.
     pub(super) fn show<R: Room>(&mut self, room: &R, ctx: &RoomContext, anew: bool) -> Result<(), RoomError> {
         self.shared.take(|| room.view(), ctx, "the state")?;
-        let mut before = std::mem::take(&mut self.viewers);
         // Clients take a whole state for a fresh start, and forget what only they see.
         if anew || self.shared.last.replaces(&self.shared.before) {
-            before.clear();
+            self.viewers.clear();
         }
-        let (mut new, mut known) = (Receivers::default(), Receivers::default());
-        let (players, watchers) = (ctx.players(), ctx.watchers());
-        for player in players.iter().chain(&watchers) {
-            let Some(connection) = player.connection() else { continue };
-            let (id, seat_id, reads_compact) = (connection.id(), player.seat_id(), connection.reads_compact());
-            let viewer = before.remove(&id).filter(|viewer| viewer.is(player, &connection));
-            if viewer.is_some() {
-                known.add(connection);
-            } else {
-                new.add(connection);
-            }
-            self.viewers.insert(
-                id,
-                viewer.unwrap_or_else(|| Viewer {
-                    seat_id,
-                    connects: player.connects(),
-                    reads_compact,
-                    own: Shown::default(),
-                }),
-            );
-        }
+        let audience = ctx.audience();
+        let (known, new) = self.update_viewers(&audience);
         let (mut outcome, mut own_messages) = (Ok(()), BTreeMap::new());
-        for player in &players {
-            match self.take_own(room, ctx, player) {
+        for member in audience.iter().filter(|member| !member.is_watching) {
+            match self.take_own(room, ctx, member) {
                 Ok(own) => own_messages.extend(own.map(|own| (own.0.id(), own))),
                 Err(error) => outcome = outcome.and(Err(error)),
             }
@@ -102,19 +88,20 @@ impl Feed {
         outcome
     }
 
-    /// Finds out what [`show`](Self::show) would send.
+    /// Finds out what [`show`](Self::show) would send to those for whom messages wait.
     pub(super) fn check<R: Room>(&mut self, room: &R, ctx: &RoomContext) -> StateCheck {
         let has_changed = self.shared.differs_from(|| room.view());
         let mut check = StateCheck { has_changed, has_new_viewers: false, weight: self.shared.last.weight() };
-        let (players, watchers) = (ctx.players(), ctx.watchers());
-        for (index, player) in players.iter().chain(&watchers).enumerate() {
+        let receivers = ctx.event_receivers();
+        for member in ctx.audience() {
             check.weight += VIEWER_WEIGHT;
-            let Some(connection) = player.connection() else { continue };
-            match self.viewers.get_mut(&connection.id()).filter(|viewer| viewer.is(player, &connection)) {
+            let id = member.connection.id();
+            match self.viewers.get_mut(&id).filter(|viewer| viewer.is(&member)) {
                 None => check.has_new_viewers = true,
-                Some(viewer) if index < players.len() && !check.has_changed => {
-                    check.has_changed = viewer.own.differs_from(|| room.view_for(player.id()));
-                    check.weight += viewer.own.last.weight();
+                Some(viewer) if !member.is_watching && !check.has_changed && receivers.contains(&id) => {
+                    let own = viewer.own.as_deref_mut().unwrap_or(&mut self.nothing);
+                    check.has_changed = own.differs_from(|| room.view_for(member.player.id()));
+                    check.weight += own.last.weight();
                 }
                 Some(_) => {}
             }
@@ -122,19 +109,43 @@ impl Feed {
         check
     }
 
+    /// Returns who has the last state, and who has not.
+    fn update_viewers(&mut self, audience: &[Connected]) -> (Receivers, Receivers) {
+        self.round += 1;
+        let (mut known, mut new, round) = (Receivers::default(), Receivers::default(), self.round);
+        for member in audience {
+            let Connected { player, connection, connects, .. } = member;
+            if let Some(viewer) = self.viewers.get_mut(&connection.id()).filter(|viewer| viewer.is(member)) {
+                viewer.round = round;
+                known.add(connection.clone(), viewer.reads_compact);
+            } else {
+                let (seat_id, reads_compact) = (player.seat_id(), connection.reads_compact());
+                let viewer = Viewer { seat_id, connects: *connects, reads_compact, own: None, round };
+                self.viewers.insert(connection.id(), viewer);
+                new.add(connection.clone(), reads_compact);
+            }
+        }
+        self.viewers.retain(|_, viewer| viewer.round == round);
+        (known, new)
+    }
+
     /// The message with what is new to this player alone.
     fn take_own<R: Room>(
         &mut self,
         room: &R,
         ctx: &RoomContext,
-        player: &Player,
+        Connected { player, connection, .. }: &Connected,
     ) -> Result<Option<OwnMessage>, RoomError> {
-        let Some(connection) = player.connection() else { return Ok(None) };
-        let Some(Viewer { own, reads_compact, .. }) = self.viewers.get_mut(&connection.id()) else { return Ok(None) };
+        let Some(viewer) = self.viewers.get_mut(&connection.id()) else { return Ok(None) };
+        let own = viewer.own.as_deref_mut().unwrap_or(&mut self.nothing);
         let was_nothing = own.last.is_null();
         own.take(|| room.view_for(player.id()), ctx, "`view_for`")?;
-        let form = Form { compact: *reads_compact, whole: was_nothing && !own.last.is_null() };
-        Ok(own.message(form, OWN).map(|message| (connection, message)))
+        if was_nothing && own.last.is_null() {
+            return Ok(None);
+        }
+        let own = viewer.own.get_or_insert_with(|| Box::new(std::mem::take(&mut self.nothing)));
+        let form = Form { compact: viewer.reads_compact, whole: was_nothing };
+        Ok(own.message(form, OWN).map(|message| (connection.clone(), message)))
     }
 
     fn send_shared(
@@ -154,16 +165,16 @@ impl Feed {
     }
 
     fn send_own(&mut self, ctx: &RoomContext, to: Connection, message: &Outgoing) -> Result<(), RoomError> {
-        let Some(Viewer { own, .. }) = self.viewers.get_mut(&to.id()) else { return Ok(()) };
+        let Some(Viewer { own: Some(own), .. }) = self.viewers.get_mut(&to.id()) else { return Ok(()) };
         // The next patch starts from what the player has.
         ctx.send_state(&[to], message).inspect_err(|_| std::mem::swap(&mut own.last, &mut own.before))
     }
 }
 
 impl Viewer {
-    fn is(&self, player: &Player, connection: &Connection) -> bool {
+    fn is(&self, Connected { player, connection, connects, .. }: &Connected) -> bool {
         self.seat_id == player.seat_id()
-            && self.connects == player.connects()
+            && self.connects == *connects
             && self.reads_compact == connection.reads_compact()
     }
 }
@@ -217,7 +228,7 @@ impl Receivers {
         [(self.compact, Form { compact: true, whole }), (self.json, Form { compact: false, whole })]
     }
 
-    fn add(&mut self, connection: Connection) {
-        if connection.reads_compact() { self.compact.push(connection) } else { self.json.push(connection) }
+    fn add(&mut self, connection: Connection, reads_compact: bool) {
+        if reads_compact { self.compact.push(connection) } else { self.json.push(connection) }
     }
 }

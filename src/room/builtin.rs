@@ -125,8 +125,7 @@ impl RoomHooks for RelayRoom {
         match setting.and_then(|setting| self.set(setting)) {
             // Who is away gets the whole state when it is back.
             Ok(change) => {
-                let everybody = ctx.players().into_iter().chain(ctx.watchers());
-                let connections = everybody.filter_map(|player| player.connection()).collect();
+                let connections = ctx.audience().into_iter().map(|member| member.connection).collect();
                 ctx.send_to(connections, &room_message(STATE, &change));
             }
             Err(message) => player.send(ERROR, &json!({ "message": message })),

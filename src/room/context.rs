@@ -1,6 +1,6 @@
 //! The context that a room's hooks get: reads and changes the room, and sends messages.
 
-use std::{any::Any, sync::Arc};
+use std::{any::Any, collections::HashSet, sync::Arc};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{
-    Connection, Outgoing, Player, RoomError, RoomHooks,
+    Connected, Connection, ConnectionId, Outgoing, Player, RoomError, RoomHooks,
     config::check_metadata,
     core::RoomCore,
     effect::{Effect, Effects, HookWork, MessageToRoom, Problem},
@@ -255,6 +255,16 @@ impl RoomContext {
         }
         self.core.outbox.send_state(connections, message);
         Ok(())
+    }
+
+    /// The players who are connected, then the watchers.
+    pub(crate) fn audience(&self) -> Vec<Connected> {
+        self.core.audience()
+    }
+
+    /// The connections for which the hooks' messages wait.
+    pub(crate) fn event_receivers(&self) -> HashSet<ConnectionId> {
+        self.core.outbox.event_receivers()
     }
 
     pub(crate) fn effects(&self) -> &Effects {

@@ -15,7 +15,7 @@ use tokio::sync::{Notify, mpsc::UnboundedSender};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Connection, ConnectionId, Outgoing, Player, RoomConfig,
+    Connected, Connection, ConnectionId, Outgoing, Player, RoomConfig,
     effect::{Effect, Effects},
     output::outbox::Outbox,
     services::shared_values::SharedValues,
@@ -259,6 +259,15 @@ impl RoomCore {
 
     pub(crate) fn watchers(&self) -> Vec<Player> {
         self.state.lock().watchers.values().cloned().collect()
+    }
+
+    /// The players who are connected, then the watchers.
+    pub(crate) fn audience(&self) -> Vec<Connected> {
+        let state = self.state.lock();
+        let mut audience = Vec::with_capacity(state.players.len() + state.watchers.len());
+        audience.extend(state.players.values().filter_map(|player| player.as_connected(false)));
+        audience.extend(state.watchers.values().filter_map(|watcher| watcher.as_connected(true)));
+        audience
     }
 
     pub(crate) fn watcher_on(&self, connection: ConnectionId) -> Option<Player> {

@@ -128,7 +128,7 @@ pub trait RoomHooks: Send + 'static {
         Ok(())
     }
 
-    /// Compares the state with what players have.
+    /// Compares the state with what the receivers of the waiting messages have.
     #[doc(hidden)]
     fn check_state(&mut self, ctx: &RoomContext) -> StateCheck {
         StateCheck::default()

@@ -74,6 +74,7 @@ pub use output::connection::{Connection, ConnectionId, Outgoing, SEND_QUEUE_BYTE
 #[cfg(feature = "gateway")]
 pub(crate) use output::packets::joined_response;
 pub(crate) use output::packets::{left_message, patch_message, state_message};
+pub(crate) use player::Connected;
 pub use player::Player;
 #[cfg(feature = "gateway")]
 pub(crate) use player_message::PlayerMessage;

@@ -67,6 +67,15 @@ struct Waiting {
     bytes: usize,
 }
 
+/// A player or a watcher, and the connection that it has now.
+pub(crate) struct Connected {
+    pub(crate) player: Player,
+    pub(crate) connection: Connection,
+    /// How often it has connected, also by the same connection.
+    pub(crate) connects: u64,
+    pub(crate) is_watching: bool,
+}
+
 impl Player {
     pub(super) fn new(
         id: PlayerId,
@@ -230,9 +239,11 @@ impl Player {
         self.inner.state.lock().connection.clone()
     }
 
-    /// Grows with each reconnect, also on the same connection.
-    pub(crate) fn connects(&self) -> u64 {
-        self.inner.state.lock().connects
+    /// `None` while it is away.
+    pub(super) fn as_connected(&self, is_watching: bool) -> Option<Connected> {
+        let state = self.inner.state.lock();
+        let connection = state.connection.clone()?;
+        Some(Connected { player: self.clone(), connection, connects: state.connects, is_watching })
     }
 
     /// Whether its gateway brings it back to its room by itself, wherever that is.

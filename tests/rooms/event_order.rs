@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::{
     sandbox::{
-        Step::{Broadcast, CountViews, Dispose, Grow, Panic, Put, PutOwn, Save},
+        Step::{Broadcast, CountViews, Dispose, Grow, Panic, Put, PutOwn, Save, Tell},
         Table, received, server,
     },
     support::{Guest, say},
@@ -114,6 +114,21 @@ async fn the_order_holds_while_the_room_saves() {
 async fn an_event_follows_the_private_view_too() {
     let mut table = Table::new(RoomConfig::new()).await;
     table.run([PutOwn(json!("ace")), Broadcast(json!("dealt"))]).await;
+    assert_eq!(received(&mut table.ann).await, json!([["$own", { "Ok": "ace" }], ["event", "dealt"]]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_waits_only_for_the_private_view_of_its_receiver() {
+    let (mut table, mut ben) = (Table::new(RoomConfig::new().tick_rate(20)).await, Guest::new("ben"));
+    ben.enter(&table.manager).await;
+    ben.next_of("joined").await;
+    received(&mut table.ann).await;
+    tokio::time::sleep(Duration::from_millis(10)).await;
+    let start = Instant::now();
+    table.run([PutOwn(json!("ace")), Tell(ben.id.clone(), json!("she has drawn"))]).await;
+    ben.next_of("event").await;
+    assert_eq!(start.elapsed(), Duration::ZERO);
+    table.run([Tell(table.ann.id.clone(), json!("dealt"))]).await;
     assert_eq!(received(&mut table.ann).await, json!([["$own", { "Ok": "ace" }], ["event", "dealt"]]));
 }
 

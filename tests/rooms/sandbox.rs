@@ -19,6 +19,8 @@ pub(crate) enum Step {
     /// Sets what only the sender sees.
     PutOwn(Value),
     Broadcast(Value),
+    /// Sends an event to one player.
+    Tell(PlayerId, Value),
     /// Sets the view to a string of so many bytes.
     Grow(usize),
     /// Sets a hidden field to a string of so many bytes.
@@ -75,6 +77,7 @@ impl Room for Sandbox {
                 Step::Put(value) => self.value = value,
                 Step::PutOwn(value) => drop(self.own.insert(player.id().clone(), value)),
                 Step::Broadcast(data) => ctx.broadcast("event", &data, None),
+                Step::Tell(to, data) => _ = ctx.send(&to, "event", &data),
                 Step::Grow(bytes) => self.value = "x".repeat(bytes).into(),
                 Step::Hide(bytes) => self.hidden = "x".repeat(bytes),
                 Step::BreakOwn => self.broken = Some(player.id().clone()),

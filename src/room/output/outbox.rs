@@ -6,7 +6,10 @@
 //! other hooks ────────┴► events ─┴► held ─► unsaved ─► connections
 //! ```
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::{HashSet, VecDeque},
+    sync::Arc,
+};
 
 use parking_lot::Mutex;
 
@@ -104,6 +107,11 @@ impl Outbox {
 
     pub(crate) fn has_events(&self) -> bool {
         !self.queue.lock().events.is_empty()
+    }
+
+    /// The connections for which events wait.
+    pub(crate) fn event_receivers(&self) -> HashSet<ConnectionId> {
+        self.queue.lock().events.iter().map(|(connection, _)| connection.id()).collect()
     }
 
     /// Whether too many events wait.
