@@ -2,7 +2,8 @@
 
 use std::{fmt, path::Path, sync::Arc};
 
-use argon2::{Algorithm, Argon2, Params, Version};
+use allocator_api2::alloc::System;
+use argon2::{Algorithm, Argon2, Block, Params, Version};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use hkdf::Hkdf;
 use sha2::Sha256;
@@ -206,8 +207,10 @@ fn stretch(secret: &str) -> Result<[u8; 32], SecretError> {
     let failed = |error: argon2::Error| SecretError::Derivation(error.to_string());
     let params = Params::new(64 * 1024, 3, 1, Some(32)).map_err(failed)?;
     let mut key = [0; 32];
+    // The system's allocator returns such a block at once. mimalloc would keep it, as most of an idle node's memory.
+    let memory = allocator_api2::vec![in System; Block::new(); params.block_count()];
     Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
-        .hash_password_into(secret.as_bytes(), SALT, &mut key)
+        .hash_password_into_with_memory(secret.as_bytes(), SALT, &mut key, memory)
         .map_err(failed)?;
     Ok(key)
 }
