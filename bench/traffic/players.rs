@@ -1,17 +1,19 @@
-//! Players who talk in rooms of four, in a process of their own.
+//! Players who talk in their rooms, in a process of their own. Each message bears the time at which it was sent.
 
 use std::{
     panic, process,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
-use futures_util::{SinkExt, StreamExt};
-use serde_json::{Value, json};
-use tokio::{
-    runtime::Runtime,
-    sync::{mpsc, watch},
-    time::{MissedTickBehavior, interval_at},
+use futures_util::{
+    SinkExt, StreamExt,
+    stream::{SplitSink, SplitStream},
 };
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::{runtime::Builder, task::JoinSet, time::sleep_until};
 use tokio_tungstenite::tungstenite::Message;
 
 use super::{
@@ -20,16 +22,17 @@ use super::{
         child::{self, Child},
         figures::{count, percentile},
     },
-    support::player::{Player, Socket},
+    support::{
+        player::{Player, Socket},
+        tls::trust,
+    },
 };
 
-/// Between two messages of one player.
-const PAUSE: Duration = Duration::from_millis(50);
-/// The last messages of a turn are waited for so long.
-const REST: Duration = Duration::from_millis(500);
+/// A turn is over once nothing has come for so long.
+const REST: Duration = Duration::from_millis(150);
 
 /// How players reach their room's server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Way {
     /// They are connected to it.
     Direct,
@@ -37,165 +40,215 @@ pub enum Way {
     Relayed,
 }
 
+#[derive(Serialize, Deserialize)]
+pub struct Seating {
+    /// They get the rooms in turn.
+    pub servers: Vec<String>,
+    pub players: usize,
+    pub seats: usize,
+    pub way: Way,
+    /// Of the servers, for TLS.
+    pub certificate: Option<Vec<u8>>,
+    /// Of the players' process.
+    pub threads: usize,
+}
+
+/// How players talk in one turn.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub struct Load {
+    /// Messages of each player.
+    pub per_second: usize,
+    pub seconds: usize,
+    /// The time within which all players of a room speak. Without it, everybody has a moment of its own.
+    pub burst: Option<Duration>,
+    /// Whether a player who is late sends all that is due, with the time at which it was due. Otherwise it leaves that out.
+    pub keeps_rate: bool,
+}
+
+impl Load {
+    pub fn steady(per_second: usize, seconds: usize) -> Self {
+        Self { per_second, seconds, burst: None, keeps_rate: false }
+    }
+
+    fn pause(&self) -> Duration {
+        Duration::from_secs(1).div_f64(count(self.per_second))
+    }
+
+    /// When a player speaks first.
+    fn offset(&self, player: usize, seating: &Seating) -> Duration {
+        let share = |time: Duration, number, all| time.mul_f64(count(number % all) / count(all));
+        let Seating { players, seats, .. } = *seating;
+        match self.burst {
+            None => share(self.pause(), player * 7919, players),
+            Some(burst) => share(self.pause(), player / seats, players / seats) + share(burst, player, seats),
+        }
+    }
+}
+
+/// What players have heard in one turn.
+#[derive(Serialize, Deserialize)]
+pub struct Heard {
+    pub messages: f64,
+    /// Until the last one came.
+    pub per_second: f64,
+    pub p50_ms: f64,
+    pub p99_ms: f64,
+    /// How many have lost their connection.
+    pub lost: usize,
+}
+
 /// The process of some players.
 pub struct Players(Child);
 
-/// What players have heard in one turn.
-pub struct Heard {
-    pub messages: f64,
-    pub p50_ms: f64,
-    pub p99_ms: f64,
-}
-
 impl Players {
-    /// Seats them in rooms on these servers in turn.
-    pub fn seat(servers: &[String], players: usize, seats: usize, way: Way) -> Self {
-        let mut child = Child::start(&Value::Null);
-        child.ask(
-            json!({ "servers": servers, "rooms": players / seats, "seats": seats, "relayed": way == Way::Relayed }),
-        );
+    pub fn seat(seating: &Seating) -> Self {
+        let mut child = Child::start(&json!({ "seating": seating }));
+        child.ask(Value::Null);
         Self(child)
     }
 
-    /// Lets all of them talk for so long.
-    pub fn talk(&mut self, seconds: usize) -> Heard {
-        let heard = self.0.ask(seconds);
-        let number = |key: &str| heard[key].as_f64().expect("a number");
-        Heard { messages: number("messages"), p50_ms: number("p50"), p99_ms: number("p99") }
+    pub fn talk(&mut self, load: Load) -> Heard {
+        serde_json::from_value(self.0.ask(json!(load))).expect("figures")
+    }
+
+    /// The number of their process.
+    pub fn id(&self) -> String {
+        self.0.id()
     }
 }
 
-/// The process: first seats the players, then answers `SECONDS` with what they have heard in that time.
-pub fn serve() {
+/// The process: seats the players, then answers each [`Load`] with what they have heard.
+pub fn serve(role: &Value) {
     let report = panic::take_hook();
     // One player who fails spoils the figures of all.
     panic::set_hook(Box::new(move |failure| {
         report(failure);
         process::exit(1);
     }));
-    let runtime = bench::runtime();
-    let mut crowd = None;
+    let seating = Seating::deserialize(&role["seating"]).expect("the parent writes it");
+    let runtime = if seating.threads == 1 {
+        Builder::new_current_thread().enable_all().build().expect("a runtime")
+    } else {
+        bench::runtime()
+    };
+    let mut crowd = runtime.block_on(Crowd::seat(seating));
     child::serve(|order| {
-        let order: Value = serde_json::from_str(order).expect("the parent writes JSON");
-        if let (Some(crowd), Some(seconds)) = (&mut crowd, order.as_u64()) {
-            return Crowd::talk(crowd, &runtime, Duration::from_secs(seconds));
-        }
-        crowd = Some(runtime.block_on(Crowd::seat(&order)));
-        Value::Null
+        let load: Option<Load> = serde_json::from_str(order).expect("the parent writes JSON");
+        json!(load.map(|load| runtime.block_on(crowd.talk(load))))
     });
 }
 
 struct Crowd {
-    /// Until when to talk.
-    talking: watch::Sender<Instant>,
-    /// Of each player the delays of the messages that it got in a turn, in µs.
-    delays: mpsc::UnboundedReceiver<Vec<u32>>,
-    players: usize,
+    seating: Seating,
+    began: Instant,
+    speakers: Vec<(usize, SplitSink<Socket, Message>)>,
+    log: Arc<Mutex<Log>>,
+}
+
+#[derive(Default)]
+struct Log {
+    /// Of the messages of this turn, in µs.
+    delays: Vec<u32>,
+    /// When the last one came.
+    last: u64,
+    lost: usize,
 }
 
 impl Crowd {
-    async fn seat(order: &Value) -> Self {
-        let servers = order["servers"].as_array().expect("addresses").iter().filter_map(Value::as_str);
-        let (servers, rooms) = (servers.collect::<Vec<_>>(), order["rooms"].as_u64().expect("a number"));
-        let mut sockets = Vec::new();
-        let mut holders = Vec::new();
-        for (number, room) in (0..rooms).enumerate() {
-            let server = servers[number % servers.len()];
-            let mut join = json!({ "roomType": "relay" });
-            let mut gateway = server;
-            if order["relayed"] == true {
-                // The room is made by somebody on its server, who leaves when everybody has a seat.
-                let holder = Player::connect(server).await.expect("a connection");
-                let (holder, place) = holder.join_with(json!({ "roomType": "far" })).await.expect("a seat");
-                holders.push(holder);
-                join = json!({ "roomId": place.room_id });
-                gateway = servers[(number + 1) % servers.len()];
-            }
-            for _ in 0..order["seats"].as_u64().expect("a number") {
-                let player = Player::connect(gateway).await.expect("a connection");
-                let (player, _) = player.join_with(join.clone()).await.unwrap_or_else(|e| panic!("room {room}: {e:?}"));
-                sockets.push(player.into_socket());
-            }
+    async fn seat(seating: Seating) -> Self {
+        let (began, log) = (Instant::now(), Arc::default());
+        let mut speakers = Vec::new();
+        for (number, socket) in join(&seating).await.into_iter().enumerate() {
+            socket.get_ref().get_ref().set_nodelay(true).expect("an option of TCP");
+            let (sink, stream) = socket.split();
+            tokio::spawn(listen(stream, began, Arc::clone(&log)));
+            speakers.push((number, sink));
         }
-        for mut holder in holders {
-            holder.call("LeaveRoom", json!({})).await.expect("an answer");
-        }
-        let began = Instant::now();
-        let (talking, until) = watch::channel(began);
-        let (results, delays) = mpsc::unbounded_channel();
-        let players = sockets.len();
-        for (number, socket) in sockets.into_iter().enumerate() {
-            // Everybody has a moment of its own.
-            let offset = PAUSE.mul_f64(count(number * 7919 % players) / count(players));
-            tokio::spawn(play(socket, began, offset, until.clone(), results.clone()));
-        }
-        Self { talking, delays, players }
+        Self { seating, began, speakers, log }
     }
 
-    fn talk(&mut self, runtime: &Runtime, time: Duration) -> Value {
-        self.talking.send_replace(Instant::now() + time);
-        let mut delays = Vec::new();
-        for _ in 0..self.players {
-            let of_one = runtime.block_on(self.delays.recv()).expect("the players' tasks run");
-            delays.extend(of_one);
+    async fn talk(&mut self, load: Load) -> Heard {
+        let (began, start) = (self.began, Instant::now() + Duration::from_millis(10));
+        let mut speaking = JoinSet::new();
+        for (number, mut sink) in self.speakers.drain(..) {
+            let first = start + load.offset(number, &self.seating);
+            speaking.spawn(async move { speak(&mut sink, load, first, began).await.map(|()| (number, sink)) });
         }
+        self.speakers = speaking.join_all().await.into_iter().flatten().collect();
+        while self.log.lock().last + micros(REST) > micros(began.elapsed()) {
+            tokio::time::sleep(REST / 3).await;
+        }
+        let mut log = self.log.lock();
+        let mut delays = std::mem::take(&mut log.delays);
         delays.sort_unstable();
-        let at = |thousandth| percentile(&delays, thousandth).map(|us| f64::from(us) / 1000.0);
-        json!({ "messages": delays.len(), "p50": at(500), "p99": at(990) })
+        let at = |thousandth| f64::from(percentile(&delays, thousandth).expect("messages have come")) / 1000.0;
+        let (messages, time) = (count(delays.len()), began + Duration::from_micros(log.last) - start);
+        Heard { messages, per_second: messages / time.as_secs_f64(), p50_ms: at(500), p99_ms: at(990), lost: log.lost }
     }
 }
 
-/// One player. Each message bears the time at which it was sent.
-async fn play(
-    socket: Socket,
-    began: Instant,
-    offset: Duration,
-    mut until: watch::Receiver<Instant>,
-    results: mpsc::UnboundedSender<Vec<u32>>,
-) {
-    let (mut sink, mut stream) = socket.split();
-    loop {
-        // Between turns only pings come.
-        let end = loop {
-            tokio::select! {
-                changed = until.changed() => match changed {
-                    Ok(()) => break *until.borrow_and_update(),
-                    Err(_) => return,
-                },
-                message = stream.next() => assert!(matches!(message, Some(Ok(_))), "a player lost its connection"),
-            }
-        };
-        let mut times = interval_at((Instant::now() + offset).into(), PAUSE);
-        times.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        let mut over = Box::pin(tokio::time::sleep_until((end + REST).into()));
-        let mut delays = Vec::new();
-        loop {
-            tokio::select! {
-                message = stream.next() => match message {
-                    Some(Ok(Message::Text(text))) => {
-                        let sent = sent_at(&text).unwrap_or_else(|| panic!("no message of a player: {text}"));
-                        let now = micros(began);
-                        delays.push(u32::try_from(now.saturating_sub(sent)).unwrap_or(u32::MAX));
-                    }
-                    Some(Ok(_)) => {}
-                    other => panic!("a player lost its connection: {other:?}"),
-                },
-                _ = times.tick(), if Instant::now() < end => {
-                    let text = format!(r#"[3,"RoomMessage",{{"type":"at","data":"{:016}"}}]"#, micros(began));
-                    sink.send(Message::text(text)).await.expect("a connection");
-                }
-                () = &mut over => break,
-            }
+async fn join(seating: &Seating) -> Vec<Socket> {
+    let Seating { servers, players, seats, way, certificate, .. } = seating;
+    let trust = certificate.clone().map(trust);
+    let connect = async |server: usize| {
+        Player::connect_by(&servers[server % servers.len()], trust.clone(), None).await.expect("a connection")
+    };
+    let (mut sockets, mut holders) = (Vec::new(), Vec::new());
+    for room in 0..players / seats {
+        let (mut join, mut gateway) = (json!({ "roomType": "relay" }), room);
+        if *way == Way::Relayed {
+            // The room is made by somebody on its server, who leaves when everybody has a seat.
+            let (holder, place) = connect(room).await.join_with(json!({ "roomType": "far" })).await.expect("a seat");
+            holders.push(holder);
+            (join, gateway) = (json!({ "roomId": place.room_id }), room + 1);
         }
-        results.send(delays).expect("the turn waits for it");
+        for _ in 0..*seats {
+            let (player, _) = connect(gateway).await.join_with(join.clone()).await.expect("a seat");
+            sockets.push(player.into_socket());
+        }
     }
+    for mut holder in holders {
+        holder.call("LeaveRoom", json!({})).await.expect("an answer");
+    }
+    sockets
 }
 
-fn micros(began: Instant) -> u64 {
-    u64::try_from(began.elapsed().as_micros()).expect("not that long")
+/// One player's turn; `None` if its connection is lost.
+async fn speak(sink: &mut SplitSink<Socket, Message>, load: Load, first: Instant, began: Instant) -> Option<()> {
+    let (mut due, end) = (first, first + Duration::from_secs(load.seconds as u64));
+    while due < end {
+        sleep_until(due.into()).await;
+        let now = Instant::now();
+        let mut times = Vec::new();
+        while due <= now && due < end {
+            times.push(due);
+            due += load.pause();
+        }
+        for time in if load.keeps_rate { times } else { vec![now] } {
+            let text = format!(r#"[3,"RoomMessage",{{"type":"at","data":"{:016}"}}]"#, micros(time - began));
+            sink.feed(Message::text(text)).await.ok()?;
+        }
+        sink.flush().await.ok()?;
+    }
+    Some(())
 }
 
-/// The time in a message.
+async fn listen(mut stream: SplitStream<Socket>, began: Instant, log: Arc<Mutex<Log>>) {
+    while let Some(Ok(message)) = stream.next().await {
+        if let Some(sent) = message.to_text().ok().and_then(sent_at) {
+            let (now, mut log) = (micros(began.elapsed()), log.lock());
+            log.delays.push(u32::try_from(now.saturating_sub(sent)).unwrap_or(u32::MAX));
+            log.last = now;
+        }
+    }
+    log.lock().lost += 1;
+}
+
+fn micros(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).expect("not that long")
+}
+
+/// The time in a message: the first text that begins with a zero.
 fn sent_at(text: &str) -> Option<u64> {
-    text.rsplit_once(r#""data":""#)?.1.split('"').next()?.parse().ok()
+    text.split('"').find(|part| part.starts_with('0'))?.parse().ok()
 }

@@ -1,0 +1,163 @@
+//! One node in memory beside Bun, each with one thread on a core of its own.
+
+use std::{
+    path::PathBuf,
+    process::{Command, Stdio},
+    time::Duration,
+};
+
+use super::{
+    bench::{
+        self, Options,
+        figures::{Figure, count, median},
+    },
+    players::{Load, Players, Seating, Way},
+    script::Script,
+    side::{Side, Turn, take_turns},
+    support::{process::Node, tls::SelfSigned},
+};
+
+/// The p99 beyond which a server is overloaded.
+const OVERLOAD_MS: f64 = 50.0;
+
+#[derive(Clone, Copy)]
+struct Row {
+    name: &'static str,
+    players: usize,
+    seats: usize,
+    per_second: usize,
+    tls: bool,
+    burst: Option<Duration>,
+}
+
+const SMALL: Row = Row { name: "rooms of 4", players: 400, seats: 4, per_second: 20, tls: false, burst: None };
+const LARGE: Row = Row { name: "rooms of 50", players: 100, seats: 50, per_second: 10, ..SMALL };
+const ROWS: [Row; 6] = [
+    SMALL,
+    Row { name: "rooms of 4, TLS", tls: true, ..SMALL },
+    LARGE,
+    Row { name: "rooms of 50, TLS", tls: true, ..LARGE },
+    Row { name: "rooms of 4, bursts", burst: Some(Duration::from_micros(200)), ..SMALL },
+    Row { name: "rooms of 50, bursts", burst: Some(Duration::from_millis(5)), ..LARGE },
+];
+
+#[derive(Clone)]
+enum Server {
+    Bun,
+    /// The binary of this crate, unless another one is named.
+    Roomraft(Option<PathBuf>),
+}
+
+/// Bun is the first.
+fn servers() -> Vec<(&'static str, Server)> {
+    let peer = super::peer().map(|program| ("peer", Server::Roomraft(Some(program))));
+    [("bun", Server::Bun), ("roomraft", Server::Roomraft(None))].into_iter().chain(peer).collect()
+}
+
+pub fn rows(options: &Options) -> Vec<Figure> {
+    let (turns, seconds) = (options.number("--turns", 1, 5), options.number("--seconds", 2, 3));
+    let wanted = options.number("--row", 0, 0);
+    let mut figures = Vec::new();
+    for (_, row) in (1..).zip(ROWS).filter(|(number, _)| wanted == 0 || wanted == *number) {
+        let mut sides: Vec<Side> = servers().into_iter().map(|(name, server)| start(name, server, row)).collect();
+        take_turns(row.name, &mut sides, Load { burst: row.burst, ..Load::steady(row.per_second, seconds) }, turns);
+        for side in &sides[1..] {
+            let figure = |what: &str, value: fn(&Turn) -> f64, unit| {
+                let case = format!("{}/{}/{what}", row.name, side.name);
+                Figure { case, ours: side.median(value), peer: Some(sides[0].median(value)), unit }
+            };
+            figures.push(figure("processor time", |turn| turn.cost_us, "µs"));
+            figures.push(figure("p50", |turn| turn.heard.p50_ms, "ms"));
+            figures.push(figure("p99", |turn| turn.heard.p99_ms, "ms"));
+        }
+    }
+    figures
+}
+
+const OVERLOAD_FIGURES: [(&str, &str); 6] = [
+    ("delivered", "messages/s"),
+    ("the server's share of its core", "cores"),
+    ("at twice that, delivered", "messages/s"),
+    ("at twice that, p99", "ms"),
+    ("at twice that, connections lost", "players"),
+    ("at twice that, memory", "MiB"),
+];
+
+pub fn overload(options: &Options) -> Vec<Figure> {
+    let (turns, seconds) = (options.number("--turns", 1, 3), options.number("--seconds", 2, 2));
+    let servers = servers();
+    let mut results = vec![Vec::new(); servers.len()];
+    for _ in 0..turns {
+        for ((name, server), results) in servers.iter().zip(&mut results) {
+            results.push(saturate(&mut start(name, server.clone(), SMALL), seconds));
+        }
+    }
+    let of =
+        |server: usize, figure: usize| median(&results[server].iter().map(|turn| turn[figure]).collect::<Vec<_>>());
+    let mut figures = Vec::new();
+    for (server, (name, _)) in servers.iter().enumerate().skip(1) {
+        for (figure, (what, unit)) in OVERLOAD_FIGURES.into_iter().enumerate() {
+            let case = format!("overload/{name}/{what}");
+            figures.push(Figure { case, ours: of(server, figure), peer: Some(of(0, figure)), unit });
+        }
+    }
+    figures
+}
+
+/// Raises the rate by a fifth each time. One slow turn may be the machine's fault, so it takes two.
+fn saturate(side: &mut Side, seconds: usize) -> [f64; 6] {
+    let mut talk = |per_second| {
+        let turn = side.talk(Load { keeps_rate: true, ..Load::steady(per_second, seconds) });
+        let (name, cores, p99) = (side.name, turn.servers_cores, turn.heard.p99_ms);
+        eprintln!("overload, {name}: {per_second} a second each, {cores:.2} cores, p99 {p99:.1} ms");
+        turn
+    };
+    let mut best = (SMALL.per_second, talk(SMALL.per_second));
+    loop {
+        let rate = best.0 + best.0 / 5;
+        let Some(turn) = (0..2).map(|_| talk(rate)).find(|turn| turn.heard.p99_ms <= OVERLOAD_MS) else { break };
+        best = (rate, turn);
+    }
+    let (most, twice) = (best.1, talk(best.0 * 2).heard);
+    let memory = count(usize::try_from(side.resident() / 1024).expect("not that much")) / 1024.0;
+    [most.heard.per_second, most.servers_cores, twice.per_second, twice.p99_ms, count(twice.lost), memory]
+}
+
+fn start(name: &'static str, server: Server, row: Row) -> Side {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let tls = row.tls.then(SelfSigned::new);
+    let certificate = tls.as_ref().map(|tls| tls.der.clone());
+    let files: Vec<_> =
+        tls.iter().flat_map(|tls| [&tls.file, &tls.key]).map(|file| file.display().to_string()).collect();
+    let seat = |address: &str, process: &str| {
+        let servers = vec![format!("{}://{address}/", if row.tls { "wss" } else { "ws" })];
+        let Row { players, seats, .. } = row;
+        let players = Players::seat(&Seating { servers, players, seats, way: Way::Direct, certificate, threads: 1 });
+        pin(process, 0);
+        pin(&players.id(), 1);
+        players
+    };
+    let Server::Roomraft(program) = server else {
+        let bun = Script::on_bun(row.seats, &files);
+        return Side::new(name, seat(&bun.address, &bun.id()), vec![bun.id()], (bun, tls));
+    };
+    let rooms = format!("relay=relay,max_players={}", row.seats);
+    let mut node = Node::new(folder.path(), name)
+        .with(&["--adapter", "memory", "--room", &rooms, "--capacity", "1000"])
+        .with(&["--packets-per-second", "1000000", "--packets-burst", "1000000"])
+        .with_variable("TOKIO_WORKER_THREADS", "1");
+    if let [certificate, key] = &files[..] {
+        node = node.with(&["--gateway-tls-cert", certificate, "--gateway-tls-key", key]);
+    }
+    node.program = program;
+    node.start();
+    bench::runtime().block_on(node.ready());
+    let process = node.process().expect("it runs").to_string();
+    Side::new(name, seat(&node.gateway, &process), vec![process], (node, folder, tls))
+}
+
+fn pin(process: &str, core: usize) {
+    let mut taskset = Command::new("taskset");
+    let pinned = taskset.args(["--all-tasks", "--pid", "--cpu-list", &core.to_string(), process]).stdout(Stdio::null());
+    assert!(pinned.status().is_ok_and(|status| status.success()), "taskset gives {process} core {core}");
+}
