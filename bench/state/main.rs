@@ -3,7 +3,7 @@
 //! A hundred things move, each with a place and an angle; ten of 10,000 numbers change. Measured is what happens for each
 //! patch, however many players get it: writing the state down, comparing it with the last one, and the message. By turns with
 //! it `@colyseus/schema` does the same for the hundred, which npm installs into the target folder; without npm there is no
-//! peer.
+//! peer. The last row is the time from a player's message to its reply, in a room that compares views for that.
 //!
 //! ```sh
 //! cargo bench --bench state
@@ -14,6 +14,7 @@
 
 #[path = "../support/mod.rs"]
 mod bench;
+mod replies;
 
 use std::{
     collections::BTreeMap,
@@ -22,10 +23,7 @@ use std::{
     time::Instant,
 };
 
-use bench::{
-    Options,
-    figures::{Figure, median},
-};
+use bench::figures::{Figure, median};
 use roomraft::{
     game::{hundredths, tenths},
     state::Tape,
@@ -61,11 +59,13 @@ struct Cost {
 }
 
 fn main() -> ExitCode {
-    bench::run("state", &["--turns"], measure)
+    bench::run("state", &["--turns"], |options| {
+        let turns = options.number("--turns", 3, 9);
+        measure(turns).into_iter().chain([replies::measure(turns)]).collect()
+    })
 }
 
-fn measure(options: &Options) -> Vec<Figure> {
-    let turns = options.number("--turns", 3, 9);
+fn measure(turns: usize) -> Vec<Figure> {
     let mut peer = Peer::start();
     if peer.is_none() {
         eprintln!("without a peer: npm could not install @colyseus/schema");
