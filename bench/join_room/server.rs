@@ -10,6 +10,7 @@ use roomraft::{
     model::RoomType,
     raft::RaftAdapter,
     redis::{RedisAdapter, RedisOptions},
+    relay::RelayOptions,
     room::{ManagerOptions, RoomConfig, RoomHooks},
     server::Server,
 };
@@ -60,6 +61,7 @@ pub fn serve(role: &Value) {
 async fn start(role: &Value, adapter: Arc<dyn DistributedAdapter>) -> Server {
     let distributed = ManagerOptions {
         server_id: name("server", role).parse().expect("a valid name"),
+        server_address: "127.0.0.1".to_owned(),
         capacity: 1_000_000,
         ..ManagerOptions::default()
     };
@@ -70,12 +72,16 @@ async fn start(role: &Value, adapter: Arc<dyn DistributedAdapter>) -> Server {
         ping_interval: Duration::from_hours(1),
         ..GatewayConfig::default()
     };
-    let built = Server::builder()
+    let mut built = Server::builder()
         .gateway(gateway)
         .bind_address([127, 0, 0, 1].into())
         .port(0)
         .adapter(adapter)
         .distributed(distributed);
+    if role["backend"] != "memory" {
+        // As in `roomraft node`: with it, rooms have a standby.
+        built = built.relay(RelayOptions::new(([127, 0, 0, 1], 0).into(), raft_node::security(role)));
+    }
     let server = built.build().await.expect("a server");
     let config = RoomConfig { max_players: SEATS.try_into().expect("a few"), ..RoomConfig::default() };
     server.define(ROOM_TYPE, config, Arena::default).expect("a room type");

@@ -24,13 +24,18 @@ pub fn name(stem: &str, role: &Value) -> String {
     format!("{stem}-{}", role["number"])
 }
 
+pub fn security(role: &Value) -> ClusterSecurity {
+    ClusterSecurity::Secret(
+        ClusterSecret::parse(role["secret"].as_str().expect("the parent says it")).expect("a secret"),
+    )
+}
+
 /// The node of a role, not connected yet.
 pub fn adapter(role: &Value) -> Arc<RaftAdapter> {
     let text = |key: &str| role[key].as_str().expect("the parent says it").to_owned();
-    let security = ClusterSecurity::Secret(ClusterSecret::parse(&text("secret")).expect("a secret"));
     let name = name("server", role);
     let folder = Path::new(&text("folder")).join(&name);
-    let mut node = RaftConfig::new(ServerId::new(name).expect("a name"), folder, security);
+    let mut node = RaftConfig::new(ServerId::new(name).expect("a name"), folder, security(role));
     let peers: Vec<String> = serde_json::from_value(role["peers"].clone()).expect("addresses");
     let own = usize::try_from(role["number"].as_u64().expect("a number")).expect("a small one");
     node.listen = peers[own].parse().expect("an address");
