@@ -69,11 +69,11 @@ async fn messages_arrive_whole_and_in_order_however_writes_reads_and_pings_alter
 }
 
 #[tokio::test]
-async fn what_a_player_does_not_take_at_once_counts_once_against_its_queue() {
+async fn a_message_larger_than_the_queue_takes_no_place_in_it_while_it_is_written() {
     let server = limited(GatewayConfig::default()).await;
     let mut player = Raw::to(&server).await;
     player.beats().await;
-    let sent = [1, 12_000_000];
+    let sent = [1, 5_000_000, 4_000_000];
     for (number, size) in sent.into_iter().enumerate() {
         server.broadcast("text", json!([number, "x".repeat(size)]));
     }

@@ -121,10 +121,11 @@ impl DirectSocket for Shared {
         if !wire.awaits_flush {
             return None;
         }
-        self.transfers.record_write(wire.frames.len());
+        let bytes = wire.frames.len();
+        self.transfers.record_write(bytes);
         // Tokio would refuse a task's 129th write in a row. An error is found again by the connection's task.
         let _ = unconstrained(poll_fn(|context| wire.poll_flush(context))).now_or_never();
-        wire.is_blocked.then(|| wire.frames.len() - wire.written)
+        wire.is_blocked.then_some(bytes)
     }
 }
 

@@ -97,7 +97,7 @@ pub(crate) trait SharedQueue: fmt::Debug + Send + Sync {
 pub(crate) trait DirectSocket: fmt::Debug + Send + Sync {
     /// Adds a message to what the next [`flush`](Self::flush) writes.
     fn buffer(&self, message: &Outgoing) -> Buffered;
-    /// Writes what the player takes at once. Returns the size of the rest, which the connection's task must flush.
+    /// Writes what the player takes at once. If the connection's task must flush a rest, returns the size of the whole.
     fn flush(&self) -> Option<usize>;
 }
 
@@ -119,7 +119,7 @@ pub(crate) enum Buffered {
 #[derive(Debug)]
 pub(crate) enum Queued {
     Message(Outgoing),
-    /// So many bytes that the socket has not written yet.
+    /// The rest of messages of so many bytes, which the socket keeps.
     Rest(usize),
 }
 
@@ -365,8 +365,8 @@ impl Inner {
 impl Flush for Inner {
     fn flush(&self) {
         if let Queue::Own { messages, load } = &self.queue
-            && let Some(rest) = load.direct.get().and_then(Weak::upgrade).and_then(|socket| socket.flush())
-            && !load.queue(messages, Queued::Rest(rest))
+            && let Some(bytes) = load.direct.get().and_then(Weak::upgrade).and_then(|socket| socket.flush())
+            && !load.queue(messages, Queued::Rest(bytes))
         {
             self.close();
         }
