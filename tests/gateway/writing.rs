@@ -15,6 +15,7 @@ use roomraft::{
     room::{Player as Seated, RoomConfig, RoomContext, RoomError, RoomHooks},
 };
 use serde_json::{Value, json};
+use socket2::SockRef;
 use tokio::task::yield_now;
 use tokio_tungstenite::tungstenite::Message;
 
@@ -28,8 +29,10 @@ use super::{
     },
 };
 
-/// Around the sizes of a frame's head, a TLS record and the gateway's buffer, and more than the system keeps for a socket.
-const SIZES: [usize; 9] = [0, 1, 100, 100, 1_000, 16_370, 65_500, 70_000, 1_500_000];
+/// More than the system keeps for a socket.
+const BLOCKING_SIZE: usize = 6_000_000;
+/// Around the sizes of a frame's head, a TLS record and the gateway's buffer.
+const SIZES: [usize; 7] = [0, 1, 100, 1_000, 16_370, 65_500, 70_000];
 
 async fn read_on(player: &mut Raw, sent: &[usize], read: &mut usize, count: usize) {
     for (number, size) in sent.iter().enumerate().skip(*read).take(count) {
@@ -44,23 +47,34 @@ async fn messages_arrive_whole_and_in_order_however_writes_reads_and_pings_alter
     let certificate = SelfSigned::new();
     let tls = GatewayTls { certificate: certificate.file.clone(), key: certificate.key.clone() };
     for (scheme, tls) in [("ws", None), ("wss", Some(tls))] {
-        let server = limited(GatewayConfig { tls, send_queue_bytes: 1 << 30, ..GatewayConfig::default() }).await;
+        let config = GatewayConfig { tls, send_queue: 1 << 20, send_queue_bytes: 1 << 30, ..GatewayConfig::default() };
+        let server = limited(config).await;
         let url = format!("{scheme}://{}/", server.address());
         let player = Player::connect_by(&url, Some(trust(certificate.der.clone())), None).await;
         let mut player = Raw { socket: player.expect("connected").into_socket() };
+        SockRef::from(player.socket.get_ref().get_ref()).set_recv_buffer_size(128 * 1024).expect("an option");
         until("its connection", async || if server.connections() == 1 { Ok(()) } else { Err(()) }).await;
         let (mut chance, mut sent, mut read) = (StdRng::seed_from_u64(1), Vec::new(), 0);
-        for _ in 0..6 {
+        let send = |sent: &mut Vec<usize>, size| {
+            assert_eq!(server.broadcast("text", json!([sent.len(), "x".repeat(size)])), 1);
+            sent.push(size);
+        };
+        for round in 0..6 {
+            if round % 2 == 1 {
+                send(&mut sent, BLOCKING_SIZE);
+            }
             for _ in 0..chance.random_range(1..120) {
                 match chance.random_range(0..20) {
-                    0 => read_on(&mut player, &sent, &mut read, chance.random_range(0..10)).await,
-                    1 => player.send(Message::Ping("?".into())).await,
-                    2..8 => yield_now().await,
-                    _ => {
-                        let size = *SIZES.choose(&mut chance).expect("sizes");
-                        assert_eq!(server.broadcast("text", json!([sent.len(), "x".repeat(size)])), 1);
-                        sent.push(size);
+                    0 => {
+                        for _ in 0..chance.random_range(0..1_000) {
+                            send(&mut sent, 1);
+                            read_on(&mut player, &sent, &mut read, 1).await;
+                        }
                     }
+                    1 => player.send(Message::Ping("?".into())).await,
+                    2 | 3 => (0..300).for_each(|_| send(&mut sent, 1)),
+                    4..9 => yield_now().await,
+                    _ => send(&mut sent, *SIZES.choose(&mut chance).expect("sizes")),
                 }
             }
             read_on(&mut player, &sent, &mut read, usize::MAX).await;
