@@ -5,7 +5,7 @@ use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use quinn::{
     AsyncUdpSocket, ConnectionId, ConnectionIdGenerator, EndpointConfig, IdleTimeout, MtuDiscoveryConfig, RecvStream,
-    Runtime, SendStream, TokioRuntime, TransportConfig, VarInt,
+    Runtime, SendStream, TransportConfig, VarInt,
 };
 use ring::hmac;
 use tokio::time::timeout;
@@ -101,18 +101,8 @@ impl Endpoint {
         identity: Identity,
         security: &ClusterSecurity,
     ) -> Result<Self, EndpointError> {
-        Self::build(limits, udp_socket(listen)?, identity, security, Arc::new(TokioRuntime))
-    }
-
-    /// The same for many small writes to different streams, which then share packets.
-    #[cfg(feature = "gateway")]
-    pub(crate) fn bind_batching(
-        limits: LinkLimits,
-        listen: SocketAddr,
-        identity: Identity,
-        security: &ClusterSecurity,
-    ) -> Result<Self, EndpointError> {
-        Self::build(limits, udp_socket(listen)?, identity, security, Arc::new(super::batching::Batching))
+        let socket = socket::bind(listen).and_then(|socket| quinn::TokioRuntime.wrap_udp_socket(socket));
+        Self::build(limits, socket.map_err(|error| bind_error(&listen, &error))?, identity, security)
     }
 
     /// Like [`bind`](Self::bind), with a socket that the caller has made.
@@ -124,7 +114,7 @@ impl Endpoint {
         identity: Identity,
         security: &ClusterSecurity,
     ) -> Result<Self, EndpointError> {
-        Self::build(LinkLimits::default(), socket, identity, security, Arc::new(TokioRuntime))
+        Self::build(LinkLimits::default(), socket, identity, security)
     }
 
     fn build(
@@ -132,7 +122,6 @@ impl Endpoint {
         socket: Arc<dyn AsyncUdpSocket>,
         identity: Identity,
         security: &ClusterSecurity,
-        runtime: Arc<dyn Runtime>,
     ) -> Result<Self, EndpointError> {
         let source = security.source();
         let configs = security.configs(identity.node_id())?;
@@ -141,6 +130,7 @@ impl Endpoint {
         let mut config = EndpointConfig::new(Arc::new(reset_key(&configs.reset_key, &identity, port)));
         config.max_udp_payload_size(DATAGRAM_BYTES_MAX).map_err(|error| unusable(std::io::Error::other(error)))?;
         config.cid_generator(|| Box::new(RandomIds));
+        let runtime = Arc::new(quinn::TokioRuntime);
         let inner = quinn::Endpoint::new_with_abstract_socket(config, None, socket, runtime).map_err(unusable)?;
         let certificates = Certificates::new(inner.clone(), &identity, configs, Arc::new(transport(limits)));
         let certificates = Arc::new(certificates);
@@ -201,11 +191,6 @@ impl ConnectionIdGenerator for RandomIds {
     fn cid_lifetime(&self) -> Option<Duration> {
         None
     }
-}
-
-fn udp_socket(listen: SocketAddr) -> Result<Arc<dyn AsyncUdpSocket>, QuicError> {
-    let socket = socket::bind(listen).and_then(|socket| TokioRuntime.wrap_udp_socket(socket));
-    socket.map_err(|error| bind_error(&listen, &error))
 }
 
 /// The key of this socket's stateless resets: the same after a restart, and another one for each socket. Whoever sees a

@@ -6,8 +6,6 @@
 //! module does not know what the streams carry: for it they are frames of bytes, with a size limit.
 
 mod accept;
-#[cfg(feature = "gateway")]
-mod batching;
 mod certificates;
 mod congestion;
 mod dial;

@@ -155,7 +155,7 @@ impl Relay {
         let failed = |source| RelayError { listen: options.listen, source: Box::new(source) };
         // The certificate is made for this number; it need not be that of the node.
         let identity = Identity::new(NodeId(rand::random()), server_id.clone(), None);
-        let endpoint = Endpoint::bind_batching(LIMITS, options.listen, identity, &options.security).map_err(failed)?;
+        let endpoint = Endpoint::bind_with(LIMITS, options.listen, identity, &options.security).map_err(failed)?;
         let bound = endpoint.local_addr().unwrap_or(options.listen);
         let port = options.port.unwrap_or(bound.port());
         let address = match &options.host {
