@@ -16,7 +16,11 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 use socket2::SockRef;
-use tokio::task::yield_now;
+use tokio::{
+    runtime::Builder,
+    sync::oneshot,
+    task::{LocalSet, yield_now},
+};
 use tokio_tungstenite::tungstenite::Message;
 
 use super::{
@@ -44,6 +48,12 @@ async fn read_on(player: &mut Raw, sent: &[usize], read: &mut usize, count: usiz
 
 #[tokio::test]
 async fn messages_arrive_whole_and_in_order_however_writes_reads_and_pings_alternate() {
+    // Only tasks write in batches.
+    let tasks = LocalSet::new();
+    tasks.run_until(tasks.spawn_local(alternate())).await.expect("no panic");
+}
+
+async fn alternate() {
     let certificate = SelfSigned::new();
     let tls = GatewayTls { certificate: certificate.file.clone(), key: certificate.key.clone() };
     for (scheme, tls) in [("ws", None), ("wss", Some(tls))] {
@@ -88,9 +98,13 @@ async fn a_message_larger_than_the_queue_takes_no_place_in_it_while_it_is_writte
     let mut player = Raw::to(&server).await;
     player.beats().await;
     let sent = [1, 5_000_000, 4_000_000];
-    for (number, size) in sent.into_iter().enumerate() {
-        server.broadcast("text", json!([number, "x".repeat(size)]));
-    }
+    let sending = async move {
+        for (number, size) in sent.into_iter().enumerate() {
+            server.broadcast("text", json!([number, "x".repeat(size)]));
+        }
+        server
+    };
+    let _server = tokio::spawn(sending).await.expect("no panic");
     read_on(&mut player, &sent, &mut 0, usize::MAX).await;
     player.beats().await;
 }
@@ -118,7 +132,7 @@ impl RoomHooks for Busy {
 
 #[tokio::test]
 async fn a_message_does_not_wait_for_a_room_that_never_runs_out_of_work() {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a thread");
+    let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a thread");
     let (release, released) = mpsc::channel();
     let released = Arc::new(Mutex::new(released));
     let start = async move {
@@ -137,4 +151,26 @@ async fn a_message_does_not_wait_for_a_room_that_never_runs_out_of_work() {
     assert_eq!(player.packet().await[2]["type"], "echo");
     drop(release);
     runtime.shutdown_background();
+}
+
+#[tokio::test]
+async fn a_thread_that_is_blocked_with_a_message_in_its_batch_delays_no_other_thread() {
+    let server =
+        Arc::new(limited(GatewayConfig { ping_interval: Duration::from_hours(1), ..GatewayConfig::default() }).await);
+    let mut player = Raw::to(&server).await;
+    player.beats().await;
+    let ((release, released), (report, is_blocked)) = (mpsc::channel::<()>(), oneshot::channel());
+    let sender = Arc::clone(&server);
+    let blocked = Builder::new_current_thread().build().expect("a runtime");
+    let blocked = std::thread::spawn(move || {
+        blocked.block_on(blocked.spawn(async move {
+            sender.broadcast("text", json!([0, ""]));
+            (report.send(()), released.recv())
+        }))
+    });
+    is_blocked.await.expect("it runs");
+    server.broadcast("text", json!([1, ""]));
+    read_on(&mut player, &[0, 0], &mut 0, usize::MAX).await;
+    drop(release);
+    assert!(blocked.join().is_ok());
 }

@@ -11,6 +11,7 @@ use std::{
     pin::Pin,
     sync::{Arc, Weak},
     task::{Context, Poll, ready},
+    thread::{self, ThreadId},
 };
 
 use bytes::Bytes;
@@ -41,6 +42,10 @@ const HEAD_BYTES: usize = 10;
 /// A buffer is written once it has this size, so that what a slow player does not take waits in its limited queue.
 const BUFFER_BYTES: usize = 64 * 1024;
 
+thread_local! {
+    static THREAD: ThreadId = thread::current().id();
+}
+
 /// A player's byte stream, as the task of its connection has it.
 pub(in crate::gateway) struct Socket(Arc<Shared>);
 
@@ -54,8 +59,8 @@ struct Wire {
     frames: Vec<u8>,
     /// How much of `frames` the stream has taken.
     written: usize,
-    /// Whether rooms have added frames that nobody has begun to write.
-    awaits_flush: bool,
+    /// The thread that has last added a room's frames, until somebody begins to write them.
+    added_by: Option<ThreadId>,
     /// Whether the last attempt to write has not ended. Then only the task writes: the stream has one waker for that.
     is_blocked: bool,
 }
@@ -68,7 +73,7 @@ impl Socket {
     }
 
     fn new(stream: HttpStream, transfers: Arc<Transfers>) -> Self {
-        let wire = Wire { stream, frames: Vec::new(), written: 0, awaits_flush: false, is_blocked: false };
+        let wire = Wire { stream, frames: Vec::new(), written: 0, added_by: None, is_blocked: false };
         Self(Arc::new(Shared { wire: Mutex::new(wire), transfers }))
     }
 
@@ -84,7 +89,7 @@ impl Socket {
 
 impl Wire {
     fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        (self.is_blocked, self.awaits_flush) = (true, false);
+        (self.is_blocked, self.added_by) = (true, None);
         while self.written < self.frames.len() {
             match ready!(Pin::new(&mut self.stream).poll_write(context, &self.frames[self.written..]))? {
                 0 => return Poll::Ready(Err(ErrorKind::WriteZero.into())),
@@ -109,7 +114,9 @@ impl DirectSocket for Shared {
         for message in announcement.iter().chain([message]) {
             append_frame(&mut wire.frames, message);
         }
-        match std::mem::replace(&mut wire.awaits_flush, true) {
+        // Another thread may be busy for long before it flushes.
+        let thread = THREAD.with(|thread| *thread);
+        match wire.added_by.replace(thread) == Some(thread) {
             _ if wire.frames.len() >= BUFFER_BYTES => Buffered::Full,
             true => Buffered::Later,
             false => Buffered::First,
@@ -118,9 +125,7 @@ impl DirectSocket for Shared {
 
     fn flush(&self) -> Option<usize> {
         let mut wire = self.wire.lock();
-        if !wire.awaits_flush {
-            return None;
-        }
+        wire.added_by?;
         let bytes = wire.frames.len();
         self.transfers.record_write(bytes);
         // Tokio would refuse a task's 129th write in a row. An error is found again by the connection's task.

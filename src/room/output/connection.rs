@@ -105,7 +105,7 @@ pub(crate) trait DirectSocket: fmt::Debug + Send + Sync {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only players of gateways have sockets"))]
 pub(crate) enum Buffered {
-    /// It is the first since the last flush.
+    /// It is this thread's first since the last flush.
     First,
     /// It follows others.
     Later,

@@ -10,7 +10,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::{runtime::Handle, task::yield_now};
+use tokio::task::{self, yield_now};
 
 use crate::util::task::spawn;
 
@@ -40,20 +40,16 @@ struct Waiting {
     has_writer: bool,
 }
 
-/// Has a socket flushed soon. Outside a runtime that is now.
+/// Has a socket flushed soon. Outside a task that is now: the runtime of a `block_on` may not run again.
 pub(super) fn add(socket: Arc<dyn Flush>) {
-    let mut socket = Some(socket);
-    let writer = BATCH.try_with(|batch| {
-        let mut waiting = batch.0.lock();
-        waiting.sockets.extend(socket.take());
-        waiting.since.get_or_insert_with(Instant::now);
-        (!std::mem::replace(&mut waiting.has_writer, true)).then(|| Writer(Arc::clone(batch)))
-    });
-    if let Some(socket) = socket {
-        socket.flush();
-    }
-    if let Some(writer) = writer.ok().flatten().filter(|_| Handle::try_current().is_ok()) {
-        spawn(writer.run());
+    let Some(batch) = task::try_id().and_then(|_| BATCH.try_with(Arc::clone).ok()) else { return socket.flush() };
+    let mut waiting = batch.0.lock();
+    waiting.sockets.push(socket);
+    waiting.since.get_or_insert_with(Instant::now);
+    let had_writer = std::mem::replace(&mut waiting.has_writer, true);
+    drop(waiting);
+    if !had_writer {
+        spawn(Writer(batch).run());
     }
 }
 
@@ -167,10 +163,11 @@ mod tests {
     }
 
     #[test]
-    fn a_socket_is_written_without_a_runtime_and_when_that_ends() {
+    fn a_socket_is_written_at_once_outside_a_task_and_at_the_latest_when_the_runtime_ends() {
         assert_eq!(Socket::added().writes(), 1);
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        let socket = runtime.block_on(async { Socket::added() });
+        assert_eq!(runtime.block_on(async { Socket::added() }).writes(), 1);
+        let socket = runtime.block_on(async { spawn(async { Socket::added() }).await }).unwrap();
         drop(runtime);
         assert_eq!(socket.writes(), 1);
     }
