@@ -65,26 +65,26 @@ async fn alternate() {
         SockRef::from(player.socket.get_ref().get_ref()).set_recv_buffer_size(128 * 1024).expect("an option");
         until("its connection", async || if server.connections() == 1 { Ok(()) } else { Err(()) }).await;
         let (mut chance, mut sent, mut read) = (StdRng::seed_from_u64(1), Vec::new(), 0);
-        let send = |sent: &mut Vec<usize>, size| {
+        let broadcast = |sent: &mut Vec<usize>, size| {
             assert_eq!(server.broadcast("text", json!([sent.len(), "x".repeat(size)])), 1);
             sent.push(size);
         };
         for round in 0..6 {
             if round % 2 == 1 {
-                send(&mut sent, BLOCKING_SIZE);
+                broadcast(&mut sent, BLOCKING_SIZE);
             }
             for _ in 0..chance.random_range(1..120) {
                 match chance.random_range(0..20) {
                     0 => {
                         for _ in 0..chance.random_range(0..1_000) {
-                            send(&mut sent, 1);
+                            broadcast(&mut sent, 1);
                             read_on(&mut player, &sent, &mut read, 1).await;
                         }
                     }
                     1 => player.send(Message::Ping("?".into())).await,
-                    2 | 3 => (0..300).for_each(|_| send(&mut sent, 1)),
+                    2 | 3 => (0..300).for_each(|_| broadcast(&mut sent, 1)),
                     4..9 => yield_now().await,
-                    _ => send(&mut sent, *SIZES.choose(&mut chance).expect("sizes")),
+                    _ => broadcast(&mut sent, *SIZES.choose(&mut chance).expect("sizes")),
                 }
             }
             read_on(&mut player, &sent, &mut read, usize::MAX).await;
