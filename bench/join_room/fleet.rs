@@ -89,7 +89,23 @@ impl Fleet {
             server.answer();
         }
         self.rooms = rooms;
-        began.elapsed()
+        let filled = began.elapsed();
+        self.wait_for_rest();
+        filled
+    }
+
+    /// Redis goes on for seconds to index the rooms of the servers that have begun to drain.
+    fn wait_for_rest(&self) {
+        const LOOK: Duration = Duration::from_millis(500);
+        let deadline = Instant::now() + Duration::from_mins(2);
+        loop {
+            let before = self.processor_time();
+            std::thread::sleep(LOOK);
+            if self.processor_time() - before < LOOK.as_secs_f64() / 4.0 {
+                return;
+            }
+            assert!(Instant::now() < deadline, "the servers are busy without callers");
+        }
     }
 
     /// How many commands the registry of the first server has applied; 0 without Raft.
