@@ -7,12 +7,13 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{Room, saved};
 use crate::{
+    clock::millis,
     model::SeatId,
-    protocol::message::{BOTH, OWN, STATE},
+    protocol::message::{BOTH, OWN, STATE, TIMERS},
     room::{
         Connected, Connection, ConnectionId, Outgoing, RoomContext, RoomError, StateCheck, patch_message, state_message,
     },
@@ -31,6 +32,8 @@ pub(super) struct Feed {
     nothing: Shown,
     /// Counts the calls of `show`.
     round: u64,
+    /// The deadlines of the shown timers.
+    deadlines: Vec<Option<u64>>,
 }
 
 /// A value as it was shown last.
@@ -66,7 +69,7 @@ impl Feed {
         }
         let audience = ctx.audience();
         let (known, new) = self.update_viewers(&audience);
-        let (mut outcome, mut own_messages) = (Ok(()), BTreeMap::new());
+        let (mut outcome, mut own_messages) = (self.show_timers(R::SHOWN_TIMERS, ctx, &new, &known), BTreeMap::new());
         for member in audience.iter().filter(|member| !member.is_watching) {
             match self.take_own(room, ctx, member) {
                 Ok(own) => own_messages.extend(own.map(|own| (own.0.id(), own))),
@@ -90,7 +93,7 @@ impl Feed {
 
     /// Finds out what [`show`](Self::show) would send to those for whom messages wait.
     pub(super) fn check<R: Room>(&mut self, room: &R, ctx: &RoomContext) -> StateCheck {
-        let has_changed = self.shared.differs_from(|| room.view());
+        let has_changed = self.shared.differs_from(|| room.view()) || self.deadlines != deadlines(R::SHOWN_TIMERS, ctx);
         let mut check = StateCheck { has_changed, has_new_viewers: false, weight: self.shared.last.weight() };
         let receivers = ctx.event_receivers();
         for member in ctx.audience() {
@@ -127,6 +130,27 @@ impl Feed {
         }
         self.viewers.retain(|_, viewer| viewer.round == round);
         (known, new)
+    }
+
+    /// Tells new viewers the time that is left, and the others if a timer has changed. The state of that moment follows.
+    fn show_timers(
+        &mut self,
+        names: &[&str],
+        ctx: &RoomContext,
+        new: &Receivers,
+        known: &Receivers,
+    ) -> Result<(), RoomError> {
+        if names.is_empty() {
+            return Ok(());
+        }
+        let before = std::mem::replace(&mut self.deadlines, deadlines(names, ctx));
+        let told = [new].into_iter().chain((before != self.deadlines).then_some(known));
+        let to: Vec<Connection> = told.flat_map(|told| told.compact.iter().chain(&told.json)).cloned().collect();
+        if to.is_empty() {
+            return Ok(());
+        }
+        let left = names.iter().filter_map(|name| Some((*name, millis(ctx.time_left(name)?))));
+        ctx.send_state(&to, &Outgoing::message(TIMERS, left.collect::<Value>()))
     }
 
     /// The message with what is new to this player alone.
@@ -169,6 +193,10 @@ impl Feed {
         // The next patch starts from what the player has.
         ctx.send_state(&[to], message).inspect_err(|_| std::mem::swap(&mut own.last, &mut own.before))
     }
+}
+
+fn deadlines(names: &[&str], ctx: &RoomContext) -> Vec<Option<u64>> {
+    names.iter().map(|name| ctx.timers.deadline_ms(name)).collect()
 }
 
 impl Viewer {

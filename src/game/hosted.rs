@@ -137,7 +137,7 @@ impl<R: Room> RoomHooks for Hosted<R> {
     }
 
     fn try_save(&self, ctx: &RoomContext) -> Result<Option<Value>, RoomError> {
-        let saved = ctx.with_saved_requests(|requests| saved::with_requests(&self.room, requests))?;
+        let saved = saved::with_pending(&self.room, ctx)?;
         if let Some(warning) = saved.warning {
             ctx.effects().report(Problem::NonFinite, || warning);
         }
@@ -145,7 +145,7 @@ impl<R: Room> RoomHooks for Hosted<R> {
     }
 
     fn write_copy(&self, ctx: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
-        ctx.with_saved_requests(|requests| saved::write(&self.room, requests, bytes))
+        saved::write_with_pending(&self.room, ctx, bytes)
     }
 
     fn saving(&self) -> SaveConfig {
@@ -154,6 +154,7 @@ impl<R: Room> RoomHooks for Hosted<R> {
 
     async fn restore(&mut self, ctx: &mut RoomContext, mut state: Value) -> Result<(), RoomError> {
         let requests = saved::take_requests(&mut state);
+        ctx.timers = saved::take_timers(&mut state)?;
         self.room = saved::restored(state)?;
         if let Some(requests) = requests {
             ctx.restore_requests(requests)?;
@@ -175,6 +176,11 @@ impl<R: Room> RoomHooks for Hosted<R> {
 
     fn check_state(&mut self, ctx: &RoomContext) -> StateCheck {
         self.feed.check(&self.room, ctx)
+    }
+
+    fn fire_timer(&mut self, ctx: &mut RoomContext, name: &str, data: Value) -> Result<(), RoomError> {
+        self.room.on_timer(ctx, name, data);
+        Ok(())
     }
 
     fn on_work_done(&mut self, ctx: &mut RoomContext, outcome: Box<dyn Any + Send>) -> Result<(), RoomError> {

@@ -33,6 +33,9 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     /// joins here, as in a lobby or a chat. Otherwise it loses the older seat, but only if one server has both rooms.
     const BESIDE_OTHER_SEATS: bool = false;
 
+    /// The names of the [timers](crate::guide::timers) whose time is shown to all players. Their clients count it down.
+    const SHOWN_TIMERS: &'static [&'static str] = &[];
+
     /// The room was created; `options` come from the call that created it. Not called for a restored room. An error removes
     /// the room again, and the players who wait for it are told.
     fn on_create(&mut self, ctx: &mut RoomContext, options: Value) -> Result<(), RoomError> {
@@ -88,6 +91,9 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     /// Called `tick_rate` times a second; `dt` is the time since the last call, in seconds. Ticks that could not run in time
     /// are left out. Time in which the room stands still, for example since its server is cut off, does not count.
     fn on_tick(&mut self, ctx: &mut RoomContext, dt: f32) {}
+
+    /// A [timer](crate::guide::timers) has fired, with the name and data that it was set with.
+    fn on_timer(&mut self, ctx: &mut RoomContext, name: &str, data: Value) {}
 
     /// A message from another room, sent with [`RoomContext::send_to_room`], or from a program.
     fn on_remote_message(&mut self, ctx: &mut RoomContext, message_type: &str, data: Value) {}

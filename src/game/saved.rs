@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::Room;
 use crate::{
     registry::Rejection,
-    room::{RoomConfig, RoomError, requests::Requests, write_json},
+    room::{RoomConfig, RoomContext, RoomError, SavedTimers, requests::Requests, write_json},
     state::Tape,
 };
 
@@ -18,12 +18,32 @@ use crate::{
 struct Saved<'a, S> {
     /// The version of the program that has written it.
     state_version: u32,
-    /// The oldest version that can read it.
+    /// The oldest version that can read it; with timers `u32::MAX`, so that releases which would drop them refuse it.
     readable_by: u32,
+    /// What it would be without them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    readable_with_timers_by: Option<u32>,
     state: S,
     /// Releases without requests ignore the field. It is read by [`take_requests`].
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     requests: Option<&'a Requests>,
+    /// Read by [`take_timers`].
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    timers: Option<&'a SavedTimers>,
+}
+
+/// What is saved beside the room's own fields.
+#[derive(Clone, Copy, Default)]
+struct Pending<'a> {
+    requests: Option<&'a Requests>,
+    timers: Option<&'a SavedTimers>,
+}
+
+impl Pending<'_> {
+    fn of<T>(ctx: &RoomContext, read: impl FnOnce(Pending<'_>) -> T) -> T {
+        let timers = (!ctx.timers.is_empty()).then_some(&ctx.timers);
+        ctx.with_saved_requests(|requests| read(Pending { requests, timers }))
+    }
 }
 
 /// A state that can be restored.
@@ -39,12 +59,16 @@ pub(super) struct Restorable {
 /// # Errors
 /// If the state could not be read again: the room would be lost with its server, or stand still at the next release.
 pub(super) fn saved<R: Room>(room: &R) -> Result<Restorable, RoomError> {
-    with_requests(room, None)
+    restorable(room, Pending::default())
 }
 
-/// The same with the room's requests.
-pub(super) fn with_requests<R: Room>(room: &R, requests: Option<&Requests>) -> Result<Restorable, RoomError> {
-    let mut value = serde_json::to_value(versioned(room, requests)).map_err(|error| unwritable(room, &error))?;
+/// The same with the room's requests and timers.
+pub(super) fn with_pending<R: Room>(room: &R, ctx: &RoomContext) -> Result<Restorable, RoomError> {
+    Pending::of(ctx, |pending| restorable(room, pending))
+}
+
+fn restorable<R: Room>(room: &R, pending: Pending<'_>) -> Result<Restorable, RoomError> {
+    let mut value = serde_json::to_value(versioned(room, pending)).map_err(|error| unwritable(room, &error))?;
     let state = &mut value["state"];
     let non_finite = non_finite(room);
     // They are null now, which an `Option` or the game's own deserializer may accept.
@@ -64,19 +88,25 @@ pub(super) fn with_requests<R: Room>(room: &R, requests: Option<&Requests>) -> R
 }
 
 /// Appends the JSON text of the saved state. It is much quicker than [`saved`], since it does not read the state again.
-pub(super) fn write<R: Room>(room: &R, requests: Option<&Requests>, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
+pub(super) fn write_with_pending<R: Room>(room: &R, ctx: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
+    Pending::of(ctx, |pending| write(room, pending, bytes))
+}
+
+fn write<R: Room>(room: &R, pending: Pending<'_>, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
     let start = bytes.len();
-    let has_null = write_json(&versioned(room, requests), bytes)?;
+    let has_null = write_json(&versioned(room, pending), bytes)?;
     if has_null && !non_finite(room).is_empty() {
         bytes.truncate(start);
-        write_json(&with_requests(room, requests)?.value, bytes)?;
+        write_json(&restorable(room, pending)?.value, bytes)?;
     }
     Ok(())
 }
 
-fn versioned<'a, R: Room>(room: &'a R, requests: Option<&'a Requests>) -> Saved<'a, &'a R> {
+fn versioned<'a, R: Room>(room: &'a R, Pending { requests, timers }: Pending<'a>) -> Saved<'a, &'a R> {
     let RoomConfig { state_version, readable_by, .. } = R::CONFIG;
-    Saved { state_version, readable_by: readable_by.unwrap_or(state_version), state: room, requests }
+    let oldest = readable_by.unwrap_or(state_version);
+    let (readable_by, readable_with_timers_by) = timers.map_or((oldest, None), |_| (u32::MAX, Some(oldest)));
+    Saved { state_version, readable_by, readable_with_timers_by, state: room, requests, timers }
 }
 
 /// The numbers that JSON cannot hold, with their JSON pointers.
@@ -110,11 +140,17 @@ pub(super) fn take_requests(saved: &mut Value) -> Option<Value> {
     saved.as_object_mut()?.remove("requests")
 }
 
+pub(super) fn take_timers(saved: &mut Value) -> Result<SavedTimers, RoomError> {
+    let timers = saved.as_object_mut().and_then(|saved| saved.remove("timers"));
+    Ok(timers.map(serde_json::from_value).transpose()?.unwrap_or_default())
+}
+
 /// The room of a saved state.
 pub(super) fn restored<R: Room>(saved: Value) -> Result<R, RoomError> {
-    let Saved { state_version, readable_by, mut state, .. } = serde_json::from_value::<Saved<Value>>(saved)?;
+    let Saved { state_version, readable_by, readable_with_timers_by, mut state, .. } =
+        serde_json::from_value::<Saved<Value>>(saved)?;
     let own = R::CONFIG.state_version;
-    if own < readable_by {
+    if own < readable_with_timers_by.unwrap_or(readable_by) {
         let problem = format!(
             "its state was saved by version {state_version} of the room, and version {own}, which runs here, cannot read \
              it: update this server, or let the newer version say `readable_by({own})`"
@@ -182,7 +218,7 @@ mod tests {
         // The shortest text of the second one gives another number if it is read as an `f64` first.
         for best in [0.1, 7.038_531e-26, f32::INFINITY, f32::NAN] {
             let (race, mut copy) = (Race { best, leader: None, laps: vec![9.5] }, Vec::new());
-            write(&race, None, &mut copy).unwrap();
+            write(&race, Pending::default(), &mut copy).unwrap();
             assert_eq!(serde_json::from_slice::<Value>(&copy).unwrap(), saved(&race).unwrap().value);
         }
     }

@@ -102,6 +102,8 @@ pub mod message {
     pub const OWN: &str = "$own";
     /// Announces that the next `$state` is followed by the `$own` of the same moment.
     pub(crate) const BOTH: &str = "$both";
+    /// The milliseconds that the room's shown timers have left, by name. It replaces the one before.
+    pub(crate) const TIMERS: &str = "$timers";
     /// Type of the room message to a player that was removed from its room without having asked for it:
     /// `{roomId, reason, canReconnect}`.
     pub const LEFT: &str = "$left";

@@ -1,6 +1,6 @@
 //! The context that a room's hooks get: reads and changes the room, and sends messages.
 
-use std::{any::Any, collections::HashSet, sync::Arc};
+use std::{any::Any, collections::HashSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -14,12 +14,13 @@ use super::{
     effect::{Effect, Effects, HookWork, MessageToRoom, Problem},
     output::packets::{binary_message, check_relayable, game_message, short_name},
     requests::{Requests, check_message_type},
+    saved_timers::{Kind, Now, SavedTimers},
     saves::Saves,
     single,
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter},
-    clock::Clock,
+    clock::{Clock, millis},
     model::{MATCH_LABEL, Metadata, PlayerId, RoomId, RoomType, RoomUpdate},
     protocol::check_readable,
     registry::Rejection,
@@ -40,13 +41,15 @@ pub struct RoomContext {
     pub(super) adapter: Arc<dyn DistributedAdapter>,
     pub(super) saves: Saves,
     pub(super) requests: Mutex<Option<Box<Requests>>>,
+    pub(crate) timers: SavedTimers,
     /// The player whose message the running hook handles.
     pub(super) acting_player: Option<PlayerId>,
 }
 
 impl RoomContext {
     pub(super) fn new(core: Arc<RoomCore>, adapter: Arc<dyn DistributedAdapter>) -> Self {
-        Self { saves: Saves::new(core.saved_version()), core, adapter, requests: Mutex::default(), acting_player: None }
+        let (saves, timers) = (Saves::new(core.saved_version()), SavedTimers::default());
+        Self { core, adapter, saves, requests: Mutex::default(), timers, acting_player: None }
     }
 
     /// The room's id.
@@ -174,6 +177,37 @@ impl RoomContext {
         self.core.ask(Effect::Save);
     }
 
+    /// Sets a [timer](crate::guide::timers): `on_timer` gets its name and data once, after this time. It replaces a timer of
+    /// the same name. Timers are saved with the state, and their time also passes while no server runs the room. Only for
+    /// a [`game::Room`](crate::game::Room).
+    ///
+    /// Beyond 1,000 timers, or 128 KiB of names and data, it is not set, and `on_error` is called.
+    pub fn set_timer(&mut self, name: &str, after: Duration, data: &(impl Serialize + ?Sized)) {
+        self.add_timer(name, Kind::After(millis(after)), serde_json::to_string(data));
+    }
+
+    /// Like [`set_timer`](Self::set_timer), but it fires after each `period` until it is cancelled. However many periods it
+    /// has missed, it fires once for them.
+    pub fn set_repeating_timer(&mut self, name: &str, period: Duration, data: &(impl Serialize + ?Sized)) {
+        self.add_timer(name, Kind::Every(millis(period)), serde_json::to_string(data));
+    }
+
+    /// Like [`set_timer`](Self::set_timer), for a time of the wall clock: milliseconds since 1970, as in
+    /// `ctx.clock().wall_ms()`. Unlike the others, it follows a clock that is set.
+    pub fn set_timer_at(&mut self, name: &str, wall_ms: u64, data: &(impl Serialize + ?Sized)) {
+        self.add_timer(name, Kind::At(wall_ms), serde_json::to_string(data));
+    }
+
+    /// Cancels a timer; `false` if there is none of this name.
+    pub fn cancel_timer(&mut self, name: &str) -> bool {
+        self.timers.cancel(name)
+    }
+
+    /// The time until a timer fires; `None` if there is none of this name.
+    pub fn time_left(&self, name: &str) -> Option<Duration> {
+        self.timers.left(name, Now::of(self.clock()))
+    }
+
     /// Waits for something, such as an answer of a database, while the room goes on. Then `then` is called like a hook, with
     /// the outcome. Only for a [`game::Room`](crate::game::Room), whose type is that of the closure's first argument.
     ///
@@ -269,6 +303,28 @@ impl RoomContext {
 
     pub(crate) fn effects(&self) -> &Effects {
         &self.core.effects
+    }
+
+    pub(crate) fn next_timer_in(&mut self) -> Option<Duration> {
+        self.timers.next_in(Now::of(&self.core.clock))
+    }
+
+    /// The name and data of a timer that fires now.
+    pub(crate) fn take_due_timer(&mut self) -> Option<(String, Value)> {
+        self.timers.take_due(Now::of(&self.core.clock))
+    }
+
+    fn add_timer(&mut self, name: &str, kind: Kind, data: serde_json::Result<String>) {
+        let set = data.map_err(|error| error.to_string()).and_then(|data| {
+            check_readable(data.as_bytes())?;
+            self.timers.set(name, kind, data, Now::of(&self.core.clock))
+        });
+        match set {
+            Ok(()) => self.effects().resolve(&Problem::Timer),
+            Err(problem) => {
+                self.effects().report(Problem::Timer, || format!("timer {:?} is not set: {problem}", short_name(name)));
+            }
+        }
     }
 
     fn send_outgoing(&self, player_id: &PlayerId, message: &Outgoing) -> bool {

@@ -59,6 +59,7 @@ pub(crate) enum Problem {
     /// Too many messages wait for a player's return.
     ReturnQueue,
     Metadata,
+    Timer,
     View,
     Snapshot,
     NonFinite,

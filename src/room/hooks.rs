@@ -147,6 +147,12 @@ pub trait RoomHooks: Send + 'static {
         Ok(())
     }
 
+    /// A timer has fired. Only a [`game::Room`](crate::game::Room) saves its timers.
+    #[doc(hidden)]
+    fn fire_timer(&mut self, ctx: &mut RoomContext, name: &str, data: Value) -> Result<(), RoomError> {
+        Err(format!("timer {name:?} is lost: only a `game::Room` has timers").into())
+    }
+
     /// Work that a hook has handed over is done; `outcome` is what it gave.
     #[doc(hidden)]
     fn on_work_done(&mut self, ctx: &mut RoomContext, outcome: Box<dyn Any + Send>) -> Result<(), RoomError> {

@@ -10,6 +10,7 @@
 //! | a request to join, the rules for its attempts, and the player's session | `entry` |
 //! | joins, placement, takeovers | `manager` |
 //! | messages that are answered | `requests` |
+//! | the timers that a game sets | `saved_timers`, `actor::game_timers` |
 //! | moves to another server | `migration` |
 //! | rooms that exist once in the cluster | `single` |
 //! | the built-in room | `builtin` |
@@ -36,6 +37,7 @@ mod player;
 mod player_message;
 pub(crate) mod requests;
 mod sampling;
+mod saved_timers;
 mod saves;
 mod services;
 mod single;
@@ -81,6 +83,7 @@ pub(crate) use player_message::PlayerMessage;
 pub use requests::{Reply, RoomRequest};
 #[cfg(feature = "gateway")]
 pub(crate) use sampling::Sampling;
+pub(crate) use saved_timers::SavedTimers;
 pub use saves::config::SaveConfig;
 pub(crate) use services::shared_values::SharedValues;
 pub(crate) use services::standby::{NewCopy, SnapshotId, Standby, write_json};

@@ -38,5 +38,6 @@ mod standby;
 mod support;
 mod survivors;
 mod ticks;
+mod timers;
 mod typed;
 mod values;

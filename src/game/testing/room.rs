@@ -75,6 +75,8 @@ pub struct TestRoom<R: Room> {
     pub(in crate::game) requests: TestRequests,
     work: Vec<HookWork>,
     since_tick: Duration,
+    /// The clock counts whole milliseconds.
+    ahead_of_clock: Duration,
     ended: Option<String>,
     warnings: Warnings,
 }
@@ -137,6 +139,7 @@ impl<R: Room> TestRoom<R> {
             requests: TestRequests::default(),
             work: Vec::new(),
             since_tick: Duration::ZERO,
+            ahead_of_clock: Duration::ZERO,
             ended: None,
             warnings: Warnings::default(),
         }
@@ -247,24 +250,34 @@ impl<R: Room> TestRoom<R> {
         self.report(|hosted, ctx| now(hosted.on_player_reconnected(ctx, &player)));
     }
 
-    /// Time passes, with all its ticks.
+    /// Time passes, with all its ticks and timers.
     pub fn advance(&mut self, time: Duration) {
-        let mut left = time;
-        if let Some(period) = Duration::from_secs(1).checked_div(R::CONFIG.tick_rate) {
-            while self.ended.is_none() && self.since_tick + left >= period {
-                let step = period.saturating_sub(self.since_tick);
-                self.clock.advance(step);
-                left -= step;
+        let (mut left, period) = (time, Duration::from_secs(1).checked_div(R::CONFIG.tick_rate));
+        while self.ended.is_none() {
+            let tick = period.map(|period| period.saturating_sub(self.since_tick));
+            let timer = self.stage.context.next_timer_in().map(|wait| wait.saturating_sub(self.ahead_of_clock));
+            let Some(step) = tick.into_iter().chain(timer).min().filter(|step| *step <= left) else { break };
+            self.pass(step);
+            left -= step;
+            if let Some((name, data)) = self.stage.context.take_due_timer() {
+                self.hosted.room.on_timer(&mut self.stage.context, &name, data);
+            } else if let Some(period) = period {
                 self.since_tick = Duration::ZERO;
                 self.hosted.room.on_tick(&mut self.stage.context, period.as_secs_f32());
-                self.settle();
-                self.time_out_requests();
             }
-            self.since_tick += left;
+            self.settle();
+            self.time_out_requests();
         }
-        self.clock.advance(left);
+        self.pass(left);
         self.time_out_requests();
         self.settle_and_check();
+    }
+
+    fn pass(&mut self, time: Duration) {
+        let passed = self.ahead_of_clock + time;
+        self.clock.advance(passed);
+        self.ahead_of_clock = Duration::new(0, passed.subsec_nanos() % 1_000_000);
+        self.since_tick += time;
     }
 
     /// The room moves to another server: it is saved and restored, and its players come back.

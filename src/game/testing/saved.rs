@@ -25,6 +25,8 @@ impl<R: Room> TestRoom<R> {
     pub fn from_saved(json: impl Display) -> Self {
         let json = lenient::parse(json.to_string().as_bytes());
         let json = json.unwrap_or_else(|error| panic!("the saved state is not JSON: {error}"));
+        // Its timers go on from when it was taken.
+        let start_ms = json["timestamp"].as_u64().filter(|_| json["state"]["timers"].is_array()).unwrap_or(START_MS);
         let (state, players) = match serde_json::from_value::<RoomSnapshot>(json.clone()) {
             Ok(snapshot) => (snapshot.state, snapshot.players),
             Err(_) if json.get("stateVersion").is_some() && json.get("readableBy").is_some() => (json, Vec::new()),
@@ -33,7 +35,7 @@ impl<R: Room> TestRoom<R> {
                 (json!({ "stateVersion": version, "readableBy": version, "state": json }), Vec::new())
             }
         };
-        let mut room = Self::bare(Arc::default(), Clock::manual(START_MS));
+        let mut room = Self::bare(Arc::default(), Clock::manual(start_ms));
         room.restore(state, players, &SavedLogins::default());
         room
     }
@@ -43,7 +45,7 @@ impl<R: Room> TestRoom<R> {
     /// # Panics
     /// If the state cannot be saved.
     pub fn saved(&self) -> Value {
-        let saved = self.context().with_saved_requests(|requests| saved::with_requests(&**self, requests));
+        let saved = saved::with_pending(&**self, self.context());
         saved.unwrap_or_else(|error| panic!("the state cannot be saved: {error}")).value
     }
 }

@@ -32,6 +32,7 @@ pub(super) enum Hook<'a> {
     Message(&'a Player, &'a str, Value),
     RemoteMessage(&'a str, Value, Option<&'a PlayerId>),
     Tick(f32),
+    Timer(&'a str, Value),
     WorkDone(Box<dyn Any + Send>),
     Error(&'a RoomError),
     Dispose,
@@ -65,6 +66,7 @@ impl RoomActor {
                 ("on_remote_message", room.on_remote_message(ctx, kind, data, from))
             }
             Hook::Tick(dt) => ("on_tick", room.on_tick(ctx, dt)),
+            Hook::Timer(name, data) => ("on_timer", async move { room.fire_timer(ctx, name, data) }.boxed()),
             Hook::WorkDone(outcome) => ("on_work_done", async move { room.on_work_done(ctx, outcome) }.boxed()),
             Hook::Error(error) => ("on_error", async move { room.on_error(ctx, error).await }.map(Ok).boxed()),
             Hook::Dispose => ("on_dispose", room.on_dispose(ctx)),

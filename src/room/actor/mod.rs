@@ -19,6 +19,7 @@ mod copying;
 mod disposal;
 mod ending;
 mod errors;
+mod game_timers;
 mod gate;
 mod guard;
 mod hook;
@@ -197,6 +198,7 @@ impl RoomActor {
     /// Runs the room until it is told to stop; an error if it ends otherwise.
     async fn serve(&mut self, is_new: bool) -> Result<Stop, Ended> {
         self.timers.start(is_new, self.services.tick_origin);
+        self.start_game_timers();
         // One future for the whole time: to ask anew each time takes longer than most hooks.
         let mut stop = self.receivers.stop.clone();
         let mut stopped = pin!(wait_for_stop(&mut stop));
@@ -283,6 +285,12 @@ impl RoomActor {
         }
         self.timers.grace = self.absent.deadlines().map(|(_, due)| due).min();
         let may_go_on = !self.context.saves.must_pause(Instant::now, || self.gate.held_bytes());
+        if self.context.timers.take_change() {
+            self.plan_game_timer();
+        }
+        if may_go_on && self.timers.overdue > 0 {
+            return Item::Timer(Timer::Game);
+        }
         if may_go_on && self.timers.ticks.is_due() {
             return self.next_before_tick();
         }
@@ -345,7 +353,8 @@ impl RoomActor {
     async fn handle_item(&mut self, item: Item) {
         let runs_no_hook = matches!(
             item,
-            Item::Timer(Timer::Copy | Timer::Snapshot | Timer::Patch | Timer::Flush) | Item::Done(Done::Written(..))
+            Item::Timer(Timer::Copy | Timer::Snapshot | Timer::Patch | Timer::Flush | Timer::Game)
+                | Item::Done(Done::Written(..))
         );
         if !runs_no_hook {
             self.copy_soon();
@@ -366,6 +375,7 @@ impl RoomActor {
                 self.send_receipts();
                 self.perform(self.context.saves.interval_passed()).await;
             }
+            Item::Timer(Timer::Game) => Box::pin(self.fire_game_timer()).await,
             Item::Timer(Timer::Copy) => self.copy().await,
             Item::Timer(Timer::Grace) => self.remove_expired().await,
             Item::Timer(Timer::Vacancy) => self.ask_vacancy(),

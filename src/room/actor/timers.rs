@@ -34,6 +34,8 @@ pub(super) enum Timer {
     Patch,
     /// Messages have waited for others long enough.
     Flush,
+    /// A timer of the game may be due.
+    Game,
 }
 
 /// A room's timers. Those that are off are `None`.
@@ -55,6 +57,10 @@ pub(super) struct Timers {
     pub(super) patch: Option<Instant>,
     /// When to send the messages that wait for others.
     pub(super) flush: Option<Instant>,
+    /// When to look at the game's timers.
+    pub(super) game: Option<Instant>,
+    /// How many of those were overdue when the room started, and have yet to fire.
+    pub(super) overdue: usize,
     tick_period: Option<Duration>,
     snapshot_period: Option<Duration>,
 }
@@ -73,6 +79,8 @@ impl Timers {
             vacancy: None,
             patch: None,
             flush: None,
+            game: None,
+            overdue: 0,
             tick_period,
             snapshot_period: (!snapshot_interval.is_zero()).then_some(snapshot_interval),
         }
@@ -142,6 +150,7 @@ impl Timers {
             (self.vacancy, Timer::Vacancy),
             (self.patch, Timer::Patch),
             (self.flush, Timer::Flush),
+            (self.game, Timer::Game),
         ];
         timers.into_iter().filter_map(|(time, timer)| Some((time?, timer))).min_by_key(|(time, _)| *time)
     }

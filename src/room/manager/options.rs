@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use crate::{
     clock::Clock,
     model::{InvalidId, Metadata, NewServer, Place, ServerId},
+    room::services::rollout,
     routing::{LoadBalancedRouter, Router},
 };
 
@@ -87,7 +88,7 @@ impl ManagerOptions {
         let address = if self.server_address.is_empty() { "127.0.0.1" } else { &self.server_address };
         NewServer {
             capacity: self.capacity,
-            metadata: release.merged(&metadata),
+            metadata: rollout::announced(&release.merged(&metadata)),
             ..NewServer::new(self.server_id.clone(), address, self.server_port)
         }
     }

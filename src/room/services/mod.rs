@@ -3,6 +3,7 @@
 pub(super) mod lease_deadline;
 pub(super) mod releases;
 pub(super) mod restarts;
+pub(super) mod rollout;
 pub(super) mod seated;
 pub(super) mod shared_values;
 #[cfg_attr(not(feature = "gateway"), allow(dead_code, reason = "without a relay, no copy is sent"))]
@@ -16,7 +17,7 @@ use std::{
 };
 
 use self::{
-    lease_deadline::LeaseDeadline, releases::Releases, restarts::Restarts, seated::Sessions,
+    lease_deadline::LeaseDeadline, releases::Releases, restarts::Restarts, rollout::Rollout, seated::Sessions,
     shared_values::SharedValues, standby::Standby, tally::RoomTally, turns::Turns,
 };
 use super::requests::Dispatcher;
@@ -35,6 +36,7 @@ pub(crate) struct Services {
     pub(crate) dispatcher: Dispatcher,
     pub(crate) turns: Turns,
     pub(crate) restarts: Restarts,
+    pub(crate) rollout: Rollout,
     pub(crate) tally: RoomTally,
     pub(crate) shared: Arc<SharedValues>,
     /// Not set on a server without a relay.

@@ -1,0 +1,38 @@
+//! Fires the timers that the game has set.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::{Hook, RoomActor};
+use crate::room::saved_timers::Now;
+
+/// The longest time between two looks at the wall clock, which may be set.
+const LOOK_MAX: Duration = Duration::from_mins(1);
+/// The same while a timer waits for the update of other servers.
+const ROLLOUT_PAUSE: Duration = Duration::from_secs(1);
+
+impl RoomActor {
+    /// What was due while nobody ran the room comes before all input: a late move must not beat its turn clock.
+    pub(super) fn start_game_timers(&mut self) {
+        self.timers.overdue = self.context.timers.count_due(Now::of(&self.services.clock));
+        self.plan_game_timer();
+    }
+
+    pub(super) fn plan_game_timer(&mut self) {
+        self.timers.game = self.context.next_timer_in().map(|wait| Instant::now() + wait.min(LOOK_MAX));
+    }
+
+    pub(super) async fn fire_game_timer(&mut self) {
+        if !self.services.rollout.is_complete(&*self.services.adapter).await {
+            (self.timers.game, self.timers.overdue) = (Some(Instant::now() + ROLLOUT_PAUSE), 0);
+            return;
+        }
+        self.timers.overdue = self.timers.overdue.saturating_sub(1);
+        if let Some((name, data)) = self.context.take_due_timer() {
+            self.copy_soon();
+            self.call_hook(Hook::Timer(&name, data)).await;
+        }
+        self.plan_game_timer();
+    }
+}

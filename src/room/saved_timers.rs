@@ -1,0 +1,184 @@
+//! The timers that a game sets. They are a part of the room's saved state. Time is passed in.
+//!
+//! Deadlines are times of the wall clock, the only one that the room's next server shares. While a room runs, it notices
+//! when that clock is set, and moves the timers that count a duration.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::clock::{Clock, millis};
+
+/// The most timers of a room, and the size of their names and data.
+const TIMERS_MAX: usize = 1_000;
+const BYTES_MAX: usize = 128 * 1024;
+/// If the wall clock gains or loses more than this, it was set.
+const JUMP_MS: u64 = 1_000;
+
+/// The timers of one room.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct SavedTimers {
+    /// In the order in which they fire.
+    timers: Vec<Timer>,
+    /// When the machine has started, by the wall clock that the deadlines refer to.
+    #[serde(skip)]
+    booted_ms: Option<u64>,
+    #[serde(skip)]
+    has_changed: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Timer {
+    name: String,
+    due_ms: u64,
+    kind: Kind,
+    /// JSON text, which cannot nest a snapshot too deep.
+    data: String,
+}
+
+/// When a timer fires, in milliseconds.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Kind {
+    After(u64),
+    Every(u64),
+    At(u64),
+}
+
+/// One reading of both clocks.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Now {
+    wall_ms: u64,
+    boot_ms: u64,
+}
+
+impl Now {
+    pub(super) fn of(clock: &Clock) -> Self {
+        Self { wall_ms: clock.wall_ms(), boot_ms: millis(clock.boot()) }
+    }
+}
+
+impl SavedTimers {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.timers.is_empty()
+    }
+
+    /// Changes whenever the timer is set, repeats or ends.
+    pub(crate) fn deadline_ms(&self, name: &str) -> Option<u64> {
+        self.find(name).map(|timer| timer.due_ms)
+    }
+
+    /// Sets a timer in place of the one with its name. After an error nothing has changed.
+    pub(super) fn set(&mut self, name: &str, kind: Kind, data: String, now: Now) -> Result<(), String> {
+        let others = || self.timers.iter().filter(|timer| timer.name != name);
+        let bytes: usize = others().map(|timer| timer.name.len() + timer.data.len()).sum();
+        if others().count() >= TIMERS_MAX || bytes + name.len() + data.len() > BYTES_MAX {
+            return Err(format!("a room may have {TIMERS_MAX} timers, with {BYTES_MAX} bytes in all"));
+        }
+        self.follow_clock(now);
+        self.cancel(name);
+        let due_ms = match kind {
+            Kind::After(ms) | Kind::Every(ms) => now.wall_ms.saturating_add(ms),
+            Kind::At(wall_ms) => wall_ms,
+        };
+        // Not at once: a timer that sets itself again would keep the room from everything else.
+        self.insert(Timer { name: name.to_owned(), due_ms: due_ms.max(now.wall_ms + 1), kind, data });
+        Ok(())
+    }
+
+    pub(super) fn cancel(&mut self, name: &str) -> bool {
+        let place = self.timers.iter().position(|timer| timer.name == name);
+        self.has_changed |= place.is_some();
+        place.map(|place| self.timers.remove(place)).is_some()
+    }
+
+    pub(super) fn left(&self, name: &str, now: Now) -> Option<Duration> {
+        let due_ms = self.find(name)?.due_after_jump(self.jump_ms(now));
+        Some(Duration::from_millis(due_ms.saturating_sub(now.wall_ms)))
+    }
+
+    /// The time until the next one fires.
+    pub(super) fn next_in(&mut self, now: Now) -> Option<Duration> {
+        self.follow_clock(now);
+        self.timers.first().map(|timer| Duration::from_millis(timer.due_ms.saturating_sub(now.wall_ms)))
+    }
+
+    pub(super) fn count_due(&mut self, now: Now) -> usize {
+        self.follow_clock(now);
+        self.timers.partition_point(|timer| timer.due_ms <= now.wall_ms)
+    }
+
+    /// The name and data of the first timer that is due. One that repeats is set to its next time that has not passed.
+    pub(super) fn take_due(&mut self, now: Now) -> Option<(String, Value)> {
+        let mut timer = (self.count_due(now) > 0).then(|| self.timers.remove(0))?;
+        self.has_changed = true;
+        let fired = (timer.name.clone(), serde_json::from_str(&timer.data).unwrap_or_default());
+        if let Kind::Every(period_ms) = timer.kind {
+            let period_ms = period_ms.max(1);
+            timer.due_ms = (now.wall_ms - (now.wall_ms - timer.due_ms) % period_ms).saturating_add(period_ms);
+            self.insert(timer);
+        }
+        Some(fired)
+    }
+
+    /// Whether any was set, has fired or was cancelled since the last call.
+    pub(super) fn take_change(&mut self) -> bool {
+        std::mem::take(&mut self.has_changed)
+    }
+
+    fn find(&self, name: &str) -> Option<&Timer> {
+        self.timers.iter().find(|timer| timer.name == name)
+    }
+
+    fn insert(&mut self, timer: Timer) {
+        let place = self.timers.partition_point(|other| other.due_ms <= timer.due_ms);
+        self.timers.insert(place, timer);
+        self.has_changed = true;
+    }
+
+    /// By how much the wall clock was set since the deadlines were computed.
+    fn jump_ms(&self, now: Now) -> i64 {
+        let booted_ms = now.wall_ms.wrapping_sub(now.boot_ms);
+        let jump_ms = booted_ms.wrapping_sub(self.booted_ms.unwrap_or(booted_ms)).cast_signed();
+        if jump_ms.unsigned_abs() > JUMP_MS { jump_ms } else { 0 }
+    }
+
+    fn follow_clock(&mut self, now: Now) {
+        let jump_ms = self.jump_ms(now);
+        self.booted_ms = Some(now.wall_ms.wrapping_sub(now.boot_ms));
+        if jump_ms != 0 {
+            self.timers.iter_mut().for_each(|timer| timer.due_ms = timer.due_after_jump(jump_ms));
+            self.timers.sort_by_key(|timer| timer.due_ms);
+        }
+    }
+}
+
+impl Timer {
+    fn due_after_jump(&self, jump_ms: i64) -> u64 {
+        if matches!(self.kind, Kind::At(_)) { self.due_ms } else { self.due_ms.saturating_add_signed(jump_ms) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fired(timers: &mut SavedTimers, wall_ms: u64, boot_ms: u64) -> Vec<String> {
+        std::iter::from_fn(|| timers.take_due(Now { wall_ms, boot_ms })).map(|(name, _)| name).collect()
+    }
+
+    #[test]
+    fn only_a_timer_for_a_time_of_day_follows_a_clock_that_is_set() {
+        let (mut timers, start) = (SavedTimers::default(), Now { wall_ms: 100_000, boot_ms: 0 });
+        for (name, kind) in [("after", Kind::After(5_000)), ("every", Kind::Every(6_000)), ("at", Kind::At(150_000))] {
+            timers.set(name, kind, "null".to_owned(), start).unwrap();
+        }
+        assert_eq!(timers.left("after", Now { wall_ms: 900_000, boot_ms: 1_000 }), Some(Duration::from_secs(4)));
+        assert_eq!(fired(&mut timers, 900_000, 1_000), ["at"]);
+        assert_eq!(fired(&mut timers, 50_000, 4_999), [""; 0]);
+        assert_eq!(fired(&mut timers, 51_001, 6_000), ["after", "every"]);
+    }
+}

@@ -1,0 +1,42 @@
+//! Tells whether all servers have timers, named rooms and sleep. These wait for that during an update.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::{
+    adapter::{DistributedAdapter, Freshness, server_list},
+    model::{Metadata, ServerRegistration},
+    util::log_limit::log_limited,
+};
+
+/// The attribute of a server that has them. Its value is for later features.
+const FEATURES: &str = "$features";
+
+/// A server's attributes, with the one that announces the features.
+pub(in crate::room) fn announced(metadata: &Metadata) -> Metadata {
+    metadata.with(FEATURES, Some(1.into()))
+}
+
+/// Whether all servers that run rooms have the features.
+pub(in crate::room) fn is_complete(servers: &[ServerRegistration]) -> bool {
+    let older =
+        servers.iter().find(|server| !server.room_types.is_empty() && server.metadata.value(FEATURES).is_none());
+    if let Some(server) = older {
+        log_limited!(warn, server = %server.server_id, "timers, named rooms and sleep wait until this server is updated");
+    }
+    older.is_none()
+}
+
+/// Remembers that the update is complete, so that rooms need not ask again.
+#[derive(Debug, Default)]
+pub(crate) struct Rollout(AtomicBool);
+
+impl Rollout {
+    pub(in crate::room) async fn is_complete(&self, adapter: &dyn DistributedAdapter) -> bool {
+        if !self.0.load(Ordering::Relaxed)
+            && server_list(adapter, Freshness::Cached).await.is_ok_and(|servers| is_complete(&servers))
+        {
+            self.0.store(true, Ordering::Relaxed);
+        }
+        self.0.load(Ordering::Relaxed)
+    }
+}

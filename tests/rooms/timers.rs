@@ -1,0 +1,193 @@
+//! Timers fire once and in order, and are saved with their room.
+
+use std::time::Duration;
+
+use roomraft::{
+    game::{TestCluster, TestRoom},
+    model::{NewServer, RoomTypeSpec, ServerEpoch},
+    prelude::*,
+};
+use tokio::time::{Instant, sleep};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Times are in seconds.
+#[derive(Deserialize)]
+enum Input {
+    After(String, u32),
+    Every(String, u32),
+    At(String, u64),
+    Cancel(String),
+    Note(String),
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Kitchen {
+    fired: Vec<String>,
+}
+
+impl Room for Kitchen {
+    type Input = Input;
+    const CONFIG: RoomConfig = RoomConfig::new().reconnect_grace(Duration::from_hours(1));
+    const SHOWN_TIMERS: &[&str] = &["egg"];
+
+    fn on_input(&mut self, ctx: &mut RoomContext, _: &Player, input: Input) -> Result<(), RoomError> {
+        match input {
+            Input::After(name, seconds) => ctx.set_timer(&name, SECOND * seconds, &name),
+            Input::Every(name, seconds) => ctx.set_repeating_timer(&name, SECOND * seconds, &name),
+            Input::At(name, seconds) => ctx.set_timer_at(&name, ctx.clock().wall_ms() + seconds * 1000, &name),
+            Input::Cancel(name) => assert!(ctx.cancel_timer(&name)),
+            Input::Note(text) => self.fired.push(text),
+        }
+        ctx.save();
+        Ok(())
+    }
+
+    fn on_timer(&mut self, _: &mut RoomContext, name: &str, data: Value) {
+        assert_eq!(data, name);
+        self.fired.push(name.to_owned());
+    }
+}
+
+#[test]
+fn timers_fire_in_order_unless_they_are_replaced_or_cancelled() {
+    let mut room = TestRoom::<Kitchen>::new().strict();
+    let ada = room.join("ada");
+    for input in [
+        Input::After("tea".into(), 1),
+        Input::Every("stir".into(), 2),
+        Input::At("noon".into(), 3),
+        Input::After("egg".into(), 3),
+        Input::After("tea".into(), 5),
+        Input::After("toast".into(), 1),
+        Input::Cancel("toast".into()),
+    ] {
+        room.say(&ada, input);
+    }
+    room.advance(SECOND * 3);
+    room.restart();
+    assert_eq!((room.context().time_left("tea"), room.context().time_left("egg")), (Some(SECOND * 2), None));
+    room.advance(SECOND * 3);
+    assert_eq!(room.fired, ["stir", "noon", "egg", "stir", "tea", "stir"]);
+    assert_eq!(room.heard(&ada), []);
+}
+
+#[test]
+fn ticks_do_not_delay_a_timer() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Race {
+        ticks: u32,
+    }
+
+    impl Room for Race {
+        type Input = ();
+        const CONFIG: RoomConfig = RoomConfig::new().tick_rate(30);
+
+        fn on_create(&mut self, ctx: &mut RoomContext, _: Value) -> Result<(), RoomError> {
+            ctx.set_timer("end", SECOND * 10, &());
+            Ok(())
+        }
+
+        fn on_tick(&mut self, _: &mut RoomContext, _: f32) {
+            self.ticks += 1;
+        }
+
+        fn on_timer(&mut self, ctx: &mut RoomContext, name: &str, _: Value) {
+            ctx.dispose(name);
+        }
+    }
+
+    let mut room = TestRoom::<Race>::new().strict();
+    room.advance(SECOND * 10);
+    assert_eq!((room.ticks, room.ended()), (300, Some("end")));
+}
+
+#[test]
+fn a_timer_beyond_the_limit_is_reported_and_not_set() {
+    let mut room = TestRoom::<Kitchen>::new();
+    let (ada, name) = (room.join("ada"), "x".repeat(100_000));
+    room.say(&ada, Input::After(name.clone(), 1));
+    assert_eq!(room.context().time_left(&name), None);
+    assert!(room.warnings()[0].contains("is not set"), "{:?}", room.warnings());
+}
+
+#[test]
+fn a_release_without_timers_refuses_a_state_that_has_some() {
+    let mut room = TestRoom::<Kitchen>::new().strict();
+    let ada = room.join("ada");
+    room.say(&ada, Input::After("egg".into(), 1));
+    assert_eq!(room.saved()["readableBy"], u32::MAX);
+    room.advance(SECOND);
+    assert_eq!(room.saved(), json!({ "stateVersion": 1, "readableBy": 1, "state": { "fired": ["egg"] } }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_timer_keeps_its_time_through_a_move_and_a_crash() {
+    let mut cluster = TestCluster::start::<Kitchen>("kitchen", 3).await;
+    let (mut ada, began) = (cluster.join("ada").await, Instant::now());
+    ada.request("after", ("egg", 30)).await.unwrap();
+    cluster.deploy::<Kitchen>(ada.server()).await;
+    ada.request("note", "moved").await.unwrap();
+    cluster.kill(ada.server()).await;
+    ada.sees(|state| state["fired"] == json!(["moved", "egg"])).await;
+    assert_eq!(began.elapsed().as_secs_f32().round().to_string(), "30");
+}
+
+#[tokio::test(start_paused = true)]
+async fn overdue_timers_fire_in_order_before_any_input_and_a_repeating_one_only_once() {
+    let mut cluster = TestCluster::start::<Kitchen>("kitchen", 1).await;
+    let mut ada = cluster.join("ada").await;
+    for (kind, name, seconds) in [("after", "egg", 300), ("every", "stir", 70), ("at", "noon", 200)] {
+        ada.request(kind, (name, seconds)).await.unwrap();
+    }
+    cluster.manager(0).stop(true).await.unwrap();
+    sleep(SECOND * 600).await;
+    cluster.deploy::<Kitchen>(0).await;
+    ada.request("note", "late").await.unwrap();
+    ada.sees(|state| state["fired"] == json!(["stir", "noon", "egg", "late"])).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn timers_wait_while_a_server_lacks_them() {
+    let cluster = TestCluster::start::<Kitchen>("kitchen", 1).await;
+    let (mut ada, manager) = (cluster.join("ada").await, cluster.manager(0));
+    let (server_id, adapter) = (ServerId::new("older").unwrap(), manager.adapter());
+    let room_types = [("other".parse().unwrap(), RoomTypeSpec::default())].into();
+    let older = NewServer { room_types, ..NewServer::new(server_id.clone(), "older", 1) };
+    let older = ServerEpoch { server_id, epoch: adapter.register_server(older).await.unwrap() };
+    ada.request("after", ("egg", 1)).await.unwrap();
+    for _ in 0..5 {
+        sleep(SECOND).await;
+        adapter.heartbeat(&older).await.unwrap();
+    }
+    ada.request("note", "updated").await.unwrap();
+    adapter.unregister_server(&older).await.unwrap();
+    ada.sees(|state| state["fired"] == json!(["updated", "egg"])).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn players_are_told_the_time_of_shown_timers_only() {
+    use crate::support::{Guest, joined, say};
+
+    async fn timers(guest: &mut Guest) -> Value {
+        loop {
+            let mut packet = guest.next().await;
+            if packet[1] == "$timers" {
+                return packet[2].take();
+            }
+        }
+    }
+
+    let manager = TestCluster::start::<Kitchen>("probe", 1).await.manager(0);
+    let (mut ada, mut ben) = (Guest::new("ada"), Guest::new("ben"));
+    joined(ada.join_type(&manager).await);
+    assert_eq!(timers(&mut ada).await, json!({}));
+    sleep(SECOND).await;
+    say(&manager, &ada, "after", json!(["egg", 10])).await;
+    assert_eq!(timers(&mut ada).await, json!({ "egg": 10_000 }));
+    say(&manager, &ada, "after", json!(["secret", 20])).await;
+    sleep(SECOND * 4).await;
+    joined(ben.join_type(&manager).await);
+    assert_eq!(timers(&mut ben).await, json!({ "egg": 6_000 }));
+    assert_eq!(timers(&mut ada).await, json!({}), "her next message is that of its end");
+}
