@@ -400,3 +400,17 @@ async fn a_state_comes_with_the_own_state_of_its_moment() {
     }
     assert_eq!(seen, ["$state 1/1", "$own 1/1", "$state 2/2", "$own 2/2", "$state 3/2", "$own 3/3", "$state 4/null"]);
 }
+
+#[tokio::test]
+async fn a_shown_timer_counts_down_until_the_room_ends_it() {
+    let server = Scripted::start().await;
+    let ((client, mut events), mut connection) = connect(&[&server]).await;
+    let (joined, _) = tokio::join!(client.join(arena()), connection.seat("JoinRoom"));
+    joined.expect("a seat");
+    for (timers, minutes) in [(json!({ "turn": 600_000 }), Some(9)), (json!({}), None)] {
+        connection.say(json!([3, "$timers", timers])).await;
+        connection.say(json!([3, "RoomMessage", { "type": "next", "data": null }])).await;
+        while !matches!(event(&mut events).await, Event::Message { .. }) {}
+        assert_eq!(client.time_left("turn").map(|left| left.as_secs() / 60), minutes);
+    }
+}

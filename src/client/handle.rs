@@ -11,8 +11,8 @@ use std::{
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tokio::{
-    sync::{RwLock, mpsc, oneshot},
-    time::{sleep, timeout},
+    sync::{RwLock, mpsc, oneshot, watch},
+    time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -21,7 +21,7 @@ use super::{
     error::bad_answer,
     journey::{backoff, is_temporary},
     measure,
-    session::{Request, RoomRequest, Session},
+    session::{Deadlines, Request, RoomRequest, Session},
 };
 use crate::{
     model::{RoomId, RoundTrips},
@@ -50,6 +50,7 @@ pub struct Client {
     config: Arc<ClientConfig>,
     /// Open requests to the room read it, and `leave` writes it. The lock alone would keep `Client` from being `UnwindSafe`.
     seat: Arc<AssertUnwindSafe<RwLock<()>>>,
+    timers: Arc<AssertUnwindSafe<watch::Receiver<Deadlines>>>,
     _alive: Arc<DropGuard>,
 }
 
@@ -72,10 +73,14 @@ impl Client {
         let (sender, events) = mpsc::channel(config.event_capacity.max(1));
         let mut session = Session::new(addresses, config.clone(), received, sender)?;
         Box::pin(session.connect()).await?;
+        let timers = Arc::new(AssertUnwindSafe(session.timers.subscribe()));
         let alive = CancellationToken::new();
         let ended = alive.clone();
         spawn(async move { ended.run_until_cancelled(Box::pin(session.work())).await });
-        Ok((Self { requests, config, seat: Arc::default(), _alive: Arc::new(alive.drop_guard()) }, Events::new(events)))
+        Ok((
+            Self { requests, config, seat: Arc::default(), timers, _alive: Arc::new(alive.drop_guard()) },
+            Events::new(events),
+        ))
     }
 
     /// Takes a seat. Follows redirects, and tries other servers while one is unavailable.
@@ -175,6 +180,13 @@ impl Client {
             Err(_) => format!("no answer within {limit:?}"),
         };
         Err(RequestError::unanswered(*was_sent.get_or_init(|| false), cause))
+    }
+
+    /// The time until a [timer](crate::guide::timers) of the player's room fires; `None` if it is not set, or the room does not
+    /// show it. It counts down without messages.
+    pub fn time_left(&self, name: &str) -> Option<Duration> {
+        let timers = self.timers.0.borrow();
+        timers.iter().find(|(known, _)| known == name).map(|(_, due)| due.saturating_duration_since(Instant::now()))
     }
 
     /// Lists the cluster's rooms, oldest first. A long list takes several requests; each is retried within `call_timeout`.

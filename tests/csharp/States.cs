@@ -95,6 +95,19 @@ static class States
         That(seen.Last() == "100/100" && seen.All(pair => pair.Split('/').Distinct().Count() == 1), "all are of one moment");
     }
 
+    public static void AShownTimerCountsDownUntilTheRoomEndsIt()
+    {
+        var network = new Network();
+        var room = network.Join();
+        network.Last.Receive("[3, '$timers', {'turn': 700}]");
+        network.Advance(500);
+        That(room.TimeLeft("turn") == TimeSpan.FromMilliseconds(200) && room.TimeLeft("other") == null, "it counts down");
+        network.Advance(500);
+        That(room.TimeLeft("turn") == TimeSpan.Zero, "it stops at zero");
+        network.Last.Receive("[3, '$timers', {}]");
+        That(room.TimeLeft("turn") == null, "it has ended");
+    }
+
     public static void HalfAMomentIsNeverShownAndHoldsNothingUp()
     {
         var network = new Network();

@@ -1,8 +1,9 @@
 //! Turns what the socket reads into responses and events.
 
-use std::mem;
+use std::{mem, time::Duration};
 
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::{OpenCall, Session};
 use crate::{
@@ -94,6 +95,12 @@ impl Session {
             }
             message::ADDRESSES => {
                 self.addresses.learn(data["addresses"].as_array().into_iter().flatten().filter_map(Value::as_str));
+            }
+            message::TIMERS => {
+                let deadline = |left: &Value| Instant::now().checked_add(Duration::from_millis(left.as_u64()?));
+                let timers = data.as_object().into_iter().flatten();
+                self.timers
+                    .send_replace(timers.filter_map(|(name, left)| Some((name.clone(), deadline(left)?))).collect());
             }
             message::SAVED => self.has_unsaved = false,
             message::RESTORED => {

@@ -7,7 +7,7 @@ use std::{mem, sync::Arc, time::Duration};
 
 use serde_json::{Value, json};
 use tokio::{
-    sync::{mpsc, oneshot},
+    sync::{mpsc, oneshot, watch},
     time::{Instant, sleep_until, timeout},
 };
 
@@ -31,6 +31,9 @@ use crate::protocol::{
 };
 
 type Reply<T> = oneshot::Sender<Result<T, ClientError>>;
+
+/// When the timers that the room shows will fire.
+pub(super) type Deadlines = Vec<(String, Instant)>;
 
 /// What the [`Client`](super::Client) asks of this task.
 #[derive(Debug)]
@@ -75,6 +78,7 @@ pub(crate) struct Session {
     seat_token: Option<String>,
     /// What the room has shown.
     shown: ShownState,
+    pub(super) timers: watch::Sender<Deadlines>,
     /// Whether the room has sent anything that it may not have saved.
     has_unsaved: bool,
     /// The room of that seat.
@@ -106,6 +110,7 @@ impl Session {
             short_connections: 0,
             seat_token: None,
             shown: ShownState::default(),
+            timers: watch::Sender::default(),
             has_unsaved: false,
             room_id: String::new(),
             credentials: None,
@@ -275,6 +280,7 @@ impl Session {
                 Step::Arrived(Some(JoinRoomOutput::Joined { room_id, player_id, session_token, .. })) => {
                     self.seat_token = Some(session_token.clone());
                     self.shown = ShownState::default();
+                    self.timers.send_replace(Deadlines::new());
                     self.room_id = room_id.to_string();
                     self.room_requests.repeat_now();
                     return Ok(Some(Joined { room_id, player_id, session_token }));

@@ -170,6 +170,12 @@ export interface Room {
   readonly own: any
 
   /**
+   * The milliseconds until a timer of the room fires; `undefined` if it is not set, or not among the room's `SHOWN_TIMERS`.
+   * It counts down without messages, so call it for each frame.
+   */
+  timeLeft(name: string): number | undefined
+
+  /**
    * Calls `handler` asynchronously with the current {@link state}, then after each update. `changes` has the changed fields,
    * with `null` for removed ones. When the whole state is replaced, as after a reconnect, `changes === state`.
    */

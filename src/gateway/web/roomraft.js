@@ -1153,6 +1153,7 @@ class Room {
   #inbox = new Inbox()
   #rollbacks = new Rollbacks()
   #moments = new Moments()
+  #deadlines = new Map()
   #outbox = new Outbox((message) => this.#inbox.reportLimit(message))
   #requests = new Requests(() => this.#link)
   #statusHandlers = new Set()
@@ -1188,6 +1189,11 @@ class Room {
 
   get ping() {
     return this.#link?.heartbeat.ping
+  }
+
+  timeLeft(name) {
+    const deadline = this.#deadlines.get(name)
+    return deadline === undefined ? undefined : Math.max(deadline - Date.now(), 0)
   }
 
   send(type, data) {
@@ -1257,6 +1263,8 @@ class Room {
     } else if (name === "$redirect") {
       const moved = new RoomraftError("UNAVAILABLE", "the room has moved to another server")
       this.#reconnect(moved, resolveRedirect(data.address, this.address))
+    } else if (name === "$timers") {
+      this.#deadlines = new Map(Object.entries(data).map(([timer, leftMs]) => [timer, Date.now() + leftMs]))
     } else if (name === "$restored") {
       this.#requests.repeatAll()
     } else if (name === "$uncertain") {

@@ -47,3 +47,14 @@ test("half a moment is never shown, and holds nothing up, if the room's server i
   send(json("$state", 2, "whole"))
   assert.deepEqual(seen, ["state 1/undefined", "state 2/undefined"])
 })
+
+test("a shown timer counts down until the room ends it", async () => {
+  const { network, room } = await watched()
+  network.last.receive(3, "$timers", { turn: 700 })
+  await network.advance(500)
+  assert.deepEqual([room.timeLeft("turn"), room.timeLeft("toString")], [200, undefined])
+  await network.advance(500)
+  assert.equal(room.timeLeft("turn"), 0)
+  network.last.receive(3, "$timers", {})
+  assert.equal(room.timeLeft("turn"), undefined)
+})

@@ -120,6 +120,16 @@ namespace Roomraft
         public JsonValue Own => _seat.State.Own.Value ?? JsonValue.Null;
 
         /// <summary>
+        /// The time until a timer of the room fires; null if it is not set, or not among the room's <c>SHOWN_TIMERS</c>. It
+        /// counts down without messages, so call it in every frame.
+        /// </summary>
+        public TimeSpan? TimeLeft(string name)
+        {
+            if (name == null) throw new ArgumentNullException(nameof(name));
+            return _context.Loop.Run(() => _seat.TimeLeft(name));
+        }
+
+        /// <summary>
         /// Applies what has arrived and calls the handlers. Call it in every frame. The player keeps its seat without it, but
         /// only the latest 10,000 messages or 8 MiB and the latest 32 states are kept.
         /// </summary>

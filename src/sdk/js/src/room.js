@@ -59,6 +59,8 @@ export class Room {
   #inbox = new Inbox()
   #rollbacks = new Rollbacks()
   #moments = new Moments()
+  /** @type {Map<string, number>} When the shown timers fire, by `Date.now()`, which also counts while a device sleeps. */
+  #deadlines = new Map()
   #outbox = new Outbox((message) => this.#inbox.reportLimit(message))
   #requests = new Requests(() => this.#link)
   /** @type {Set<(status: Status, detail: StatusDetail) => void>} */
@@ -100,6 +102,12 @@ export class Room {
 
   get ping() {
     return this.#link?.heartbeat.ping
+  }
+
+  /** @type {PublicRoom["timeLeft"]} */
+  timeLeft(name) {
+    const deadline = this.#deadlines.get(name)
+    return deadline === undefined ? undefined : Math.max(deadline - Date.now(), 0)
   }
 
   /** @type {PublicRoom["send"]} */
@@ -180,6 +188,8 @@ export class Room {
     } else if (name === "$redirect") {
       const moved = new RoomraftError("UNAVAILABLE", "the room has moved to another server")
       this.#reconnect(moved, resolveRedirect(data.address, this.address))
+    } else if (name === "$timers") {
+      this.#deadlines = new Map(Object.entries(data).map(([timer, leftMs]) => [timer, Date.now() + leftMs]))
     } else if (name === "$restored") {
       this.#requests.repeatAll()
     } else if (name === "$uncertain") {

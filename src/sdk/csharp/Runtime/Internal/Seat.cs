@@ -11,6 +11,8 @@ namespace Roomraft.Internal
         public const double ReconnectTimeoutMs = 60000;
         const double LeaveTimeoutMs = 3000;
         const double LeaveRetryMs = 250;
+        /// <summary>Fits a TimeSpan.</summary>
+        const double TimeLeftMaxMs = 9e14;
         /// <summary>What a queue says when it ends a match whose players have not come.</summary>
         const string Unfilled = "the match has not filled";
 
@@ -29,6 +31,9 @@ namespace Roomraft.Internal
         readonly Outbox _outbox;
         readonly Rollbacks _rollbacks = new Rollbacks();
         readonly Promise<bool> _firstState;
+        /// <summary>The milliseconds that the room's shown timers had left, and when.</summary>
+        JsonValue _timers = JsonValue.EmptyObject;
+        double _timersAt;
         bool _refusesRequests;
         Task<bool> _leaving;
 
@@ -44,6 +49,13 @@ namespace Roomraft.Internal
         }
 
         public Link Link => _line.Link;
+
+        public TimeSpan? TimeLeft(string name)
+        {
+            var leftMs = _timers[name].As<double?>() - (_context.Loop.Now - _timersAt);
+            if (leftMs == null) return null;
+            return TimeSpan.FromMilliseconds(Math.Max(0, Math.Min(leftMs.Value, TimeLeftMaxMs)));
+        }
 
         public async Task Enter(Call call)
         {
@@ -146,6 +158,11 @@ namespace Roomraft.Internal
             {
                 State.ForgetPair();
                 Requests.SendAll();
+            }
+            else if (message.Name == "$timers")
+            {
+                _timers = data;
+                _timersAt = _context.Loop.Now;
             }
             else if (message.Name == "$uncertain") ReportUncertain(data["messages"]);
             else if (message.Name == "$redirect")
