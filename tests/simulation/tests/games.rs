@@ -23,6 +23,13 @@ fn a_queue_matches_everybody_splits_no_party_and_gives_nobody_two_seats() {
     simulate(&["run", "4", "--game", "queue"]);
 }
 
+#[test]
+fn each_timer_fires_once_in_the_history_that_survives() {
+    for seed in ["2", "11"] {
+        simulate(&["run", seed, "--game", "alarms"]);
+    }
+}
+
 fn simulate(arguments: &[&str]) {
     let played = Command::new(env!("CARGO_BIN_EXE_simulation")).args(arguments).status().expect("it was built");
     assert!(played.success(), "a rule was broken with {arguments:?}: see above");

@@ -2,11 +2,12 @@
 //!
 //! | to understand | read |
 //! |---|---|
-//! | the rooms of a game, and what its players do | `bank`, `chests`, `queue` |
+//! | the rooms of a game, and what its players do | `alarms`, `bank`, `chests`, `queue` |
 //! | how hooks tell the rules what they do | `observer` |
 //! | how players join, repeat requests and come back | `client`, `socket` |
 //! | what the registry has stored | `records` |
 
+mod alarms;
 mod bank;
 mod chests;
 mod client;
@@ -33,6 +34,8 @@ use crate::{cluster::Cluster, node::Node, plan::Fault, rules::matches::TWO_SEATS
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Game {
+    /// Players set timers in rooms, and leave.
+    Alarms,
     /// Accounts, one of them a single room, pay each other by requests when players order it.
     Bank,
     /// Rooms that have one prize each, and end themselves.
@@ -51,6 +54,7 @@ impl Game {
     ) -> Option<QueueEntrance> {
         manager.share(Observer::new(Weak::clone(server), Arc::clone(world)));
         match self {
+            Self::Alarms => alarms::define(manager),
             Self::Bank => bank::define(manager),
             Self::Chests => chests::define(manager),
             Self::Queue => return Some(queue::define(manager)),
@@ -98,6 +102,7 @@ impl Session {
         let runtime = runtime.expect("a runtime without threads and files");
         let origin = runtime.block_on(async {
             match game {
+                Game::Alarms => alarms::start(&shared),
                 Game::Bank => bank::start(&shared),
                 Game::Chests => chests::start(&shared),
                 Game::Queue => queue::start(&shared),
@@ -127,6 +132,9 @@ impl Session {
     pub(crate) fn unfinished(&self) -> Option<String> {
         let waiting = self.shared.waiting();
         match self.game {
+            Game::Alarms => {
+                waiting.map(|it| format!("{it} sets no timer")).or_else(|| alarms::unfinished(&self.shared))
+            }
             Game::Bank => waiting.map(|it| format!("{it} gets no answer")).or_else(|| bank::unfinished(&self.shared)),
             Game::Chests => waiting.map(|it| format!("{it} wins nothing")).or_else(|| chests::unfinished(&self.shared)),
             Game::Queue => waiting.map(|it| format!("{it} gets no match")),

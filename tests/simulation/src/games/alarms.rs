@@ -1,0 +1,85 @@
+//! Alarms: players set a timer in a room and leave. The rules count a timer as a request that the room makes of itself.
+
+use std::{sync::Arc, time::Duration};
+
+use rand::Rng;
+use roomraft::{game::hosted, prelude::*};
+
+use super::{
+    Shared,
+    client::{Client, any},
+    observer::{acts, handles, note, saves},
+};
+use crate::rules::moments::Moment;
+
+const TOWER: &str = "tower";
+const PLAYERS: usize = 3;
+
+#[derive(Default, Serialize, Deserialize)]
+struct Tower {
+    moment: Moment,
+    /// How many timers have yet to fire.
+    waiting: u32,
+}
+
+#[derive(Deserialize)]
+enum Input {
+    Set { after_ms: u64 },
+}
+
+impl Room for Tower {
+    type Input = Input;
+    const CONFIG: RoomConfig = RoomConfig::new().auto_dispose(false).reconnect_grace(Duration::from_secs(1));
+
+    fn on_request(&mut self, ctx: &mut RoomContext, _: &Player, input: Input) -> Result<Value, RoomError> {
+        let Input::Set { after_ms } = input;
+        saves(ctx, "on_request", &mut self.moment);
+        let name = format!("timer {} of room {}", self.moment, ctx.id());
+        ctx.set_timer(&name, Duration::from_millis(after_ms), &());
+        note(ctx, |rules| rules.requests.accepted(name, self.moment));
+        self.waiting += 1;
+        Ok(json!({ "moment": self.moment }))
+    }
+
+    fn on_timer(&mut self, ctx: &mut RoomContext, name: &str, _: Value) {
+        saves(ctx, "on_timer", &mut self.moment);
+        handles(ctx, name, self.moment);
+        self.waiting -= 1;
+    }
+
+    fn on_restore(&mut self, ctx: &mut RoomContext) -> Result<(), RoomError> {
+        acts(ctx, "on_restore");
+        Ok(())
+    }
+}
+
+pub(super) fn define(manager: &DistributedRoomManager) {
+    manager.define(TOWER, Tower::CONFIG, hosted::<Tower>).expect("a valid type");
+}
+
+pub(super) fn start(shared: &Arc<Shared>) {
+    for number in 0..PLAYERS {
+        tokio::spawn(play(Client::new(number, shared)));
+    }
+}
+
+async fn play(mut client: Client) {
+    while client.plays() {
+        client.pause(10..2_000).await;
+        let Some(mut seat) = client.join(any(TOWER), None).await else { continue };
+        let order = json!({ "after_ms": client.dice.random_range(0..5_000_u64) });
+        if let Some(Ok(_)) = client.request(&mut seat, "set", order).await {
+            client.served();
+            client.leave(seat).await;
+        }
+    }
+}
+
+/// Goes by the snapshots.
+pub(super) fn unfinished(shared: &Shared) -> Option<String> {
+    let records = shared.records.lock();
+    let waiting = records.saved().find(|(_, record)| record.state["waiting"] != 0);
+    waiting.map(|(room, _)| format!("a timer of room {room} does not fire")).or_else(|| {
+        shared.world.rules(|rules| rules.games.requests.unfinished(|moment| rules.games.outputs.is_stored(moment)))
+    })
+}
