@@ -1,4 +1,4 @@
-//! A game in turns with hidden hands: each plays a card, the highest takes the trick.
+//! A game in turns with hidden hands: each plays a card within 30 s, the highest takes the trick.
 //!
 //! ```text
 //! $ cargo run --example cards
@@ -10,16 +10,20 @@
 //! ```text
 //! > [0,1,"JoinRoom",{"roomType":"cards"}]
 //! < [1,1,{"playerId":"p-1","roomId":"cards-…","sessionToken":"…","state":true}]
+//! < [3,"$timers",{}]
 //! < [3,"RoomMessage",{"type":"$state","data":{"table":[],"tricks":{"p-1":0}},"whole":true}]
 //! < [3,"RoomMessage",{"type":"$own","data":[2,7,9],"whole":true}]
 //! > [3,"RoomMessage",{"type":"play","data":9}]
 //! < [3,"RoomMessage",{"type":"$error","data":{"message":"wait for another player"}}]
 //! ```
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use rand::seq::SliceRandom;
 use roomraft::prelude::*;
+
+/// From the first card of a trick on.
+const TURN: Duration = Duration::from_secs(30);
 
 #[derive(Deserialize)]
 enum Input {
@@ -38,6 +42,7 @@ struct Cards {
 impl Room for Cards {
     type Input = Input;
     const CONFIG: RoomConfig = RoomConfig::new().max_players(4);
+    const SHOWN_TIMERS: &[&str] = &["turn"];
 
     fn on_create(&mut self, _: &mut RoomContext, _: Value) -> Result<(), RoomError> {
         self.deck = (1..=52).collect();
@@ -70,15 +75,17 @@ impl Room for Cards {
         let place = hand.iter().position(|own| *own == card).ok_or("you do not have this card")?;
         hand.remove(place);
         self.table.push((player.id().clone(), card));
-        if self.table.len() == self.hands.len()
-            && let Some((winner, _)) = self.table.drain(..).max_by_key(|(_, card)| *card)
-        {
-            *self.tricks.entry(winner.clone()).or_default() += 1;
-            ctx.broadcast("trick", &winner, None);
-            // Whoever hears of a trick keeps it, also if this server dies right now.
-            ctx.save();
+        if self.table.len() == self.hands.len() {
+            self.end_trick(ctx);
+        } else if self.table.len() == 1 {
+            ctx.set_timer("turn", TURN, &());
         }
         Ok(())
+    }
+
+    /// Whoever is late misses the trick.
+    fn on_timer(&mut self, ctx: &mut RoomContext, _: &str, _: Value) {
+        self.end_trick(ctx);
     }
 
     fn view(&self) -> impl Serialize {
@@ -87,6 +94,17 @@ impl Room for Cards {
 
     fn view_for(&self, player: &PlayerId) -> impl Serialize {
         self.hands.get(player)
+    }
+}
+
+impl Cards {
+    fn end_trick(&mut self, ctx: &mut RoomContext) {
+        ctx.cancel_timer("turn");
+        let Some((winner, _)) = self.table.drain(..).max_by_key(|(_, card)| *card) else { return };
+        *self.tricks.entry(winner.clone()).or_default() += 1;
+        ctx.broadcast("trick", &winner, None);
+        // Whoever hears of a trick keeps it, also if this server dies right now.
+        ctx.save();
     }
 }
 
@@ -114,5 +132,18 @@ mod tests {
         assert_eq!(room.tricks[&ben], 1);
         room.restart();
         assert_eq!(room.sees_alone(&ben), &json!([4]));
+    }
+
+    #[test]
+    fn a_late_player_misses_the_trick_also_if_the_room_moves_meanwhile() {
+        let mut room = TestRoom::<Cards>::new().strict();
+        let (ada, _ben) = (room.join("ada"), room.join("ben"));
+        let card = room.hands[&ada][0];
+        room.say(&ada, Input::Play(card));
+        room.advance(TURN / 2);
+        room.restart();
+        assert_eq!((room.tricks[&ada], room.context().time_left("turn")), (0, Some(TURN / 2)));
+        room.advance(TURN / 2);
+        assert_eq!(room.tricks[&ada], 1);
     }
 }

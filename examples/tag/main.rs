@@ -7,7 +7,10 @@
 //! Open <http://127.0.0.1:3000/> in two windows. As a cluster (see `examples/README.md`), it keeps the leaderboard when all
 //! servers stop. `cargo run --example tag -- --help` lists its flags and commands.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
 
 use rand::random_range;
 use roomraft::{
@@ -18,8 +21,8 @@ use roomraft::{
 const SIDE: f32 = 1000.0;
 const SPEED: f32 = 300.0;
 const REACH: f32 = 42.0;
-const ROUND_SECONDS: f32 = 45.0;
-const BREAK_SECONDS: f32 = 5.0;
+const ROUND: Duration = Duration::from_secs(45);
+const BREAK: Duration = Duration::from_secs(5);
 /// A player who was just tagged stands still for so long, or it would tag back at once.
 const FROZEN_SECONDS: f32 = 1.0;
 /// A snapshot has a size limit, so the leaderboard has one too.
@@ -109,9 +112,6 @@ struct Tag {
     /// `None` between rounds.
     it: Option<PlayerId>,
     round: u32,
-    /// Of the round, or of the break.
-    #[serde(serialize_with = "tenths")]
-    seconds_left: f32,
     chat: Chat,
 }
 
@@ -138,18 +138,26 @@ enum Input {
 impl Room for Tag {
     type Input = Input;
     const CONFIG: RoomConfig = RoomConfig::new().max_players(8).tick_rate(20);
+    /// It ends the round, or the break.
+    const SHOWN_TIMERS: &[&str] = &["phase"];
 
-    fn on_join(&mut self, _: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
+    fn on_join(&mut self, ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
         // Joining late must not be a way to win.
         let seconds_it = self.runners.values().map(|runner| runner.seconds_it).fold(0.0, f32::max);
         let (name, x, y) = (name_of(player)?, random_range(0.0..SIDE), random_range(0.0..SIDE));
         self.runners.insert(player.id().clone(), Runner { name, x, y, seconds_it, ..Runner::default() });
+        if self.runners.len() == 2 {
+            ctx.set_timer("phase", BREAK, &());
+        }
         Ok(())
     }
 
-    fn on_leave(&mut self, _: &mut RoomContext, player: &Player, _: &str) {
+    fn on_leave(&mut self, ctx: &mut RoomContext, player: &Player, _: &str) {
         self.runners.remove(player.id());
-        if self.it.as_ref() == Some(player.id()) {
+        if self.runners.len() < 2 {
+            self.it = None;
+            ctx.cancel_timer("phase");
+        } else if self.it.as_ref() == Some(player.id()) {
             self.choose_it();
         }
     }
@@ -166,26 +174,23 @@ impl Room for Tag {
         }
     }
 
-    fn on_tick(&mut self, ctx: &mut RoomContext, dt: f32) {
+    fn on_tick(&mut self, _: &mut RoomContext, dt: f32) {
         self.runners.values_mut().for_each(|runner| runner.advance(dt));
-        if self.runners.len() < 2 {
-            (self.it, self.seconds_left) = (None, BREAK_SECONDS);
-            return;
+        if let Some(it) = self.it.clone() {
+            self.chase(&it, dt);
         }
-        self.seconds_left -= dt;
-        match (self.it.clone(), self.seconds_left > 0.0) {
-            (Some(it), true) => self.chase(&it, dt),
-            (Some(_), false) => self.end_round(ctx),
-            (None, true) => {}
-            (None, false) => self.begin_round(),
-        }
+    }
+
+    fn on_timer(&mut self, ctx: &mut RoomContext, _: &str, _: Value) {
+        if self.it.is_some() { self.end_round(ctx) } else { self.begin_round(ctx) }
     }
 }
 
 impl Tag {
-    fn begin_round(&mut self) {
+    fn begin_round(&mut self, ctx: &mut RoomContext) {
         self.runners.values_mut().for_each(|runner| runner.seconds_it = 0.0);
-        (self.round, self.seconds_left) = (self.round + 1, ROUND_SECONDS);
+        self.round += 1;
+        ctx.set_timer("phase", ROUND, &());
         self.choose_it();
     }
 
@@ -212,7 +217,8 @@ impl Tag {
     }
 
     fn end_round(&mut self, ctx: &mut RoomContext) {
-        (self.it, self.seconds_left) = (None, BREAK_SECONDS);
+        self.it = None;
+        ctx.set_timer("phase", BREAK, &());
         let winner = self.runners.values().min_by(|one, other| one.seconds_it.total_cmp(&other.seconds_it));
         let Some(name) = winner.map(|winner| winner.name.clone()) else { return };
         // With `save` here and in the hall, the win counts exactly once, whichever server dies.
@@ -239,21 +245,19 @@ pub(crate) fn with_rooms_and_page(game: Game) -> Game {
 }
 
 fn main() -> Result<(), GameError> {
-    let queue = Queue::new("tag").players(2..=8).fill_timeout(std::time::Duration::from_secs(20));
+    let queue = Queue::new("tag").players(2..=8).fill_timeout(Duration::from_secs(20));
     with_rooms_and_page(Game::from_args()).queue("tag", queue).run()
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use roomraft::game::{TestGame, TestRoom};
 
     use super::*;
 
     #[test]
     fn a_tagged_player_is_it_and_cannot_tag_back_at_once() {
-        let saved = json!({ "runners": {}, "round": 1, "seconds_left": 9, "chat": [] });
+        let saved = json!({ "runners": {}, "round": 1, "chat": [] });
         let mut room = TestRoom::<Tag>::from_saved(saved).strict();
         let [ada, ben] = ["ada", "ben"].map(|name| room.try_join(name, json!({ "name": name })).unwrap());
         room.runners.values_mut().for_each(|runner| (runner.x, runner.y) = (500.0, 500.0));

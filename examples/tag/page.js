@@ -151,7 +151,7 @@ function draw() {
   const { it, round } = match.state
   /** @type {[string, Runner][]} */
   const runners = Object.entries(match.state.runners)
-  const seconds = Math.ceil(match.state.seconds_left)
+  const seconds = Math.ceil((match.timeLeft("phase") ?? 0) / 1000)
   const phase = it ? `Round ${round}: ${seconds} s` : `Next round in ${seconds} s`
   element("round").textContent = runners.length < 2 ? "Waiting for a second player" : phase
   pen.clearRect(0, 0, canvas.width, canvas.height)
