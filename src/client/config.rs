@@ -70,7 +70,7 @@ impl JoinOptions {
         Self { input: JoinRoomInput { room_type: Some(room_type), reservations: true, ..JoinRoomInput::default() } }
     }
 
-    /// The room with this id.
+    /// The room with this id. A named room, whose id [`RoomId::named`] gives, is created if there is none.
     pub fn room_id(room_id: RoomId) -> Self {
         Self { input: JoinRoomInput { room_id: Some(room_id), reservations: true, ..JoinRoomInput::default() } }
     }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{Room, feed::Feed, input, saved};
 use crate::{
-    model::{PlayerId, RoomType},
+    model::{Login, PlayerId, RoomType},
     protocol::message::{ERROR, REQUEST},
     room::{
         DistributedRoomManager, InvalidRoomType, Player, Problem, RoomContext, RoomError, RoomHooks, SaveConfig,
@@ -23,17 +23,25 @@ pub fn hosted<R: Room>() -> impl RoomHooks {
     Hosted::<R>::default()
 }
 
+/// How players find the rooms of a type.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum RoomKind {
+    Ordinary,
+    Single,
+    Named,
+}
+
 /// Defines a type of rooms, or a single room.
 pub(crate) fn define<R: Room>(
     manager: &DistributedRoomManager,
     name: &str,
-    is_single: bool,
+    kind: RoomKind,
 ) -> Result<(), InvalidRoomType> {
-    if is_single {
-        manager.define_single(name, R::CONFIG, hosted::<R>)?;
-    } else {
-        manager.define(name, R::CONFIG, hosted::<R>)?;
-    }
+    match kind {
+        RoomKind::Ordinary => manager.define(name, R::CONFIG, hosted::<R>),
+        RoomKind::Single => manager.define_single(name, R::CONFIG, hosted::<R>),
+        RoomKind::Named => manager.define_named(name, R::CONFIG, hosted::<R>),
+    }?;
     if let Ok(room_type) = RoomType::new(name) {
         manager.set_beside_other_seats(room_type, R::BESIDE_OTHER_SEATS);
     }
@@ -58,6 +66,10 @@ impl<R: Room> Hosted<R> {
 
 #[async_trait]
 impl<R: Room> RoomHooks for Hosted<R> {
+    fn check_create(&self, key: &str, player_id: &PlayerId, login: &Login) -> Result<(), RoomError> {
+        R::check_create(key, player_id, login)
+    }
+
     async fn on_create(&mut self, ctx: &mut RoomContext, options: Value) -> Result<(), RoomError> {
         self.room.on_create(ctx, options)
     }

@@ -54,8 +54,8 @@ mod saved_check;
 mod testing;
 
 pub use exact::Exact;
-pub(crate) use hosted::define;
 pub use hosted::hosted;
+pub(crate) use hosted::{RoomKind, define};
 pub use room::Room;
 #[cfg(feature = "gateway")]
 pub(crate) use saved_check::SavedCheck;

@@ -4,7 +4,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use crate::{
-    model::PlayerId,
+    model::{Login, PlayerId},
     room::{Player, RequestError, RoomConfig, RoomContext, RoomError, RoomRequest, SaveConfig},
 };
 
@@ -35,6 +35,12 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
 
     /// The names of the [timers](crate::guide::timers) whose time is shown to all players. Their clients count it down.
     const SHOWN_TIMERS: &'static [&'static str] = &[];
+
+    /// Decides whether a player may create the [named room](crate::guide::named_rooms) with this key, before anything is
+    /// stored. An error refuses the player, who gets its text. Rooms and programs are not checked.
+    fn check_create(key: &str, player_id: &PlayerId, login: &Login) -> Result<(), RoomError> {
+        Ok(())
+    }
 
     /// The room was created; `options` come from the call that created it. Not called for a restored room. An error removes
     /// the room again, and the players who wait for it are told.

@@ -48,7 +48,12 @@ impl SavedCheck {
 
     async fn oldest_snapshot(&self, adapter: &dyn DistributedAdapter) -> AdapterResult<Option<RoomSnapshot>> {
         let name = RoomType::new(&self.name)?;
-        let registered = [Some(name.clone()), name.private(), RoomType::of_single(&name.as_room_id())];
+        let registered = [
+            Some(name.clone()),
+            name.private(),
+            RoomType::of_single(&name.as_room_id()),
+            RoomType::of_named(&self.name).ok(),
+        ];
         for room_type in registered.into_iter().flatten() {
             let query = RoomQuery { room_type: Some(room_type), limit: Some(ROOMS_MAX), ..RoomQuery::default() };
             let rooms = adapter.rooms(&query, Consistency::Local).await?;

@@ -12,6 +12,12 @@ pub struct InvalidId {
     problem: String,
 }
 
+impl InvalidId {
+    pub(super) fn new(what: &'static str, problem: String) -> Self {
+        Self { what, problem }
+    }
+}
+
 /// The longest id in bytes.
 const ID_BYTES_MAX: usize = 128;
 
@@ -121,6 +127,8 @@ text_id!(
 const PRIVATE: &str = "$private";
 /// Ends the type of a single room. It is private too, so that no release lists the room or joins it by type.
 const SINGLE: &str = "$single$private";
+/// Ends the type of named rooms. Each of them is a single room.
+pub(super) const NAMED: &str = "$named$single$private";
 /// Begins the id of the single room in which a queue runs.
 const QUEUE: &str = "$queue:";
 
@@ -169,6 +177,11 @@ impl RoomType {
         self.0.ends_with(SINGLE)
     }
 
+    /// Whether named rooms are registered under it.
+    pub(crate) fn is_named(&self) -> bool {
+        self.0.ends_with(NAMED)
+    }
+
     /// The id of the single room that has this name.
     pub(crate) fn as_room_id(&self) -> RoomId {
         RoomId(Arc::clone(&self.0))
@@ -176,7 +189,7 @@ impl RoomType {
 
     /// The type that the game has defined.
     pub(crate) fn defined(&self) -> Self {
-        let name = self.0.strip_suffix(SINGLE).or_else(|| self.0.strip_suffix(PRIVATE));
+        let name = [NAMED, SINGLE, PRIVATE].into_iter().find_map(|suffix| self.0.strip_suffix(suffix));
         name.map_or_else(|| self.clone(), |name| Self(Arc::from(name)))
     }
 }

@@ -17,6 +17,7 @@ mod place;
 mod public;
 mod query;
 mod room;
+mod room_key;
 mod round_trips;
 mod route;
 mod seat;

@@ -101,6 +101,15 @@ impl Game {
         self
     }
 
+    /// Serves a type of [named rooms](crate::guide::named_rooms), such as guilds. Each key has one room in the cluster, which
+    /// is created when first needed.
+    pub fn named<R: Room>(mut self, room_type: &str) -> Self {
+        let room_type = room_type.to_owned();
+        self.seats = self.seats.max(R::CONFIG.max_players);
+        self.setup.prepare.push(Box::new(move |server| server.named::<R>(&room_type)));
+        self
+    }
+
     /// Serves a [queue](crate::guide::matchmaking) in which players wait for matches.
     pub fn queue(mut self, name: &str, queue: Queue) -> Self {
         self.setup.queues.push((name.to_owned(), queue));

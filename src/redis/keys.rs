@@ -41,6 +41,12 @@ impl ShardName {
         Self::new(room_type, crc32fast::hash(server_id.as_str().as_bytes()) % per_type)
     }
 
+    /// The shard of a single room. Named rooms are spread by their ids.
+    pub(super) fn of_single(room_type: &RoomType, room_id: &RoomId, per_type: u32) -> Self {
+        let number = if room_type.is_named() { crc32fast::hash(room_id.as_str().as_bytes()) % per_type } else { 0 };
+        Self::new(room_type, number)
+    }
+
     /// The shard that a room's id names; `None` if a server chose the id.
     pub(super) fn in_room_id(room_id: &RoomId) -> Option<Self> {
         let (shard, digits) = room_id.as_str().rsplit_once('-')?;

@@ -43,10 +43,10 @@ impl Core {
         });
         call.extend(records::spec(&room.spec)?);
         // Whichever server gets a single room, it is in one shard: its name need not wait to move to another.
-        let fixed =
-            ShardName::of_type(&room.room_type, self.options.shards).next().filter(|_| room.room_type.is_single());
-        let mut shard =
-            fixed.unwrap_or_else(|| ShardName::of_server(&room.room_type, &server.server_id, self.options.shards));
+        let mut shard = match room.room_id.as_ref().filter(|_| room.room_type.is_single()) {
+            Some(name) => ShardName::of_single(&room.room_type, name, self.options.shards),
+            None => ShardName::of_server(&room.room_type, &server.server_id, self.options.shards),
+        };
         if let Some(room_id) = &room.room_id {
             shard = self.shard_for_name(room, room_id, shard)?;
             if ShardName::in_room_id(room_id).is_none() {

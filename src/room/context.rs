@@ -62,6 +62,11 @@ impl RoomContext {
         &self.core.room_type
     }
 
+    /// The key of a [named room](crate::guide::named_rooms), in Unicode's normal form C; `None` for any other room.
+    pub fn key(&self) -> Option<String> {
+        self.id().type_and_key().filter(|_| self.core.saved_type.is_named()).map(|(_, key)| key)
+    }
+
     /// Its players in order of their ids, including those that are disconnected and may still reconnect.
     pub fn players(&self) -> Vec<Player> {
         self.core.players()

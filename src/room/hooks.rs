@@ -6,7 +6,10 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use super::{Player, RoomContext, RoomError, SaveConfig, write_json};
-use crate::{model::PlayerId, util::log_limit::log_limited};
+use crate::{
+    model::{Login, PlayerId},
+    util::log_limit::log_limited,
+};
 
 /// The hooks of a room. Every one has a default: implement only those that the room needs.
 ///
@@ -23,6 +26,12 @@ use crate::{model::PlayerId, util::log_limit::log_limited};
 #[async_trait]
 #[expect(unused_variables, reason = "the defaults use none of their arguments, whose names are the documentation")]
 pub trait RoomHooks: Send + 'static {
+    /// Decides whether a player may create the [named room](crate::guide::named_rooms) with this key. It is called on a new
+    /// value, which is then dropped. An error refuses the player, who gets its text.
+    fn check_create(&self, key: &str, player_id: &PlayerId, login: &Login) -> Result<(), RoomError> {
+        Ok(())
+    }
+
     /// The room was created; `options` come from the call that created it. Not called for a restored
     /// room. An error removes the room again, and the callers that wait for it are told.
     async fn on_create(&mut self, ctx: &mut RoomContext, options: Value) -> Result<(), RoomError> {

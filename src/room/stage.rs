@@ -31,10 +31,20 @@ pub(crate) struct Stage {
 }
 
 impl Stage {
-    pub(crate) fn new(config: RoomConfig, clock: Clock, shared: Arc<SharedValues>) -> Result<Self, InvalidId> {
-        let room = NewRoom::new(RoomType::new("test")?, config.spec());
+    /// `key`: that of a named room.
+    pub(crate) fn new(
+        config: RoomConfig,
+        key: Option<&str>,
+        clock: Clock,
+        shared: Arc<SharedValues>,
+    ) -> Result<Self, InvalidId> {
+        let (room_type, room_id) = match key {
+            Some(key) => (RoomType::of_named("test")?, RoomId::named("test", key)?),
+            None => (RoomType::new("test")?, RoomId::new("test-1")?),
+        };
+        let room = NewRoom::new(room_type, config.spec());
         let owner = ServerRegistration::new(&NewServer::new(ServerId::new("test")?, "", 0), Epoch(1), 0);
-        let record = RoomRegistration::new(RoomId::new("test-1")?, &room, &owner, Epoch(1), 0);
+        let record = RoomRegistration::new(room_id, &room, &owner, Epoch(1), 0);
         let (asked, effects) = unbounded_channel();
         // There is no lease, so that it never ends.
         let outbox = Arc::new(Outbox::new(Arc::new(LeaseDeadline::new(clock.clone()))));

@@ -23,7 +23,7 @@ pub use error::ServerError;
 pub use runtime::players_runtime;
 
 use crate::{
-    game::{self, Room, SavedCheck},
+    game::{self, Room, RoomKind, SavedCheck},
     gateway::{Authenticator, BoundGateway, Gateway, Hooks},
     matchmaking::{InvalidQueue, Queue, Queues},
     relay::Relay,
@@ -92,7 +92,7 @@ impl Server {
     /// # Errors
     /// [`InvalidRoomType`] if the name is not valid, or an option of the room's `CONFIG` is out of its range.
     pub fn room<R: Room>(&self, room_type: &str) -> Result<(), InvalidRoomType> {
-        game::define::<R>(&self.manager, room_type, false)?;
+        game::define::<R>(&self.manager, room_type, RoomKind::Ordinary)?;
         self.saved_checks.lock().push(SavedCheck::of::<R>(room_type));
         Ok(())
     }
@@ -102,8 +102,18 @@ impl Server {
     /// # Errors
     /// As [`room`](Self::room).
     pub fn single<R: Room>(&self, name: &str) -> Result<(), InvalidRoomType> {
-        game::define::<R>(&self.manager, name, true)?;
+        game::define::<R>(&self.manager, name, RoomKind::Single)?;
         self.saved_checks.lock().push(SavedCheck::of::<R>(name));
+        Ok(())
+    }
+
+    /// Defines a type of [named rooms](crate::guide::named_rooms) by the game's [`Room`].
+    ///
+    /// # Errors
+    /// As [`room`](Self::room).
+    pub fn named<R: Room>(&self, room_type: &str) -> Result<(), InvalidRoomType> {
+        game::define::<R>(&self.manager, room_type, RoomKind::Named)?;
+        self.saved_checks.lock().push(SavedCheck::of::<R>(room_type));
         Ok(())
     }
 
@@ -141,7 +151,7 @@ impl Server {
     /// adapter stays connected; the code that created it must disconnect it.
     ///
     /// `graceful`: its rooms move to other servers first, as in [`drain`](Self::drain); otherwise they end,
-    /// except for single rooms.
+    /// except for single and named rooms.
     ///
     /// # Errors
     /// The backend's error, if the server could not be unregistered. It has stopped nevertheless, and

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use crate::{
-    game::{Room, TestCluster, define},
+    game::{Room, RoomKind, TestCluster, define},
     room::{DistributedRoomManager, InvalidRoomType},
 };
 
@@ -29,12 +29,18 @@ impl TestGame {
 
     /// Adds a type of rooms, or replaces the one of this name.
     pub fn room<R: Room>(self, room_type: &str) -> Self {
-        self.with(room_type, |manager, name| define::<R>(manager, name, false))
+        self.with(room_type, |manager, name| define::<R>(manager, name, RoomKind::Ordinary))
     }
 
     /// Adds a [single room](crate::guide::single_rooms), or replaces the one of this name.
     pub fn single<R: Room>(self, name: &str) -> Self {
-        self.with(name, |manager, name| define::<R>(manager, name, true))
+        self.with(name, |manager, name| define::<R>(manager, name, RoomKind::Single))
+    }
+
+    /// Adds a type of [named rooms](crate::guide::named_rooms), or replaces the one of this name. Players get in with
+    /// [`TestCluster::join_room`].
+    pub fn named<R: Room>(self, room_type: &str) -> Self {
+        self.with(room_type, |manager, name| define::<R>(manager, name, RoomKind::Named))
     }
 
     /// Gives the rooms of each server a clone of this value: see [`RoomContext::shared`](crate::room::RoomContext::shared).

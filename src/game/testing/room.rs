@@ -101,7 +101,15 @@ impl<R: Room> TestRoom<R> {
     /// # Panics
     /// As [`new`](Self::new).
     pub fn create(options: Value) -> Self {
-        Self::create_with(options, None)
+        Self::create_with(None, options, None)
+    }
+
+    /// A new [named room](crate::guide::named_rooms) with this key.
+    ///
+    /// # Panics
+    /// As [`new`](Self::new), and if the key is not valid.
+    pub fn named(key: &str) -> Self {
+        Self::create_with(Some(key), Value::Null, None)
     }
 
     /// A new room that a [queue](crate::guide::matchmaking) has made for these teams. Let them in with
@@ -112,23 +120,22 @@ impl<R: Room> TestRoom<R> {
     pub fn of_queue(queue: &str, teams: &[&[&str]]) -> Self {
         let (options, label) =
             (serde_json::json!({ "queue": queue, "teams": teams }), serde_json::json!({ "queue": queue }));
-        Self::create_with(options, Some(label))
+        Self::create_with(None, options, Some(label))
     }
 
-    fn create_with(options: Value, match_label: Option<Value>) -> Self {
-        let mut room = Self::bare(Arc::default(), Clock::manual(START_MS));
+    fn create_with(key: Option<&str>, options: Value, match_label: Option<Value>) -> Self {
+        let mut room = Self::bare(key, Arc::default(), Clock::manual(START_MS));
         room.stage.set_metadata(room.stage.context.metadata().with_match_label(match_label));
         let created = room.call(|hosted, ctx| now(hosted.on_create(ctx, options)));
         assert!(created.is_ok(), "on_create refused: {created:?}");
         room
     }
 
-    pub(super) fn bare(shared: Arc<SharedValues>, clock: Clock) -> Self {
+    pub(super) fn bare(key: Option<&str>, shared: Arc<SharedValues>, clock: Clock) -> Self {
         let problem = R::CONFIG.problem();
         assert_eq!(problem, None, "the room's CONFIG is not valid");
-        let Ok(stage) = Stage::new(R::CONFIG, clock.clone(), Arc::clone(&shared)) else {
-            unreachable!("the names of a test's room are valid")
-        };
+        let stage =
+            Stage::new(R::CONFIG, key, clock.clone(), Arc::clone(&shared)).unwrap_or_else(|error| panic!("{error}"));
         Self {
             hosted: Hosted::default(),
             stage,
@@ -286,7 +293,7 @@ impl<R: Room> TestRoom<R> {
     /// If the state cannot be saved or restored.
     pub fn restart(&mut self) {
         let saved = self.saved();
-        let mut next = Self::bare(Arc::clone(&self.shared), self.clock.clone());
+        let mut next = Self::bare(self.context().key().as_deref(), Arc::clone(&self.shared), self.clock.clone());
         self.warnings.check_saving(&self.hosted.room);
         next.warnings = std::mem::take(&mut self.warnings);
         self.collect_responses();

@@ -35,7 +35,7 @@ impl<R: Room> TestRoom<R> {
                 (json!({ "stateVersion": version, "readableBy": version, "state": json }), Vec::new())
             }
         };
-        let mut room = Self::bare(Arc::default(), Clock::manual(start_ms));
+        let mut room = Self::bare(None, Arc::default(), Clock::manual(start_ms));
         room.restore(state, players, &SavedLogins::default());
         room
     }

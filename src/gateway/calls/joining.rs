@@ -107,8 +107,9 @@ impl Caller {
         mut input: JoinRoomInput,
         displaces: bool,
     ) -> Result<Option<Redirect>, JoinError> {
-        // A join by id can create a room only with a reservation, which may have expired.
-        let may_create = !input.watch && (input.room_id.is_none() || input.reservation.is_some());
+        // A join by id can create only a named room, or any one if its reservation has expired.
+        let is_named = |room_id: &RoomId| room_id.type_and_key().is_some();
+        let may_create = !input.watch && (input.reservation.is_some() || input.room_id.as_ref().is_none_or(is_named));
         let admission =
             if may_create { Some(self.shared.room_quota.admit(self.visitor.remote.ip()).await) } else { None };
         let budget = admission.as_ref().map_or(RoomBudget::Unlimited, |admission| admission.budget.clone());

@@ -170,7 +170,7 @@ impl Events {
     async fn on_room_message(&self, room_id: &RoomId, payload: &EventPayload) {
         let EventPayload::Message { message_type, data, player_id } = payload else { return };
         // The sender may learn of this server's claim, or of a new single room, before this server has started the room.
-        if (message_type == FORWARDED || self.local.types.defines_single(room_id))
+        if (message_type == FORWARDED || self.local.types.type_by_name(room_id).is_some())
             && self.hosting.table.room(room_id).is_none()
             && let Err(error) = self.start_placed_room(room_id, Consistency::Linearizable).await
         {

@@ -40,9 +40,9 @@ impl RoomTypes {
             return Err(problem);
         }
         let mut types = self.types.write();
-        let other_kind = if name.is_single() { Some(name.defined()) } else { RoomType::of_single(&name.as_room_id()) };
-        if other_kind.is_some_and(|other| types.contains_key(&other)) {
-            return Err("a single room and a room type cannot have the same name".to_owned());
+        let is_other_kind = |other: &&RoomType| **other != name && (name.is_single() || other.is_single());
+        if types.keys().filter(is_other_kind).any(|other| other.defined() == name.defined()) {
+            return Err("a single room, named rooms and a room type cannot have the same name".to_owned());
         }
         types.insert(name, definition);
         self.has_changed.store(true, Ordering::Release);
@@ -56,6 +56,12 @@ impl RoomTypes {
 
     pub(super) fn defines_single(&self, name: &RoomId) -> bool {
         RoomType::of_single(name).is_some_and(|room_type| self.definition(&room_type).is_some())
+    }
+
+    /// The type of a single or named room that this server defines. The room need not exist.
+    pub(super) fn type_by_name(&self, name: &RoomId) -> Option<RoomType> {
+        let room_types = [RoomType::of_single(name), name.type_and_key().map(|(room_type, _)| room_type)];
+        room_types.into_iter().flatten().find(|room_type| self.definition(room_type).is_some())
     }
 
     /// Refuses a type that is open to queues alone.

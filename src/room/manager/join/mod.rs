@@ -4,6 +4,7 @@
 //! gateway relays and waits.
 
 mod attempt;
+mod named;
 mod reconnect;
 mod seats;
 mod shortcut;
@@ -296,7 +297,7 @@ impl Joins {
             None => room_type.cloned(),
             Some(room_id) if let Some(room) = self.hosting.table.room(room_id) => Some(room.room_type().clone()),
             // It may not exist yet.
-            Some(room_id) if self.local.types.defines_single(room_id) => RoomType::of_single(room_id),
+            Some(room_id) if let Some(room_type) = self.local.types.type_by_name(room_id) => Some(room_type),
             Some(room_id) => {
                 let record = self.local.adapter.room(room_id, Consistency::Linearizable).await;
                 record.map_err(refusal)?.map(|record| record.room_type)

@@ -34,14 +34,14 @@ impl Joins {
                     self.reserve_any(&SeatRequest { target: seat_target(&any), ..seat.clone() }, room_type, join).await
                 }
             },
-            (JoinTarget::Room(room_id), None) => self.reserve_in(seat, room_id).await,
+            (JoinTarget::Room(room_id), None) => self.reserve_in(seat, &room_id.clone(), join).await,
             (JoinTarget::Type { room_type, .. }, _) => self.reserve_any(seat, room_type.clone(), join).await,
             (JoinTarget::Private { room_type, options, metadata }, _) => {
                 join.budget.check()?;
                 let room =
                     self.placement.place_room(&join.request.preferences, room_type, options, metadata, true).await?;
                 join.budget.record(&room.room_id);
-                let found = self.reserve_in(seat, &room.room_id).await;
+                let found = self.reserve_in(seat, &room.room_id, join).await;
                 if found.is_err() {
                     self.placement.take_back(&room).await;
                 }
@@ -77,8 +77,9 @@ impl Joins {
         Ok(Found::of(grant, &seat.caller))
     }
 
-    /// Takes a seat in one room. A parked room is claimed first, here or by another server; a single one is created.
-    async fn reserve_in(&self, seat: &SeatRequest, room_id: &RoomId) -> Result<Found, JoinError> {
+    /// Takes a seat in one room. A parked room is claimed first, here or by another server; a single or named one
+    /// is created.
+    async fn reserve_in(&self, seat: &SeatRequest, room_id: &RoomId, join: &mut Join) -> Result<Found, JoinError> {
         match self.seats.reserve_in_room(seat, room_id).await {
             Err(AdapterError::Rejected(Rejection::RoomParked(_))) => {
                 match self.hosting.owner(&seat.caller, room_id).await? {
@@ -86,9 +87,12 @@ impl Joins {
                     Owner::Here(_) => self.seats.reserve_in_room(seat, room_id).await.map_err(refusal),
                 }
             }
-            Err(AdapterError::Rejected(Rejection::RoomUnknown(_)))
-                if self.placement.ensure_single(room_id).await?.is_some() =>
-            {
+            Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => {
+                if self.placement.ensure_single(room_id).await?.is_none()
+                    && let Some(redirect) = Box::pin(self.create_named(room_id, join)).await?
+                {
+                    return Ok(Found::Elsewhere(redirect));
+                }
                 self.seats.reserve_in_room(seat, room_id).await.map_err(refusal)
             }
             outcome => outcome.map_err(refusal),

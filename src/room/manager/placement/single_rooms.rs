@@ -1,4 +1,4 @@
-//! Defines single rooms, and finds them for players who ask by type.
+//! Defines single and named rooms, and finds single ones for players who ask by type.
 
 use std::sync::Arc;
 
@@ -30,6 +30,22 @@ impl DistributedRoomManager {
             .ok_or_else(|| invalid("the name of a single room has at most 113 bytes".to_owned()))?;
         self.define_as(room_type, config.auto_dispose(false), Arc::new(move || Box::new(factory()))).map_err(invalid)
     }
+
+    /// Defines a type of [named rooms](crate::guide::named_rooms): each key has one room, which is created when first
+    /// needed. `auto_dispose` is ignored.
+    ///
+    /// # Errors
+    /// [`InvalidRoomType`] if the name is not valid or has more than 30 bytes, or an option is out of range.
+    pub fn define_named<R: RoomHooks>(
+        &self,
+        room_type: &str,
+        config: RoomConfig,
+        factory: impl Fn() -> R + Send + Sync + 'static,
+    ) -> Result<(), InvalidRoomType> {
+        let invalid = |problem| InvalidRoomType { room_type: room_type.to_owned(), problem };
+        let name = RoomType::of_named(room_type).map_err(|error| invalid(error.to_string()))?;
+        self.define_as(name, config.auto_dispose(false), Arc::new(move || Box::new(factory()))).map_err(invalid)
+    }
 }
 
 impl Placement {
@@ -37,7 +53,10 @@ impl Placement {
     pub(crate) async fn ensure_single(&self, name: &RoomId) -> Result<Option<RoomRegistration>, JoinError> {
         let is_defined = self.local.types.defines_single(name);
         let freshness = if is_defined { Freshness::Current } else { Freshness::Cached };
-        match single::ensure(self.local.adapter.as_ref(), name, freshness).await.map_err(refusal)? {
+        match single::ensure(self.local.adapter.as_ref(), name, RoomType::of_single(name), freshness)
+            .await
+            .map_err(refusal)?
+        {
             None if is_defined => {
                 Err(JoinError::Unavailable(format!("no server offers the single room {name} yet: try again")))
             }

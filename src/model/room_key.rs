@@ -1,0 +1,90 @@
+//! The ids of named rooms. An id has its room's type and key, and each key has exactly one id.
+
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use icu_normalizer::ComposingNormalizerBorrowed;
+
+use super::{InvalidId, RoomId, RoomType, ids::NAMED};
+
+/// The longest type and key. With the longest encoding they fill an id.
+const TYPE_BYTES_MAX: usize = 30;
+const KEY_BYTES_MAX: usize = 72;
+/// Begins a key that is encoded.
+const ENCODED: char = '~';
+
+impl RoomId {
+    /// The id of the [named room](crate::guide::named_rooms) of a type with this key. Keys that are equal in Unicode's
+    /// normal form C give the same id.
+    ///
+    /// A key of ASCII letters, digits and dashes stays readable, as in `guild:red-foxes`. Any other one is encoded, so the
+    /// id is safe in links and logs.
+    ///
+    /// # Errors
+    /// [`InvalidId`] if the key is empty, has control characters or more than 72 bytes, or the type has more than 30.
+    pub fn named(room_type: &str, key: &str) -> Result<Self, InvalidId> {
+        RoomType::of_named(room_type)?;
+        // Normalisation shrinks no text to less than a quarter.
+        let start = &key[..key.floor_char_boundary(8 * KEY_BYTES_MAX)];
+        let key = ComposingNormalizerBorrowed::new_nfc().normalize(start);
+        if key.is_empty() || key.len() > KEY_BYTES_MAX || key.contains(char::is_control) {
+            let problem = format!("must have 1 to {KEY_BYTES_MAX} bytes of UTF-8, without control characters");
+            return Err(InvalidId::new("room key", problem));
+        }
+        if key.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
+            return Self::new(format!("{room_type}:{key}"));
+        }
+        Self::new(format!("{room_type}:{ENCODED}{}", URL_SAFE_NO_PAD.encode(key.as_bytes())))
+    }
+
+    /// The registered type and the key, if [`named`](Self::named) gives this id.
+    pub(crate) fn type_and_key(&self) -> Option<(RoomType, String)> {
+        let (name, key) = self.as_str().rsplit_once(':')?;
+        let key = match key.strip_prefix(ENCODED) {
+            Some(encoded) => String::from_utf8(URL_SAFE_NO_PAD.decode(encoded).ok()?).ok()?,
+            None => key.to_owned(),
+        };
+        let room_type = RoomType::of_named(name).ok()?;
+        (Self::named(name, &key).ok()? == *self).then_some((room_type, key))
+    }
+}
+
+impl RoomType {
+    /// The type under which the named rooms of a game's type are registered.
+    pub(crate) fn of_named(name: &str) -> Result<Self, InvalidId> {
+        if !(1..=TYPE_BYTES_MAX).contains(&name.len()) {
+            return Err(InvalidId::new("the type of named rooms", format!("must have 1 to {TYPE_BYTES_MAX} bytes")));
+        }
+        Self::new(format!("{name}{NAMED}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_spelling_of_a_key_is_no_second_room() {
+        assert_eq!(RoomId::named("guild", "Fu\u{308}chse"), RoomId::named("guild", "F\u{fc}chse"));
+        let encoded = |key: &str| format!("guild:~{}", URL_SAFE_NO_PAD.encode(key));
+        for id in [encoded("Fu\u{308}chse"), encoded("red"), "guild:F\u{fc}chse".to_owned(), "guild:".to_owned()] {
+            assert_eq!(RoomId::new(&id).unwrap().type_and_key(), None, "{id}");
+        }
+    }
+
+    #[test]
+    fn the_longest_type_and_key_fit() {
+        let (name, key) = ("t".repeat(TYPE_BYTES_MAX), "\u{72d0}".repeat(KEY_BYTES_MAX / 3));
+        assert!(RoomId::named(&name, &key).is_ok());
+        assert!(RoomId::named(&name, &format!("{key}a")).is_err());
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn an_id_is_safe_in_links_and_gives_its_key_back(key in r"\PC{1,6}") {
+            let id = RoomId::named("guild", &key).unwrap();
+            assert!(id.as_str().bytes().all(|byte| byte.is_ascii_alphanumeric() || b":~-_".contains(&byte)), "{id}");
+            let (room_type, found) = id.type_and_key().unwrap();
+            assert_eq!(room_type.defined().as_str(), "guild");
+            assert_eq!(found, ComposingNormalizerBorrowed::new_nfc().normalize(&key));
+        }
+    }
+}

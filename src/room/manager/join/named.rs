@@ -1,0 +1,43 @@
+//! Creates a named room for a player, if the game and the player's budget allow that.
+
+use super::Joins;
+use crate::{
+    adapter::Freshness,
+    model::{RoomId, RoomType},
+    room::{
+        JoinError, Redirect,
+        entry::attempt::Join,
+        manager::refusal::{refusal, room_not_open},
+        single,
+    },
+};
+
+impl Joins {
+    /// Registers the room. If this server lacks its type, the result is the way to one that can ask the game.
+    pub(super) async fn create_named(&self, room_id: &RoomId, join: &mut Join) -> Result<Option<Redirect>, JoinError> {
+        let (room_type, key) = room_id.type_and_key().ok_or_else(|| room_not_open(room_id))?;
+        let Some(definition) = self.local.types.definition(&room_type) else {
+            let redirect = self.redirect_to_type(room_id, room_type).await?;
+            join.budget.check()?;
+            join.budget.record(room_id);
+            return Ok(Some(redirect));
+        };
+        join.budget.check()?;
+        let player_id = &join.request.player_id;
+        let login = join.request.connection.login().of_player(player_id).read();
+        let refused = |reason| JoinError::Refused { room_id: room_id.clone(), reason };
+        (definition.factory)().check_create(&key, player_id, &login).map_err(|error| refused(error.to_string()))?;
+        // Before the call, whose outcome may stay unknown. A room that does not exist is not counted for long.
+        join.budget.record(room_id);
+        single::register(self.local.adapter.as_ref(), room_id, &room_type).await.map_err(refusal)?;
+        Ok(None)
+    }
+
+    async fn redirect_to_type(&self, room_id: &RoomId, room_type: RoomType) -> Result<Redirect, JoinError> {
+        let servers = self.local.server_list(Freshness::Cached).await?;
+        let serving = servers.iter().filter(|server| server.room_types.contains_key(&room_type));
+        let server = serving.min_by_key(|server| server.room_count).ok_or_else(|| room_not_open(room_id))?;
+        let (server_id, address) = (Some(server.server_id.clone()), server.player_address());
+        Ok(Redirect { server_id, address, room_type, room_id: room_id.clone(), reservation: None, session_token: None })
+    }
+}
