@@ -3,6 +3,10 @@
 use serde_json::{Value, json};
 
 use super::{call, lenient::is_empty};
+use crate::model::RoomId;
+
+/// The field of `JoinRoom` that names a room together with `roomType`.
+pub(crate) const ROOM_KEY: &str = "roomKey";
 
 /// The fields of each call's input, as its type in [`calls`](super::calls) has them.
 const KNOWN: [(&str, &[&str]); 8] = [
@@ -69,6 +73,20 @@ pub(crate) fn settle_names(call_name: &str, input: &mut Value) -> Vec<String> {
     let known = KNOWN.iter().find(|(name, _)| *name == call_name).map_or(&[][..], |(_, fields)| fields);
     let unknown = fields.keys().filter(|name| !known.contains(&name.as_str()));
     unknown.take(NAMED_MAX).map(|name| name.chars().take(NAME_CHARS_MAX).collect()).collect()
+}
+
+/// Replaces the type of a join by the id of its named room, so that no client needs to know how that is made.
+pub(crate) fn settle_key(key: Option<Value>, input: &mut Value) -> Result<(), String> {
+    let Some((key, fields)) = key.filter(|key| !key.is_null()).zip(input.as_object_mut()) else { return Ok(()) };
+    let room_type = fields.remove("roomType").unwrap_or_default();
+    // After a redirect, clients send the id too.
+    if fields.get("roomId").is_none_or(is_empty) {
+        let (room_type, key) =
+            room_type.as_str().zip(key.as_str()).ok_or("a roomKey is a text, and needs a roomType")?;
+        let room_id = RoomId::named(room_type, key).map_err(|error| error.to_string())?;
+        fields.insert("roomId".to_owned(), json!(room_id));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

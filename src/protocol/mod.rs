@@ -35,7 +35,7 @@ pub use calls::{
 };
 pub use error_code::{ErrorCode, RefusalReason};
 #[cfg(feature = "gateway")]
-pub(crate) use fields::settle_names;
+pub(crate) use fields::{ROOM_KEY, settle_key, settle_names};
 #[cfg(feature = "gateway")]
 pub(crate) use find_match::FindMatchInput;
 pub(crate) use json_bytes::json_bytes;

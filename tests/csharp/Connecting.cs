@@ -30,6 +30,15 @@ static class Connecting
             Throws<ArgumentException>(() => new Network().Connect().JoinAsync("id", CancellationToken.None)).Message);
     }
 
+    public static void ANamedRoomIsJoinedByTypeAndKey()
+    {
+        var network = new Network();
+        network.Run(network.Connect().JoinNamedAsync("guild", "red foxes"));
+        Equal("guild", network.Last.Sent[0][3]["roomType"].As<string>());
+        Equal("red foxes", network.Last.Sent[0][3]["roomKey"].As<string>());
+        Throws<ArgumentNullException>(() => network.Connect().JoinNamedAsync("guild", null));
+    }
+
     public static void ABlockedAddressIsSkippedOrFailsAtOnce()
     {
         var network = new Network { ["a"] = new Server { IsBlocked = true }, ["c"] = RedirectingTo("a") };

@@ -28,7 +28,7 @@ const SNAPSHOT_BYTES_MAX: usize = 1024 * 1024;
 
 /// An optional login. A token is the profile as JSON, with the player's id in `sub`.
 #[derive(Debug)]
-struct AnyProfile;
+pub(crate) struct AnyProfile;
 
 #[async_trait]
 impl Authenticator for AnyProfile {

@@ -15,6 +15,7 @@ mod joining;
 mod limits;
 mod logins;
 mod named_limits;
+mod named_rooms;
 mod other_servers;
 mod parting;
 mod passing_on;

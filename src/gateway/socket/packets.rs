@@ -8,8 +8,8 @@ use crate::{
     model::{InternalName, Names, PlayerId, Preferences, Public},
     protocol::{
         AuthenticateInput, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput, JoinRoomInput, ListRoomsInput, Packet,
-        PacketError, ReconnectRoomInput, RoomMessage, WANTS_ADDRESSES, WANTS_REASONS, call, call_id, is_message,
-        lenient, message, settle_names,
+        PacketError, ROOM_KEY, ReconnectRoomInput, RoomMessage, WANTS_ADDRESSES, WANTS_REASONS, call, call_id,
+        is_message, lenient, message, settle_key, settle_names,
     },
 };
 
@@ -112,9 +112,11 @@ fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
         .filter(|_| matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM | call::WATCH_ROOMS | call::FIND_MATCH));
     let wants_addresses = fields.and_then(|fields| fields.remove(WANTS_ADDRESSES)) == Some(Value::Bool(true));
     let wants_reason = input.as_object_mut().and_then(|fields| fields.remove(WANTS_REASONS)) == Some(Value::Bool(true));
+    let key = input.as_object_mut().filter(|_| name == call::JOIN_ROOM).and_then(|fields| fields.remove(ROOM_KEY));
     let id = CallId { id, unknown_fields: settle_names(name, &mut input), wants_reason };
     Ok(match name {
         call::JOIN_ROOM => {
+            settle_key(key, &mut input).map_err(|problem| id.clone().error(ErrorCode::InvalidRequest, &problem))?;
             // On their own first: serde loses the names of flattened fields.
             parse::<Preferences>(&id, &mut input)?;
             let input: Public<JoinRoomInput> = parse_public(&id, &mut input)?;

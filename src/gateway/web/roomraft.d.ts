@@ -21,6 +21,12 @@ export class Client {
   /** Joins a room by id. Rejects with `NOT_FOUND` if it does not exist, is full or is locked. */
   join(roomId: string, options?: Pick<JoinOptions, "playerData">): Promise<Room>
 
+  /**
+   * Joins the named room of a type with this key, and creates it if there is none. The key is any text of 1 to 72 bytes.
+   * Rejects with `INVALID_REQUEST` if the game does not let this player create it.
+   */
+  joinNamed(roomType: string, key: string, options?: Pick<JoinOptions, "playerData">): Promise<Room>
+
   /** Joins as a spectator, who takes no seat and receives the state and broadcasts. */
   watch(roomId: string): Promise<Room>
 

@@ -1639,6 +1639,10 @@ export class Client {
     return this.#join({ roomId, playerData: options.playerData })
   }
 
+  joinNamed(roomType, key, options = {}) {
+    return this.#join({ roomType, roomKey: key ?? "", playerData: options.playerData })
+  }
+
   watch(roomId) {
     return this.#join({ roomId, watch: true })
   }

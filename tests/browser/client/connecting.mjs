@@ -1,5 +1,6 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
+import { Client } from "../../../src/gateway/web/roomraft.js"
 import { Network, onRequest } from "./network.mjs"
 
 const HANGS = { handshakeMs: Infinity }
@@ -90,4 +91,13 @@ test("Firefox aborts a handshake that would block another port of the host", asy
   setTimeout(() => (handshakes = network.openCount), 3_050)
   await network.join()
   assert.equal(handshakes, 1)
+})
+
+test("joinNamed sends its key, and never joins by type alone", async () => {
+  const network = new Network({ a: {} })
+  for (const [key, sent] of [["red foxes", "red foxes"], [undefined, ""]]) {
+    await network.run(new Client("a").joinNamed("guild", key))
+    const { roomType, roomKey } = network.last.sent[0][3]
+    assert.deepEqual([roomType, roomKey], ["guild", sent])
+  }
 })

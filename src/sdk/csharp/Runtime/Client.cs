@@ -61,10 +61,18 @@ namespace Roomraft
         public Task<Room> JoinAsync(
             string roomId, object playerData = null, CancellationToken cancellationToken = default(CancellationToken))
         {
-            if (playerData is JoinOptions || playerData is CancellationToken)
-                throw new ArgumentException($"the second argument is the player's data, not a {playerData.GetType().Name}");
-            var input = Input("roomId", roomId).With("playerData", _context.Optional(playerData));
-            return Room.Enter(_context, Call.Join(input), cancellationToken);
+            return Join(Input("roomId", roomId), playerData, "second", cancellationToken);
+        }
+
+        /// <summary>
+        /// Joins the named room of a type with this key, and creates it if there is none. The key is any text of 1 to 72 bytes.
+        /// Fails with <see cref="ErrorCodes.InvalidRequest"/> if the game does not let this player create it.
+        /// </summary>
+        public Task<Room> JoinNamedAsync(
+            string roomType, string key, object playerData = null, CancellationToken cancellationToken = default(CancellationToken))
+        {
+            if (key == null) throw new ArgumentNullException(nameof(key));
+            return Join(Input("roomType", roomType).With("roomKey", key), playerData, "third", cancellationToken);
         }
 
         /// <summary>Joins as a spectator, who takes no seat and receives the state and broadcasts.</summary>
@@ -121,6 +129,13 @@ namespace Roomraft
 
         static JsonValue Input(string name, string value) =>
             JsonValue.EmptyObject.With(name, value ?? throw new ArgumentNullException(name));
+
+        Task<Room> Join(JsonValue input, object playerData, string position, CancellationToken cancellation)
+        {
+            if (playerData is JoinOptions || playerData is CancellationToken)
+                throw new ArgumentException($"the {position} argument is the player's data, not a {playerData.GetType().Name}");
+            return Room.Enter(_context, Call.Join(input.With("playerData", _context.Optional(playerData))), cancellation);
+        }
 
         /// <summary>Runs calls that need no lasting connection.</summary>
         Task<T> Query<T>(Func<Func<Call, Task<JsonValue>>, Task<T>> run, CancellationToken cancellation)

@@ -71,6 +71,12 @@ export class Client {
     return this.#join({ roomId, playerData: options.playerData })
   }
 
+  /** @type {PublicClient["joinNamed"]} */
+  joinNamed(roomType, key, options = {}) {
+    // JSON omits `undefined`, which would make this a join by type.
+    return this.#join({ roomType, roomKey: key ?? "", playerData: options.playerData })
+  }
+
   /** @type {PublicClient["watch"]} */
   watch(roomId) {
     return this.#join({ roomId, watch: true })
