@@ -1,19 +1,21 @@
-//! Alarms: players set a timer in a room and leave. The rules count a timer as a request that the room makes of itself.
+//! Alarms: players set a timer in a named room and leave. The rules count a timer as a request that the room makes of itself.
 
 use std::{sync::Arc, time::Duration};
 
 use rand::Rng;
-use roomraft::{game::hosted, prelude::*};
+use roomraft::{game::hosted, prelude::*, room::JoinTarget};
 
 use super::{
     Shared,
-    client::{Client, any},
+    client::Client,
     observer::{acts, handles, note, saves},
 };
 use crate::rules::moments::Moment;
 
 const TOWER: &str = "tower";
 const PLAYERS: usize = 3;
+/// Few, so that players create the same room at once.
+const KEYS: [&str; 3] = ["north", "s\u{fc}d", "su\u{308}d"];
 
 #[derive(Default, Serialize, Deserialize)]
 struct Tower {
@@ -29,7 +31,7 @@ enum Input {
 
 impl Room for Tower {
     type Input = Input;
-    const CONFIG: RoomConfig = RoomConfig::new().auto_dispose(false).reconnect_grace(Duration::from_secs(1));
+    const CONFIG: RoomConfig = RoomConfig::new().reconnect_grace(Duration::from_secs(1));
 
     fn on_request(&mut self, ctx: &mut RoomContext, _: &Player, input: Input) -> Result<Value, RoomError> {
         let Input::Set { after_ms } = input;
@@ -54,7 +56,7 @@ impl Room for Tower {
 }
 
 pub(super) fn define(manager: &DistributedRoomManager) {
-    manager.define(TOWER, Tower::CONFIG, hosted::<Tower>).expect("a valid type");
+    manager.define_named(TOWER, Tower::CONFIG, hosted::<Tower>).expect("a valid type");
 }
 
 pub(super) fn start(shared: &Arc<Shared>) {
@@ -66,7 +68,8 @@ pub(super) fn start(shared: &Arc<Shared>) {
 async fn play(mut client: Client) {
     while client.plays() {
         client.pause(10..2_000).await;
-        let Some(mut seat) = client.join(any(TOWER), None).await else { continue };
+        let tower = RoomId::named(TOWER, KEYS[client.dice.random_range(0..KEYS.len())]).expect("a valid key");
+        let Some(mut seat) = client.join(JoinTarget::Room(tower), None).await else { continue };
         let order = json!({ "after_ms": client.dice.random_range(0..5_000_u64) });
         if let Some(Ok(_)) = client.request(&mut seat, "set", order).await {
             client.served();
