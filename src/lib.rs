@@ -48,6 +48,7 @@
 //! | backend | where the registry is kept: memory, Raft or Redis. An *adapter* is a handle to one |
 //! | room | one match, lobby or world; its *type* is the name under which the game has defined it |
 //! | single room | a room that exists once in the cluster, and has its name as its id |
+//! | named room | a single room of a type that has one for each *key*; its id is made of both |
 //! | owner | the server that runs a room |
 //! | epoch | a number given with each ownership or registration; it only grows, and writes under an older one are refused |
 //! | fenced | refused, because a newer epoch exists |
