@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use rand::seq::SliceRandom;
 use tokio::time::{Instant, sleep};
 
 use super::{
@@ -20,16 +21,19 @@ use crate::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, NodeId, OrphanClaim, PlayerId,
         Revision, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomState,
         RoomType, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, SeatState,
-        ServerEpoch, ServerId, ServerRegistration, ServerStatus, ServerUpdate,
+        ServerEpoch, ServerId, ServerRegistration, ServerStatus, ServerUpdate, Sleep,
     },
     protocol::check_readable,
     registry::{Format, Operation, Registry, Rejection, Reply, SNAPSHOT_BYTES_MAX},
+    util::{log_limit::log_limited, task::join_all},
 };
 
 /// How long a registration waits until the rooms of the server's former one are freed.
 const LEAVING_MAX: Duration = Duration::from_secs(10);
 /// Time between two attempts to register meanwhile.
 const LEAVING_PAUSE: Duration = Duration::from_millis(20);
+/// Among how many due rooms of a type a server chooses at random, so that servers seldom claim the same one.
+const DUE_CHOICE: usize = 2_048;
 
 /// A backend that runs a registry and brings commands to it.
 #[async_trait]
@@ -375,6 +379,32 @@ impl<B: RegistryBackend> DistributedAdapter for B {
             return Ok(Vec::new());
         }
         outcome::rooms(self.propose(Operation::ClaimOrphans(claim)).await?)
+    }
+
+    async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
+        if self.look(Consistency::Local, |registry| registry.format() < Format::Seventh).await? {
+            let problem = "rooms sleep only at data format 7: update all nodes, and remove ROOMRAFT_FORMAT_MAX";
+            log_limited!(warn, room = %room.room_id, problem, "a room stays awake");
+            return Err(Rejection::Invalid(problem.to_owned()).into());
+        }
+        self.update_room(room, sleep.to_update(version)).await
+    }
+
+    async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
+        let (registry, wall_ms) = (self.view(Consistency::Local).await?, self.clock().wall_ms());
+        let mut due = Vec::new();
+        for room_type in &claim.room_types {
+            due.extend(registry.due_rooms(room_type, wall_ms).take(DUE_CHOICE));
+        }
+        due.shuffle(&mut rand::rng());
+        due.truncate(claim.limit as usize);
+        let claims = due.into_iter().map(|room| self.claim_room(RoomClaim { claimant: claim.claimant.clone(), room }));
+        // The comparison with the registry starts a room whose claim got no answer.
+        Ok(join_all(claims).await.into_iter().flatten().collect())
+    }
+
+    async fn sleeping_room_count(&self) -> AdapterResult<u64> {
+        self.look(Consistency::Local, |registry| registry.sleeping_room_count() as u64).await
     }
 
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {

@@ -30,7 +30,7 @@ pub struct CarriedOver {
 }
 
 /// Copies every parked room with its last snapshot from one backend to another. There it stays parked
-/// until a server of its type claims it. Rooms keep their ids, metadata and number of seats.
+/// until a server of its type claims it; one that sleeps goes on sleeping. Rooms keep their ids, metadata and number of seats.
 /// The old backend is not changed.
 ///
 /// Drain every server of the old backend first, and stop them for good afterwards: otherwise a room
@@ -114,6 +114,13 @@ impl<'a> Carrier<'a> {
         }
         self.to.save_snapshot(copy.epoch, snapshot).await?;
         crash_point("carry_over::saved").await;
+        if let Some(sleep) = room.sleep() {
+            match self.to.put_to_sleep(&copy, snapshot.version, sleep).await {
+                // Rooms cannot sleep there.
+                Err(AdapterError::Rejected(_)) => {}
+                outcome => return outcome.map(|()| true),
+            }
+        }
         self.to.update_room(&copy, RoomUpdate { state: Some(RoomState::Parked), ..RoomUpdate::default() }).await?;
         Ok(true)
     }

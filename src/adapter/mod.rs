@@ -60,7 +60,7 @@ use crate::model::{
     DistributedEvent, Epoch, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId, Revision, RoomClaim, RoomEpoch,
     RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomUpdate, SavedLogins,
     SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, ServerEpoch, ServerId, ServerRegistration,
-    ServerUpdate,
+    ServerUpdate, Sleep,
 };
 use crate::registry::{ATTEMPTS_MAX, Rejection};
 
@@ -164,6 +164,26 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     #[doc(hidden)]
     async fn has_orphans_for(&self, _claim: &OrphanClaim) -> AdapterResult<bool> {
         Ok(false)
+    }
+
+    /// For this crate's own backends: gives up a room until something wakes it. `Rejected(Invalid)` if a seat is taken, or its
+    /// snapshot has another version.
+    #[doc(hidden)]
+    async fn put_to_sleep(&self, _room: &RoomEpoch, _version: u64, _sleep: Sleep) -> AdapterResult<()> {
+        Err(Rejection::Invalid("rooms cannot sleep on this backend".to_owned()).into())
+    }
+
+    /// For this crate's own backends: claims sleeping rooms with a timer that is due. Call it after
+    /// [`claim_orphans`](Self::claim_orphans), by which a remote registry learns of them.
+    #[doc(hidden)]
+    async fn claim_due_rooms(&self, _claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
+        Ok(Vec::new())
+    }
+
+    /// For this crate's own backends: how many rooms sleep, as this handle knows it now.
+    #[doc(hidden)]
+    async fn sleeping_room_count(&self) -> AdapterResult<u64> {
+        Ok(0)
     }
 
     /// Registers a server as online, with a new lease. If the id was registered already, the rooms of the older epoch

@@ -22,6 +22,7 @@ mod round_trips;
 mod route;
 mod seat;
 mod server;
+mod sleep;
 mod snapshot;
 
 pub use event::{DistributedEvent, EventKind, EventPayload, InvalidEvent, Revision};
@@ -45,4 +46,5 @@ pub use seat::{
     TokenHash,
 };
 pub use server::{NewServer, RoomTypeSpec, ServerEpoch, ServerRegistration, ServerStatus, ServerUpdate};
+pub(crate) use sleep::Sleep;
 pub use snapshot::{PlayerSnapshot, RoomSnapshot};

@@ -16,7 +16,7 @@ pub struct RoomQuery {
     pub has_space: Option<bool>,
     /// `true`: rooms that take new players; `false`: locked rooms.
     pub not_locked: Option<bool>,
-    /// `true`: private rooms; `false`: the others.
+    /// `true`: private rooms, and those that sleep; `false`: the others, which players may see in lists.
     pub is_private: Option<bool>,
     /// Rooms that have all these attributes, with equal values.
     pub metadata: Metadata,
@@ -39,7 +39,7 @@ impl RoomQuery {
             && self.server_id.as_ref().is_none_or(|wanted| room.server_id.as_ref() == Some(wanted))
             && self.has_space.is_none_or(|wanted| wanted == room.has_space())
             && self.not_locked.is_none_or(|wanted| wanted != room.is_locked)
-            && self.is_private.is_none_or(|wanted| wanted == room.room_type.is_private())
+            && self.is_private.is_none_or(|wanted| wanted == (room.room_type.is_private() || room.is_asleep()))
             && room.metadata.contains_all(&self.metadata)
     }
 }

@@ -17,6 +17,7 @@ pub enum RoomState {
     /// Its owner is gone; it waits until another server claims it.
     Orphaned,
     /// It has a snapshot and no owner. Players who look for an open room do not get it; a server claims it on demand.
+    /// See also [`RoomRegistration::is_asleep`].
     Parked,
 }
 
@@ -52,7 +53,7 @@ pub struct RoomRegistration {
     pub seat_count: u32,
     /// The version of its last snapshot.
     pub snapshot_version: Option<u64>,
-    /// What its `on_create` gets, as JSON text; empty once the room is created.
+    /// What its `on_create` gets, as JSON text; empty once the room is created. Internal while it sleeps.
     #[serde(default)]
     pub options: String,
     /// Its migration to another server, while one is running.

@@ -3,7 +3,7 @@
 //! A shard's script sees its own slot only. If it needs more, it changes nothing and replies with what it lacks: a copy
 //! of a server's record, or how many rooms a server has in other shards. The handle fetches that and calls it again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -39,6 +39,8 @@ pub(super) struct Core {
     pub(super) directory: Directory,
     /// The servers that were registered through this handle.
     pub(super) own_servers: Mutex<BTreeMap<ServerId, Epoch>>,
+    /// The shards that have said that a sleeping room has a timer which is due.
+    pub(super) due_shards: Mutex<BTreeSet<ShardName>>,
 }
 
 impl std::fmt::Debug for Core {
@@ -58,6 +60,7 @@ impl Core {
             link: Mutex::new(None),
             cache: ServerCache::default(),
             own_servers: Mutex::new(BTreeMap::new()),
+            due_shards: Mutex::default(),
         }
     }
 

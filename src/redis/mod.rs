@@ -69,7 +69,7 @@ use crate::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
         Revision, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomType,
         RoomTypeSpec, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest,
-        ServerEpoch, ServerId, ServerRegistration, ServerUpdate,
+        ServerEpoch, ServerId, ServerRegistration, ServerUpdate, Sleep,
     },
     util::task::spawn,
 };
@@ -327,6 +327,18 @@ impl DistributedAdapter for RedisAdapter {
 
     async fn claim_orphans(&self, claim: OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
         self.core.claim_orphans(&claim).await
+    }
+
+    async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
+        self.core.put_to_sleep(room, version, sleep).await
+    }
+
+    async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
+        self.core.claim_due_rooms(claim).await
+    }
+
+    async fn sleeping_room_count(&self) -> AdapterResult<u64> {
+        self.core.sleeping_room_count().await
     }
 
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {

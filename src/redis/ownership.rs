@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use rand::seq::SliceRandom;
 use tokio::time::timeout;
 
 use super::{
@@ -115,6 +116,22 @@ impl Core {
         Ok(!self.ownerless(claim, 1).await?.waiting.is_empty())
     }
 
+    pub(super) async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
+        let served = claim.room_types.iter().flat_map(|room_type| ShardName::of_type(room_type, self.options.shards));
+        let mut shards: Vec<ShardName> = served.filter(|shard| self.due_shards.lock().remove(shard)).collect();
+        // A crowd in one shard must not hold up the others.
+        shards.shuffle(&mut rand::rng());
+        let mut taken = Vec::new();
+        for shard in shards {
+            let limit = (claim.limit as usize).saturating_sub(taken.len());
+            if limit > 0 {
+                let call = arguments!({ "op": "claim_due", "limit": limit });
+                taken.extend(self.claim_in(&shard, &claim.claimant, call).await?.unwrap_or_default());
+            }
+        }
+        Ok(taken)
+    }
+
     /// For large fleets: each shard decides the share by its own counts, so that no claimant reads all servers.
     async fn claim_shares(&self, ownerless: &Ownerless, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
         let shards: BTreeSet<&ShardName> = ownerless.waiting.iter().map(|room| &room.shard).gather();
@@ -206,6 +223,9 @@ impl Core {
             match answer {
                 Ok(mut answer) => {
                     ownerless.read(shard, &mut answer)?;
+                    if answer.text()? == "1" {
+                        self.due_shards.lock().insert(shard.clone());
+                    }
                     answered = true;
                 }
                 Err(error) if is_of_one_shard(&error) => silence = Some(error),

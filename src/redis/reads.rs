@@ -53,9 +53,14 @@ impl Core {
         let shards = self.shards_to_search(query).await?;
         let skipped = query.offset.unwrap_or(0);
         let enough = query.limit.map_or(usize::MAX, |limit| limit.saturating_add(skipped));
-        let reads = shards.iter().map(|shard| self.rooms_in(shard, query, enough));
-        let all = oldest_first(try_join_all(reads).await?.into_iter().flatten().collect());
-        Ok(all.skip(skipped).take(query.limit.unwrap_or(usize::MAX)).collect())
+        let mut reads: Vec<_> = shards.iter().map(|shard| self.rooms_in(shard, query, enough, false)).collect();
+        if query.server_id.is_none() && query.is_private != Some(false) {
+            reads.extend(shards.iter().map(|shard| self.rooms_in(shard, query, enough, true)));
+        }
+        let mut all: Vec<_> = oldest_first(try_join_all(reads).await?.into_iter().flatten().collect()).collect();
+        // One that falls asleep or wakes meanwhile may be read twice.
+        all.dedup_by(|one, other| one.room_id == other.room_id);
+        Ok(all.into_iter().skip(skipped).take(query.limit.unwrap_or(usize::MAX)).collect())
     }
 
     async fn shards_to_search(&self, query: &RoomQuery) -> AdapterResult<Vec<ShardName>> {
@@ -72,10 +77,16 @@ impl Core {
         Ok(self.records(&[server_id]).await?.into_iter().flat_map(|server| server.shards).collect())
     }
 
-    /// The oldest matching rooms of a shard, at least `enough` of them if there are so many.
-    async fn rooms_in(&self, shard: &ShardName, query: &RoomQuery, enough: usize) -> AdapterResult<Vec<Numbered>> {
+    /// The oldest matching rooms of a shard that are asleep, or awake: at least `enough` of them if there are so many.
+    async fn rooms_in(
+        &self,
+        shard: &ShardName,
+        query: &RoomQuery,
+        enough: usize,
+        asleep: bool,
+    ) -> AdapterResult<Vec<Numbered>> {
         let mut found = Vec::new();
-        let mut call = arguments!({ "op": "rooms", "limit": CHUNK });
+        let mut call = arguments!({ "op": "rooms", "limit": CHUNK, "asleep": asleep });
         if let Some(server_id) = &query.server_id {
             call.insert("server".to_owned(), server_id.as_str().into());
         }
@@ -117,6 +128,13 @@ impl Core {
             }
         }
         Ok(oldest.map(|(_, room)| room))
+    }
+
+    pub(super) async fn sleeping_room_count(&self) -> AdapterResult<u64> {
+        let shards = self.list(Some(&[])).await?.shards;
+        let reads =
+            shards.iter().map(|shard| self.shard_plain(&scripts::READS, shard, arguments!({ "op": "count_asleep" })));
+        try_join_all(reads).await?.into_iter().map(|mut answer| answer.number::<u64>()).sum()
     }
 
     pub(super) async fn totals(&self, server_id: &ServerId) -> AdapterResult<Totals> {

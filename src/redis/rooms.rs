@@ -16,7 +16,9 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult},
     clock::millis,
-    model::{DistributedEvent, NewRoom, RoomEpoch, RoomId, RoomRegistration, RoomState, RoomUpdate, ServerEpoch},
+    model::{
+        DistributedEvent, NewRoom, RoomEpoch, RoomId, RoomRegistration, RoomState, RoomUpdate, ServerEpoch, Sleep,
+    },
     registry::{Rejection, limits},
 };
 
@@ -119,6 +121,12 @@ impl Core {
         }
         call.insert("once".to_owned(), call_name().into());
         call.insert("reason".to_owned(), limits::reason(reason).into());
+        self.room_call(&scripts::ROOMS, &room.room_id, call, &[]).await.map(|_| ())
+    }
+
+    pub(super) async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
+        let mut call = room_arguments("sleep", room);
+        call.extend(arguments!({ "once": call_name(), "version": number(version), "note": sleep.note() }));
         self.room_call(&scripts::ROOMS, &room.room_id, call, &[]).await.map(|_| ())
     }
 

@@ -13,6 +13,7 @@
 //! | [`Fourth`](Format::Fourth) | The players of a lost server keep their seats for at least 15 s, also in rooms without a time to reconnect. |
 //! | [`Fifth`](Format::Fifth) | The players of a parked room keep their seats for at least a minute, those of a room that could not be restored for an hour, and for ten minutes once it runs again. Such a room does not expire before it has run again. |
 //! | [`Sixth`](Format::Sixth) | A join compares the numbers in metadata by value: `3` matches `3.0`. A seat of a queue's match is held also on the caller's own server. |
+//! | [`Seventh`](Format::Seventh) | Rooms can sleep. |
 
 use serde::{Deserialize, Serialize};
 
@@ -33,11 +34,13 @@ pub enum Format {
     Fifth,
     /// Numbers in metadata are compared by value; seats can be held for matches.
     Sixth,
+    /// Rooms can sleep.
+    Seventh,
 }
 
 impl Format {
     /// The newest format that this program reads and writes.
-    pub const NEWEST: Self = Self::Sixth;
+    pub const NEWEST: Self = Self::Seventh;
 
     /// Its number, as nodes announce it: 1 for the first.
     pub fn number(self) -> u32 {
@@ -48,6 +51,7 @@ impl Format {
             Self::Fourth => 4,
             Self::Fifth => 5,
             Self::Sixth => 6,
+            Self::Seventh => 7,
         }
     }
 
@@ -59,7 +63,8 @@ impl Format {
             3 => Self::Third,
             4 => Self::Fourth,
             5 => Self::Fifth,
-            6.. => Self::Sixth,
+            6 => Self::Sixth,
+            7.. => Self::Seventh,
         }
     }
 

@@ -153,7 +153,7 @@ impl Registry {
         let value = match self.format {
             Format::First => encode(&first),
             Format::Second => encode_as(SECOND, &HeaderImage2 { first, format: self.format }),
-            Format::Third | Format::Fourth | Format::Fifth | Format::Sixth => {
+            Format::Third | Format::Fourth | Format::Fifth | Format::Sixth | Format::Seventh => {
                 let second = HeaderImage2 { first, format: self.format };
                 encode_as(THIRD, &HeaderImage3 { second, lease_max_ms: self.lease_max_ms })
             }

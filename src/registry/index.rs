@@ -36,7 +36,9 @@ impl Registry {
             self.named.insert(room_id.clone(), room.number);
         }
         effects.change(Change::Room(room_id.clone()));
-        self.types.entry(room.registration.room_type.clone()).or_default().all.insert(room.number);
+        let of_type = self.types.entry(room.registration.room_type.clone()).or_default();
+        of_type.all.insert(room.number);
+        of_type.awake.insert(room.number);
         self.add_to_indexes(&room);
         let number = room.number;
         self.rooms.insert(number, Arc::new(room));
@@ -53,6 +55,7 @@ impl Registry {
         self.named.remove(&registration.room_id);
         if let Some(of_type) = self.types.get_mut(&registration.room_type) {
             of_type.all.remove(&number);
+            of_type.awake.remove(&number);
             if of_type.all.is_empty() {
                 self.types.remove(&registration.room_type);
             }
@@ -217,6 +220,10 @@ impl Registry {
             Standing::Parked(since) => {
                 of_type.parked.insert((since, number));
             }
+            Standing::Asleep(wakes_at) => {
+                of_type.asleep.insert((wakes_at, number));
+                of_type.awake.remove(&number);
+            }
             Standing::Failed(release) => {
                 of_type.failed.insert((release, number));
             }
@@ -247,6 +254,10 @@ impl Registry {
             }
             Standing::Parked(since) => {
                 of_type.parked.remove(&(since, number));
+            }
+            Standing::Asleep(wakes_at) => {
+                of_type.asleep.remove(&(wakes_at, number));
+                of_type.awake.insert(number);
             }
             Standing::Failed(release) => {
                 of_type.failed.remove(&(release, number));
@@ -290,7 +301,10 @@ fn room_deadline(room: &Room) -> Option<u64> {
         // A room that could not be restored is kept until somebody can.
         RoomState::Parked if room.registration.failure.is_some() => None,
         RoomState::Parked => {
-            let ttl_ms = room.snapshot.as_ref().map_or(0, |snapshot| snapshot.ttl_ms);
+            let ttl_ms = match room.registration.sleep() {
+                Some(sleep) => sleep.ttl_ms.unwrap_or(0),
+                None => room.snapshot.as_ref().map_or(0, |snapshot| snapshot.ttl_ms),
+            };
             (ttl_ms > 0).then(|| room.ownerless_since.saturating_add(ttl_ms))
         }
     }

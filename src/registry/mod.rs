@@ -39,6 +39,7 @@ mod rooms;
 mod seat_records;
 mod seats;
 mod servers;
+mod sleep;
 mod snapshots;
 
 use std::sync::Arc;
@@ -72,7 +73,7 @@ pub(crate) use self::{
     rooms::PARKED_GRACE_MS,
     seats::HELD_BY_ADDRESS_MAX,
 };
-use crate::model::{RoomId, RoomType, SeatId, ServerId};
+use crate::model::{RoomId, RoomType, SeatId, ServerId, Sleep};
 
 /// The state that all servers share. Cheap to clone: a clone keeps its state while the original changes.
 #[derive(Debug, Clone, Default)]
@@ -136,7 +137,12 @@ impl Registry {
             }
             Operation::RegisterRoom { server, room } => self.register_room(effects, server, room),
             Operation::UnregisterRoom { room, reason } => self.unregister_room(effects, room, reason),
-            Operation::UpdateRoom { room, update } => self.update_room(effects, room, update),
+            Operation::UpdateRoom { room, update } => match Sleep::of_update(update) {
+                Some((sleep, version)) if self.format >= Format::Seventh => {
+                    self.put_to_sleep(effects, room, version, sleep)
+                }
+                _ => self.update_room(effects, room, update),
+            },
             Operation::ReserveSeat(request) => self.reserve_seat(effects, request),
             Operation::ConfirmSeat(confirmation) => self.confirm_seat(effects, confirmation),
             Operation::ReleaseSeats { server, releases } => self.release_seats(effects, server, releases),

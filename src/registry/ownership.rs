@@ -174,10 +174,11 @@ impl Registry {
         }
     }
 
-    fn take_over(&mut self, effects: &mut Effects, number: RoomNumber, claimant: &Server) {
+    pub(super) fn take_over(&mut self, effects: &mut Effects, number: RoomNumber, claimant: &Server) {
         let (index, now_ms) = (effects.index, effects.now_ms);
         let new_owner = &claimant.registration.server_id;
         let mut from_server = None;
+        let was_asleep = self.rooms.get(&number).is_some_and(|room| room.registration.is_asleep());
         let counts_attempts = self.format >= Format::Second;
         self.change_room(effects, number, |room| {
             if counts_attempts && room.registration.server_id.is_none() {
@@ -194,7 +195,8 @@ impl Registry {
             registration.migration = claimed;
             room.ownerless_since = 0;
         });
-        if from_server.as_ref() != Some(new_owner)
+        if !was_asleep
+            && from_server.as_ref() != Some(new_owner)
             && let Some(RoomRegistration { room_id, .. }) = self.rooms.get(&number).map(|room| &room.registration)
         {
             let payload = EventPayload::Migrated { from_server, to_server: new_owner.clone() };

@@ -173,6 +173,9 @@ impl Room {
         let room_id = || registration.room_id.clone();
         match registration.state {
             RoomState::Orphaned => Some(Rejection::RoomOrphaned(room_id())),
+            RoomState::Parked if registration.is_locked && registration.is_asleep() => {
+                Some(Rejection::RoomLocked(room_id()))
+            }
             RoomState::Parked => Some(Rejection::RoomParked(room_id())),
             RoomState::Creating | RoomState::Live if registration.is_locked => Some(Rejection::RoomLocked(room_id())),
             RoomState::Creating | RoomState::Live if !registration.has_space() => Some(Rejection::RoomFull(room_id())),

@@ -71,9 +71,18 @@ impl Registry {
 
     fn candidates(&self, query: &RoomQuery) -> Box<dyn Iterator<Item = &Room> + '_> {
         let of_server = query.server_id.as_ref().map(|id| self.servers.get(id).map(|server| &server.rooms));
-        let of_type = query.room_type.as_ref().map(|room_type| self.types.get(room_type).map(|of_type| &of_type.all));
+        // Players' lists cost nothing for rooms that sleep.
+        let is_public = query.is_private == Some(false);
+        let of_type = query.room_type.as_ref().map(|room_type| {
+            self.types.get(room_type).map(|of_type| if is_public { &of_type.awake } else { &of_type.all })
+        });
         match of_server.or(of_type) {
             Some(numbers) => Box::new(numbers.into_iter().flat_map(|numbers| self.numbered(numbers))),
+            None if is_public && self.sleeping_room_count() > 0 => {
+                let mut awake: Vec<&RoomNumber> = self.types.values().flat_map(|of_type| &of_type.awake).collect();
+                awake.sort_unstable();
+                Box::new(awake.into_iter().filter_map(|number| self.rooms.get(number).map(|room| &**room)))
+            }
             None => Box::new(self.rooms.values().map(|room| &**room)),
         }
     }

@@ -118,6 +118,8 @@ pub(super) enum Standing {
     Lost(u64),
     /// Parked since this time, and to be claimed when a server has capacity left.
     Parked(u64),
+    /// Asleep, with a timer that is due at this wall-clock time; [`u64::MAX`] without one.
+    Asleep(u64),
     /// Not restored by several servers: only a release above this one may try again.
     Failed(u64),
 }
@@ -135,7 +137,10 @@ impl Room {
         match self.registration.state {
             RoomState::Orphaned if self.lived && self.snapshot.is_none() => Standing::Lost(self.ownerless_since),
             RoomState::Orphaned => Standing::Orphaned(self.ownerless_since),
-            RoomState::Parked => Standing::Parked(self.ownerless_since),
+            RoomState::Parked => match self.registration.sleep() {
+                Some(sleep) => Standing::Asleep(sleep.wakes_at.unwrap_or(u64::MAX)),
+                None => Standing::Parked(self.ownerless_since),
+            },
             RoomState::Creating | RoomState::Live => {
                 let open = owner_online && !self.registration.is_locked && self.registration.has_space();
                 if open { Standing::Open } else { Standing::Closed }
@@ -148,6 +153,10 @@ impl Room {
 #[derive(Debug, Clone, Default)]
 pub(super) struct RoomsOfType {
     pub(super) all: OrdSet<RoomNumber>,
+    /// All but those that sleep.
+    pub(super) awake: OrdSet<RoomNumber>,
+    /// By the time of their first timer.
+    pub(super) asleep: OrdSet<(u64, RoomNumber)>,
     pub(super) open: OrdSet<RoomNumber>,
     /// By the time since which they are orphaned.
     pub(super) orphaned: OrdSet<(u64, RoomNumber)>,

@@ -60,7 +60,8 @@ impl Registry {
         if room.registration.server_id.as_ref().is_some_and(|owner| self.is_gone(owner)) {
             return Err(Rejection::RoomOrphaned(room_id.clone()).into());
         }
-        match room.refusal() {
+        self.wake_for_seat(effects, number, &request.caller);
+        match self.rooms.get(&number).and_then(|room| room.refusal()) {
             None => self.take_seat(effects, number, request, false),
             Some(Rejection::RoomFull(_) | Rejection::RoomLocked(_)) if self.adopt_in(effects, request, number) => {
                 self.seat_reply(number, request.seat_id, false)

@@ -11,13 +11,14 @@ use roomraft::{
 use crate::support::{World, new_server};
 
 /// The bytes of each format.
-const GOLDEN: [(Format, &str); 6] = [
+const GOLDEN: [(Format, &str); 7] = [
     (Format::First, include_str!("golden.txt")),
     (Format::Second, include_str!("golden_second.txt")),
     (Format::Third, include_str!("golden_third.txt")),
     (Format::Fourth, include_str!("golden_fourth.txt")),
     (Format::Fifth, include_str!("golden_fifth.txt")),
     (Format::Sixth, include_str!("golden_sixth.txt")),
+    (Format::Seventh, include_str!("golden_seventh.txt")),
 ];
 
 /// A registry with one record of each kind.

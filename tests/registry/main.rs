@@ -12,6 +12,7 @@ mod offers;
 mod ownership;
 mod properties;
 mod servers;
+mod sleep;
 mod steps;
 mod support;
 mod time;

@@ -140,7 +140,9 @@ async fn update(manager: &DistributedRoomManager, lists: Vec<List>) -> Option<Du
         _ if !manager.is_serving() => return None,
         [] => return Some(Duration::ZERO),
         [only] => RoomQuery { limit: Some(ROOMS_MAX), ..RoomQuery::clone(&only.query) },
-        [first, ..] => RoomQuery { room_type: first.query.room_type.clone(), ..RoomQuery::default() },
+        [first, ..] => {
+            RoomQuery { room_type: first.query.room_type.clone(), is_private: Some(false), ..RoomQuery::default() }
+        }
     };
     counter!("roomraft_gateway_list_reads_total").increment(1);
     let began = Instant::now();

@@ -103,20 +103,20 @@ local function append(list, more)
 end
 
 -- Lists the rooms without an owner, oldest first, and disposes of those that cannot be restored. A draining server
--- gets an empty list.
+-- gets an empty list. The last value says whether `claim_due` has work.
 local function ownerless()
   local claimant = present(call.caller, call.epoch)
   for _, member in ipairs(redis.call('ZRANGE', base .. 'lost', 0, 499)) do
     dispose(read_room(id_of(member)), 'its server was lost and it has no snapshot')
   end
   if claimant.status ~= 'online' then
-    return { 'OK', text(now), {}, {}, '0' }
+    return { 'OK', text(now), {}, {}, '0', '0' }
   end
   redis.call('SADD', base .. 'claimants', call.caller)
   local count = redis.call('ZCARD', base .. 'orphaned') + redis.call('ZCARD', base .. 'parked')
   local orphaned, parked = waiting('orphaned', claimant, call.listed), waiting('parked', claimant, call.listed)
   local failed = waiting('failed', claimant, call.listed)
-  return { 'OK', text(now), orphaned, append(parked, failed), text(count + #failed / 2) }
+  return { 'OK', text(now), orphaned, append(parked, failed), text(count + #failed / 2), has_due_rooms() and '1' or '0' }
 end
 
 -- Claims those of the rooms that still have no owner, as far as the claimant's capacity allows.
@@ -139,6 +139,21 @@ end
 
 local function claim_these()
   return claim_rooms(call.rooms)
+end
+
+-- Claims sleeping rooms with a timer that is due, the earliest first.
+local function claim_due()
+  local room_ids = {}
+  for _, member in ipairs(redis.call('ZRANGEBYSCORE', base .. 'wakes', '-inf', text(now), 'LIMIT', 0, call.limit)) do
+    local room = read_room(id_of(member))
+    if room and place_of(room).wakes then
+      room_ids[#room_ids + 1] = room.id
+    else
+      -- An earlier release has woken or removed it.
+      redis.call('ZREM', base .. 'wakes', member)
+    end
+  end
+  return claim_rooms(room_ids)
 end
 
 -- The most rooms that one claim takes in a large fleet: heartbeats wait while it runs.
@@ -172,6 +187,7 @@ end
 
 local operations = {
   offer = offer, claim = claim, ownerless = ownerless, claim_these = claim_these, claim_share = claim_share,
+  claim_due = claim_due,
 }
 
 return answer(function()

@@ -99,12 +99,17 @@ local function announce_widely(kind, server_id, room, payload)
   end
 end
 
+-- Whether a sleeping room has a timer that is due.
+local function has_due_rooms()
+  return redis.call('ZCOUNT', base .. 'wakes', '-inf', text(now)) > 0
+end
+
 -- How many servers to ask now for claims of the rooms that have no owner.
 local function servers_to_ask()
   local orphans = redis.call('ZCARD', base .. 'orphaned') + redis.call('ZCARD', base .. 'lost')
   if orphans == 0 then
     -- Few: parked rooms may wait for a day until a server has capacity.
-    return 4 * redis.call('EXISTS', base .. 'parked')
+    return (redis.call('EXISTS', base .. 'parked') == 1 or has_due_rooms()) and 4 or 0
   elseif not call.large_fleet then
     return redis.call('SCARD', base .. 'claimants')
   elseif not redis.call('SET', base .. 'asked', '1', 'NX', 'PX', 400) then

@@ -150,12 +150,22 @@ local function repeat_join(room_id)
   return grant(room, call.seat, call.by and room.maker == call.by)
 end
 
+-- The first candidate that is online, has capacity left and serves the type.
+local function first_fit(candidates)
+  for _, candidate in ipairs(candidates) do
+    local copy = server_copy(candidate)
+    if copy.status == 'online' and copy.serves == '1' and rooms_left(candidate, copy) > 0 then
+      return candidate, copy
+    end
+  end
+end
+
 -- Why a room accepts no new player now; nil if it does.
 local function refusal_of(room)
   if room.state == 'orphaned' or (room.owner and is_gone(room)) then
     return 'RoomOrphaned'
   elseif room.state == 'parked' then
-    return 'RoomParked'
+    return (room.standing == 'asleep' and room.locked == '1') and 'RoomLocked' or 'RoomParked'
   elseif room.locked == '1' then
     return 'RoomLocked'
   elseif not has_space(room) then
@@ -168,6 +178,9 @@ local function join_room()
   if not room then
     reject('RoomUnknown', quote(call.room))
   end
+  if room.standing == 'asleep' and room.locked ~= '1' and first_fit({ call.caller }) then
+    take_over(room, call.caller, server_copy(call.caller))
+  end
   local refusal = refusal_of(room)
   if not refusal then
     return take_seat(room, false)
@@ -179,16 +192,6 @@ local function join_room()
     end
   end
   reject(refusal, quote(call.room))
-end
-
--- The first candidate that is online, has capacity left and serves the type.
-local function first_fit(candidates)
-  for _, candidate in ipairs(candidates) do
-    local copy = server_copy(candidate)
-    if copy.status == 'online' and copy.serves == '1' and rooms_left(candidate, copy) > 0 then
-      return candidate, copy
-    end
-  end
 end
 
 -- The metadata of the type's rooms, with the wanted values added or replaced.

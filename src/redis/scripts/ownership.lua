@@ -85,9 +85,9 @@ local function take_over(room, claimant_id, claimant)
   else
     no_migration(changes)
   end
-  local from = room.owner or room.last
+  local from, was_asleep = room.owner or room.last, room.standing == 'asleep'
   change_room(room, changes)
-  if from ~= claimant_id then
+  if from ~= claimant_id and not was_asleep then
     local payload = '{"fromServer":' .. (from and quote(from) or 'null') .. ',"toServer":' .. quote(claimant_id) .. '}'
     announce_widely('room:migrated', claimant_id, room, payload)
   end

@@ -65,6 +65,18 @@ local function update()
   return { 'OK' }
 end
 
+-- An owner gives up a room that nobody is in. A call that comes after a newer save is refused: that may have set a timer.
+local function sleep()
+  local room = owned_room(call.room, call.epoch)
+  if tonumber(room.seats) > 0 or room.snap ~= call.version then
+    invalid('room ' .. room.id .. ' is in use: it cannot sleep')
+  end
+  local owner = room.owner
+  leave_owner(room, 'parked', no_failure({ options = call.note }))
+  announce('room:updated', owner, room, '{}')
+  return { 'OK' }
+end
+
 -- An owner gives up a room that it could not restore, or with `final` one that fails again and again while it runs.
 local function park_failed()
   local room = owned_room(call.room, call.epoch)
@@ -144,7 +156,7 @@ end
 
 local operations = {
   register = register, unregister = unregister, withdraw = withdraw, update = update, message = message,
-  park_failed = park_failed, retry = retry,
+  park_failed = park_failed, retry = retry, sleep = sleep,
   save_snapshot = save_snapshot, delete_snapshot = delete_snapshot, load_snapshot = load_snapshot,
 }
 

@@ -2,7 +2,9 @@
 -- says in which indexes a room belongs.
 --
 --   room:ID           hash    the record
---   rooms             zset    all rooms by number, oldest first
+--   rooms             zset    all rooms that are awake, by number, oldest first
+--   asleep            zset    the others, by number
+--   wakes             zset    those of them that have a timer, by its time
 --   of:REG            zset    the rooms that a registration (SERVER@EPOCH) owns
 --   open, open:REG    zset    those of them that take players
 --   orphaned, parked  zset    rooms without an owner, by the time when they became so
@@ -54,7 +56,15 @@ local function is_gone(room)
   return copy.status == 'offline' or copy.epoch ~= room.reg
 end
 
--- Whether a room is open, closed, orphaned, parked, failed or lost. It depends only on the room and its owner's status.
+-- When a sleeping room wakes, and how long it is kept, each 0 for never; nil for another room. See model/sleep.rs.
+local function sleep_of(room)
+  if room.state == 'parked' and not room.f_count then
+    local wakes_at, ttl = string.match(room.options, '^%$asleep (%d+) (%d+)$')
+    return wakes_at and { wakes_at = tonumber(wakes_at), ttl = tonumber(ttl) }
+  end
+end
+
+-- Whether a room is open, closed, orphaned, parked, asleep, failed or lost. It depends only on the room and its owner's status.
 local function standing_of(room)
   if not room.owner and tonumber(room.f_count or '0') >= ATTEMPTS_MAX then
     return 'failed'
@@ -62,7 +72,7 @@ local function standing_of(room)
   if room.state == 'orphaned' then
     return (room.lived == '1' and not room.snap) and 'lost' or 'orphaned'
   elseif room.state == 'parked' then
-    return 'parked'
+    return sleep_of(room) and 'asleep' or 'parked'
   elseif room.locked == '1' or not has_space(room) or not owner_online(room) then
     return 'closed'
   end
@@ -78,7 +88,8 @@ local function deadline_of(room)
     -- A room that could not be restored is kept until somebody can.
     return nil
   elseif room.state == 'parked' then
-    local ttl = tonumber(room.snap_ttl or '0')
+    local sleep = sleep_of(room)
+    local ttl = sleep and sleep.ttl or tonumber(room.snap_ttl or '0')
     return ttl > 0 and tonumber(room.since) + ttl or nil
   end
   local ttl = tonumber(room.ttl)
@@ -95,6 +106,9 @@ local function place_of(room)
       place['open'] = number
       place['open:' .. reg] = number
     end
+  elseif standing == 'asleep' then
+    local wakes_at = sleep_of(room).wakes_at
+    place = { asleep = number, wakes = wakes_at > 0 and wakes_at or nil }
   else
     place[standing] = tonumber(room.since)
   end

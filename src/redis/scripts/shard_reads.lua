@@ -26,7 +26,7 @@ end
 
 local function index()
   if not call.server then
-    return 'rooms'
+    return call.asleep and 'asleep' or 'rooms'
   end
   local copy = server_copy(call.server)
   local reg = registration(call.server, copy.epoch or '0')
@@ -57,7 +57,7 @@ local function hide_lost_snapshots(list)
   end
 end
 
--- A chunk of rooms, oldest first: those of the shard, of a server, or offered to a server.
+-- A chunk of rooms, oldest first: those of the shard that are awake or asleep, those of a server, or offered to a server.
 local function rooms()
   local after = call.after and ('(' .. call.after) or '-inf'
   local members = redis.call('ZRANGEBYSCORE', base .. index(), after, '+inf', 'LIMIT', 0, call.limit)
@@ -109,7 +109,11 @@ end
 local function totals()
   local players = redis.call('HGET', base .. 'totals', 'players') or '0'
   local rooms, failed = redis.call('ZCARD', base .. 'rooms'), redis.call('ZCARD', base .. 'failed')
-  return { 'OK', text(rooms), text(failed), players }
+  return { 'OK', text(rooms + redis.call('ZCARD', base .. 'asleep')), text(failed), players }
+end
+
+local function count_asleep()
+  return { 'OK', text(redis.call('ZCARD', base .. 'asleep')) }
 end
 
 -- "some" lasts longer and is never replaced, so a report that is out of date cannot silence a new subscriber.
@@ -174,7 +178,7 @@ end
 local operations = {
   room = room, players = players, find = find, rooms = rooms, counts = counts, loads = loads, older = older,
   totals = totals, audience = set_audience, tick = tick, claim_round = claim_round, seats = seats,
-  registrations = registrations,
+  registrations = registrations, count_asleep = count_asleep,
 }
 
 return answer(function()

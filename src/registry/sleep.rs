@@ -1,0 +1,57 @@
+//! Rooms that sleep. They are in none of the lists from which servers claim rooms by themselves.
+
+use super::{
+    Registry, Rejection, Reply,
+    effects::{Effects, Outcome},
+    records::RoomNumber,
+};
+use crate::model::{EventKind, EventPayload, RoomEpoch, RoomState, RoomType, ServerEpoch, Sleep};
+
+impl Registry {
+    /// An owner gives up a room that nobody is in. A command that comes after a newer save is refused: that may have set a timer.
+    pub(super) fn put_to_sleep(
+        &mut self,
+        effects: &mut Effects,
+        room: &RoomEpoch,
+        version: u64,
+        sleep: Sleep,
+    ) -> Outcome {
+        let number = self.owned_room(room)?;
+        let record = self.rooms.get(&number).map(|room| &room.registration);
+        let Some(record) = record.filter(|record| record.seat_count == 0 && record.snapshot_version == Some(version))
+        else {
+            return Err(Rejection::Invalid(format!("room {} is in use: it cannot sleep", room.room_id)).into());
+        };
+        let (owner, now_ms) = (record.server_id.clone(), effects.now_ms);
+        self.change_room(effects, number, |room| {
+            room.leave_owner(RoomState::Parked, now_ms);
+            (room.registration.options, room.registration.failure) = (sleep.note(), None);
+        });
+        effects.room_event(EventKind::RoomUpdated, owner.as_ref(), &room.room_id, EventPayload::None);
+        Ok(Reply::Done)
+    }
+
+    /// Gives a sleeping room to the server that asks for a seat in it, if that can run it.
+    pub(super) fn wake_for_seat(&mut self, effects: &mut Effects, number: RoomNumber, caller: &ServerEpoch) {
+        let record = self.rooms.get(&number).map(|room| &room.registration);
+        let Some(record) = record.filter(|record| record.is_asleep() && !record.is_locked) else { return };
+        let server = self.server_with_capacity(caller).ok();
+        if let Some(server) =
+            server.filter(|server| server.registration.room_types.contains_key(&record.room_type)).cloned()
+        {
+            self.take_over(effects, number, &server);
+        }
+    }
+
+    /// The sleeping rooms of a type with a timer that is due at this wall-clock time, the earliest first.
+    pub(crate) fn due_rooms(&self, room_type: &RoomType, wall_ms: u64) -> impl Iterator<Item = RoomEpoch> {
+        let asleep = self.types.get(room_type).into_iter().flat_map(|of_type| &of_type.asleep);
+        let due = asleep.take_while(move |(wakes_at, _)| *wakes_at <= wall_ms);
+        due.filter_map(|(_, number)| Some(self.rooms.get(number)?.registration.room_epoch()))
+    }
+
+    /// The number of rooms that sleep.
+    pub fn sleeping_room_count(&self) -> usize {
+        self.types.values().map(|of_type| of_type.asleep.len()).sum()
+    }
+}

@@ -1,0 +1,68 @@
+//! Rooms that sleep.
+
+use roomraft::{
+    model::{OrphanClaim, RoomQuery, RoomRegistration, RoomState, RoomUpdate, SeatState, SeatTarget},
+    registry::{Format, Operation, Registry, Rejection, Reply},
+};
+use serde_json::json;
+
+use crate::support::{World, rejected, room_type};
+
+/// The command as it lies in logs.
+fn put_to_sleep(world: &mut World, room: &RoomRegistration, version: u64, ttl_ms: u64) -> Reply {
+    let metadata = [("$asleep", json!([format!("$asleep 0 {ttl_ms}"), version]))].into_iter().collect();
+    let update = RoomUpdate { state: Some(RoomState::Parked), metadata: Some(metadata), ..RoomUpdate::default() };
+    world.apply(Operation::UpdateRoom { room: room.room_epoch(), update })
+}
+
+#[test]
+fn a_room_sleeps_only_without_seats_and_with_its_last_snapshot() {
+    let mut world = World::newest();
+    let server = world.server("a", 2);
+    let (empty, used) = (world.room(&server), world.room(&server));
+    world.join(&server, SeatTarget::Room(used.room_id.clone()));
+    for (room, version) in [(&empty, 1), (&used, 2)] {
+        world.save(room, 2);
+        assert!(matches!(rejected(put_to_sleep(&mut world, room, version, 0)), Rejection::Invalid(_)));
+    }
+    assert_eq!(put_to_sleep(&mut world, &empty, 2, 0), Reply::Done);
+
+    world.registry = Registry::restore(world.registry.records()).unwrap();
+    assert!(world.present(&empty).is_asleep() && world.present(&empty).metadata.is_empty());
+    assert_eq!(world.registry.sleeping_room_count(), 1);
+    let claim = OrphanClaim { claimant: server, room_types: vec![room_type()], limit: 9 };
+    assert_eq!(world.apply(Operation::ClaimOrphans(claim)), Reply::Rooms(Vec::new()));
+    for room_type in [None, Some(room_type())] {
+        let public = RoomQuery { room_type, is_private: Some(false), ..RoomQuery::default() };
+        assert_eq!(world.registry.rooms(&public), [world.present(&used)]);
+    }
+}
+
+#[test]
+fn a_join_wakes_it_on_a_caller_with_capacity_and_ends_its_expiry() {
+    let mut world = World::newest();
+    let (first, second) = (world.server("a", 2), world.server("b", 1));
+    let (woken, forgotten) = (world.room(&first), world.room(&first));
+    for room in [&woken, &forgotten] {
+        world.save(room, 1);
+        put_to_sleep(&mut world, room, 1, 1_000);
+    }
+    let grant = world.join(&second, SeatTarget::Room(woken.room_id.clone()));
+    assert_eq!((grant.room.server_id.as_ref(), grant.seat.state), (Some(&second.server_id), SeatState::Joined));
+    assert_eq!(world.events(), ["player:joined"]);
+    let refusal = rejected(world.try_join(&second, SeatTarget::Room(forgotten.room_id.clone())));
+    assert_eq!(refusal, Rejection::RoomParked(forgotten.room_id));
+    world.wait(1_000);
+    assert_eq!(world.registry.rooms(&RoomQuery::default()), [world.present(&woken)]);
+}
+
+#[test]
+fn an_older_format_reads_the_command_as_it_did() {
+    let mut world = World::default();
+    world.apply(Operation::RaiseFormat(Format::Sixth));
+    let server = world.server("a", 1);
+    let room = world.room(&server);
+    world.save(&room, 1);
+    put_to_sleep(&mut world, &room, 1, 0);
+    assert!(!world.present(&room).is_asleep() && world.present(&room).state == RoomState::Parked);
+}
