@@ -97,6 +97,8 @@ pub(crate) enum Ended {
     GivenUp(String),
     /// It was saved and given up, for another server to claim.
     Parked,
+    /// It was saved and given up, until something wakes it.
+    Asleep,
     /// Another server runs it; with its new record.
     Moved(Box<RoomRegistration>),
     /// This server no longer owns it.
@@ -106,7 +108,7 @@ pub(crate) enum Ended {
 impl Ended {
     /// Whether the room goes on, here or on another server.
     pub(crate) fn goes_on(&self) -> bool {
-        matches!(self, Self::Panicked(_) | Self::Parked | Self::Moved(_) | Self::Lost(_))
+        matches!(self, Self::Panicked(_) | Self::Parked | Self::Asleep | Self::Moved(_) | Self::Lost(_))
     }
 }
 
@@ -118,6 +120,7 @@ impl fmt::Display for Ended {
             Self::Panicked(reason) => write!(f, "starts again: {reason}"),
             Self::GivenUp(reason) => write!(f, "given up: {reason}"),
             Self::Parked => f.write_str("parked"),
+            Self::Asleep => f.write_str("asleep"),
             Self::Moved(owner) => match &owner.server_id {
                 Some(server) => write!(f, "moved to {server}"),
                 None => f.write_str("moved"),
@@ -189,6 +192,10 @@ impl RoomCore {
 
     pub(crate) fn set_saved(&self, version: u64) {
         self.saved_version.fetch_max(version, Ordering::AcqRel);
+    }
+
+    pub(crate) fn is_asleep(&self) -> bool {
+        matches!(self.ended.get(), Some(Ended::Asleep))
     }
 
     pub(crate) fn is_moving(&self) -> bool {

@@ -191,14 +191,17 @@ impl RoomHandle {
         });
     }
 
-    /// Passes on a message from elsewhere in the cluster; drops it if the mailbox is full.
-    pub(crate) fn remote_message(&self, message_type: &str, data: &Value, player_id: Option<&PlayerId>) {
+    /// Passes on a message from elsewhere in the cluster; drops it if the mailbox is full. `false` if the room has fallen asleep.
+    pub(crate) fn remote_message(&self, message_type: &str, data: &Value, player_id: Option<&PlayerId>) -> bool {
         let command = RoomCommand::Remote {
             message_type: message_type.to_owned(),
             data: data.clone(),
             player_id: player_id.cloned(),
         };
         if let Err(error) = self.mailbox.try_send(command) {
+            if self.core.is_asleep() {
+                return false;
+            }
             if matches!(error, mpsc::error::TrySendError::Full(_)) {
                 self.core.effects.report(Problem::Mailbox, || {
                     format!("messages from other rooms are dropped: {MAILBOX_CAPACITY} messages wait for this room")
@@ -206,6 +209,7 @@ impl RoomHandle {
             }
             log_limited!(warn, room = %self.id(), message_type, "a remote message was dropped: the room is too busy");
         }
+        true
     }
 
     /// Passes on a message that reached its former server too late. Drops it if the mailbox is full: it was never

@@ -1,16 +1,26 @@
-//! Registers a single room when it is first needed. A named room is one, of a type that has many.
+//! Registers a single room when it is first needed, and wakes a room for a message. A named room is a single one, of a type that
+//! has many.
 //!
-//! Its id is its name, so the registry refuses a second one. Servers announce the single rooms that they can run among
+//! A single room's id is its name, so the registry refuses a second one. Servers announce the single rooms that they can run among
 //! their room types, so a server that does not define one finds it too.
 
+use std::sync::Arc;
+
+use rand::seq::SliceRandom;
 use serde_json::Value;
 
 use super::services::rollout;
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness, is_served, server_list},
-    model::{Names, NewRoom, PlayerId, RoomId, RoomRegistration, RoomType, ServerRegistration, ServerStatus},
+    model::{
+        Names, NewRoom, PlayerId, RoomClaim, RoomId, RoomRegistration, RoomType, ServerRegistration, ServerStatus,
+    },
     registry::Rejection,
+    util::{log_limit::log_limited, task::spawn},
 };
+
+/// How often one message wakes its room: only a sender that is held up finds it asleep again.
+const WAKINGS_MAX: usize = 3;
 
 /// The record of the single room of this name, which is registered now if there is none. `None` if no server defines its type.
 /// `freshness`: that of the server list which decides this.
@@ -50,15 +60,69 @@ pub(super) async fn deliver(
     player_id: Option<&PlayerId>,
 ) -> AdapterResult<()> {
     let exists = |room_type| ensure(adapter, room_id, room_type, Freshness::Cached);
-    match adapter.send_to_room(room_id, message_type, data.clone(), player_id).await {
+    match send_or_wake(adapter, room_id, message_type, &data, player_id).await {
         Err(AdapterError::Rejected(Rejection::RoomUnknown(_)))
             if exists(RoomType::of_single(room_id)).await?.is_some()
                 || exists(room_id.type_and_key().map(|(room_type, _)| room_type)).await?.is_some() =>
         {
-            adapter.send_to_room(room_id, message_type, data, player_id).await
+            send_or_wake(adapter, room_id, message_type, &data, player_id).await
         }
         outcome => outcome,
     }
+}
+
+/// Sends a message to a room that exists, and wakes it if it sleeps.
+pub(super) async fn send_or_wake(
+    adapter: &dyn DistributedAdapter,
+    room_id: &RoomId,
+    message_type: &str,
+    data: &Value,
+    player_id: Option<&PlayerId>,
+) -> AdapterResult<()> {
+    for _ in 0..WAKINGS_MAX {
+        match adapter.send_to_room(room_id, message_type, data.clone(), player_id).await {
+            Err(AdapterError::Rejected(Rejection::RoomOrphaned(_))) if wake(adapter, room_id).await? => {}
+            outcome => return outcome,
+        }
+    }
+    Err(Rejection::RoomOrphaned(room_id.clone()).into())
+}
+
+/// Sends messages that came while their room fell asleep, in the background: each with its type, data and player.
+pub(super) fn send_again(
+    adapter: &Arc<dyn DistributedAdapter>,
+    room_id: &RoomId,
+    messages: Vec<(String, Value, Option<PlayerId>)>,
+) {
+    let (adapter, room_id) = (Arc::clone(adapter), room_id.clone());
+    spawn(async move {
+        for (message_type, data, player_id) in messages {
+            if let Err(error) = send_or_wake(&*adapter, &room_id, &message_type, &data, player_id.as_ref()).await {
+                log_limited!(warn, room = %room_id, %error, "a message could not wake its room");
+            }
+        }
+    });
+}
+
+/// Gives a sleeping room to a server, which starts it when the message arrives. Returns whether the room has an owner now.
+async fn wake(adapter: &dyn DistributedAdapter, room_id: &RoomId) -> AdapterResult<bool> {
+    let Some(record) = adapter.room(room_id, Consistency::Linearizable).await? else { return Ok(false) };
+    if !record.is_asleep() {
+        return Ok(record.server_id.is_some());
+    }
+    let servers = server_list(adapter, Freshness::Cached).await?;
+    let mut servers: Vec<&ServerRegistration> =
+        servers.iter().filter(|server| server.room_types.contains_key(&record.room_type)).collect();
+    // By the counts of a cached list, a crowd would go to one server.
+    servers.shuffle(&mut rand::rng());
+    for server in servers {
+        match adapter.claim_room(RoomClaim { claimant: server.server_epoch(), room: record.room_epoch() }).await {
+            Ok(_) | Err(AdapterError::Rejected(Rejection::RoomOwned(_))) => return Ok(true),
+            Err(error) if error.is_server_unfit() => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Err(Rejection::NoCapacity(record.room_type.defined()).into())
 }
 
 /// Registers the room on the server with the fewest rooms, unless another caller is faster.

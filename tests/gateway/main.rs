@@ -33,6 +33,7 @@ mod seats;
 mod servers;
 mod side_seats;
 mod single_rooms;
+mod sleep;
 mod slow_lines;
 mod strangers;
 #[path = "../support/mod.rs"]

@@ -76,6 +76,7 @@ impl RoomActor {
         if waits
             || self.context.has_open_requests()
             || !self.core().config.auto_dispose
+            || self.saving.sleep_after.is_some()
             || self.core().player_count() > 0
         {
             return false;

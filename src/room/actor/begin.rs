@@ -31,12 +31,13 @@ pub(crate) enum Start {
     Create { options: Value, keeps_empty: bool },
     /// From its last snapshot, which may be read already. `former_owner`: set if a running server is handing it over.
     /// `has_failed`: servers have tried before and said why they could not. `keeps_empty`: as for a new one.
-    /// `is_first_attempt`: no other server has claimed it since it last ran.
+    /// `is_first_attempt`: no other server has claimed it since it last ran. `is_waking`: and it has slept since then.
     Restore {
         snapshot: Option<Box<(RoomSnapshot, SavedLogins)>>,
         former_owner: Option<FormerOwner>,
         has_failed: bool,
         is_first_attempt: bool,
+        is_waking: bool,
         keeps_empty: bool,
     },
 }
@@ -46,6 +47,7 @@ impl RoomActor {
     pub(super) async fn begin(&mut self, start: Start) -> Result<(), Ended> {
         self.wait_for_lease().await?;
         self.gate.close();
+        let is_waking = matches!(start, Start::Restore { is_waking: true, .. });
         let mut stop = self.receivers.stop.clone();
         let made = tokio::select! {
             made = self.create_or_restore(start) => made,
@@ -61,7 +63,15 @@ impl RoomActor {
         if self.transfer.former_owner.is_some() {
             crash_point("migration::restored").await;
         }
-        tokio::try_join!(self.mark_live(update), self.save_first())?;
+        if is_waking {
+            // A player may be waiting, and no former owner is.
+            self.record.change(update);
+        } else {
+            tokio::try_join!(self.mark_live(update), self.save_first())?;
+        }
+        if self.transfer.is_restoring {
+            self.linger();
+        }
         (self.transfer.former_owner, self.transfer.is_restoring) = (None, false);
         self.core().begun.cancel();
         self.begin_probation();
@@ -78,7 +88,7 @@ impl RoomActor {
                 self.keep_while_empty(keeps_empty);
                 self.run_first_hook(Hook::Create(options)).await
             }
-            Start::Restore { snapshot, former_owner, has_failed, is_first_attempt, keeps_empty } => {
+            Start::Restore { snapshot, former_owner, has_failed, is_first_attempt, is_waking, keeps_empty } => {
                 (self.transfer.former_owner, self.transfer.is_restoring) = (former_owner, true);
                 let (mut snapshot, mut logins) = match snapshot {
                     Some(snapshot) => *snapshot,
@@ -91,11 +101,12 @@ impl RoomActor {
                     return Err(Ended::Failed(format!("its snapshot has version {found}, but {offered} was offered")));
                 }
                 self.context.saves.restored(&snapshot);
-                if self.services.standby.get().is_some() {
+                if self.services.standby.get().is_some() && !is_waking {
                     // A standby that was not asked, or did not answer, may still have one.
                     self.context.saves.copied();
                 }
-                if is_first_attempt && self.transfer.former_owner.is_none() {
+                let may_have_lost_changes = self.transfer.former_owner.is_none() && !is_waking;
+                if is_first_attempt && may_have_lost_changes {
                     self.take_copy(&mut snapshot, &mut logins).await;
                 }
                 self.wait_for_lease().await?;
@@ -106,7 +117,7 @@ impl RoomActor {
                 // Nobody could join a locked one.
                 self.keep_while_empty(keeps_empty && !was_joined && !self.core().is_locked());
                 self.expect_players(&snapshot, &logins, has_failed);
-                if self.transfer.former_owner.is_none() {
+                if may_have_lost_changes {
                     self.note_rollback();
                 }
                 self.run_first_hook(Hook::Restore(snapshot.state)).await

@@ -6,7 +6,7 @@ use super::{RoomActor, RoomCommand, leave_to_others};
 use crate::{
     adapter::AdapterError,
     model::{RoomState, RoomUpdate},
-    room::{RoomError, core::Ended, output::packets::left_message},
+    room::{RoomError, core::Ended, output::packets::left_message, single},
     util::log_limit::log_limited,
 };
 
@@ -66,6 +66,7 @@ impl RoomActor {
             Ended::Panicked(_) => self.tell_players("the room starts again from its last saved state", true),
             Ended::GivenUp(_) => self.tell_players("the room has failed too often", false),
             Ended::Parked => self.tell_players("the room waits for another server", true),
+            Ended::Asleep => {}
             Ended::Lost(reason) => {
                 // The messages of the last hook did not come from the room's owner.
                 self.gate.drop_messages();
@@ -80,11 +81,17 @@ impl RoomActor {
     /// Gives the messages that the room has not come to back to those who can send them elsewhere.
     async fn return_messages(&mut self) {
         self.receivers.mailbox.close();
+        let mut late = Vec::new();
         // Waits for those that are just being sent.
         while let Some(command) = self.receivers.mailbox.recv().await {
-            if let RoomCommand::Message { message, .. } = command {
-                message.give_back();
+            match command {
+                RoomCommand::Message { message, .. } => _ = message.give_back(),
+                RoomCommand::Remote { message_type, data, player_id } => late.push((message_type, data, player_id)),
+                _ => {}
             }
+        }
+        if self.core().is_asleep() && !late.is_empty() {
+            single::send_again(&self.services.adapter, &self.core().room_id, late);
         }
     }
 

@@ -33,6 +33,7 @@ mod requests;
 mod rollback;
 mod room_messages;
 mod saving;
+mod sleeping;
 mod spectators;
 mod ticks;
 mod timers;
@@ -64,7 +65,7 @@ use record::Record;
 use timers::{Timer, Timers};
 
 use super::{
-    RoomContext, RoomError, RoomHandle, RoomHooks,
+    RoomContext, RoomError, RoomHandle, RoomHooks, SaveConfig,
     core::{Ended, RoomCore},
     error::is_loss,
     output::write_batch,
@@ -105,6 +106,7 @@ pub(crate) struct RoomActor {
     copying: Option<Box<Copying>>,
     work: Background,
     receipts: Receipts,
+    saving: SaveConfig,
     ending: Option<Ended>,
 }
 
@@ -176,6 +178,7 @@ impl RoomActor {
             work: Background::default(),
             receipts: Receipts::default(),
             ending: None,
+            saving,
             room,
             context,
             handle,
@@ -283,6 +286,7 @@ impl RoomActor {
         if self.core().player_count() > 0 || self.keep_empty.for_first_player || !self.core().config.auto_dispose {
             self.timers.vacancy = None;
         }
+        self.plan_sleep();
         self.timers.grace = self.absent.deadlines().map(|(_, due)| due).min();
         let may_go_on = !self.context.saves.must_pause(Instant::now, || self.gate.held_bytes());
         if self.context.timers.take_change() {
@@ -353,7 +357,7 @@ impl RoomActor {
     async fn handle_item(&mut self, item: Item) {
         let runs_no_hook = matches!(
             item,
-            Item::Timer(Timer::Copy | Timer::Snapshot | Timer::Patch | Timer::Flush | Timer::Game)
+            Item::Timer(Timer::Copy | Timer::Snapshot | Timer::Patch | Timer::Flush | Timer::Game | Timer::Sleep)
                 | Item::Done(Done::Written(..))
         );
         if !runs_no_hook {
@@ -376,6 +380,7 @@ impl RoomActor {
                 self.perform(self.context.saves.interval_passed()).await;
             }
             Item::Timer(Timer::Game) => Box::pin(self.fire_game_timer()).await,
+            Item::Timer(Timer::Sleep) => Box::pin(self.try_to_sleep()).await,
             Item::Timer(Timer::Copy) => self.copy().await,
             Item::Timer(Timer::Grace) => self.remove_expired().await,
             Item::Timer(Timer::Vacancy) => self.ask_vacancy(),
@@ -445,6 +450,7 @@ impl RoomActor {
                 self.context.reject_remote_request(data);
             }
             RoomCommand::Remote { message_type, data, player_id } => {
+                self.linger();
                 self.call_hook(Hook::RemoteMessage(&message_type, data, player_id.as_ref())).await;
             }
             RoomCommand::Settle { done } => self.gate.settle(done),

@@ -63,7 +63,7 @@ impl RoomActor {
         self.transfer.postponed.take_if(|order| is_idle || order.is_forced())
     }
 
-    fn is_idle(&self) -> bool {
+    pub(super) fn is_idle(&self) -> bool {
         !self.record.is_busy && !self.context.saves.is_writing() && self.gate.running_work == 0
     }
 

@@ -36,6 +36,8 @@ pub(super) enum Timer {
     Flush,
     /// A timer of the game may be due.
     Game,
+    /// The room may fall asleep.
+    Sleep,
 }
 
 /// A room's timers. Those that are off are `None`.
@@ -61,6 +63,8 @@ pub(super) struct Timers {
     pub(super) game: Option<Instant>,
     /// How many of those were overdue when the room started, and have yet to fire.
     pub(super) overdue: usize,
+    /// When the room may fall asleep.
+    pub(super) sleep_at: Option<Instant>,
     tick_period: Option<Duration>,
     snapshot_period: Option<Duration>,
 }
@@ -81,6 +85,7 @@ impl Timers {
             flush: None,
             game: None,
             overdue: 0,
+            sleep_at: None,
             tick_period,
             snapshot_period: (!snapshot_interval.is_zero()).then_some(snapshot_interval),
         }
@@ -151,6 +156,7 @@ impl Timers {
             (self.patch, Timer::Patch),
             (self.flush, Timer::Flush),
             (self.game, Timer::Game),
+            (self.sleep_at, Timer::Sleep),
         ];
         timers.into_iter().filter_map(|(time, timer)| Some((time?, timer))).min_by_key(|(time, _)| *time)
     }

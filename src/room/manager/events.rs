@@ -22,6 +22,7 @@ use crate::{
     room::{
         migration::FORWARDED,
         requests::{ANSWER, ORDER},
+        single,
     },
     util::task::spawn,
 };
@@ -105,7 +106,7 @@ impl Events {
                     tracing::debug!(room = %room_id, %error, "a placed room is left to the next comparison");
                 }
             }
-            (EventKind::RoomMessage, Some(room_id)) => self.on_room_message(room_id, &event.payload).await,
+            (EventKind::RoomMessage, Some(room_id)) => self.on_room_message(room_id, event).await,
             (EventKind::RoomUpdated, Some(room_id))
                 if offered_to(event) == Some(self.local.options.server_id.as_str()) =>
             {
@@ -167,20 +168,29 @@ impl Events {
         }
     }
 
-    async fn on_room_message(&self, room_id: &RoomId, payload: &EventPayload) {
-        let EventPayload::Message { message_type, data, player_id } = payload else { return };
-        // The sender may learn of this server's claim, or of a new single room, before this server has started the room.
-        if (message_type == FORWARDED || self.local.types.type_by_name(room_id).is_some())
-            && self.hosting.table.room(room_id).is_none()
+    async fn on_room_message(&self, room_id: &RoomId, event: &DistributedEvent) {
+        let EventPayload::Message { message_type, data, player_id } = &event.payload else { return };
+        // Servers may share a handle.
+        let is_for_here = event.server_id.as_ref().is_none_or(|owner| *owner == self.local.options.server_id);
+        // The sender may have given this server the room, or learn of its claim, before this server has started it.
+        if is_for_here
+            && self.hosting.table.room(room_id).is_none_or(|room| room.core().is_asleep())
             && let Err(error) = self.start_placed_room(room_id, Consistency::Linearizable).await
         {
             tracing::debug!(room = %room_id, %error, "a message has not found its room");
         }
-        let Some(room) = self.hosting.table.room(room_id) else { return };
-        match message_type.as_str() {
-            FORWARDED => room.forwarded(data),
-            ORDER => carry_out(&self.hosting, room, data),
-            _ => room.remote_message(message_type, data, player_id.as_ref()),
+        let is_too_late = match (self.hosting.table.room(room_id), message_type.as_str()) {
+            (Some(room), FORWARDED) => return room.forwarded(data),
+            (Some(room), ORDER) => return carry_out(&self.hosting, room, data),
+            (Some(room), _) => !room.remote_message(message_type, data, player_id.as_ref()),
+            (None, _) => self.hosting.table.has_slept(room_id),
+        };
+        if is_too_late && is_for_here {
+            single::send_again(
+                &self.local.adapter,
+                room_id,
+                vec![(message_type.clone(), data.clone(), player_id.clone())],
+            );
         }
     }
 
@@ -207,7 +217,8 @@ impl Events {
         let record = self.local.adapter.room(room_id, consistency).await?;
         // A room without a seat was placed by somebody who is about to take one. Started now, it would wait for its first
         // player for ever; the next comparison starts it if need be.
-        let placed = record.filter(|record| record.seat_count > 0 || record.room_type.is_single());
+        let placed =
+            record.filter(|record| record.seat_count > 0 || record.room_type.is_single() || record.is_waking());
         match placed.zip(server).filter(|(record, server)| record.server_id.as_ref() == Some(&server.server_id)) {
             Some((record, server)) if !self.hosting.table.has_ended(&record.room_id, record.epoch) => {
                 self.hosting.start_or_clear(&server, &record).await

@@ -17,7 +17,7 @@ use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, EventFilter, EventItem, EventStream, own_events},
     model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomClaim, RoomId, RoomRegistration, ServerId},
     registry::Rejection,
-    room::{DistributedRoomManager, RoomHandle, requests::ORDER},
+    room::{DistributedRoomManager, RoomHandle, requests::ORDER, single},
     util::task::spawn,
 };
 
@@ -94,7 +94,7 @@ impl DistributedRoomManager {
             return Ok(self.dispose_ownerless(record, reason).await?);
         }
         let mut events = own_events(adapter.as_ref()).await?;
-        adapter.send_to_room(room_id, ORDER, json!(order), None).await?;
+        single::send_or_wake(adapter.as_ref(), room_id, ORDER, &json!(order), None).await?;
         let deadline = Instant::now() + ORDER_MAX;
         loop {
             let record = adapter.room(room_id, Consistency::Linearizable).await?;

@@ -86,6 +86,10 @@ impl HandledRequests {
         self.senders.is_empty()
     }
 
+    pub(super) fn has_remote_senders(&self) -> bool {
+        self.remote_senders > 0
+    }
+
     /// Decides about a request. One that is to be handled is open from now on.
     pub(super) fn admit(&mut self, arrival: &Arrival, now: Duration) -> Admission {
         let (sender, id) = (&arrival.key.sender, arrival.key.id);

@@ -132,6 +132,11 @@ impl RoomContext {
         }
     }
 
+    /// Whether it keeps the ids of requests that a room or program may repeat.
+    pub(in crate::room) fn keeps_remote_requests(&mut self) -> bool {
+        self.requests.get_mut().as_ref().is_some_and(|requests| requests.handled.has_remote_senders())
+    }
+
     /// A requested save has failed, and its output is dropped: a repetition must not get those answers either.
     pub(in crate::room) fn forget_answers(&mut self) {
         if let Some(requests) = self.requests.get_mut() {

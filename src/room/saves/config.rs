@@ -1,11 +1,11 @@
-//! How often the rooms of one type are copied and saved.
+//! How often the rooms of one type are copied and saved, and when they sleep.
 
 use std::time::Duration;
 
 /// The most copies per second.
 const COPY_RATE_MAX: u32 = 100;
 
-/// How often the rooms of one type are copied to their standby, and saved in the registry: [`Room::SAVING`] or
+/// How often the rooms of one type are copied to their standby, and saved in the registry, and when they sleep: [`Room::SAVING`] or
 /// [`RoomHooks::saving`](crate::room::RoomHooks::saving).
 ///
 /// ```
@@ -25,6 +25,8 @@ const COPY_RATE_MAX: u32 = 100;
 pub struct SaveConfig {
     copy_rate: u32,
     pub(in crate::room) snapshot_interval: Option<Duration>,
+    pub(in crate::room) sleep_after: Option<Duration>,
+    pub(in crate::room) expire_after: Option<Duration>,
 }
 
 impl Default for SaveConfig {
@@ -34,9 +36,9 @@ impl Default for SaveConfig {
 }
 
 impl SaveConfig {
-    /// Ten copies a second, and the server's snapshot interval.
+    /// Ten copies a second, the server's snapshot interval, and no sleep.
     pub const fn new() -> Self {
-        Self { copy_rate: 10, snapshot_interval: None }
+        Self { copy_rate: 10, snapshot_interval: None, sleep_after: None, expire_after: None }
     }
 
     /// How many times a second a room that changes is copied to its standby; 0 = never. More than 100 counts as 100. A
@@ -52,6 +54,21 @@ impl SaveConfig {
     #[must_use]
     pub const fn snapshot_interval(mut self, interval: Duration) -> Self {
         self.snapshot_interval = Some(interval);
+        self
+    }
+
+    /// Lets a room [sleep](crate::guide::named_rooms#sleep) once it has been empty for this time. It is then not disposed of
+    /// for being empty, whatever [`RoomConfig::auto_dispose`](crate::room::RoomConfig::auto_dispose) says.
+    #[must_use]
+    pub const fn sleep_after(mut self, empty_for: Duration) -> Self {
+        self.sleep_after = Some(empty_for);
+        self
+    }
+
+    /// Deletes a room that has slept for this time without a break. No hook runs. By default it is kept for ever.
+    #[must_use]
+    pub const fn expire_after(mut self, asleep_for: Duration) -> Self {
+        self.expire_after = Some(asleep_for);
         self
     }
 

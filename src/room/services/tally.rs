@@ -12,6 +12,7 @@ pub(crate) struct RoomTally {
     moved: AtomicU64,
     restarted: AtomicU64,
     parked: AtomicU64,
+    slept: AtomicU64,
     lost: AtomicU64,
     failed: AtomicU64,
 }
@@ -27,6 +28,7 @@ impl RoomTally {
             Ended::Moved(_) => &self.moved,
             Ended::Panicked(_) => &self.restarted,
             Ended::Parked | Ended::GivenUp(_) => &self.parked,
+            Ended::Asleep => &self.slept,
             Ended::Lost(_) => &self.lost,
             Ended::Failed(_) => &self.failed,
         };
@@ -39,13 +41,15 @@ impl RoomTally {
             [&self.started, &self.disposed, &self.moved, &self.restarted, &self.parked, &self.lost, &self.failed];
         let [started, disposed, moved, restarted, parked, lost, failed] =
             counts.map(|count| count.swap(0, Ordering::Relaxed));
-        if started + disposed + moved + restarted + parked + lost + failed > 0 {
+        let slept = self.slept.swap(0, Ordering::Relaxed);
+        if started + disposed + moved + restarted + parked + slept + lost + failed > 0 {
             tracing::info!(
                 started,
                 disposed,
                 moved,
                 restarted,
                 parked,
+                slept,
                 lost,
                 failed,
                 "rooms have started or ended here"

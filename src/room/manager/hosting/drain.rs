@@ -163,7 +163,7 @@ impl Drain {
 /// What became of a room that has ended on this server.
 fn fate(room: &RoomHandle) -> RoomFate {
     match room.core().ended.get() {
-        Some(Ended::Parked | Ended::GivenUp(_)) => RoomFate::Parked,
+        Some(Ended::Parked | Ended::Asleep | Ended::GivenUp(_)) => RoomFate::Parked,
         Some(Ended::Disposed(reason) | Ended::Failed(reason)) => RoomFate::Disposed { reason: reason.clone() },
         Some(Ended::Moved(owner)) if let Some(to) = owner.server_id.clone() => {
             RoomFate::Moved { to, frozen: Duration::ZERO }

@@ -115,7 +115,8 @@ impl Hosting {
             };
             RoomActor::new(room, context, task_handle, services, receivers).run(start).await;
             let starts_again = matches!(exit.core.ended.get(), Some(Ended::Panicked(_)));
-            let is_orderly = matches!(exit.core.ended.get(), Some(Ended::Disposed(_) | Ended::Moved(_)));
+            let is_orderly =
+                matches!(exit.core.ended.get(), Some(Ended::Disposed(_) | Ended::Moved(_) | Ended::Asleep));
             drop(exit);
             match hosting.upgrade() {
                 Some(hosting) if starts_again => hosting.compare_now.notify_one(),
@@ -140,6 +141,7 @@ fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, Saved
             former_owner: former_owner(record),
             has_failed,
             is_first_attempt,
+            is_waking: record.is_waking(),
             keeps_empty,
         };
     }

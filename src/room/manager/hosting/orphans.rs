@@ -4,17 +4,24 @@
 //! a new room there until it has removed it. Each server decides for itself, so a room that it cannot or may not restore
 //! reserves nothing.
 
-use std::sync::{Arc, atomic::Ordering};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use super::Hosting;
 use crate::{
     adapter::AdapterResult,
     model::{OrphanClaim, RoomType, ServerEpoch, ServerRegistration, ServerUpdate},
     room::manager::local_server::Phase,
+    util::task::spawn,
 };
 
 /// The attribute of a server that reserves its places.
 const RESERVED: &str = "$reserved";
+/// The most rooms that a server wakes for their timers at once, and the pause before the next ones.
+const WOKEN_MAX: u32 = 128;
+const WAKING_PAUSE: Duration = Duration::from_millis(100);
 
 /// Whether a server keeps its free places for rooms that have no owner.
 pub(crate) fn is_reserved(server: &ServerRegistration) -> bool {
@@ -33,7 +40,8 @@ impl Hosting {
         // Many players depend on a single room, such as a queue.
         let singles = self.claim_singles(server, &room_types).await;
         let others = self.claim_all(server, &room_types).await;
-        singles.and(others).and(self.update_reservation(server, &room_types).await)
+        let due = self.wake_due_rooms(server, &room_types).await;
+        singles.and(others).and(due).and(self.update_reservation(server, &room_types).await)
     }
 
     /// Whether this server's record may say that its places are reserved.
@@ -88,6 +96,24 @@ impl Hosting {
             for record in claimed {
                 self.start_or_clear(server, &record).await?;
             }
+        }
+        Ok(())
+    }
+
+    /// Wakes some of the sleeping rooms with a timer that is due. Half of the free places stay free for players.
+    async fn wake_due_rooms(self: &Arc<Self>, server: &ServerEpoch, room_types: &[RoomType]) -> AdapterResult<()> {
+        let limit = self.free_places().div_ceil(2).min(WOKEN_MAX);
+        let woken =
+            self.local.adapter.claim_due_rooms(&OrphanClaim { limit, ..self.claim_of(server, room_types) }).await?;
+        if !woken.is_empty() {
+            let hosting = Arc::clone(self);
+            spawn(async move {
+                tokio::time::sleep(WAKING_PAUSE).await;
+                hosting.claim_now.notify_one();
+            });
+        }
+        for record in woken {
+            self.start_or_clear(server, &record).await?;
         }
         Ok(())
     }

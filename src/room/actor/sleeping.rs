@@ -1,0 +1,101 @@
+//! Puts an empty room to sleep.
+//!
+//! The registry refuses that while a seat is taken, so no join is lost. Messages that come too late are sent again, which wakes
+//! the room.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::time::{Instant, sleep};
+
+use super::{RoomActor, ending::RETRY, is_loss, wait_for_abandon};
+use crate::{
+    clock::millis,
+    model::{RoomUpdate, Sleep},
+    room::core::Ended,
+    util::log_limit::log_limited,
+};
+
+/// How long a room stays awake for whatever has woken it, and the time between two looks whether it has come to rest.
+const LINGER: Duration = Duration::from_millis(500);
+/// How long it stays awake after it could not be saved, or the registry has refused.
+const PAUSE: Duration = Duration::from_secs(5);
+
+impl RoomActor {
+    /// Call before each item.
+    pub(super) fn plan_sleep(&mut self) {
+        let Some(empty_for) = self.saving.sleep_after else { return };
+        self.timers.vacancy = None;
+        if self.core().player_count() > 0 {
+            self.timers.sleep_at = None;
+        } else if self.timers.sleep_at.is_none() {
+            self.timers.sleep_at = Instant::now().checked_add(empty_for.max(LINGER));
+        }
+    }
+
+    /// Keeps the room awake for a moment. A room that was restored empty falls asleep after that.
+    pub(super) fn linger(&mut self) {
+        if self.saving.sleep_after.is_some() {
+            self.timers.sleep_at = self.timers.sleep_at.max(Some(Instant::now() + LINGER));
+        }
+    }
+
+    /// The room has been empty for long enough.
+    pub(super) async fn try_to_sleep(&mut self) {
+        // A spectator may leave without this task being told.
+        if !self.core().watchers().is_empty() {
+            return self.timers.sleep_at = None;
+        }
+        self.timers.sleep_at = Some(Instant::now() + LINGER);
+        let services = Arc::clone(&self.services);
+        if !self.is_at_rest() || !services.rollout.is_complete(&*services.adapter).await {
+            return;
+        }
+        services.releases.flush().await;
+        let turn = services.turns.ending().await;
+        let saved = self.save_now().await;
+        drop(turn);
+        match saved {
+            Ok(version) if self.is_at_rest() => self.fall_asleep(version).await,
+            Ok(_) => {}
+            Err(error) if error.is_fatal() => self.check(Err(error)).await,
+            Err(error) => {
+                log_limited!(warn, room = %self.core().room_id, %error, "a room that cannot be saved stays awake");
+                self.timers.sleep_at = Some(Instant::now() + PAUSE);
+            }
+        }
+    }
+
+    fn is_at_rest(&mut self) -> bool {
+        // Their time starts again with each restore: a room that slept with them would never forget them.
+        self.context.expire_requests();
+        let has_requests = self.context.has_open_requests() || self.context.keeps_remote_requests();
+        let is_due_soon = self.context.next_timer_in().is_some_and(|wait| Some(wait) <= self.saving.sleep_after);
+        let has_input = !self.receivers.mailbox.is_empty() || !self.receivers.effects.is_empty();
+        let has_output = self.gate.is_holding() || self.record.update != RoomUpdate::default();
+        self.is_idle() && self.absent.returning.is_empty() && !(has_requests || is_due_soon || has_input || has_output)
+    }
+
+    /// The room does nothing until the registry has answered: it may be awake on another server already.
+    async fn fall_asleep(&mut self, version: u64) {
+        self.send_receipts();
+        let (services, room) = (Arc::clone(&self.services), self.core().room_epoch());
+        let wakes_at = self.context.next_timer_in().map(|wait| services.clock.wall_ms().saturating_add(millis(wait)));
+        let terms = Sleep::new(wakes_at, self.saving.expire_after.map(millis));
+        let is_refused = loop {
+            match services.adapter.put_to_sleep(&room, version, terms).await {
+                Err(error) if error.is_temporary() => {}
+                // A repetition is fenced by its own success.
+                answer => break answer.is_err_and(|error| !is_loss(&error)),
+            }
+            tokio::select! {
+                () = sleep(RETRY) => {}
+                _ = wait_for_abandon(&mut self.receivers.stop) => break false,
+            }
+        };
+        if is_refused {
+            self.timers.sleep_at = Some(Instant::now() + PAUSE);
+        } else {
+            self.ending = Some(Ended::Asleep);
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! Empty rooms sleep, and wake for whatever comes for them.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::future::join_all;
+use roomraft::{
+    adapter::{Consistency, carry_over},
+    game::TestGame,
+    model::{RoomQuery, RoomRegistration},
+    prelude::*,
+    room::RoomOrder,
+};
+use tokio::time::sleep;
+
+use crate::{
+    backends::on_every_backend,
+    cluster::{address, builder, built, relay},
+    support::{player::Player as Client, wait::until},
+};
+
+/// The least time for which a room stays awake.
+const LINGER: Duration = Duration::from_millis(500);
+
+#[derive(Default, Serialize, Deserialize)]
+struct Den {
+    notes: Vec<String>,
+}
+
+impl Room for Den {
+    type Input = ();
+    const CONFIG: RoomConfig = RoomConfig::new().reconnect_grace(Duration::ZERO);
+    const SAVING: SaveConfig = SaveConfig::new().sleep_after(Duration::ZERO).expire_after(Duration::from_mins(10));
+
+    fn on_join(&mut self, _: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
+        self.notes.push("join".to_owned());
+        player.send("notes", &self.notes);
+        Ok(())
+    }
+
+    /// The data is the time of a timer, or null.
+    fn on_remote_message(&mut self, ctx: &mut RoomContext, note: &str, data: Value) {
+        self.notes.push(note.to_owned());
+        if let Some(ms) = data.as_u64() {
+            ctx.set_timer("timer", Duration::from_millis(ms), &());
+        }
+    }
+
+    fn on_timer(&mut self, _: &mut RoomContext, name: &str, _: Value) {
+        self.notes.push(name.to_owned());
+    }
+
+    fn on_remote_request(&mut self, _: &mut RoomContext, _: RoomRequest) -> Result<Value, RoomError> {
+        Ok(json!(self.notes))
+    }
+}
+
+async fn start(adapter: Arc<dyn DistributedAdapter>) -> Server {
+    let builder = builder(MemoryAdapter::default(), "unused").adapter(adapter).distributed(ManagerOptions::default());
+    let server = built(builder.relay(relay())).await;
+    server.named::<Den>("den").expect("a valid type");
+    server.room::<Den>("cave").expect("a valid type");
+    server.start().await.expect("the backend is there");
+    server
+}
+
+async fn pair([first, second]: [Arc<dyn DistributedAdapter>; 2]) -> (Server, Server) {
+    tokio::join!(Box::pin(start(first)), Box::pin(start(second)))
+}
+
+fn den(number: usize) -> RoomId {
+    RoomId::named("den", &number.to_string()).expect("a valid key")
+}
+
+async fn tell(manager: &DistributedRoomManager, room_id: &RoomId, note: &str, timer_ms: Option<u64>) {
+    manager.send_to_remote_room(room_id, note, json!(timer_ms), None).await.expect("the message is sent");
+}
+
+/// Joins and leaves; returns the room's id and its notes.
+async fn visit(server: &Server, input: Value) -> (RoomId, Value) {
+    let client = Client::connect(&address(server)).await.expect("connected");
+    let (mut client, place) = client.join_with(input).await.expect("a seat");
+    let notes = client.heard("notes").await.expect("the room greets");
+    client.call("LeaveRoom", json!({})).await.expect("it leaves");
+    (place.room_id.parse().expect("an id"), notes)
+}
+
+/// Waits until the room sleeps with these notes.
+async fn sleeps_with(adapter: &dyn DistributedAdapter, room_id: &RoomId, notes: &[&str]) {
+    until(&format!("the sleep of {room_id} with {notes:?}"), async || {
+        let saved = adapter.load_snapshot(room_id).await.expect("a backend").map(|snapshot| snapshot.state);
+        let record = adapter.room(room_id, Consistency::Linearizable).await.expect("a backend");
+        let has_notes = saved.as_ref().is_some_and(|state| state["state"]["notes"] == json!(notes));
+        if has_notes && record.as_ref().is_some_and(RoomRegistration::is_asleep) {
+            Ok(())
+        } else {
+            Err((saved, record))
+        }
+    })
+    .await;
+}
+
+async fn a_join_a_message_a_timer_and_a_request_wake_a_room(adapters: [Arc<dyn DistributedAdapter>; 2]) {
+    let (a, b) = pair(adapters).await;
+    let adapter = &**a.manager().adapter();
+    let (id, _) = visit(&a, json!({ "roomType": "cave" })).await;
+    sleeps_with(adapter, &id, &["join"]).await;
+    let public = RoomQuery { is_private: Some(false), ..RoomQuery::default() };
+    assert_eq!(adapter.rooms(&public, Consistency::Linearizable).await.expect("a backend"), []);
+    assert_eq!(adapter.rooms(&RoomQuery::default(), Consistency::Linearizable).await.expect("a backend").len(), 1);
+    let totals = adapter.totals(&a.manager().options().server_id).await.expect("a backend");
+    assert_eq!((totals.rooms, totals.own_rooms, adapter.sleeping_room_count().await.ok()), (1, 0, Some(1)));
+
+    assert_eq!(visit(&b, json!({ "roomId": id })).await.1, json!(["join", "join"]));
+    sleeps_with(adapter, &id, &["join", "join"]).await;
+    tell(a.manager(), &id, "message", Some(2_000)).await;
+    sleeps_with(adapter, &id, &["join", "join", "message", "timer"]).await;
+    let notes: Vec<String> = b.manager().request(&id, "notes", &(), Duration::from_secs(30)).await.expect("it wakes");
+    assert_eq!(notes.len(), 4);
+}
+on_every_backend!(a_join_a_message_a_timer_and_a_request_wake_a_room);
+
+async fn nothing_is_lost_while_a_room_falls_asleep(adapters: [Arc<dyn DistributedAdapter>; 2]) {
+    let (a, b) = pair(adapters).await;
+    let (a, b) = (&a, &b);
+    join_all((0..24_u16).map(async |number| {
+        let (id, server) = (den(number.into()), [a, b][usize::from(number % 2)]);
+        tell(a.manager(), &id, "first", None).await;
+        sleep(LINGER.saturating_sub(Duration::from_millis(10)) + Duration::from_millis(2) * number.into()).await;
+        if number % 4 < 2 {
+            visit(server, json!({ "roomId": id })).await;
+        } else {
+            tell(server.manager(), &id, "join", None).await;
+        }
+        sleeps_with(&**a.manager().adapter(), &id, &["first", "join"]).await;
+    }))
+    .await;
+}
+on_every_backend!(nothing_is_lost_while_a_room_falls_asleep);
+
+async fn it_is_carried_over_with_its_timer_and_operators_reach_it(adapters: [Arc<dyn DistributedAdapter>; 2]) {
+    let memory = MemoryAdapter::default();
+    let (former, (a, _b), id) = (start(Arc::new(memory.sibling())).await, pair(adapters).await, den(1));
+    memory.connect().await.expect("memory");
+    tell(former.manager(), &id, "message", Some(4_000)).await;
+    sleeps_with(&memory, &id, &["message"]).await;
+    former.manager().stop(true).await.expect("it stops");
+    let adapter = &**a.manager().adapter();
+    assert_eq!(carry_over(&memory, adapter).await.expect("both answer").carried, std::slice::from_ref(&id));
+    sleeps_with(adapter, &id, &["message", "timer"]).await;
+
+    a.manager().order(&id, &RoomOrder::Lock).await.expect("it wakes");
+    sleeps_with(adapter, &id, &["message", "timer"]).await;
+    let client = Client::connect(&address(&a)).await.expect("connected");
+    let refused = client.join_with(json!({ "roomId": id })).await.err().expect("it is locked");
+    assert_eq!(refused.code(), "NOT_FOUND");
+    a.manager().order(&id, &RoomOrder::Dispose { reason: "unused".to_owned() }).await.expect("it is deleted");
+    assert_eq!(adapter.rooms(&RoomQuery::default(), Consistency::Linearizable).await.expect("a backend"), []);
+}
+on_every_backend!(it_is_carried_over_with_its_timer_and_operators_reach_it);
+
+#[tokio::test(start_paused = true)]
+async fn a_crowd_of_timers_fires_once_each_although_a_server_dies_and_later_the_rooms_expire() {
+    let mut cluster = TestGame::new().named::<Den>("den").start(3).await;
+    let (manager, rooms) = (cluster.manager(0), (0..240).map(den).collect::<Vec<_>>());
+    let adapter = &**manager.adapter();
+    for id in &rooms {
+        tell(&manager, id, "message", Some(10_000)).await;
+    }
+    sleep(Duration::from_secs(9)).await;
+    assert!(adapter.sleeping_room_count().await.unwrap() == 240 && manager.rooms().is_empty());
+    while cluster.manager(1).rooms().is_empty() {
+        sleep(Duration::from_millis(10)).await;
+    }
+    cluster.kill(1).await;
+    for id in &rooms {
+        sleeps_with(adapter, id, &["message", "timer"]).await;
+    }
+    sleep(Duration::from_secs(601)).await;
+    assert_eq!(adapter.rooms(&RoomQuery::default(), Consistency::Linearizable).await.unwrap(), []);
+}
+
+#[cfg(feature = "cli")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server and the program of the last release"]
+async fn timers_named_rooms_and_sleep_wait_for_a_server_of_the_last_release_on_redis() {
+    use crate::support::{process::Node, redis::RedisServer, releases::Release};
+
+    let (redis, folder) = (RedisServer::start(&[]), tempfile::tempdir().expect("a folder"));
+    let mut old = Node::new(folder.path(), "old")
+        .with(&["--redis-url", &redis.url(), "--room", "lounge=relay"])
+        .with_variable("ROOMRAFT_SECRET", "a secret of these tests");
+    old.program = Some(Release::Last.program());
+    old.start();
+    old.ready().await;
+    let new = start(Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])))).await;
+    let (id, _) = visit(&new, json!({ "roomType": "cave" })).await;
+    tell(new.manager(), &id, "message", Some(1)).await;
+    assert!(new.manager().send_to_remote_room(&den(1), "message", Value::Null, None).await.is_err());
+    sleep(LINGER * 4).await;
+    assert!(new.manager().room(&id).is_some());
+    tell(new.manager(), &id, "updated", None).await;
+
+    old.signal(nix::sys::signal::Signal::SIGTERM);
+    old.exit().await;
+    sleeps_with(&**new.manager().adapter(), &id, &["join", "message", "updated", "timer"]).await;
+    tell(new.manager(), &den(1), "message", None).await;
+}
