@@ -2,13 +2,14 @@
 
 use clap::Args;
 
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::{
     Failure, health, output,
     query::{Query, encoded},
 };
-use crate::util::printable;
+use crate::{model::RoomRegistration, util::printable};
 
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
@@ -20,6 +21,9 @@ pub(super) struct Arguments {
     /// Only rooms on this server
     #[arg(long, value_name = "NAME")]
     server: Option<String>,
+    /// Only rooms that sleep
+    #[arg(long)]
+    asleep: bool,
     /// Maximum number of rooms to list [default: all]
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
@@ -29,13 +33,18 @@ pub(super) struct Arguments {
 }
 
 pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
-    let answer = arguments.query.with_list(arguments.query.ask(&path(arguments))?, "rooms")?;
+    let mut answer = arguments.query.with_list(arguments.query.ask(&path(arguments))?, "rooms")?;
     if let Ok(status) = arguments.query.status() {
         health::warn_if_stale(&status);
     }
     if arguments.query.json {
         output::json(&answer);
         return Ok(());
+    }
+    for room in answer["rooms"].as_array_mut().into_iter().flatten() {
+        if RoomRegistration::deserialize(&*room).is_ok_and(|record| record.is_asleep()) {
+            room["state"] = "asleep".into();
+        }
     }
     let fields = ["roomId", "roomType", "state", "serverId", "playerCount", "maxPlayers", "isLocked", "epoch"];
     let header = ["room", "type", "state", "server", "players", "seats", "locked", "epoch"];
@@ -62,6 +71,7 @@ fn path(arguments: &Arguments) -> String {
     let names = [("type", &arguments.room_type), ("server", &arguments.server)];
     let names = names.into_iter().filter_map(|(key, value)| Some(format!("{key}={}", encoded(value.as_deref()?))));
     let limit = arguments.limit.map(|limit| format!("limit={limit}"));
+    let asleep = arguments.asleep.then(|| "asleep=true".to_owned());
     let offset = format!("offset={}", arguments.offset);
-    format!("/rooms?{}", names.chain(limit).chain([offset]).collect::<Vec<_>>().join("&"))
+    format!("/rooms?{}", names.chain(asleep).chain(limit).chain([offset]).collect::<Vec<_>>().join("&"))
 }

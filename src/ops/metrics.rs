@@ -52,10 +52,11 @@ const OTHER_COUNTERS: [(&str, &str); 6] = [
     ("roomraft_slow_hooks_total", "Hooks of rooms that took too long"),
 ];
 
-const GAUGES: [(&str, &str); 19] = [
+const GAUGES: [(&str, &str); 20] = [
     ("roomraft_servers", "Servers online, as this node knows them"),
     ("roomraft_rooms", "Rooms, in the cluster and on this server"),
     ("roomraft_failed_rooms", "Rooms that several servers could not restore"),
+    ("roomraft_sleeping_rooms", "Rooms that sleep; they are among the rooms of the cluster"),
     ("roomraft_players", "Players, in the cluster and on this server"),
     ("roomraft_witnesses", "Servers that watch this process; fast failover needs 2"),
     ("roomraft_quorum", "Whether the backend answers (1) or not (0)"),
@@ -122,7 +123,7 @@ fn describe_metrics() {
 }
 
 pub(super) async fn metrics(State(state): State<OpsState>) -> impl IntoResponse {
-    tokio::join!(refresh_node(&state), refresh_counts(&state));
+    tokio::join!(refresh_node(&state), refresh_counts(&state), refresh_sleeping(&state));
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], rendered())
 }
 
@@ -152,6 +153,12 @@ async fn refresh_node(state: &OpsState) {
         set("roomraft_raft_members", cluster.members.len() as u64);
         set("roomraft_raft_spare_voters", cluster.spare_voters().unwrap_or(0) as u64);
         gauge!("roomraft_raft_busy_seconds").set(cluster.busy.as_secs_f64());
+    }
+}
+
+async fn refresh_sleeping(state: &OpsState) {
+    if let Ok(Ok(count)) = timeout(READ_TIMEOUT, state.manager.adapter().sleeping_room_count()).await {
+        set("roomraft_sleeping_rooms", count);
     }
 }
 

@@ -23,24 +23,28 @@ pub(super) struct RoomsQuery {
     server: Option<ServerId>,
     /// Only rooms with this text in their ids.
     search: Option<String>,
+    /// Only rooms that sleep, or only the others.
+    asleep: Option<bool>,
     limit: Option<usize>,
     offset: Option<usize>,
 }
 
 pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<RoomsQuery>, QueryRejection>) -> Response {
-    let RoomsQuery { r#type, server, search, limit, offset } = match query {
+    let RoomsQuery { r#type, server, search, asleep, limit, offset } = match query {
         Ok(Query(query)) => query,
         Err(rejection) => return failure(StatusCode::BAD_REQUEST, rejection.body_text()),
     };
     let mut query = RoomQuery { room_type: r#type, server_id: server, limit, offset, ..RoomQuery::default() };
-    if search.is_some() {
-        // The registry cannot search for text: all rooms are read, and cut to the page here.
+    let is_filtered = search.is_some() || asleep.is_some();
+    if is_filtered {
+        // The registry has no such filters: all rooms are read, and cut to the page here.
         (query.limit, query.offset) = (None, None);
     }
     match state.manager.adapter().rooms(&query, Consistency::Local).await {
         Ok(mut rooms) => {
-            if let Some(text) = search {
-                rooms.retain(|room| room.room_id.as_str().contains(&text));
+            if is_filtered {
+                rooms.retain(|room| search.as_ref().is_none_or(|text| room.room_id.as_str().contains(text)));
+                rooms.retain(|room| asleep.is_none_or(|wanted| wanted == room.is_asleep()));
                 rooms = rooms.into_iter().skip(offset.unwrap_or(0)).take(limit.unwrap_or(usize::MAX)).collect();
             }
             let rooms: Vec<_> = rooms.into_iter().map(|room| with_wall_times(&state, room)).collect();
