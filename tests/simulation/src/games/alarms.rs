@@ -1,4 +1,4 @@
-//! Alarms: players set a timer in a named room and leave. The rules count a timer as a request that the room makes of itself.
+//! Alarms: players set a timer in a named room and leave, so that it falls asleep. The rules count a timer as a request that the room makes of itself.
 
 use std::{sync::Arc, time::Duration};
 
@@ -32,6 +32,7 @@ enum Input {
 impl Room for Tower {
     type Input = Input;
     const CONFIG: RoomConfig = RoomConfig::new().reconnect_grace(Duration::from_secs(1));
+    const SAVING: SaveConfig = SaveConfig::new().sleep_after(Duration::ZERO);
 
     fn on_request(&mut self, ctx: &mut RoomContext, _: &Player, input: Input) -> Result<Value, RoomError> {
         let Input::Set { after_ms } = input;
@@ -82,7 +83,9 @@ async fn play(mut client: Client) {
 pub(super) fn unfinished(shared: &Shared) -> Option<String> {
     let records = shared.records.lock();
     let waiting = records.saved().find(|(_, record)| record.state["waiting"] != 0);
-    waiting.map(|(room, _)| format!("a timer of room {room} does not fire")).or_else(|| {
+    let awake =
+        || records.saved().find(|(_, record)| !record.is_asleep).map(|(room, _)| format!("room {room} stays awake"));
+    waiting.map(|(room, _)| format!("a timer of room {room} does not fire")).or_else(awake).or_else(|| {
         shared.world.rules(|rules| rules.games.requests.unfinished(|moment| rules.games.outputs.is_stored(moment)))
     })
 }

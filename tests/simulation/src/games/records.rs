@@ -23,6 +23,7 @@ pub(super) struct Records {
 #[derive(Debug, Default)]
 pub(super) struct Record {
     pub(super) owner: Option<usize>,
+    pub(super) is_asleep: bool,
     /// The saved state of a `game::Room`, or null.
     pub(super) state: Value,
     /// The command that has stored it.
@@ -62,6 +63,7 @@ impl Records {
             let name = room.room_id.as_str();
             let mut record = before.remove(name).unwrap_or_default();
             record.owner = room.server_id.as_ref().and_then(|server| server.as_str()[1..].parse().ok());
+            record.is_asleep = room.is_asleep();
             let stored_by = registry.snapshot_meta(&room.room_id).map(|snapshot| snapshot.index);
             if stored_by != record.stored_by {
                 (record.stored_by, record.state) = (stored_by, state(node, &room.room_id));
