@@ -1,7 +1,7 @@
 //! Players that join, leave, and join again, with nothing but a WebSocket library.
 
 use std::{
-    cell::Cell,
+    cell::{Cell, RefCell},
     collections::BTreeMap,
     time::{Duration, Instant},
 };
@@ -54,6 +54,8 @@ pub struct Callers {
     runtime: Runtime,
     all: Vec<Caller>,
     uses_queue: bool,
+    /// The rooms to join by id, one player each.
+    room_ids: RefCell<Vec<String>>,
 }
 
 impl Callers {
@@ -63,7 +65,7 @@ impl Callers {
         let gateways = fleet.gateways();
         let connecting = (0..count).map(|number| Caller::connect(&gateways[number % gateways.len()]));
         let callers = runtime.block_on(join_all(connecting));
-        Self { runtime, all: callers, uses_queue: false }
+        Self { runtime, all: callers, uses_queue: false, room_ids: RefCell::default() }
     }
 
     /// Has them find their rooms through the queue. They are too many to connect to all servers in a warm-up.
@@ -80,12 +82,18 @@ impl Callers {
         Self { uses_queue: true, ..self }
     }
 
+    /// Has them join each of these rooms once, and then others as usual.
+    #[allow(dead_code, reason = "for the benchmark sleep")]
+    pub fn by_id(self, room_ids: Vec<String>) -> Self {
+        Self { room_ids: room_ids.into(), ..self }
+    }
+
     /// Has them join for so long.
     pub fn run(&mut self, fleet: &mut Fleet, seconds: Duration) -> Slice {
         let commands = fleet.commands();
         let (servers, own, began) = (fleet.processor_time(), processor_time("self"), Instant::now());
         let run = Run { until: began + seconds, uses_queue: self.uses_queue, callers_left: Cell::new(self.all.len()) };
-        let running = self.all.iter_mut().map(|caller| caller.run(&run));
+        let running = self.all.iter_mut().map(|caller| caller.run(&run, &self.room_ids));
         let tallies = self.runtime.block_on(join_all(running));
         let took = began.elapsed().as_secs_f64();
         let mut times: Vec<Duration> = tallies.iter().flat_map(|tally| tally.times.iter().copied()).collect();
@@ -142,7 +150,7 @@ impl Caller {
         Self { players: players.try_into().ok().expect("as many as were asked for") }
     }
 
-    async fn run(&mut self, run: &Run) -> Tally {
+    async fn run(&mut self, run: &Run, room_ids: &RefCell<Vec<String>>) -> Tally {
         let mut tally = Tally::default();
         for turn in (0..STAYING).cycle() {
             if Instant::now() >= run.until {
@@ -154,6 +162,8 @@ impl Caller {
             let input = if run.uses_queue {
                 let Some(seat) = player.find_match(run).await else { break };
                 json!({ "roomId": seat["roomId"], "reservation": seat["reservation"], "reservations": true })
+            } else if let Some(room_id) = room_ids.borrow_mut().pop() {
+                json!({ "roomId": room_id, "reservations": true })
             } else {
                 json!({ "roomType": ROOM_TYPE, "reservations": true })
             };

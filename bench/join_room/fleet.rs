@@ -78,6 +78,12 @@ impl Fleet {
         &self.gateways
     }
 
+    /// The servers' processes.
+    #[allow(dead_code, reason = "for the benchmark sleep")]
+    pub fn servers(&mut self) -> &mut [Child] {
+        &mut self.servers
+    }
+
     /// Registers full rooms until there are so many; gives the time that it took.
     pub fn fill(&mut self, rooms: usize) -> Duration {
         let began = Instant::now();

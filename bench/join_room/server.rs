@@ -38,7 +38,7 @@ impl RoomHooks for Arena {}
 pub fn serve(role: &Value) {
     let runtime = bench::runtime();
     let (adapter, node) = backend(role);
-    let server = runtime.block_on(start(role, Arc::clone(&adapter)));
+    let server = runtime.block_on(start(role, Arc::clone(&adapter), |_| {}));
     let mut stock = None;
     child::serve(|command| match command.split_once(' ') {
         Some(("fill", rooms)) => {
@@ -58,7 +58,8 @@ pub fn serve(role: &Value) {
     });
 }
 
-async fn start(role: &Value, adapter: Arc<dyn DistributedAdapter>) -> Server {
+/// `define` adds further types of rooms.
+pub async fn start(role: &Value, adapter: Arc<dyn DistributedAdapter>, define: impl FnOnce(&Server)) -> Server {
     let distributed = ManagerOptions {
         server_id: name("server", role).parse().expect("a valid name"),
         server_address: "127.0.0.1".to_owned(),
@@ -86,12 +87,13 @@ async fn start(role: &Value, adapter: Arc<dyn DistributedAdapter>) -> Server {
     let config = RoomConfig { max_players: SEATS.try_into().expect("a few"), ..RoomConfig::default() };
     server.define(ROOM_TYPE, config, Arena::default).expect("a room type");
     server.queue(ROOM_TYPE, Queue::new(ROOM_TYPE).players(SEATS)).expect("a queue");
+    define(&server);
     server.start().await.expect("the server joins its cluster");
     server
 }
 
 /// The backend, and the node that it runs where it is raft.
-fn backend(role: &Value) -> (Arc<dyn DistributedAdapter>, Option<Arc<RaftAdapter>>) {
+pub fn backend(role: &Value) -> (Arc<dyn DistributedAdapter>, Option<Arc<RaftAdapter>>) {
     if role["backend"] == "memory" {
         return (Arc::new(MemoryAdapter::default()), None);
     }

@@ -10,6 +10,7 @@ mod demo_page;
 mod in_chromium;
 mod in_node;
 mod last_release;
+mod noughts;
 mod operators_page;
 mod requests;
 mod states;

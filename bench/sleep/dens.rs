@@ -1,0 +1,86 @@
+//! A child: the server of `join_room`, with named rooms that sleep.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::{StreamExt, stream};
+use roomraft::{clock::Clock, prelude::*};
+
+use super::{
+    bench::{self, child},
+    server,
+};
+
+/// How many rooms a server addresses at a time, and how many may be awake on it before it goes on.
+const AT_ONCE: usize = 64;
+const AWAKE_MAX: usize = 1_000;
+
+#[derive(Default, Serialize, Deserialize)]
+struct Den {
+    ballast: String,
+    /// For each firing of its timer, how late that was in milliseconds.
+    late_ms: Vec<u64>,
+}
+
+impl Room for Den {
+    type Input = ();
+    const SAVING: SaveConfig = SaveConfig::new().sleep_after(Duration::ZERO);
+
+    fn on_remote_message(&mut self, ctx: &mut RoomContext, _: &str, timer_at: Value) {
+        self.ballast = "x".repeat(2_000);
+        if let Some(wall_ms) = timer_at.as_u64() {
+            ctx.set_timer_at("alarm", wall_ms, &wall_ms);
+        }
+    }
+
+    fn on_timer(&mut self, ctx: &mut RoomContext, _: &str, due: Value) {
+        self.late_ms.push(ctx.clock().wall_ms().saturating_sub(due.as_u64().expect("a time")));
+        ctx.save();
+    }
+
+    fn view(&self) -> impl Serialize {}
+}
+
+pub fn den(number: usize) -> RoomId {
+    RoomId::named("den", &number.to_string()).expect("a valid key")
+}
+
+/// Serves until the parent is gone. A command is a word, or `[what, first room, end, data]`.
+pub fn serve(role: &Value) {
+    let runtime = bench::runtime();
+    let (adapter, raft) = server::backend(role);
+    let define = |server: &Server| server.named::<Den>("den").expect("a room type");
+    let server = runtime.block_on(server::start(role, Arc::clone(&adapter), define));
+    child::serve(|command| match command {
+        "gateway" => json!(server.address().to_string()),
+        "commands" => json!(0),
+        "asleep" => json!(runtime.block_on(adapter.sleeping_room_count()).ok()),
+        "now" => json!(Clock::default().wall_ms()),
+        "standing" => {
+            let (status, epoch) = (raft.as_ref().and_then(|raft| raft.status()), server.manager().server_epoch());
+            let (term, leader) = status.map(|status| (status.term, status.leader)).unzip();
+            json!({ "term": term, "leader": leader, "epoch": epoch })
+        }
+        _ => {
+            let (what, first, end, data): (String, usize, usize, Value) = serde_json::from_str(command).expect("JSON");
+            let visits = stream::iter(first..end).map(|number| visit(server.manager(), den(number), &what, &data));
+            runtime.block_on(visits.buffer_unordered(AT_ONCE).concat()).into()
+        }
+    });
+}
+
+/// `tell` sends the data to the room. `read` gives its `late_ms`, without waking it.
+async fn visit(manager: &DistributedRoomManager, room_id: RoomId, what: &str, data: &Value) -> Vec<Value> {
+    let adapter = manager.adapter();
+    if what == "read" {
+        let snapshot = adapter.load_snapshot(&room_id).await.expect("a backend").expect("a snapshot");
+        return vec![snapshot.state["state"]["late_ms"].clone()];
+    }
+    let awake =
+        async || adapter.server(&manager.options().server_id).await.ok().flatten().map_or(0, |own| own.room_count);
+    while awake().await as usize > AWAKE_MAX
+        || manager.send_to_remote_room(&room_id, what, data.clone(), None).await.is_err()
+    {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    Vec::new()
+}

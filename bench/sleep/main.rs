@@ -1,0 +1,161 @@
+//! What do sleeping rooms cost, and how fast do they wake?
+//!
+//! Two clusters of `join_room` stand side by side. One gets named rooms of 2 KB, which fall asleep. Both are then measured at
+//! rest, and in turns with the callers of `join_room`. One caller joins sleeping rooms, in turns with one who joins as usual.
+//! At last some rooms get a timer for the same moment, and a server that is not the leader is killed a second after it.
+//!
+//! ```sh
+//! cargo bench --bench sleep                    # Redis where redis-server is installed
+//! cargo bench --bench sleep -- raft --quick    # one backend, with a tenth of the rooms
+//! ```
+#![allow(
+    clippy::expect_used,
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a benchmark reports by printing"
+)]
+#![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
+
+#[path = "../support/mod.rs"]
+mod bench;
+#[expect(dead_code, reason = "join_room reports more")]
+#[path = "../join_room/callers.rs"]
+mod callers;
+mod dens;
+#[expect(dead_code, reason = "join_room registers further rooms")]
+#[path = "../join_room/fleet.rs"]
+mod fleet;
+#[path = "../../tests/support/ports.rs"]
+mod ports;
+#[path = "../../tests/support/redis.rs"]
+mod redis_server;
+#[expect(dead_code, reason = "this benchmark has commands of its own")]
+#[path = "../join_room/server.rs"]
+mod server;
+#[path = "../../tests/support/signals.rs"]
+mod signals;
+
+use std::{
+    process::ExitCode,
+    thread::sleep,
+    time::{Duration, Instant},
+};
+
+use bench::{
+    Options, child,
+    figures::{Figure, count, maximum, median},
+};
+use callers::{Callers, Slice};
+use fleet::{Backend, Fleet};
+use serde_json::{Value, json};
+
+const TURN: Duration = Duration::from_secs(1);
+
+fn main() -> ExitCode {
+    if let Some(role) = child::role() {
+        dens::serve(&role);
+        return ExitCode::SUCCESS;
+    }
+    bench::run("sleep", &["--rooms", "--timers", "--turns"], |options| {
+        let is_there = |backend: &Backend| *backend != Backend::Redis || redis_server::is_installed();
+        let backends = [Backend::Raft, Backend::Redis].into_iter().filter(is_there);
+        backends.filter(|backend| options.wants(&backend.to_string())).flat_map(|it| measure(it, options)).collect()
+    })
+}
+
+fn measure(backend: Backend, options: &Options) -> Vec<Figure> {
+    let (rooms, turns) = (options.number("--rooms", 10_000, 100_000), options.number("--turns", 3, 7));
+    let timers = options.number("--timers", 1_000, 10_000).min(rooms);
+    let (mut empty, mut full) = (Fleet::start(backend), Fleet::start(backend));
+    let filling = tell(&mut full, rooms, &Value::Null, rooms);
+    let mut figures = Vec::new();
+    let mut add =
+        |case: &str, ours, peer, unit| figures.push(Figure { case: format!("{backend}/{case}"), ours, peer, unit });
+
+    sleep(TURN * 5);
+    let before = (full.processor_time(), empty.processor_time());
+    sleep(TURN * 20);
+    add("CPU at rest", (full.processor_time() - before.0) * 5.0, Some((empty.processor_time() - before.1) * 5.0), "%");
+    let bytes = |fleet: &mut Fleet| count(usize::try_from(child::anonymous(&fleet.servers()[0].id())).unwrap());
+    add("a server's memory for a room", (bytes(&mut full) - bytes(&mut empty)) / count(rooms), None, "bytes");
+
+    let (mut usual, mut beside) = (Callers::connect(&empty, 64), Callers::connect(&full, 64));
+    let slices = in_turns(turns, (&mut beside, &mut full), (&mut usual, &mut empty), |slice| slice.joins_per_second);
+    add("joins beside them", slices.0, Some(slices.1), "joins/s");
+    drop((usual, beside));
+    let sleepers = (0..rooms).map(|number| dens::den(number).to_string()).collect();
+    let (mut usual, mut waking) = (Callers::connect(&empty, 1), Callers::connect(&full, 1).by_id(sleepers));
+    let slices = in_turns(turns, (&mut waking, &mut full), (&mut usual, &mut empty), |slice| slice.p50_ms);
+    add("a join that wakes, p50", slices.0, Some(slices.1), "ms");
+    drop((usual, waking, empty));
+
+    let lead = filling.mul_f64(2.0 * count(timers) / count(rooms)) + TURN * 10;
+    let (late_ms, disturbed) = fire_timers(&mut full, timers, rooms, lead);
+    let once: Vec<f64> = late_ms.iter().filter(|late| late.len() == 1).map(|late| late[0]).collect();
+    add("timers that did not fire exactly once", count(timers - once.len()), None, "rooms");
+    add("timers late, p50", median(&once), None, "ms");
+    add("timers late, at most", maximum(&once), None, "ms");
+    add("survivors with a new lease or term", count(disturbed), None, "servers");
+    figures
+}
+
+/// The medians of two groups of callers. The first turn warms up and is not counted.
+fn in_turns(
+    turns: usize,
+    ours: (&mut Callers, &mut Fleet),
+    peer: (&mut Callers, &mut Fleet),
+    value: fn(&Slice) -> f64,
+) -> (f64, f64) {
+    let pairs: Vec<_> =
+        (0..=turns).map(|_| (value(&ours.0.run(ours.1, TURN)), value(&peer.0.run(peer.1, TURN)))).collect();
+    let (ours, peer): (Vec<f64>, Vec<f64>) = pairs[1..].iter().copied().unzip();
+    (median(&ours), median(&peer))
+}
+
+/// Sends data to the first rooms, and waits until all sleep. Returns how long that took.
+fn tell(fleet: &mut Fleet, rooms: usize, data: &Value, all: usize) -> Duration {
+    let (began, servers) = (Instant::now(), fleet.servers());
+    let parts = servers.len();
+    for (number, server) in servers.iter_mut().enumerate() {
+        server.order(json!(["tell", rooms * number / parts, rooms * (number + 1) / parts, data]));
+    }
+    for server in servers.iter_mut() {
+        server.answer();
+    }
+    wait_for_sleep(&mut servers[0], all);
+    began.elapsed()
+}
+
+/// Until all have slept for longer than a server takes to look for due timers.
+fn wait_for_sleep(server: &mut child::Child, all: usize) {
+    let mut since = Instant::now();
+    while since.elapsed() < TURN * 3 {
+        sleep(TURN / 10);
+        if server.ask("asleep") != all {
+            since = Instant::now();
+        }
+    }
+}
+
+/// Returns for each room how late its timer has fired each time, and how many survivors were disturbed.
+fn fire_timers(fleet: &mut Fleet, timers: usize, all: usize, lead: Duration) -> (Vec<Vec<f64>>, usize) {
+    wait_for_sleep(&mut fleet.servers()[0], all);
+    let due = Instant::now() + lead;
+    let now_ms = fleet.servers()[0].ask("now").as_u64().expect("a time");
+    tell(fleet, timers, &json!(now_ms + u64::try_from(lead.as_millis()).unwrap()), all);
+    assert!(Instant::now() < due, "the rooms were not asleep in time");
+    let servers = fleet.servers();
+    let leads = |standing: Value| standing["leader"] == standing["epoch"]["server_id"];
+    if leads(servers[2].ask("standing")) {
+        servers.swap(0, 2);
+    }
+    let (victim, survivors) = servers.split_last_mut().expect("three servers");
+    let before: Vec<Value> = survivors.iter_mut().map(|server| server.ask("standing")).collect();
+    sleep((due + TURN).saturating_duration_since(Instant::now()));
+    victim.kill();
+    wait_for_sleep(&mut survivors[0], all);
+    let disturbed = survivors.iter_mut().zip(before).map(|(server, before)| server.ask("standing") != before);
+    let disturbed = disturbed.filter(|differs| *differs).count();
+    (serde_json::from_value(survivors[0].ask(json!(["read", 0, timers, null]))).expect("lists of times"), disturbed)
+}

@@ -1,0 +1,61 @@
+//! The example `noughts` with its own page.
+
+use serde_json::Value;
+
+use crate::{
+    chromium::Browser,
+    support::{
+        process::{ARGUMENTS, Cluster},
+        wait::until,
+    },
+};
+
+#[path = "../../examples/noughts.rs"]
+mod game;
+
+#[test]
+#[ignore = "a process that other tests start: it serves until it is killed"]
+fn serve() {
+    if std::env::var_os(ARGUMENTS).is_some() {
+        game::main().expect("the game serves");
+    }
+}
+
+/// Waits until the game sleeps with a snapshot above this version, and returns that.
+async fn asleep_after(cluster: &Cluster, version: u64) -> u64 {
+    until("the game's sleep", async || {
+        let answer: Value = cluster.nodes[0].http("/rooms?asleep=true").await?;
+        answer["rooms"][0]["snapshotVersion"].as_u64().filter(|found| *found > version).ok_or(answer.to_string())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium"]
+async fn in_chromium_a_late_player_loses_while_nobody_is_connected_although_all_servers_were_killed() {
+    const SHOWN: &str = "document.body.innerText";
+    let mut cluster = Cluster::new(3, &[]);
+    for node in &mut cluster.nodes {
+        node.serve_by("noughts::serve");
+        node.set_flags_as_variables();
+        node.set_variable("MOVE_SECONDS", "20");
+    }
+    cluster.start().await;
+    let browser = Browser::start();
+    // Each address has a secret of its own in the browser.
+    let links: Vec<String> = cluster.gateways().iter().map(|gateway| format!("http://{gateway}/#ours")).collect();
+    for (cell, (own, other)) in [("X", "O"), ("O", "X")].into_iter().enumerate() {
+        let mut page = browser.open(&links[cell]).await;
+        page.until(&format!("{SHOWN}.includes('{own} is to move')"), SHOWN).await;
+        page.run(&format!("document.querySelectorAll('button')[{cell}].click()")).await.expect("a move");
+        page.until(&format!("{SHOWN}.includes('{other} is to move within 00:00:1')"), SHOWN).await;
+        page.run("room.leave()").await.expect("it leaves");
+    }
+    let version = asleep_after(&cluster, 0).await;
+    for node in &mut cluster.nodes {
+        node.kill();
+    }
+    cluster.start().await;
+    asleep_after(&cluster, version).await;
+    browser.open(&links[2]).await.until(&format!("{SHOWN}.includes('X was late')"), SHOWN).await;
+}
