@@ -61,6 +61,7 @@
 //! | standby, copy | the partner that keeps a server's rooms in memory, and a room's state there |
 //! | orphaned | a room whose owner is gone, and which waits for another server |
 //! | parked | a room that is saved and that no server runs |
+//! | asleep | parked because it is empty; no server takes it until a join, a message or a timer wakes it |
 //! | offer, claim | how a room changes its owner: the owner offers it to a server, and a server claims it |
 //! | migration, failover | a room's way to another server: while its owner lives, after its owner's death |
 //! | drain | to move all rooms of a server to others |

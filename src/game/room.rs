@@ -26,7 +26,7 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     /// Seats, ticks and times.
     const CONFIG: RoomConfig = RoomConfig::new();
 
-    /// How often it is copied to its standby, and saved.
+    /// How often it is copied to its standby and saved, and when it sleeps.
     const SAVING: SaveConfig = SaveConfig::new();
 
     /// Whether a login keeps its seat here while it joins other rooms by other connections, and keeps those seats when it
@@ -104,7 +104,7 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     /// A message from another room, sent with [`RoomContext::send_to_room`], or from a program.
     fn on_remote_message(&mut self, ctx: &mut RoomContext, message_type: &str, data: Value) {}
 
-    /// The room was restored from its saved state, after a move, a panic or the loss of its server. Here fields are built
+    /// The room was restored from its saved state, after sleep, a move, a panic or the loss of its server. Here fields are built
     /// again that serde skips. Its players are in `ctx`, but not connected yet. An error parks the room, with its state.
     fn on_restore(&mut self, ctx: &mut RoomContext) -> Result<(), RoomError> {
         Ok(())

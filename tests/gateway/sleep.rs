@@ -162,16 +162,16 @@ on_every_backend!(it_is_carried_over_with_its_timer_and_operators_reach_it);
 async fn a_crowd_of_timers_fires_once_each_although_a_server_dies_and_later_the_rooms_expire() {
     let mut cluster = TestGame::new().named::<Den>("den").start(3).await;
     let (manager, rooms) = (cluster.manager(0), (0..240).map(den).collect::<Vec<_>>());
-    let adapter = &**manager.adapter();
     for id in &rooms {
         tell(&manager, id, "message", Some(10_000)).await;
     }
     sleep(Duration::from_secs(9)).await;
-    assert!(adapter.sleeping_room_count().await.unwrap() == 240 && manager.rooms().is_empty());
-    while cluster.manager(1).rooms().is_empty() {
-        sleep(Duration::from_millis(10)).await;
-    }
-    cluster.kill(1).await;
+    assert!(manager.adapter().sleeping_room_count().await.unwrap() == 240 && manager.rooms().is_empty());
+    let has_woken_some = |place: &usize| !cluster.manager(*place).rooms().is_empty();
+    let victim = until("the first timers", async || (0..3).find(has_woken_some).ok_or("all sleep")).await;
+    cluster.kill(victim).await;
+    let survivor = cluster.manager((victim + 1) % 3);
+    let adapter = &**survivor.adapter();
     for id in &rooms {
         sleeps_with(adapter, id, &["message", "timer"]).await;
     }
