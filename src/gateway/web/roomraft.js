@@ -7,33 +7,33 @@ const DEFAULT_PORTS = { ws: 80, wss: 443, http: 80, https: 443 }
 const PORT_MAX = 65_535
 
 function parseUrl(text) {
-  const parts = URL_PARTS.exec(text.replace(/[\t\n\r]/g, "")) ?? []
-  const [, anyCase = "", user = "", name = "", digits, path = "/", query = ""] = parts
-  const scheme = anyCase.toLowerCase()
-  const hostname = name.toLowerCase()
-  const port = digits ? Number(digits) : DEFAULT_PORTS[scheme]
-  if (!scheme || (!hostname && DEFAULT_PORTS[scheme]) || Number(port) > PORT_MAX) throw new TypeError("invalid URL")
-  const host = port === DEFAULT_PORTS[scheme] ? hostname : `${hostname}:${port}`
-  return { scheme, user, hostname, host, path: withoutDots(path), query }
+const parts = URL_PARTS.exec(text.replace(/[\t\n\r]/g, "")) ?? []
+const [, anyCase = "", user = "", name = "", digits, path = "/", query = ""] = parts
+const scheme = anyCase.toLowerCase()
+const hostname = name.toLowerCase()
+const port = digits ? Number(digits) : DEFAULT_PORTS[scheme]
+if (!scheme || (!hostname && DEFAULT_PORTS[scheme]) || Number(port) > PORT_MAX) throw new TypeError("invalid URL")
+const host = port === DEFAULT_PORTS[scheme] ? hostname : `${hostname}:${port}`
+return { scheme, user, hostname, host, path: withoutDots(path), query }
 }
 
 function formatUrl({ scheme, user, host, path, query }) {
-  return `${scheme}://${user}${host}${(path + query).replace(/[^!-~]+/g, encodeURI)}`
+return `${scheme}://${user}${host}${(path + query).replace(/[^!-~]+/g, encodeURI)}`
 }
 
 function joinUrl(relative, base) {
-  const url = parseUrl(base)
-  const start = relative.startsWith("/") ? "" : relative.startsWith("?") ? url.path : url.path.replace(/[^/]*$/, "")
-  return formatUrl({ ...url, path: start, query: "" }) + relative
+const url = parseUrl(base)
+const start = relative.startsWith("/") ? "" : relative.startsWith("?") ? url.path : url.path.replace(/[^/]*$/, "")
+return formatUrl({ ...url, path: start, query: "" }) + relative
 }
 
 function withoutDots(path) {
-  const kept = []
-  for (const segment of path.replace(/\/\.\.?$/, "$&/").split("/").slice(1)) {
-    if (segment === "..") kept.pop()
-    else if (segment !== ".") kept.push(segment)
-  }
-  return `/${kept.join("/")}`
+const kept = []
+for (const segment of path.replace(/\/\.\.?$/, "$&/").split("/").slice(1)) {
+if (segment === "..") kept.pop()
+else if (segment !== ".") kept.push(segment)
+}
+return `/${kept.join("/")}`
 }
 
 // src/address.js
@@ -41,36 +41,36 @@ const HAS_SCHEME = /^[a-z][a-z\d+.-]*:\/\//i
 const IS_RELATIVE = /^(\/(?!\/)|\.\.?(\/|$)|\?)/
 
 function resolveAddress(address) {
-  const candidates = [globalThis.location?.href?.replace(/^blob:/, ""), globalThis.document?.baseURI]
-  const [page, base] = candidates.filter((url) => /^https?:/.test(url))
-  const text = address.trim()
-  try {
-    const absolute = IS_RELATIVE.test(text) ? joinUrl(text, base ?? page) : text
-    return formatUrl(socketUrl(absolute, page?.startsWith("https:") ? "wss" : "ws"))
-  } catch {
-    throw new TypeError(`invalid address "${withoutQuery(text)}": use a URL, host:port, or a path on an http(s) page`)
-  }
+const candidates = [globalThis.location?.href?.replace(/^blob:/, ""), globalThis.document?.baseURI]
+const [page, base] = candidates.filter((url) => /^https?:/.test(url))
+const text = address.trim()
+try {
+const absolute = IS_RELATIVE.test(text) ? joinUrl(text, base ?? page) : text
+return formatUrl(socketUrl(absolute, page?.startsWith("https:") ? "wss" : "ws"))
+} catch {
+throw new TypeError(`invalid address "${withoutQuery(text)}": use a URL, host:port, or a path on an http(s) page`)
+}
 }
 
 function resolveRedirect(address, from) {
-  const { scheme, query } = parseUrl(from)
-  const url = socketUrl(address.trim(), scheme)
-  return formatUrl({ ...url, query: url.query || query })
+const { scheme, query } = parseUrl(from)
+const url = socketUrl(address.trim(), scheme)
+return formatUrl({ ...url, query: url.query || query })
 }
 
 function withoutQuery(url) {
-  return url.split("?")[0]
+return url.split("?")[0]
 }
 
 function shuffled(urls) {
-  return urls
-    .map((url) => ({ url, rank: Math.random() }))
-    .sort((a, b) => a.rank - b.rank)
-    .map(({ url }) => url)
+return urls
+.map((url) => ({ url, rank: Math.random() }))
+.sort((a, b) => a.rank - b.rank)
+.map(({ url }) => url)
 }
 
 function socketUrl(address, defaultScheme) {
-  return parseUrl(HAS_SCHEME.test(address) ? address.replace(/^http/i, "ws") : `${defaultScheme}://${address.replace(/^\/+/, "")}`)
+return parseUrl(HAS_SCHEME.test(address) ? address.replace(/^http/i, "ws") : `${defaultScheme}://${address.replace(/^\/+/, "")}`)
 }
 
 // src/address_book.js
@@ -78,72 +78,72 @@ const LEARNED_MAX = 5
 const FAILURE_KEPT_MS = 60_000
 
 class AddressBook {
-  #given
-  #learned = []
-  #failedAt = new Map()
+#given
+#learned = []
+#failedAt = new Map()
 
-  constructor(given) {
-    this.#given = given
-  }
+constructor(given) {
+this.#given = given
+}
 
-  ordered() {
-    const all = shuffled(this.#given).concat(this.#learned)
-    const failed = Array.from(this.#failedAt.keys()).filter((url) => this.hasFailed(url) && all.includes(url))
-    return all.filter((url) => !failed.includes(url)).concat(failed)
-  }
+ordered() {
+const all = shuffled(this.#given).concat(this.#learned)
+const failed = Array.from(this.#failedAt.keys()).filter((url) => this.hasFailed(url) && all.includes(url))
+return all.filter((url) => !failed.includes(url)).concat(failed)
+}
 
-  learn(addresses, from) {
-    const urls = addresses.flatMap((address) => this.#usable(address, from))
-    this.#learned = Array.from(new Set(urls.concat(this.#learned))).slice(0, LEARNED_MAX)
-  }
+learn(addresses, from) {
+const urls = addresses.flatMap((address) => this.#usable(address, from))
+this.#learned = Array.from(new Set(urls.concat(this.#learned))).slice(0, LEARNED_MAX)
+}
 
-  isLearned(url) {
-    return this.#learned.includes(url)
-  }
+isLearned(url) {
+return this.#learned.includes(url)
+}
 
-  hasFailed(url) {
-    return Date.now() - (this.#failedAt.get(url) ?? -Infinity) < FAILURE_KEPT_MS
-  }
+hasFailed(url) {
+return Date.now() - (this.#failedAt.get(url) ?? -Infinity) < FAILURE_KEPT_MS
+}
 
-  onFailed(url) {
-    for (const known of this.#failedAt.keys()) if (known === url || !this.hasFailed(known)) this.#failedAt.delete(known)
-    this.#failedAt.set(url, Date.now())
-  }
+onFailed(url) {
+for (const known of this.#failedAt.keys()) if (known === url || !this.hasFailed(known)) this.#failedAt.delete(known)
+this.#failedAt.set(url, Date.now())
+}
 
-  onConnected(url) {
-    this.#failedAt.delete(url)
-  }
+onConnected(url) {
+this.#failedAt.delete(url)
+}
 
-  #usable(address, from) {
-    try {
-      const url = resolveRedirect(address, from)
-      const isDowngrade = from.startsWith("wss:") && !url.startsWith("wss:")
-      return isDowngrade || this.#given.some((given) => parseUrl(given).host === parseUrl(url).host) ? [] : [url]
-    } catch {
-      return []
-    }
-  }
+#usable(address, from) {
+try {
+const url = resolveRedirect(address, from)
+const isDowngrade = from.startsWith("wss:") && !url.startsWith("wss:")
+return isDowngrade || this.#given.some((given) => parseUrl(given).host === parseUrl(url).host) ? [] : [url]
+} catch {
+return []
+}
+}
 }
 
 // src/past_matches.js
 const REMEMBERED_MAX = 8
 
 class PastMatches {
-  roomIds
-  #waits = []
+roomIds
+#waits = []
 
-  add(roomId) {
-    this.roomIds = (this.roomIds ?? []).filter((other) => other !== roomId).concat(roomId).slice(-REMEMBERED_MAX)
-  }
+add(roomId) {
+this.roomIds = (this.roomIds ?? []).filter((other) => other !== roomId).concat(roomId).slice(-REMEMBERED_MAX)
+}
 
-  keepWait(queue, resume) {
-    this.#waits = this.#waits.concat({ queue, resume }).slice(-REMEMBERED_MAX)
-  }
+keepWait(queue, resume) {
+this.#waits = this.#waits.concat({ queue, resume }).slice(-REMEMBERED_MAX)
+}
 
-  takeWait(queue) {
-    const at = this.#waits.findIndex((wait) => wait.queue === queue)
-    return at < 0 ? undefined : this.#waits.splice(at, 1)[0].resume
-  }
+takeWait(queue) {
+const at = this.#waits.findIndex((wait) => wait.queue === queue)
+return at < 0 ? undefined : this.#waits.splice(at, 1)[0].resume
+}
 }
 
 // src/probe.js
@@ -151,40 +151,40 @@ const PROBE_TIMEOUT_MS = 3_000
 const PROBE_ONLY_MS = 10_000
 
 class Probe {
-  #works
-  #failedAt = new Map()
+#works
+#failedAt = new Map()
 
-  async onConnected(url) {
-    this.#failedAt.delete(url)
-    if (this.#works !== undefined) return
-    this.#works = false
-    this.#works = await answersHttp(url)
-  }
+async onConnected(url) {
+this.#failedAt.delete(url)
+if (this.#works !== undefined) return
+this.#works = false
+this.#works = await answersHttp(url)
+}
 
-  onFailed(url) {
-    this.#failedAt.set(url, Date.now())
-  }
+onFailed(url) {
+this.#failedAt.set(url, Date.now())
+}
 
-  async isStillDown(url) {
-    const sinceFailureMs = Date.now() - (this.#failedAt.get(url) ?? -Infinity)
-    if (!this.#works || sinceFailureMs >= PROBE_ONLY_MS) return false
-    const isUp = await answersHttp(url)
-    if (isUp === undefined) this.#failedAt.delete(url)
-    return !isUp
-  }
+async isStillDown(url) {
+const sinceFailureMs = Date.now() - (this.#failedAt.get(url) ?? -Infinity)
+if (!this.#works || sinceFailureMs >= PROBE_ONLY_MS) return false
+const isUp = await answersHttp(url)
+if (isUp === undefined) this.#failedAt.delete(url)
+return !isUp
+}
 }
 
 async function answersHttp(url) {
-  const script = withoutQuery(url).replace(/^ws/, "http").replace(/\/?$/, "/roomraft.js")
-  const abort = new globalThis.AbortController()
-  const timer = setTimeout(() => abort.abort(), PROBE_TIMEOUT_MS)
-  try {
-    return (await globalThis.fetch(script, { method: "HEAD", cache: "no-store", signal: abort.signal })).ok
-  } catch {
-    return abort.signal.aborted ? undefined : false
-  } finally {
-    clearTimeout(timer)
-  }
+const script = withoutQuery(url).replace(/^ws/, "http").replace(/\/?$/, "/roomraft.js")
+const abort = new globalThis.AbortController()
+const timer = setTimeout(() => abort.abort(), PROBE_TIMEOUT_MS)
+try {
+return (await globalThis.fetch(script, { method: "HEAD", cache: "no-store", signal: abort.signal })).ok
+} catch {
+return abort.signal.aborted ? undefined : false
+} finally {
+clearTimeout(timer)
+}
 }
 
 // src/countdown.js
@@ -192,75 +192,75 @@ const STEP_MS = 1_000
 const THROTTLED_MS_MAX = 120_000
 
 function countdown(remainingMs, expire, isPaused) {
-  const schedule = () => setTimeout(step, Math.min(remainingMs, STEP_MS))
-  const lap = stopwatch()
-  const step = () => {
-    const passedMs = lap()
-    if (!isPaused?.()) remainingMs -= passedMs
-    if (remainingMs > 0) timer = schedule()
-    else expire()
-  }
-  let timer = schedule()
-  return () => clearTimeout(timer)
+const schedule = () => setTimeout(step, Math.min(remainingMs, STEP_MS))
+const lap = stopwatch()
+const step = () => {
+const passedMs = lap()
+if (!isPaused?.()) remainingMs -= passedMs
+if (remainingMs > 0) timer = schedule()
+else expire()
+}
+let timer = schedule()
+return () => clearTimeout(timer)
 }
 
 function stopwatch() {
-  let lastAt = Date.now()
-  return () => {
-    const passedMs = Date.now() - lastAt
-    lastAt += passedMs
-    return globalThis.document?.hidden && passedMs <= THROTTLED_MS_MAX ? Math.max(passedMs, STEP_MS) : STEP_MS
-  }
+let lastAt = Date.now()
+return () => {
+const passedMs = Date.now() - lastAt
+lastAt += passedMs
+return globalThis.document?.hidden && passedMs <= THROTTLED_MS_MAX ? Math.max(passedMs, STEP_MS) : STEP_MS
+}
 }
 
 // src/error.js
 export class RoomraftError extends Error {
-  name = "RoomraftError"
+name = "RoomraftError"
 
-  constructor(code, message, reason) {
-    super(message)
-    this.code = code
-    this.reason = reason
-  }
+constructor(code, message, reason) {
+super(message)
+this.code = code
+this.reason = reason
+}
 }
 
 class BlockedAddressError extends RoomraftError {}
 
 function isTemporary(error) {
-  const codes = ["UNAVAILABLE", "RATE_LIMITED", "TIMEOUT", "CONNECTION_CLOSED"]
-  return error instanceof RoomraftError && codes.includes(error.code)
+const codes = ["UNAVAILABLE", "RATE_LIMITED", "TIMEOUT", "CONNECTION_CLOSED"]
+return error instanceof RoomraftError && codes.includes(error.code)
 }
 
 // src/runtime.js
 function defer(task) {
-  if (globalThis.queueMicrotask) globalThis.queueMicrotask(task)
-  else Promise.resolve().then(task)
+if (globalThis.queueMicrotask) globalThis.queueMicrotask(task)
+else Promise.resolve().then(task)
 }
 
 function preciseNow() {
-  return globalThis.performance?.now?.() ?? Date.now()
+return globalThis.performance?.now?.() ?? Date.now()
 }
 
 function warn(message) {
-  globalThis.console?.warn(`roomraft: ${message}`)
+globalThis.console?.warn(`roomraft: ${message}`)
 }
 
 // src/handlers.js
 function subscribe(handlers, handler) {
-  handlers.add(handler)
-  return () => void handlers.delete(handler)
+handlers.add(handler)
+return () => void handlers.delete(handler)
 }
 
 function notify(handlers = [], ...values) {
-  for (const handler of Array.from(handlers)) {
-    try {
-      handler(...values)
-    } catch (error) {
-      defer(() => {
-        throw error
-      })
-    }
-  }
+for (const handler of Array.from(handlers)) {
+try {
+handler(...values)
+} catch (error) {
+defer(() => {
+throw error
+})
+}
+}
 }
 
 // src/inbox.js
@@ -268,42 +268,42 @@ const EARLY_MAX = 1_000
 const ANY_TYPE = "*"
 
 class Inbox {
-  #handlers = new Map()
-  #early = []
-  #droppedCount = 0
+#handlers = new Map()
+#early = []
+#droppedCount = 0
 
-  on(type, handler) {
-    let handlers = this.#handlers.get(type)
-    if (!handlers) this.#handlers.set(type, (handlers = new Set()))
-    if (this.#early) defer(() => this.#flush())
-    return subscribe(handlers, handler)
-  }
+on(type, handler) {
+let handlers = this.#handlers.get(type)
+if (!handlers) this.#handlers.set(type, (handlers = new Set()))
+if (this.#early) defer(() => this.#flush())
+return subscribe(handlers, handler)
+}
 
-  deliver(type, data) {
-    if (type === "$error" && !this.#handlers.get(type)?.size) warn(data?.message)
-    if (!this.#early) return this.#notify(type, data)
-    if (this.#early.push([type, data]) <= EARLY_MAX) return
-    this.#early.shift()
-    this.#droppedCount++
-  }
+deliver(type, data) {
+if (type === "$error" && !this.#handlers.get(type)?.size) warn(data?.message)
+if (!this.#early) return this.#notify(type, data)
+if (this.#early.push([type, data]) <= EARLY_MAX) return
+this.#early.shift()
+this.#droppedCount++
+}
 
-  reportLimit(message) {
-    setTimeout(() => this.deliver("$error", { message }))
-  }
+reportLimit(message) {
+setTimeout(() => this.deliver("$error", { message }))
+}
 
-  #notify(type, data) {
-    if (type !== ANY_TYPE) notify(this.#handlers.get(type), data)
-    if (typeof type === "string") notify(this.#handlers.get(ANY_TYPE), data, type)
-  }
+#notify(type, data) {
+if (type !== ANY_TYPE) notify(this.#handlers.get(type), data)
+if (typeof type === "string") notify(this.#handlers.get(ANY_TYPE), data, type)
+}
 
-  #flush() {
-    const early = this.#early
-    if (!early) return
-    this.#early = undefined
-    for (const [type, data] of early) this.#notify(type, data)
-    if (!this.#droppedCount) return
-    this.reportLimit(`dropped the oldest ${this.#droppedCount} messages: only ${EARLY_MAX} are kept until a handler is added`)
-  }
+#flush() {
+const early = this.#early
+if (!early) return
+this.#early = undefined
+for (const [type, data] of early) this.#notify(type, data)
+if (!this.#droppedCount) return
+this.reportLimit(`dropped the oldest ${this.#droppedCount} messages: only ${EARLY_MAX} are kept until a handler is added`)
+}
 }
 
 // src/heartbeat.js
@@ -312,57 +312,57 @@ const DOWNLOAD_BYTES_PER_SECOND = 8 * 1024
 const UPLOAD_BYTES_PER_SECOND = 32 * 1024
 
 class Heartbeat {
-  tolerance = 1
-  ping
-  age = 0
-  #pending = []
-  #hasReceived = true
-  #downloadSeconds = 0
+tolerance = 1
+ping
+age = 0
+#pending = []
+#hasReceived = true
+#downloadSeconds = 0
 
-  get isTransferring() {
-    return this.#downloadSeconds > 0 || this.#pending[0]?.uploadSeconds > this.age
-  }
+get isTransferring() {
+return this.#downloadSeconds > 0 || this.#pending[0]?.uploadSeconds > this.age
+}
 
-  tick(hasUnconfirmed, seconds) {
-    if (this.#downloadSeconds > 0) {
-      this.#downloadSeconds -= seconds
-      return "send"
-    }
-    this.age += seconds
-    if (this.#pending.length) {
-      if (this.age < SILENT_SECONDS * this.tolerance + this.#pending[0].uploadSeconds) return
-      if (!this.#hasReceived) return "silent"
-      this.#pending = []
-    }
-    if (!this.#hasReceived || hasUnconfirmed || this.ping === undefined) return "send"
-    this.#hasReceived = false
-  }
+tick(hasUnconfirmed, seconds) {
+if (this.#downloadSeconds > 0) {
+this.#downloadSeconds -= seconds
+return "send"
+}
+this.age += seconds
+if (this.#pending.length) {
+if (this.age < SILENT_SECONDS * this.tolerance + this.#pending[0].uploadSeconds) return
+if (!this.#hasReceived) return "silent"
+this.#pending = []
+}
+if (!this.#hasReceived || hasUnconfirmed || this.ping === undefined) return "send"
+this.#hasReceived = false
+}
 
-  onSent(at, sentCount, bytesAhead) {
-    this.#pending.push({ at, sentCount, uploadSeconds: Math.floor(bytesAhead / UPLOAD_BYTES_PER_SECOND) })
-    this.#restart()
-  }
+onSent(at, sentCount, bytesAhead) {
+this.#pending.push({ at, sentCount, uploadSeconds: Math.floor(bytesAhead / UPLOAD_BYTES_PER_SECOND) })
+this.#restart()
+}
 
-  onPacket() {
-    this.#hasReceived = true
-    this.#downloadSeconds = 0
-  }
+onPacket() {
+this.#hasReceived = true
+this.#downloadSeconds = 0
+}
 
-  onBusy({ bytes = 0, receiving }) {
-    this.#downloadSeconds = Math.ceil(bytes / DOWNLOAD_BYTES_PER_SECOND)
-    if (receiving) this.#restart()
-  }
+onBusy({ bytes = 0, receiving }) {
+this.#downloadSeconds = Math.ceil(bytes / DOWNLOAD_BYTES_PER_SECOND)
+if (receiving) this.#restart()
+}
 
-  onReply(at) {
-    const heartbeat = this.#pending.shift()
-    if (heartbeat) this.ping = at - heartbeat.at
-    return heartbeat?.sentCount ?? 0
-  }
+onReply(at) {
+const heartbeat = this.#pending.shift()
+if (heartbeat) this.ping = at - heartbeat.at
+return heartbeat?.sentCount ?? 0
+}
 
-  #restart() {
-    this.age = 0
-    this.#hasReceived = false
-  }
+#restart() {
+this.age = 0
+this.#hasReceived = false
+}
 }
 
 // src/link.js
@@ -373,229 +373,229 @@ const CLOSE_TOO_LARGE = 1009
 const UNKNOWN_CAPABILITY = /; unknown fields: addresses, reasons$/
 
 class Link {
-  heartbeat = new Heartbeat()
-  hasOpened = false
-  messageBytesMax = Infinity
-  isSilent = false
-  unconfirmed = []
-  error
-  #addresses
-  #socket
-  #label
-  #timeoutMs
-  #sentCount = 0
-  #lastId = HANDSHAKE
-  #requests = new Map()
-  #ticker
-  #lap = stopwatch()
-  #backlog = []
-  #onMessage
-  #onClose
+heartbeat = new Heartbeat()
+hasOpened = false
+messageBytesMax = Infinity
+isSilent = false
+unconfirmed = []
+error
+#addresses
+#socket
+#label
+#timeoutMs
+#sentCount = 0
+#lastId = HANDSHAKE
+#requests = new Map()
+#ticker
+#lap = stopwatch()
+#backlog = []
+#onMessage
+#onClose
 
-  constructor({ Socket, attemptMs, addresses }, url) {
-    this.url = url
-    this.#addresses = addresses
-    this.#label = withoutQuery(url)
-    this.#timeoutMs = attemptMs
-    const socket = (this.#socket = openSocket(Socket, url))
-    socket.binaryType = "arraybuffer"
-    socket.onopen = () => {
-      if (this.error) return socket.close()
-      this.hasOpened = true
-      this.#requests.get(HANDSHAKE)?.resolve(this)
-      this.#startTicker()
-    }
-    socket.onmessage = (/** @type {MessageEvent} */ { data }) => this.#read(data)
-    socket.onerror = (/** @type {ErrorEvent | undefined} */ event) => {
-      this.close(`the connection to ${this.#label} failed${event?.message ? `: ${event.message}` : ""}`)
-    }
-    socket.onclose = (/** @type {CloseEvent} */ event) => this.#closedByServer(event)
-    this.opened = this.#expect(HANDSHAKE, attemptMs, "accept the connection")
-  }
+constructor({ Socket, attemptMs, addresses }, url) {
+this.url = url
+this.#addresses = addresses
+this.#label = withoutQuery(url)
+this.#timeoutMs = attemptMs
+const socket = (this.#socket = openSocket(Socket, url))
+socket.binaryType = "arraybuffer"
+socket.onopen = () => {
+if (this.error) return socket.close()
+this.hasOpened = true
+this.#requests.get(HANDSHAKE)?.resolve(this)
+this.#startTicker()
+}
+socket.onmessage = ({ data }) => this.#read(data)
+socket.onerror = (event) => {
+this.close(`the connection to ${this.#label} failed${event?.message ? `: ${event.message}` : ""}`)
+}
+socket.onclose = (event) => this.#closedByServer(event)
+this.opened = this.#expect(HANDSHAKE, attemptMs, "accept the connection")
+}
 
-  request(name, input, timeoutMs = this.#timeoutMs) {
-    const id = ++this.#lastId
-    const packet = JSON.stringify([PACKET.request, id, name, input])
-    const response = this.#expect(id, timeoutMs, `answer ${name}`)
-    if (!this.error) this.#socket.send(packet)
-    return response
-  }
+request(name, input, timeoutMs = this.#timeoutMs) {
+const id = ++this.#lastId
+const packet = JSON.stringify([PACKET.request, id, name, input])
+const response = this.#expect(id, timeoutMs, `answer ${name}`)
+if (!this.error) this.#socket.send(packet)
+return response
+}
 
-  send(packet) {
-    this.#sentCount++
-    this.unconfirmed.push(packet)
-    if (!this.error) this.#socket.send(packet)
-  }
+send(packet) {
+this.#sentCount++
+this.unconfirmed.push(packet)
+if (!this.error) this.#socket.send(packet)
+}
 
-  listen(onMessage, onClose) {
-    this.#onMessage = onMessage
-    this.#onClose = onClose
-    for (const [name, data] of this.#backlog.splice(0)) onMessage(name, data)
-    if (this.error) onClose(this.error)
-  }
+listen(onMessage, onClose) {
+this.#onMessage = onMessage
+this.#onClose = onClose
+for (const [name, data] of this.#backlog.splice(0)) onMessage(name, data)
+if (this.error) onClose(this.error)
+}
 
-  check() {
-    if (this.error) return
-    this.#startTicker()
-    this.#sendHeartbeat()
-  }
+check() {
+if (this.error) return
+this.#startTicker()
+this.#sendHeartbeat()
+}
 
-  close(reason = "the client closed the connection") {
-    if (this.error) return
-    this.error = new RoomraftError("CONNECTION_CLOSED", reason)
-    clearInterval(this.#ticker)
-    for (const { reject } of this.#requests.values()) reject(this.error)
-    this.#socket.close()
-    this.#onClose?.(this.error)
-  }
+close(reason = "the client closed the connection") {
+if (this.error) return
+this.error = new RoomraftError("CONNECTION_CLOSED", reason)
+clearInterval(this.#ticker)
+for (const { reject } of this.#requests.values()) reject(this.error)
+this.#socket.close()
+this.#onClose?.(this.error)
+}
 
-  #closedByServer({ code, reason }) {
-    let message = `${this.#label} closed the connection (${[code, reason].join(" ").trim()})`
-    if (code === CLOSE_TOO_LARGE) {
-      message += ": a packet exceeds its message size limit"
-      for (const { reject } of this.#requests.values()) reject(new RoomraftError("INVALID_REQUEST", message))
-    }
-    this.close(message)
-  }
+#closedByServer({ code, reason }) {
+let message = `${this.#label} closed the connection (${[code, reason].join(" ").trim()})`
+if (code === CLOSE_TOO_LARGE) {
+message += ": a packet exceeds its message size limit"
+for (const { reject } of this.#requests.values()) reject(new RoomraftError("INVALID_REQUEST", message))
+}
+this.close(message)
+}
 
-  #expect(id, timeoutMs, action) {
-    if (this.error) return Promise.reject(this.error)
-    const expire = () => {
-      const message = `${this.#label} did not ${action} within ${timeoutMs / 1000} s`
-      this.#requests.get(id)?.reject(new RoomraftError("TIMEOUT", message))
-    }
-    const cancel = countdown(timeoutMs, expire, () => this.heartbeat.isTransferring)
-    const response = new Promise((resolve, reject) => {
-      this.#requests.set(id, { resolve, reject, sentCount: this.#sentCount })
-    })
-    return response.finally(() => {
-      cancel()
-      this.#requests.delete(id)
-    })
-  }
+#expect(id, timeoutMs, action) {
+if (this.error) return Promise.reject(this.error)
+const expire = () => {
+const message = `${this.#label} did not ${action} within ${timeoutMs / 1000} s`
+this.#requests.get(id)?.reject(new RoomraftError("TIMEOUT", message))
+}
+const cancel = countdown(timeoutMs, expire, () => this.heartbeat.isTransferring)
+const response = new Promise((resolve, reject) => {
+this.#requests.set(id, { resolve, reject, sentCount: this.#sentCount })
+})
+return response.finally(() => {
+cancel()
+this.#requests.delete(id)
+})
+}
 
-  #read(packet) {
-    if (this.error) return
-    this.heartbeat.onPacket()
-    if (typeof packet !== "string") return this.#pass(BINARY, packet)
-    const [kind, id, data, message, detail] = JSON.parse(packet)
-    if (kind === PACKET.message) return this.#pass(id, data)
-    if (kind === PACKET.heartbeat) return this.#confirm(this.heartbeat.onReply(preciseNow()))
-    const request = (kind === PACKET.response || kind === PACKET.error) && this.#requests.get(id)
-    if (!request) return
-    this.#backlog = []
-    this.#confirm(request.sentCount)
-    if (kind === PACKET.response) request.resolve(data)
-    else request.reject(new RoomraftError(data, message?.replace(UNKNOWN_CAPABILITY, ""), detail?.reason))
-  }
+#read(packet) {
+if (this.error) return
+this.heartbeat.onPacket()
+if (typeof packet !== "string") return this.#pass(BINARY, packet)
+const [kind, id, data, message, detail] = JSON.parse(packet)
+if (kind === PACKET.message) return this.#pass(id, data)
+if (kind === PACKET.heartbeat) return this.#confirm(this.heartbeat.onReply(preciseNow()))
+const request = (kind === PACKET.response || kind === PACKET.error) && this.#requests.get(id)
+if (!request) return
+this.#backlog = []
+this.#confirm(request.sentCount)
+if (kind === PACKET.response) request.resolve(data)
+else request.reject(new RoomraftError(data, message?.replace(UNKNOWN_CAPABILITY, ""), detail?.reason))
+}
 
-  #pass(name, data) {
-    if (name === "$busy") this.#onBusy(data)
-    else if (name === "$limits") this.messageBytesMax = data.messageBytes
-    else if (name === "$addresses") this.#addresses.learn(data.addresses, this.url)
-    else if (this.#onMessage) this.#onMessage(name, data)
-    else this.#backlog.push([name, data])
-  }
+#pass(name, data) {
+if (name === "$busy") this.#onBusy(data)
+else if (name === "$limits") this.messageBytesMax = data.messageBytes
+else if (name === "$addresses") this.#addresses.learn(data.addresses, this.url)
+else if (this.#onMessage) this.#onMessage(name, data)
+else this.#backlog.push([name, data])
+}
 
-  #onBusy(notice) {
-    this.#lap = stopwatch()
-    this.heartbeat.onBusy(notice)
-  }
+#onBusy(notice) {
+this.#lap = stopwatch()
+this.heartbeat.onBusy(notice)
+}
 
-  #confirm(count) {
-    this.unconfirmed.splice(0, this.unconfirmed.length - (this.#sentCount - count))
-  }
+#confirm(count) {
+this.unconfirmed.splice(0, this.unconfirmed.length - (this.#sentCount - count))
+}
 
-  #startTicker() {
-    clearInterval(this.#ticker)
-    this.#lap = stopwatch()
-    this.#ticker = setInterval(() => this.#tick(), 1_000)
-  }
+#startTicker() {
+clearInterval(this.#ticker)
+this.#lap = stopwatch()
+this.#ticker = setInterval(() => this.#tick(), 1_000)
+}
 
-  #tick() {
-    const action = this.heartbeat.tick(this.unconfirmed.length > 0, Math.floor(this.#lap() / 1_000))
-    if (action === "send") this.#sendHeartbeat()
-    if (action !== "silent") return
-    this.isSilent = true
-    this.close(`${this.#label} has been silent for ${this.heartbeat.age} s`)
-  }
+#tick() {
+const action = this.heartbeat.tick(this.unconfirmed.length > 0, Math.floor(this.#lap() / 1_000))
+if (action === "send") this.#sendHeartbeat()
+if (action !== "silent") return
+this.isSilent = true
+this.close(`${this.#label} has been silent for ${this.heartbeat.age} s`)
+}
 
-  #sendHeartbeat() {
-    this.heartbeat.onSent(preciseNow(), this.#sentCount, totalLength(this.unconfirmed))
-    this.#socket.send(`[${PACKET.heartbeat}]`)
-  }
+#sendHeartbeat() {
+this.heartbeat.onSent(preciseNow(), this.#sentCount, totalLength(this.unconfirmed))
+this.#socket.send(`[${PACKET.heartbeat}]`)
+}
 }
 
 function totalLength(packets) {
-  return packets.reduce((sum, { length }) => sum + length, 0)
+return packets.reduce((sum, { length }) => sum + length, 0)
 }
 
 function openSocket(Socket, url) {
-  try {
-    return new Socket(url)
-  } catch (error) {
-    const { name, message } = /** @type {Error} */ (error)
-    const hint = name === "SecurityError" && url.startsWith("ws:") ? " (an https: page needs wss:)" : ""
-    const text = `cannot connect to ${url}${hint}: ${message}`
-    throw new BlockedAddressError("INVALID_REQUEST", text.split(url).join(withoutQuery(url)))
-  }
+try {
+return new Socket(url)
+} catch (error) {
+const { name, message } = (error)
+const hint = name === "SecurityError" && url.startsWith("ws:") ? " (an https: page needs wss:)" : ""
+const text = `cannot connect to ${url}${hint}: ${message}`
+throw new BlockedAddressError("INVALID_REQUEST", text.split(url).join(withoutQuery(url)))
+}
 }
 
 // src/moments.js
 class Moments {
-  #isPairAnnounced = false
-  #held
+#isPairAnnounced = false
+#held
 
-  observe(name) {
-    if (name === "$both") this.#isPairAnnounced = true
-    if (name === "$restored") this.reset()
-  }
+observe(name) {
+if (name === "$both") this.#isPairAnnounced = true
+if (name === "$restored") this.reset()
+}
 
-  reset() {
-    this.#isPairAnnounced = false
-    this.#held = undefined
-  }
+reset() {
+this.#isPairAnnounced = false
+this.#held = undefined
+}
 
-  receive(isOwn, update) {
-    const updates = this.#held ? [this.#held] : []
-    const waits = this.#isPairAnnounced && !isOwn
-    this.reset()
-    if (waits) this.#held = update
-    else updates.push(update)
-    for (const tell of updates.map((apply) => apply())) tell()
-  }
+receive(isOwn, update) {
+const updates = this.#held ? [this.#held] : []
+const waits = this.#isPairAnnounced && !isOwn
+this.reset()
+if (waits) this.#held = update
+else updates.push(update)
+for (const tell of updates.map((apply) => apply())) tell()
+}
 }
 
 // src/utf8.js
 const CHUNK_LENGTH = 4_096
 
 function decodeUtf8(bytes, start, end) {
-  if (end - start > CHUNK_LENGTH && globalThis.TextDecoder) {
-    return new globalThis.TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes.subarray(start, end))
-  }
-  let text = ""
-  for (let at = start; at < end; ) {
-    const points = []
-    while (at < end && points.length < CHUNK_LENGTH) {
-      const first = bytes[at++]
-      let following = first < 0x80 ? 0 : first < 0xe0 ? 1 : first < 0xf0 ? 2 : 3
-      let point = following ? first & (0x3f >> following) : first
-      while (following--) point = (point << 6) | (bytes[at++] & 0x3f)
-      points.push(point)
-    }
-    text += String.fromCodePoint(...points)
-  }
-  return text
+if (end - start > CHUNK_LENGTH && globalThis.TextDecoder) {
+return new globalThis.TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes.subarray(start, end))
+}
+let text = ""
+for (let at = start; at < end; ) {
+const points = []
+while (at < end && points.length < CHUNK_LENGTH) {
+const first = bytes[at++]
+let following = first < 0x80 ? 0 : first < 0xe0 ? 1 : first < 0xf0 ? 2 : 3
+let point = following ? first & (0x3f >> following) : first
+while (following--) point = (point << 6) | (bytes[at++] & 0x3f)
+points.push(point)
+}
+text += String.fromCodePoint(...points)
+}
+return text
 }
 
 function utf8Length(json) {
-  let length = 0
-  for (let at = 0; at < json.length; at++) {
-    const unit = json.charCodeAt(at)
-    const isSurrogate = unit >= 0xd800 && unit < 0xe000
-    length += unit < 0x80 ? 1 : unit < 0x800 || isSurrogate ? 2 : 3
-  }
-  return length
+let length = 0
+for (let at = 0; at < json.length; at++) {
+const unit = json.charCodeAt(at)
+const isSurrogate = unit >= 0xd800 && unit < 0xe000
+length += unit < 0x80 ? 1 : unit < 0x800 || isSurrogate ? 2 : 3
+}
+return length
 }
 
 // src/outbox.js
@@ -604,61 +604,61 @@ const QUEUED_MAX = 200
 const QUEUED_KIB_MAX = 64
 
 class Outbox {
-  #queue = []
-  #hasReportedOverflow = false
-  #reportLimit
+#queue = []
+#hasReportedOverflow = false
+#reportLimit
 
-  constructor(reportLimit) {
-    this.#reportLimit = reportLimit
-  }
+constructor(reportLimit) {
+this.#reportLimit = reportLimit
+}
 
-  send(message, link) {
-    const packet = JSON.stringify([PACKET.message, "RoomMessage", message])
-    return link ? this.#transmit(packet, link) : this.#enqueue(packet)
-  }
+send(message, link) {
+const packet = JSON.stringify([PACKET.message, "RoomMessage", message])
+return link ? this.#transmit(packet, link) : this.#enqueue(packet)
+}
 
-  flush(link) {
-    for (const packet of this.drain()) this.#transmit(packet, link)
-  }
+flush(link) {
+for (const packet of this.drain()) this.#transmit(packet, link)
+}
 
-  drain() {
-    this.#hasReportedOverflow = false
-    return this.#queue.splice(0)
-  }
+drain() {
+this.#hasReportedOverflow = false
+return this.#queue.splice(0)
+}
 
-  #transmit(packet, link) {
-    if (fits(packet, link)) {
-      link.send(packet)
-      return true
-    }
-    const [{ type }] = toMessages([packet])
-    this.#reportLimit(`"${type}" was not sent: it exceeds the server's message size limit of ${link.messageBytesMax} bytes`)
-    return false
-  }
+#transmit(packet, link) {
+if (fits(packet, link)) {
+link.send(packet)
+return true
+}
+const [{ type }] = toMessages([packet])
+this.#reportLimit(`"${type}" was not sent: it exceeds the server's message size limit of ${link.messageBytesMax} bytes`)
+return false
+}
 
-  #enqueue(packet) {
-    if (this.#queue.length < QUEUED_MAX && totalLength(this.#queue) + packet.length <= QUEUED_KIB_MAX * 1024) {
-      this.#queue.push(packet)
-      return true
-    }
-    if (!this.#hasReportedOverflow) {
-      this.#reportLimit(`a message was not sent: the reconnect queue holds ${QUEUED_MAX} messages and ${QUEUED_KIB_MAX} KiB`)
-    }
-    this.#hasReportedOverflow = true
-    return false
-  }
+#enqueue(packet) {
+if (this.#queue.length < QUEUED_MAX && totalLength(this.#queue) + packet.length <= QUEUED_KIB_MAX * 1024) {
+this.#queue.push(packet)
+return true
+}
+if (!this.#hasReportedOverflow) {
+this.#reportLimit(`a message was not sent: the reconnect queue holds ${QUEUED_MAX} messages and ${QUEUED_KIB_MAX} KiB`)
+}
+this.#hasReportedOverflow = true
+return false
+}
 }
 
 function fits(packet, { messageBytesMax }) {
-  return packet.length * 3 <= messageBytesMax || utf8Length(packet) <= messageBytesMax
+return packet.length * 3 <= messageBytesMax || utf8Length(packet) <= messageBytesMax
 }
 
 function withoutRequests(messages) {
-  return messages.filter(({ type }) => type !== REQUEST)
+return messages.filter(({ type }) => type !== REQUEST)
 }
 
 function toMessages(packets) {
-  return packets.map((packet) => JSON.parse(packet)[2])
+return packets.map((packet) => JSON.parse(packet)[2])
 }
 
 // src/requests.js
@@ -666,103 +666,103 @@ const PENDING_MAX = 100
 const REPEAT_MS = 2_000
 
 class Requests {
-  #client = Math.random().toString(36).slice(2)
-  #lastId = 0
-  #pending = new Map()
-  #link
-  #onIdle = () => {}
+#client = Math.random().toString(36).slice(2)
+#lastId = 0
+#pending = new Map()
+#link
+#onIdle = () => {}
 
-  constructor(link) {
-    this.#link = link
-  }
+constructor(link) {
+this.#link = link
+}
 
-  get isIdle() {
-    return !this.#pending.size
-  }
+get isIdle() {
+return !this.#pending.size
+}
 
-  untilIdle() {
-    return new Promise((resolve) => (this.#onIdle = resolve))
-  }
+untilIdle() {
+return new Promise((resolve) => (this.#onIdle = resolve))
+}
 
-  async request(type, data, timeoutMs) {
-    if (typeof type !== "string") throw new TypeError("the type of a request must be a string")
-    if (!(timeoutMs > 0)) throw new TypeError("timeoutMs must be a positive number")
-    if (this.#pending.size >= PENDING_MAX) {
-      throw new RoomraftError("RATE_LIMITED", `"${type}" was not sent: ${PENDING_MAX} requests are unanswered already`)
-    }
-    const content = JSON.stringify({ type, data })
-    const id = ++this.#lastId
-    const expire = () => this.#giveUp(id, `no answer within ${timeoutMs / 1000} s`)
-    const cancel = countdown(timeoutMs, expire, () => this.#link()?.heartbeat.isTransferring)
-    return new Promise((resolve, reject) => {
-      this.#pending.set(id, { type, content, wasSent: false, resolve, reject })
-      this.#send(id)
-    }).finally(cancel)
-  }
+async request(type, data, timeoutMs) {
+if (typeof type !== "string") throw new TypeError("the type of a request must be a string")
+if (!(timeoutMs > 0)) throw new TypeError("timeoutMs must be a positive number")
+if (this.#pending.size >= PENDING_MAX) {
+throw new RoomraftError("RATE_LIMITED", `"${type}" was not sent: ${PENDING_MAX} requests are unanswered already`)
+}
+const content = JSON.stringify({ type, data })
+const id = ++this.#lastId
+const expire = () => this.#giveUp(id, `no answer within ${timeoutMs / 1000} s`)
+const cancel = countdown(timeoutMs, expire, () => this.#link()?.heartbeat.isTransferring)
+return new Promise((resolve, reject) => {
+this.#pending.set(id, { type, content, wasSent: false, resolve, reject })
+this.#send(id)
+}).finally(cancel)
+}
 
-  receive({ client, id, data, error }) {
-    const request = client === this.#client ? this.#take(id) : undefined
-    if (error) request?.reject(new RoomraftError(error.code, error.message))
-    else request?.resolve(data)
-  }
+receive({ client, id, data, error }) {
+const request = client === this.#client ? this.#take(id) : undefined
+if (error) request?.reject(new RoomraftError(error.code, error.message))
+else request?.resolve(data)
+}
 
-  repeatAll() {
-    for (const id of this.#pending.keys()) this.#send(id)
-  }
+repeatAll() {
+for (const id of this.#pending.keys()) this.#send(id)
+}
 
-  giveUpAll(cause) {
-    for (const id of this.#pending.keys()) this.#giveUp(id, cause)
-  }
+giveUpAll(cause) {
+for (const id of this.#pending.keys()) this.#giveUp(id, cause)
+}
 
-  #send(id) {
-    const [request, link] = [this.#pending.get(id), this.#link()]
-    if (!request || !link || link.error) return
-    const oldest = this.#pending.keys().next().value
-    const content = `{"client":"${this.#client}","id":${id},"oldest":${oldest},${request.content.slice(1)}`
-    const packet = `[${PACKET.message},"RoomMessage",{"type":"${REQUEST}","data":${content}}]`
-    if (!fits(packet, link)) {
-      return this.#giveUp(id, `it exceeds the server's message size limit of ${link.messageBytesMax} bytes`, "INVALID_REQUEST")
-    }
-    request.wasSent = true
-    link.send(packet)
-    this.#repeatLater(id, request)
-  }
+#send(id) {
+const [request, link] = [this.#pending.get(id), this.#link()]
+if (!request || !link || link.error) return
+const oldest = this.#pending.keys().next().value
+const content = `{"client":"${this.#client}","id":${id},"oldest":${oldest},${request.content.slice(1)}`
+const packet = `[${PACKET.message},"RoomMessage",{"type":"${REQUEST}","data":${content}}]`
+if (!fits(packet, link)) {
+return this.#giveUp(id, `it exceeds the server's message size limit of ${link.messageBytesMax} bytes`, "INVALID_REQUEST")
+}
+request.wasSent = true
+link.send(packet)
+this.#repeatLater(id, request)
+}
 
-  #repeatLater(id, request) {
-    const repeat = () => (this.#link()?.heartbeat.isTransferring ? this.#repeatLater(id, request) : this.#send(id))
-    clearTimeout(request.timer)
-    request.timer = setTimeout(repeat, REPEAT_MS)
-  }
+#repeatLater(id, request) {
+const repeat = () => (this.#link()?.heartbeat.isTransferring ? this.#repeatLater(id, request) : this.#send(id))
+clearTimeout(request.timer)
+request.timer = setTimeout(repeat, REPEAT_MS)
+}
 
-  #giveUp(id, cause, code = "UNAVAILABLE") {
-    const request = this.#take(id)
-    if (!request) return
-    const outcome = request.wasSent ? "may or may not have been handled" : "was not sent"
-    request.reject(new RoomraftError(request.wasSent ? "TIMEOUT" : code, `"${request.type}" ${outcome}: ${cause}`))
-  }
+#giveUp(id, cause, code = "UNAVAILABLE") {
+const request = this.#take(id)
+if (!request) return
+const outcome = request.wasSent ? "may or may not have been handled" : "was not sent"
+request.reject(new RoomraftError(request.wasSent ? "TIMEOUT" : code, `"${request.type}" ${outcome}: ${cause}`))
+}
 
-  #take(id) {
-    const request = this.#pending.get(id)
-    this.#pending.delete(id)
-    clearTimeout(request?.timer)
-    if (this.isIdle) this.#onIdle()
-    return request
-  }
+#take(id) {
+const request = this.#pending.get(id)
+this.#pending.delete(id)
+clearTimeout(request?.timer)
+if (this.isIdle) this.#onIdle()
+return request
+}
 }
 
 // src/rollbacks.js
 class Rollbacks {
-  handlers = new Set()
-  #hasUnsaved = false
-  #epoch
+handlers = new Set()
+#hasUnsaved = false
+#epoch
 
-  observe(name, data) {
-    if (name === BINARY || (name === "RoomMessage" && data.type !== "$left")) this.#hasUnsaved = true
-    if (name === "$saved") this.#hasUnsaved = false
-    if (name !== "$restored" || data.epoch === this.#epoch) return
-    this.#epoch = data.epoch
-    if (this.#hasUnsaved) notify(this.handlers)
-  }
+observe(name, data) {
+if (name === BINARY || (name === "RoomMessage" && data.type !== "$left")) this.#hasUnsaved = true
+if (name === "$saved") this.#hasUnsaved = false
+if (name !== "$restored" || data.epoch === this.#epoch) return
+this.#epoch = data.epoch
+if (this.#hasUnsaved) notify(this.handlers)
+}
 }
 
 // src/connector.js
@@ -771,85 +771,85 @@ const EXTRA_WAIT_MS = 4_000
 const SHORT_WAIT_MS = 250
 
 class Connector {
-  #config
-  #attempts = new Set()
-  #replacedCount = 0
-  #isClosed = false
+#config
+#attempts = new Set()
+#replacedCount = 0
+#isClosed = false
 
-  constructor(config) {
-    this.#config = config
-  }
+constructor(config) {
+this.#config = config
+}
 
-  connectAny(url, urls) {
-    if (urls.length > 1) return this.#connect(url, urls, this.#config.addresses.isLearned(url) ? this.#shortWaitMs : FAILOVER_MS)
-    this.#abortRivals(url)
-    return this.connect(url)
-  }
+connectAny(url, urls) {
+if (urls.length > 1) return this.#connect(url, urls, this.#config.addresses.isLearned(url) ? this.#shortWaitMs : FAILOVER_MS)
+this.#abortRivals(url)
+return this.connect(url)
+}
 
-  connect(url) {
-    return this.#connect(url, [url], Math.max(FAILOVER_MS, this.#config.handshakeMs * 1.5))
-  }
+connect(url) {
+return this.#connect(url, [url], Math.max(FAILOVER_MS, this.#config.handshakeMs * 1.5))
+}
 
-  connectBriefly(url) {
-    return this.#connect(url, [url], this.#shortWaitMs)
-  }
+connectBriefly(url) {
+return this.#connect(url, [url], this.#shortWaitMs)
+}
 
-  close() {
-    this.#isClosed = true
-    for (const link of this.#attempts) link.close()
-  }
+close() {
+this.#isClosed = true
+for (const link of this.#attempts) link.close()
+}
 
-  get #shortWaitMs() {
-    return SHORT_WAIT_MS + 2 * this.#config.handshakeMs
-  }
+get #shortWaitMs() {
+return SHORT_WAIT_MS + 2 * this.#config.handshakeMs
+}
 
-  async #connect(url, accepted, waitMs) {
-    const isDown = await this.#config.probe?.isStillDown(url)
-    if (isDown || this.#isClosed) throw new RoomraftError("CONNECTION_CLOSED", `${withoutQuery(url)} cannot be reached`)
-    const attempt = this.#live().find((link) => link.url === url) ?? this.#start(url)
-    let cancel = () => {}
-    const winner = await new Promise((resolve, reject) => {
-      const expire = () => reject(new RoomraftError("TIMEOUT", `${withoutQuery(url)} did not accept the connection in time`))
-      cancel = countdown(waitMs + this.#replacedCount * EXTRA_WAIT_MS, expire)
-      attempt.opened.catch(reject)
-      for (const link of this.#live()) if (accepted.includes(link.url)) link.opened.then(resolve, () => {})
-    }).finally(() => cancel())
-    this.#attempts.delete(winner)
-    this.#replacedCount = 0
-    return winner
-  }
+async #connect(url, accepted, waitMs) {
+const isDown = await this.#config.probe?.isStillDown(url)
+if (isDown || this.#isClosed) throw new RoomraftError("CONNECTION_CLOSED", `${withoutQuery(url)} cannot be reached`)
+const attempt = this.#live().find((link) => link.url === url) ?? this.#start(url)
+let cancel = () => {}
+const winner = await new Promise((resolve, reject) => {
+const expire = () => reject(new RoomraftError("TIMEOUT", `${withoutQuery(url)} did not accept the connection in time`))
+cancel = countdown(waitMs + this.#replacedCount * EXTRA_WAIT_MS, expire)
+attempt.opened.catch(reject)
+for (const link of this.#live()) if (accepted.includes(link.url)) link.opened.then(resolve, () => {})
+}).finally(() => cancel())
+this.#attempts.delete(winner)
+this.#replacedCount = 0
+return winner
+}
 
-  #start(url) {
-    this.#abortRivals(url)
-    const startedAt = Date.now()
-    const link = new Link(this.#config, url)
-    this.#attempts.add(link)
-    link.opened.then(
-      () => {
-        this.#config.handshakeMs = Date.now() - startedAt
-        this.#config.probe?.onConnected(url)
-      },
-      () => {
-        if (this.#attempts.delete(link) && link.error && !this.#isClosed) this.#config.probe?.onFailed(url)
-        link.close()
-      },
-    )
-    return link
-  }
+#start(url) {
+this.#abortRivals(url)
+const startedAt = Date.now()
+const link = new Link(this.#config, url)
+this.#attempts.add(link)
+link.opened.then(
+() => {
+this.#config.handshakeMs = Date.now() - startedAt
+this.#config.probe?.onConnected(url)
+},
+() => {
+if (this.#attempts.delete(link) && link.error && !this.#isClosed) this.#config.probe?.onFailed(url)
+link.close()
+},
+)
+return link
+}
 
-  #abortRivals(url) {
-    const part = this.#config.isFirefox ? "hostname" : "host"
-    for (const link of this.#live()) {
-      if (link.hasOpened || parseUrl(link.url)[part] !== parseUrl(url)[part]) continue
-      this.#attempts.delete(link)
-      this.#replacedCount++
-      link.close()
-    }
-  }
+#abortRivals(url) {
+const part = this.#config.isFirefox ? "hostname" : "host"
+for (const link of this.#live()) {
+if (link.hasOpened || parseUrl(link.url)[part] !== parseUrl(url)[part]) continue
+this.#attempts.delete(link)
+this.#replacedCount++
+link.close()
+}
+}
 
-  #live() {
-    return Array.from(this.#attempts).filter((link) => !link.error)
-  }
+#live() {
+return Array.from(this.#attempts).filter((link) => !link.error)
+}
 }
 
 // src/search.js
@@ -858,140 +858,140 @@ const BACKOFF_MAX_MS = 2_000
 const REDIRECTS_MAX = 8
 
 class Search {
-  #config
-  #connector
-  #unreachable
-  #link
-  #failure
-  #stopReason
-  #reject = () => {}
-  #endBackoff = () => {}
+#config
+#connector
+#unreachable
+#link
+#failure
+#stopReason
+#reject = () => {}
+#endBackoff = () => {}
 
-  constructor(config, unreachable) {
-    this.#config = config
-    this.#connector = new Connector(config)
-    this.#unreachable = new Set(unreachable)
-  }
+constructor(config, unreachable) {
+this.#config = config
+this.#connector = new Connector(config)
+this.#unreachable = new Set(unreachable)
+}
 
-  run(call, urls, timeoutMs) {
-    const expire = () => {
-      const message = `${urls.map(withoutQuery).join(", ")} did not answer ${call.name} within ${timeoutMs / 1000} s`
-      this.stop(this.#failure ?? new RoomraftError("TIMEOUT", message))
-    }
-    const cancel = countdown(timeoutMs, expire, () => !this.#link?.error && this.#link?.heartbeat.isTransferring)
-    return new Promise((resolve, reject) => {
-      this.#reject = reject
-      this.#retry(call, urls).then(resolve, reject)
-    }).finally(() => {
-      cancel()
-      this.#connector.close()
-    })
-  }
+run(call, urls, timeoutMs) {
+const expire = () => {
+const message = `${urls.map(withoutQuery).join(", ")} did not answer ${call.name} within ${timeoutMs / 1000} s`
+this.stop(this.#failure ?? new RoomraftError("TIMEOUT", message))
+}
+const cancel = countdown(timeoutMs, expire, () => !this.#link?.error && this.#link?.heartbeat.isTransferring)
+return new Promise((resolve, reject) => {
+this.#reject = reject
+this.#retry(call, urls).then(resolve, reject)
+}).finally(() => {
+cancel()
+this.#connector.close()
+})
+}
 
-  backOff(outageMs) {
-    const longestMs = Math.min(Math.max(outageMs / 4, BACKOFF_MIN_MS), BACKOFF_MAX_MS)
-    return new Promise((resolve) => {
-      const timer = setTimeout(resolve, longestMs * (0.5 + Math.random() / 2))
-      this.#endBackoff = () => resolve(clearTimeout(timer))
-    })
-  }
+backOff(outageMs) {
+const longestMs = Math.min(Math.max(outageMs / 4, BACKOFF_MIN_MS), BACKOFF_MAX_MS)
+return new Promise((resolve) => {
+const timer = setTimeout(resolve, longestMs * (0.5 + Math.random() / 2))
+this.#endBackoff = () => resolve(clearTimeout(timer))
+})
+}
 
-  wake() {
-    this.#endBackoff()
-  }
+wake() {
+this.#endBackoff()
+}
 
-  stop(reason = new RoomraftError("CONNECTION_CLOSED", "the player has left")) {
-    this.#stopReason = reason
-    this.#reject(reason)
-    this.#connector.close()
-    this.#link?.close()
-    this.#endBackoff()
-  }
+stop(reason = new RoomraftError("CONNECTION_CLOSED", "the player has left")) {
+this.#stopReason = reason
+this.#reject(reason)
+this.#connector.close()
+this.#link?.close()
+this.#endBackoff()
+}
 
-  async #retry(call, urls) {
-    const startedAt = Date.now()
-    const usable = new Set(urls)
-    while (!this.#stopReason) {
-      for (const url of usable) {
-        try {
-          return await this.#attempt(url, Array.from(usable), call)
-        } catch (error) {
-          this.#link?.close()
-          if (error instanceof BlockedAddressError) usable.delete(url)
-          else if (isTemporary(error)) this.#noteFailure(error)
-          else throw error
-          if (this.#stopReason || !usable.size) throw error
-        }
-      }
-      await this.backOff(Date.now() - startedAt)
-    }
-    throw this.#stopReason
-  }
+async #retry(call, urls) {
+const startedAt = Date.now()
+const usable = new Set(urls)
+while (!this.#stopReason) {
+for (const url of usable) {
+try {
+return await this.#attempt(url, Array.from(usable), call)
+} catch (error) {
+this.#link?.close()
+if (error instanceof BlockedAddressError) usable.delete(url)
+else if (isTemporary(error)) this.#noteFailure(error)
+else throw error
+if (this.#stopReason || !usable.size) throw error
+}
+}
+await this.backOff(Date.now() - startedAt)
+}
+throw this.#stopReason
+}
 
-  #noteFailure(error) {
-    const isRefusal = (code = "") => code === "UNAVAILABLE" || code === "RATE_LIMITED"
-    if (isRefusal(error.code) || !isRefusal(this.#failure?.code)) this.#failure = error
-  }
+#noteFailure(error) {
+const isRefusal = (code = "") => code === "UNAVAILABLE" || code === "RATE_LIMITED"
+if (isRefusal(error.code) || !isRefusal(this.#failure?.code)) this.#failure = error
+}
 
-  async #attempt(url, urls, call) {
-    let link = await this.#use(url, this.#connector.connectAny(url, urls))
-    for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
-      const response = await this.#request(link, call)
-      if (!response.redirect) return { link, response }
-      const target = resolveRedirect(response.redirect, link.url)
-      const mayAskAgain = call.name === "ReconnectRoom" && !call.input.unreachable
-      const isDoubtful = mayAskAgain && this.#config.addresses.hasFailed(target)
-      try {
-        link = await this.#use(target, isDoubtful ? this.#connector.connectBriefly(target) : this.#connector.connect(target))
-        call = redirected(call, response)
-      } catch (error) {
-        if (!mayAskAgain || !isTemporary(error) || link.error) throw error
-        call = avoiding(call, response.redirect)
-      }
-    }
-    throw new RoomraftError("UNAVAILABLE", `the servers redirected the player more than ${REDIRECTS_MAX} times`)
-  }
+async #attempt(url, urls, call) {
+let link = await this.#use(url, this.#connector.connectAny(url, urls))
+for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
+const response = await this.#request(link, call)
+if (!response.redirect) return { link, response }
+const target = resolveRedirect(response.redirect, link.url)
+const mayAskAgain = call.name === "ReconnectRoom" && !call.input.unreachable
+const isDoubtful = mayAskAgain && this.#config.addresses.hasFailed(target)
+try {
+link = await this.#use(target, isDoubtful ? this.#connector.connectBriefly(target) : this.#connector.connect(target))
+call = redirected(call, response)
+} catch (error) {
+if (!mayAskAgain || !isTemporary(error) || link.error) throw error
+call = avoiding(call, response.redirect)
+}
+}
+throw new RoomraftError("UNAVAILABLE", `the servers redirected the player more than ${REDIRECTS_MAX} times`)
+}
 
-  async #use(url, connecting) {
-    const { addresses } = this.#config
-    const link = await connecting.catch((error) => {
-      addresses.onFailed(url)
-      if (error.code !== "TIMEOUT" || !addresses.isLearned(url)) this.#unreachable.add(url)
-      throw error
-    })
-    this.#link?.close()
-    this.#link = link
-    if (this.#stopReason) throw this.#stopReason
-    addresses.onConnected(link.url)
-    if (this.#unreachable.has(link.url)) this.#unreachable.clear()
-    return link
-  }
+async #use(url, connecting) {
+const { addresses } = this.#config
+const link = await connecting.catch((error) => {
+addresses.onFailed(url)
+if (error.code !== "TIMEOUT" || !addresses.isLearned(url)) this.#unreachable.add(url)
+throw error
+})
+this.#link?.close()
+this.#link = link
+if (this.#stopReason) throw this.#stopReason
+addresses.onConnected(link.url)
+if (this.#unreachable.has(link.url)) this.#unreachable.clear()
+return link
+}
 
-  async #request(link, call) {
-    if (call.name !== "ReconnectRoom") await this.#logIn(link)
-    const response = await link.request(call.name, call.input)
-    const target = call.name === "ReconnectRoom" && response.redirect
-    if (!target || target === call.input.unreachable) return response
-    if (!this.#unreachable.delete(resolveRedirect(target, link.url))) return response
-    return link.request(call.name, avoiding(call, target).input)
-  }
+async #request(link, call) {
+if (call.name !== "ReconnectRoom") await this.#logIn(link)
+const response = await link.request(call.name, call.input)
+const target = call.name === "ReconnectRoom" && response.redirect
+if (!target || target === call.input.unreachable) return response
+if (!this.#unreachable.delete(resolveRedirect(target, link.url))) return response
+return link.request(call.name, avoiding(call, target).input)
+}
 
-  async #logIn(link) {
-    const { token } = this.#config
-    if (token === undefined) return
-    const login = await link.request("Authenticate", { token: typeof token === "function" ? await token() : token })
-    if (!login.success) throw new RoomraftError("UNAUTHORIZED", login.error)
-  }
+async #logIn(link) {
+const { token } = this.#config
+if (token === undefined) return
+const login = await link.request("Authenticate", { token: typeof token === "function" ? await token() : token })
+if (!login.success) throw new RoomraftError("UNAUTHORIZED", login.error)
+}
 }
 
 function redirected({ name, input }, { roomId, reservation }) {
-  if (name !== "JoinRoom") return { name, input }
-  const roomType = input.reservation ? undefined : input.roomType
-  return { name, input: { ...input, roomType, roomId, reservation } }
+if (name !== "JoinRoom") return { name, input }
+const roomType = input.reservation ? undefined : input.roomType
+return { name, input: { ...input, roomType, roomId, reservation } }
 }
 
 function avoiding({ name, input }, unreachable) {
-  return { name, input: { ...input, unreachable } }
+return { name, input: { ...input, unreachable } }
 }
 
 // src/state.js
@@ -999,130 +999,130 @@ const STEP = { descend: 2, numbers: 3, remove: 4, insert: 5, repeat: 6 }
 const KEYS = new WeakMap()
 
 class Reader {
-  #names = []
-  #at = 4
-  #bytes
-  #view
-  #isImmutable
+#names = []
+#at = 4
+#bytes
+#view
+#isImmutable
 
-  constructor(buffer, isImmutable) {
-    this.#isImmutable = isImmutable
-    this.#bytes = new Uint8Array(buffer)
-    this.#view = new DataView(buffer)
-    this.isState = String.fromCharCode(...this.#bytes.subarray(0, 3)) === "$rf"
-    this.isOwn = this.#bytes[3] > 1
-  }
+constructor(buffer, isImmutable) {
+this.#isImmutable = isImmutable
+this.#bytes = new Uint8Array(buffer)
+this.#view = new DataView(buffer)
+this.isState = String.fromCharCode(...this.#bytes.subarray(0, 3)) === "$rf"
+this.isOwn = this.#bytes[3] > 1
+}
 
-  read(value) {
-    if (this.#bytes[3] % 2) {
-      const length = this.#number(0, false)
-      const steps = new Reader(this.#view.buffer)
-      steps.#at = this.#at
-      this.#at += length
-      value = this.#writable(value)
-      return { value, changes: this.#change(value, steps) }
-    }
-    value = this.#value()
-    return { value, changes: value }
-  }
+read(value) {
+if (this.#bytes[3] % 2) {
+const length = this.#number(0, false)
+const steps = new Reader(this.#view.buffer)
+steps.#at = this.#at
+this.#at += length
+value = this.#writable(value)
+return { value, changes: this.#change(value, steps) }
+}
+value = this.#value()
+return { value, changes: value }
+}
 
-  #change(target, steps) {
-    const keys = KEYS.get(target)
-    const { length } = target
-    const changes = {}
-    for (let at = 0, last = 0; ; ) {
-      const step = steps.#number(0, false)
-      const action = step % 8
-      at += (step - action) / 8
-      if (!action) return keys || length === target.length ? changes : target.slice()
-      const packed = [STEP.numbers, STEP.remove, STEP.repeat].includes(action) ? steps.#bytes[steps.#at++] : 8
-      for (let count = packed >> 3; count--; ) {
-        if (action === STEP.insert) keys ? keys.splice(at, 0, this.#key()) : target.splice(at, 0, null)
-        const key = keys ? own(target, own(changes, keys[at])) : at
-        if (action === STEP.remove) {
-          keys ? delete target[keys.splice(at, 1)[0]] : target.splice(at, 1)
-          changes[key] = null
-          continue
-        }
-        const after = steps.#at
-        if (action === STEP.descend) last = after
-        if (action === STEP.repeat) steps.#at = last
-        if (action === STEP.descend || action === STEP.repeat) {
-          target[key] = this.#writable(target[key])
-          changes[key] = this.#change(target[key], steps)
-        } else {
-          changes[key] = target[key] = action === STEP.numbers ? this.#number(packed % 8) : this.#value()
-        }
-        if (action === STEP.repeat) steps.#at = after
-        at++
-      }
-    }
-  }
+#change(target, steps) {
+const keys = KEYS.get(target)
+const { length } = target
+const changes = {}
+for (let at = 0, last = 0; ; ) {
+const step = steps.#number(0, false)
+const action = step % 8
+at += (step - action) / 8
+if (!action) return keys || length === target.length ? changes : target.slice()
+const packed = [STEP.numbers, STEP.remove, STEP.repeat].includes(action) ? steps.#bytes[steps.#at++] : 8
+for (let count = packed >> 3; count--; ) {
+if (action === STEP.insert) keys ? keys.splice(at, 0, this.#key()) : target.splice(at, 0, null)
+const key = keys ? own(target, own(changes, keys[at])) : at
+if (action === STEP.remove) {
+keys ? delete target[keys.splice(at, 1)[0]] : target.splice(at, 1)
+changes[key] = null
+continue
+}
+const after = steps.#at
+if (action === STEP.descend) last = after
+if (action === STEP.repeat) steps.#at = last
+if (action === STEP.descend || action === STEP.repeat) {
+target[key] = this.#writable(target[key])
+changes[key] = this.#change(target[key], steps)
+} else {
+changes[key] = target[key] = action === STEP.numbers ? this.#number(packed % 8) : this.#value()
+}
+if (action === STEP.repeat) steps.#at = after
+at++
+}
+}
+}
 
-  #writable(value) {
-    if (!this.#isImmutable) return value
-    const keys = KEYS.get(value)
-    if (!keys) return value.slice()
-    const copy = { ...value }
-    KEYS.set(copy, keys)
-    return copy
-  }
+#writable(value) {
+if (!this.#isImmutable) return value
+const keys = KEYS.get(value)
+if (!keys) return value.slice()
+const copy = { ...value }
+KEYS.set(copy, keys)
+return copy
+}
 
-  #value() {
-    const kind = this.#bytes[this.#at++]
-    if (kind < 5) return this.#number(kind)
-    if (kind < 8) return [null, false, true][kind - 5]
-    const count = this.#number(0, false)
-    if (kind === 8) return this.#text(count)
-    if (kind === 9) return Array.from({ length: count }, () => this.#value())
-    const keys = Array.from({ length: count }, () => "")
-    const value = {}
-    keys.forEach((_, place) => (value[own(value, (keys[place] = this.#key()))] = this.#value()))
-    KEYS.set(value, keys)
-    return value
-  }
+#value() {
+const kind = this.#bytes[this.#at++]
+if (kind < 5) return this.#number(kind)
+if (kind < 8) return [null, false, true][kind - 5]
+const count = this.#number(0, false)
+if (kind === 8) return this.#text(count)
+if (kind === 9) return Array.from({ length: count }, () => this.#value())
+const keys = Array.from({ length: count }, () => "")
+const value = {}
+keys.forEach((_, place) => (value[own(value, (keys[place] = this.#key()))] = this.#value()))
+KEYS.set(value, keys)
+return value
+}
 
-  #key() {
-    const place = this.#number(0, false)
-    return place % 2 ? (this.#names[(place - 1) / 2] ??= this.#text(this.#number(0, false))) : this.#text(place / 2)
-  }
+#key() {
+const place = this.#number(0, false)
+return place % 2 ? (this.#names[(place - 1) / 2] ??= this.#text(this.#number(0, false))) : this.#text(place / 2)
+}
 
-  #text(length) {
-    return decodeUtf8(this.#bytes, this.#at, (this.#at += length))
-  }
+#text(length) {
+return decodeUtf8(this.#bytes, this.#at, (this.#at += length))
+}
 
-  #number(kind, signed = true) {
-    if (kind === 1) return this.#view.getFloat32((this.#at += 4) - 4, true)
-    if (kind === 2) return this.#view.getFloat64((this.#at += 8) - 8, true)
-    let number = 0
-    for (let unit = 1, byte = 128; byte > 127; unit *= 128) number += ((byte = this.#bytes[this.#at++]) % 128) * unit
-    if (signed) number = number % 2 ? -(number + 1) / 2 : number / 2
-    return kind ? number / (kind === 3 ? 10 : 100) : number
-  }
+#number(kind, signed = true) {
+if (kind === 1) return this.#view.getFloat32((this.#at += 4) - 4, true)
+if (kind === 2) return this.#view.getFloat64((this.#at += 8) - 8, true)
+let number = 0
+for (let unit = 1, byte = 128; byte > 127; unit *= 128) number += ((byte = this.#bytes[this.#at++]) % 128) * unit
+if (signed) number = number % 2 ? -(number + 1) / 2 : number / 2
+return kind ? number / (kind === 3 ? 10 : 100) : number
+}
 }
 
 function own(target, key) {
-  if (key === "__proto__" && !Object.prototype.hasOwnProperty.call(target, key))
-    Object.defineProperty(target, key, { writable: true, enumerable: true, configurable: true })
-  return key
+if (key === "__proto__" && !Object.prototype.hasOwnProperty.call(target, key))
+Object.defineProperty(target, key, { writable: true, enumerable: true, configurable: true })
+return key
 }
 
 function updated(value, { data, whole, patch = false, nulls = [] }) {
-  return whole ? data : nulls.reduce(withNull, merged(value, data, patch))
+return whole ? data : nulls.reduce(withNull, merged(value, data, patch))
 }
 
 function merged(value, patch, isDeep) {
-  if (Object(patch) !== patch || Array.isArray(patch)) return patch
-  const next = Object(value) !== value || Array.isArray(value) ? {} : { ...value }
-  for (const key in patch) {
-    if (patch[key] === null) delete next[key]
-    else next[own(next, key)] = isDeep ? merged(next[key], patch[key], true) : patch[key]
-  }
-  return next
+if (Object(patch) !== patch || Array.isArray(patch)) return patch
+const next = Object(value) !== value || Array.isArray(value) ? {} : { ...value }
+for (const key in patch) {
+if (patch[key] === null) delete next[key]
+else next[own(next, key)] = isDeep ? merged(next[key], patch[key], true) : patch[key]
+}
+return next
 }
 
 function withNull(value, [key, ...rest]) {
-  return { ...value, [key]: rest.length ? withNull(value[key], rest) : null }
+return { ...value, [key]: rest.length ? withNull(value[key], rest) : null }
 }
 
 // src/room.js
@@ -1136,327 +1136,327 @@ const UNFILLED = "the match has not filled"
 const WAKE_EVENTS = ["online", "pageshow", "visibilitychange"]
 
 class Room {
-  id = ""
-  playerId = ""
-  token = ""
-  state
-  own
-  #status = "joining"
-  #config
-  #link
-  #search
-  #connectedAt = 0
-  #shortLivedCount = 0
-  #tolerance = 1
-  #leaving
-  #onEnd
-  #inbox = new Inbox()
-  #rollbacks = new Rollbacks()
-  #moments = new Moments()
-  #deadlines = new Map()
-  #outbox = new Outbox((message) => this.#inbox.reportLimit(message))
-  #requests = new Requests(() => this.#link)
-  #statusHandlers = new Set()
-  #stateHandlers = new Set()
-  #settleFirstState = () => {}
-  #firstState = new Promise((resolve) => (this.#settleFirstState = resolve))
+id = ""
+playerId = ""
+token = ""
+state
+own
+#status = "joining"
+#config
+#link
+#search
+#connectedAt = 0
+#shortLivedCount = 0
+#tolerance = 1
+#leaving
+#onEnd
+#inbox = new Inbox()
+#rollbacks = new Rollbacks()
+#moments = new Moments()
+#deadlines = new Map()
+#outbox = new Outbox((message) => this.#inbox.reportLimit(message))
+#requests = new Requests(() => this.#link)
+#statusHandlers = new Set()
+#stateHandlers = new Set()
+#settleFirstState = () => {}
+#firstState = new Promise((resolve) => (this.#settleFirstState = resolve))
 
-  constructor(config) {
-    this.#config = config
-  }
+constructor(config) {
+this.#config = config
+}
 
-  static async enter(config, call, onEnd) {
-    const room = new Room(config)
-    room.#onEnd = onEnd
-    for (const event of WAKE_EVENTS) globalThis.addEventListener?.(event, room.#wake)
-    try {
-      const response = await room.#takeSeat(new Search(config), call, config.addresses.ordered(), config.timeoutMs)
-      if (response?.state && room.state === undefined) await room.#awaitFirstState()
-    } catch (error) {
-      room.#finish()
-      throw error
-    }
-    return /** @type {PublicRoom} */ (room)
-  }
+static async enter(config, call, onEnd) {
+const room = new Room(config)
+room.#onEnd = onEnd
+for (const event of WAKE_EVENTS) globalThis.addEventListener?.(event, room.#wake)
+try {
+const response = await room.#takeSeat(new Search(config), call, config.addresses.ordered(), config.timeoutMs)
+if (response?.state && room.state === undefined) await room.#awaitFirstState()
+} catch (error) {
+room.#finish()
+throw error
+}
+return (room)
+}
 
-  get status() {
-    return /** @type {Status} */ (this.#status)
-  }
+get status() {
+return (this.#status)
+}
 
-  get address() {
-    return this.#link?.url ?? ""
-  }
+get address() {
+return this.#link?.url ?? ""
+}
 
-  get ping() {
-    return this.#link?.heartbeat.ping
-  }
+get ping() {
+return this.#link?.heartbeat.ping
+}
 
-  timeLeft(name) {
-    const deadline = this.#deadlines.get(name)
-    return deadline === undefined ? undefined : Math.max(deadline - Date.now(), 0)
-  }
+timeLeft(name) {
+const deadline = this.#deadlines.get(name)
+return deadline === undefined ? undefined : Math.max(deadline - Date.now(), 0)
+}
 
-  send(type, data) {
-    return this.#status !== "left" && this.#outbox.send({ type, data }, this.#link)
-  }
+send(type, data) {
+return this.#status !== "left" && this.#outbox.send({ type, data }, this.#link)
+}
 
-  async request(type, data, { timeoutMs = this.#config.timeoutMs } = {}) {
-    if (this.#leaving || this.#status === "left") {
-      throw new RoomraftError("UNAVAILABLE", `"${type}" was not sent: the player has left the room`)
-    }
-    if (!this.token) throw new RoomraftError("INVALID_REQUEST", `"${type}" was not sent: spectators cannot make requests`)
-    return this.#requests.request(type, data, timeoutMs)
-  }
+async request(type, data, { timeoutMs = this.#config.timeoutMs } = {}) {
+if (this.#leaving || this.#status === "left") {
+throw new RoomraftError("UNAVAILABLE", `"${type}" was not sent: the player has left the room`)
+}
+if (!this.token) throw new RoomraftError("INVALID_REQUEST", `"${type}" was not sent: spectators cannot make requests`)
+return this.#requests.request(type, data, timeoutMs)
+}
 
-  onMessage(type, handler) {
-    return this.#inbox.on(type, handler)
-  }
+onMessage(type, handler) {
+return this.#inbox.on(type, handler)
+}
 
-  onBinary(handler) {
-    return this.#inbox.on(BINARY, handler)
-  }
+onBinary(handler) {
+return this.#inbox.on(BINARY, handler)
+}
 
-  onStatus(handler) {
-    return subscribe(this.#statusHandlers, handler)
-  }
+onStatus(handler) {
+return subscribe(this.#statusHandlers, handler)
+}
 
-  onState(handler) {
-    if (this.state !== undefined) defer(() => notify([handler], this.state, this.state))
-    return subscribe(this.#stateHandlers, handler)
-  }
+onState(handler) {
+if (this.state !== undefined) defer(() => notify([handler], this.state, this.state))
+return subscribe(this.#stateHandlers, handler)
+}
 
-  onRollback(handler) {
-    return subscribe(this.#rollbacks.handlers, handler)
-  }
+onRollback(handler) {
+return subscribe(this.#rollbacks.handlers, handler)
+}
 
-  leave() {
-    this.#leaving ??= this.#leave()
-    return this.#leaving
-  }
+leave() {
+this.#leaving ??= this.#leave()
+return this.#leaving
+}
 
-  async #leave() {
-    this.#onEnd?.(this.id)
-    if (!this.#requests.isIdle) await this.#requests.untilIdle()
-    for (let remainingMs = LEAVE_TIMEOUT_MS; this.#link && remainingMs > 0; remainingMs -= LEAVE_RETRY_MS) {
-      const outcome = await this.#link.request("LeaveRoom", {}, remainingMs).catch((error) => error)
-      if (outcome?.code !== "RATE_LIMITED") break
-      await new Promise((resolve) => setTimeout(resolve, LEAVE_RETRY_MS))
-    }
-    this.#finish()
-  }
+async #leave() {
+this.#onEnd?.(this.id)
+if (!this.#requests.isIdle) await this.#requests.untilIdle()
+for (let remainingMs = LEAVE_TIMEOUT_MS; this.#link && remainingMs > 0; remainingMs -= LEAVE_RETRY_MS) {
+const outcome = await this.#link.request("LeaveRoom", {}, remainingMs).catch((error) => error)
+if (outcome?.code !== "RATE_LIMITED") break
+await new Promise((resolve) => setTimeout(resolve, LEAVE_RETRY_MS))
+}
+this.#finish()
+}
 
-  async #awaitFirstState() {
-    const expire = () => this.#finish(new RoomraftError("TIMEOUT", "the room did not send its state"))
-    const cancel = countdown(this.#config.timeoutMs, expire, () => this.#link?.heartbeat.isTransferring)
-    const error = await this.#firstState
-    cancel()
-    if (error) throw error
-  }
+async #awaitFirstState() {
+const expire = () => this.#finish(new RoomraftError("TIMEOUT", "the room did not send its state"))
+const cancel = countdown(this.#config.timeoutMs, expire, () => this.#link?.heartbeat.isTransferring)
+const error = await this.#firstState
+cancel()
+if (error) throw error
+}
 
-  #receive(name, data) {
-    this.#rollbacks.observe(name, data)
-    this.#moments.observe(name)
-    if (name === BINARY) {
-      this.#receiveBinary(data)
-    } else if (name === "RoomMessage") {
-      this.#receiveMessage(data)
-    } else if (name === "$redirect") {
-      const moved = new RoomraftError("UNAVAILABLE", "the room has moved to another server")
-      this.#reconnect(moved, resolveRedirect(data.address, this.address))
-    } else if (name === "$timers") {
-      this.#deadlines = new Map(Object.entries(data).map(([timer, leftMs]) => [timer, Date.now() + leftMs]))
-    } else if (name === "$restored") {
-      this.#requests.repeatAll()
-    } else if (name === "$uncertain") {
-      const uncertain = withoutRequests(data.messages)
-      const error = new RoomraftError("UNAVAILABLE", "the room's server was lost")
-      if (uncertain.length) notify(this.#statusHandlers, this.#status, { error, uncertain, unsent: [] })
-    }
-  }
+#receive(name, data) {
+this.#rollbacks.observe(name, data)
+this.#moments.observe(name)
+if (name === BINARY) {
+this.#receiveBinary(data)
+} else if (name === "RoomMessage") {
+this.#receiveMessage(data)
+} else if (name === "$redirect") {
+const moved = new RoomraftError("UNAVAILABLE", "the room has moved to another server")
+this.#reconnect(moved, resolveRedirect(data.address, this.address))
+} else if (name === "$timers") {
+this.#deadlines = new Map(Object.entries(data).map(([timer, leftMs]) => [timer, Date.now() + leftMs]))
+} else if (name === "$restored") {
+this.#requests.repeatAll()
+} else if (name === "$uncertain") {
+const uncertain = withoutRequests(data.messages)
+const error = new RoomraftError("UNAVAILABLE", "the room's server was lost")
+if (uncertain.length) notify(this.#statusHandlers, this.#status, { error, uncertain, unsent: [] })
+}
+}
 
-  #receiveBinary(buffer) {
-    const reader = new Reader(buffer, this.#config.immutableState)
-    if (!reader.isState) return this.#inbox.deliver(BINARY, buffer)
-    this.#moments.receive(reader.isOwn, () => {
-      if (reader.isOwn) return this.#setOwn(reader.read(this.own).value)
-      const { value, changes } = reader.read(this.state)
-      return this.#setState(value, changes, value === changes)
-    })
-  }
+#receiveBinary(buffer) {
+const reader = new Reader(buffer, this.#config.immutableState)
+if (!reader.isState) return this.#inbox.deliver(BINARY, buffer)
+this.#moments.receive(reader.isOwn, () => {
+if (reader.isOwn) return this.#setOwn(reader.read(this.own).value)
+const { value, changes } = reader.read(this.state)
+return this.#setState(value, changes, value === changes)
+})
+}
 
-  #receiveMessage(message) {
-    const { type, data } = message
-    if (type === "$response") return this.#requests.receive(data)
-    if (type === "$own") return this.#moments.receive(true, () => this.#setOwn(updated(this.own, message)))
-    if (type === "$state") return this.#moments.receive(false, () => this.#setJsonState(message))
-    this.#inbox.deliver(type, data)
-    if (type !== "$left") return
-    const removed = new RoomraftError("REMOVED", data.reason, data.reason === UNFILLED ? "unfilled" : undefined)
-    if (data.canReconnect) this.#reconnect(removed)
-    else this.#finish(removed)
-  }
+#receiveMessage(message) {
+const { type, data } = message
+if (type === "$response") return this.#requests.receive(data)
+if (type === "$own") return this.#moments.receive(true, () => this.#setOwn(updated(this.own, message)))
+if (type === "$state") return this.#moments.receive(false, () => this.#setJsonState(message))
+this.#inbox.deliver(type, data)
+if (type !== "$left") return
+const removed = new RoomraftError("REMOVED", data.reason, data.reason === UNFILLED ? "unfilled" : undefined)
+if (data.canReconnect) this.#reconnect(removed)
+else this.#finish(removed)
+}
 
-  #setJsonState(message) {
-    const tell = this.#setState(updated(this.state, message), message.data, message.whole)
-    return () => {
-      tell()
-      this.#inbox.deliver("$state", message.data)
-    }
-  }
+#setJsonState(message) {
+const tell = this.#setState(updated(this.state, message), message.data, message.whole)
+return () => {
+tell()
+this.#inbox.deliver("$state", message.data)
+}
+}
 
-  #setState(state, changes, isWhole) {
-    this.state = state
-    if (isWhole && this.own !== undefined) {
-      this.own = undefined
-      setTimeout(() => this.own === undefined && this.#inbox.deliver("$own", undefined), OWN_STATE_WAIT_MS)
-    }
-    this.#settleFirstState()
-    return () => notify(this.#stateHandlers, state, changes)
-  }
+#setState(state, changes, isWhole) {
+this.state = state
+if (isWhole && this.own !== undefined) {
+this.own = undefined
+setTimeout(() => this.own === undefined && this.#inbox.deliver("$own", undefined), OWN_STATE_WAIT_MS)
+}
+this.#settleFirstState()
+return () => notify(this.#stateHandlers, state, changes)
+}
 
-  #setOwn(value) {
-    this.own = value
-    return () => this.#inbox.deliver("$own", value)
-  }
+#setOwn(value) {
+this.own = value
+return () => this.#inbox.deliver("$own", value)
+}
 
-  async #takeSeat(search, call, urls, timeoutMs) {
-    this.#search = search
-    const { link, response } = await search.run(call, urls, timeoutMs)
-    this.#search = undefined
-    if (this.#status === "left") return link.close()
-    this.#link = link
-    link.heartbeat.tolerance = this.#tolerance
-    this.#connectedAt = Date.now()
-    this.id = response.roomId
-    this.playerId = response.playerId
-    this.token = response.sessionToken
-    this.#outbox.flush(link)
-    this.#requests.repeatAll()
-    this.#setStatus("playing")
-    link.listen(
-      (name, data) => {
-        if (this.#link !== link) return
-        if (this.ping !== undefined) this.#tolerance = link.heartbeat.tolerance = 1
-        this.#receive(name, data)
-      },
-      (error) => this.#link === link && this.#reconnect(error),
-    )
-    return response
-  }
+async #takeSeat(search, call, urls, timeoutMs) {
+this.#search = search
+const { link, response } = await search.run(call, urls, timeoutMs)
+this.#search = undefined
+if (this.#status === "left") return link.close()
+this.#link = link
+link.heartbeat.tolerance = this.#tolerance
+this.#connectedAt = Date.now()
+this.id = response.roomId
+this.playerId = response.playerId
+this.token = response.sessionToken
+this.#outbox.flush(link)
+this.#requests.repeatAll()
+this.#setStatus("playing")
+link.listen(
+(name, data) => {
+if (this.#link !== link) return
+if (this.ping !== undefined) this.#tolerance = link.heartbeat.tolerance = 1
+this.#receive(name, data)
+},
+(error) => this.#link === link && this.#reconnect(error),
+)
+return response
+}
 
-  async #reconnect(error, target) {
-    if (this.#leaving && this.#requests.isIdle) return this.#finish()
-    if (!this.#link) return
-    const { url, isSilent, error: hasClosed } = this.#link
-    if (isSilent) this.#tolerance = Math.min(this.#tolerance * 2, 4)
-    const { addresses } = this.#config
-    if (hasClosed) addresses.onFailed(url)
-    const urls = Array.from(new Set([target ?? [], hasClosed ? [] : url, addresses.ordered(), url].flat()))
-    const wasShortLived = !target && Date.now() - this.#connectedAt < SHORT_LIVED_MS
-    this.#shortLivedCount = wasShortLived ? this.#shortLivedCount + 1 : 0
-    this.#setStatus("reconnecting", error, this.#disconnect())
-    if (this.status !== "reconnecting") return
-    const search = (this.#search = new Search(this.#config, isSilent ? [url] : []))
-    const call = this.token
-      ? { name: "ReconnectRoom", input: { sessionToken: this.token, ...CAPABILITIES } }
-      : { name: "JoinRoom", input: { roomId: this.id, watch: true, ...CAPABILITIES } }
-    try {
-      if (this.#shortLivedCount > 1) await search.backOff(this.#shortLivedCount * 1_000)
-      await this.#takeSeat(search, call, urls, RECONNECT_TIMEOUT_MS)
-    } catch (final) {
-      this.#finish(/** @type {RoomraftError} */ (final))
-    }
-  }
+async #reconnect(error, target) {
+if (this.#leaving && this.#requests.isIdle) return this.#finish()
+if (!this.#link) return
+const { url, isSilent, error: hasClosed } = this.#link
+if (isSilent) this.#tolerance = Math.min(this.#tolerance * 2, 4)
+const { addresses } = this.#config
+if (hasClosed) addresses.onFailed(url)
+const urls = Array.from(new Set([target ?? [], hasClosed ? [] : url, addresses.ordered(), url].flat()))
+const wasShortLived = !target && Date.now() - this.#connectedAt < SHORT_LIVED_MS
+this.#shortLivedCount = wasShortLived ? this.#shortLivedCount + 1 : 0
+this.#setStatus("reconnecting", error, this.#disconnect())
+if (this.status !== "reconnecting") return
+const search = (this.#search = new Search(this.#config, isSilent ? [url] : []))
+const call = this.token
+? { name: "ReconnectRoom", input: { sessionToken: this.token, ...CAPABILITIES } }
+: { name: "JoinRoom", input: { roomId: this.id, watch: true, ...CAPABILITIES } }
+try {
+if (this.#shortLivedCount > 1) await search.backOff(this.#shortLivedCount * 1_000)
+await this.#takeSeat(search, call, urls, RECONNECT_TIMEOUT_MS)
+} catch (final) {
+this.#finish((final))
+}
+}
 
-  #finish(error) {
-    if (this.#status === "left") return
-    for (const event of WAKE_EVENTS) globalThis.removeEventListener?.(event, this.#wake)
-    this.#search?.stop()
-    if (this.id) this.#onEnd?.(this.id, error)
-    this.#settleFirstState(error)
-    this.#requests.giveUpAll(error?.message ?? "the player has left the room")
-    this.#setStatus("left", error, this.#disconnect(), this.#outbox.drain())
-  }
+#finish(error) {
+if (this.#status === "left") return
+for (const event of WAKE_EVENTS) globalThis.removeEventListener?.(event, this.#wake)
+this.#search?.stop()
+if (this.id) this.#onEnd?.(this.id, error)
+this.#settleFirstState(error)
+this.#requests.giveUpAll(error?.message ?? "the player has left the room")
+this.#setStatus("left", error, this.#disconnect(), this.#outbox.drain())
+}
 
-  #disconnect() {
-    const link = this.#link
-    this.#link = undefined
-    this.#moments.reset()
-    link?.close()
-    return link?.unconfirmed ?? []
-  }
+#disconnect() {
+const link = this.#link
+this.#link = undefined
+this.#moments.reset()
+link?.close()
+return link?.unconfirmed ?? []
+}
 
-  #setStatus(status, error, uncertain = [], unsent = []) {
-    this.#status = status
-    notify(this.#statusHandlers, status, { error, uncertain: withoutRequests(toMessages(uncertain)), unsent: toMessages(unsent) })
-  }
+#setStatus(status, error, uncertain = [], unsent = []) {
+this.#status = status
+notify(this.#statusHandlers, status, { error, uncertain: withoutRequests(toMessages(uncertain)), unsent: toMessages(unsent) })
+}
 
-  #wake = () => {
-    this.#search?.wake()
-    this.#link?.check()
-  }
+#wake = () => {
+this.#search?.wake()
+this.#link?.check()
+}
 }
 
 // src/room_list.js
 class RoomList {
-  #config
-  #call
-  #handler
-  #rooms = new Map()
-  #search
-  #isStopped = false
+#config
+#call
+#handler
+#rooms = new Map()
+#search
+#isStopped = false
 
-  constructor(config, query, handler) {
-    this.#config = config
-    this.#call = { name: "WatchRooms", input: { ...query, addresses: true } }
-    this.#handler = handler
-  }
+constructor(config, query, handler) {
+this.#config = config
+this.#call = { name: "WatchRooms", input: { ...query, addresses: true } }
+this.#handler = handler
+}
 
-  async start() {
-    const link = await this.#connect()
-    return new Promise((resolve) => this.#follow(link, () => resolve(() => this.#stop())))
-  }
+async start() {
+const link = await this.#connect()
+return new Promise((resolve) => this.#follow(link, () => resolve(() => this.#stop())))
+}
 
-  #stop() {
-    this.#isStopped = true
-    this.#search?.stop()
-  }
+#stop() {
+this.#isStopped = true
+this.#search?.stop()
+}
 
-  async #connect() {
-    const { addresses, timeoutMs } = this.#config
-    this.#search = new Search(this.#config)
-    return (await this.#search.run(this.#call, addresses.ordered(), timeoutMs)).link
-  }
+async #connect() {
+const { addresses, timeoutMs } = this.#config
+this.#search = new Search(this.#config)
+return (await this.#search.run(this.#call, addresses.ordered(), timeoutMs)).link
+}
 
-  async #follow(link, onList) {
-    for (let lostAt = Date.now(); !this.#isStopped; ) {
-      if (link) {
-        await this.#read(link, onList)
-        this.#config.addresses.onFailed(link.url)
-        lostAt = Date.now()
-      }
-      if (!this.#isStopped) await this.#search?.backOff(Date.now() - lostAt)
-      if (!this.#isStopped) link = await this.#connect().catch(() => undefined)
-    }
-  }
+async #follow(link, onList) {
+for (let lostAt = Date.now(); !this.#isStopped; ) {
+if (link) {
+await this.#read(link, onList)
+this.#config.addresses.onFailed(link.url)
+lostAt = Date.now()
+}
+if (!this.#isStopped) await this.#search?.backOff(Date.now() - lostAt)
+if (!this.#isStopped) link = await this.#connect().catch(() => undefined)
+}
+}
 
-  #read(link, onList) {
-    return new Promise((resolve) => {
-      link.listen((name, data) => {
-        if (name !== "$rooms") return
-        if (data.stale) return link.close()
-        this.#apply(data)
-        onList()
-      }, resolve)
-    })
-  }
+#read(link, onList) {
+return new Promise((resolve) => {
+link.listen((name, data) => {
+if (name !== "$rooms") return
+if (data.stale) return link.close()
+this.#apply(data)
+onList()
+}, resolve)
+})
+}
 
-  #apply({ whole, rooms, removed = [] }) {
-    if (whole) this.#rooms.clear()
-    for (const roomId of removed) this.#rooms.delete(roomId)
-    for (const room of rooms) this.#rooms.set(room.roomId, room)
-    notify([this.#handler], Array.from(this.#rooms.values()))
-  }
+#apply({ whole, rooms, removed = [] }) {
+if (whole) this.#rooms.clear()
+for (const roomId of removed) this.#rooms.delete(roomId)
+for (const room of rooms) this.#rooms.set(room.roomId, room)
+notify([this.#handler], Array.from(this.#rooms.values()))
+}
 }
 
 // src/ticket.js
@@ -1465,235 +1465,235 @@ const SEAT_LOST_OUTAGE_MS = 4_000
 const LINGER_MS = 1_000
 
 class Ticket {
-  #config
-  #input
-  #playerData
-  #key
-  #onWait
-  #signal
-  #resume
-  #search
-  #link
-  #replaced
-  #joining
-  #caller
+#config
+#input
+#playerData
+#key
+#onWait
+#signal
+#resume
+#search
+#link
+#replaced
+#joining
+#caller
 
-  constructor(config, input, playerData) {
-    this.#config = config
-    this.#input = input
-    this.#playerData = playerData
-    this.#key = config.singleSearches && JSON.stringify([input, playerData])
-  }
+constructor(config, input, playerData) {
+this.#config = config
+this.#input = input
+this.#playerData = playerData
+this.#key = config.singleSearches && JSON.stringify([input, playerData])
+}
 
-  static async findMatch(config, queue, { playerData, onWait, signal, ...input }) {
-    const own = new Ticket(config, { queue, ...input }, playerData)
-    const ticket = own.#others().find((other) => other.#key === own.#key && !other.#isEnded && !signal?.aborted) ?? own
-    ticket.#signal?.removeEventListener("abort", ticket.#stop)
-    ticket.#caller?.reject(replaced())
-    ticket.#onWait = onWait
-    ticket.#signal = signal
-    signal?.addEventListener("abort", ticket.#stop)
-    return new Promise((resolve, reject) => {
-      ticket.#caller = { resolve, reject }
-      if (ticket === own) own.#run().then((room) => own.#caller?.resolve(room), (error) => own.#caller?.reject(error))
-    })
-  }
+static async findMatch(config, queue, { playerData, onWait, signal, ...input }) {
+const own = new Ticket(config, { queue, ...input }, playerData)
+const ticket = own.#others().find((other) => other.#key === own.#key && !other.#isEnded && !signal?.aborted) ?? own
+ticket.#signal?.removeEventListener("abort", ticket.#stop)
+ticket.#caller?.reject(replaced())
+ticket.#onWait = onWait
+ticket.#signal = signal
+signal?.addEventListener("abort", ticket.#stop)
+return new Promise((resolve, reject) => {
+ticket.#caller = { resolve, reject }
+if (ticket === own) own.#run().then((room) => own.#caller?.resolve(room), (error) => own.#caller?.reject(error))
+})
+}
 
-  async #run() {
-    const { singleSearches, pastMatches } = this.#config
-    this.#resume = pastMatches.takeWait(this.#input.queue)
-    if (!this.#isEnded) this.#replaceOthers(this.#input.queue)
-    singleSearches?.add(this)
-    try {
-      for (let timeoutMs = this.#config.timeoutMs; ; timeoutMs = REQUEUE_TIMEOUT_MS) {
-        this.#throwIfAborted()
-        const search = (this.#search = new Search(this.#config))
-        const seat = await this.#wait(search, timeoutMs)
-        for (let other; seat && (other = this.#others().find((ticket) => ticket.#joining)); ) await other.#joining
-        this.#throwIfAborted()
-        const room = seat && (await this.#join(seat))
-        if (room) return room
-        this.#throwIfAborted()
-        await search.backOff(seat ? SEAT_LOST_OUTAGE_MS : 0)
-      }
-    } catch (error) {
-      this.#throwIfAborted()
-      throw error
-    } finally {
-      this.#link?.close()
-      singleSearches?.delete(this)
-      this.#signal?.removeEventListener("abort", this.#stop)
-    }
-  }
+async #run() {
+const { singleSearches, pastMatches } = this.#config
+this.#resume = pastMatches.takeWait(this.#input.queue)
+if (!this.#isEnded) this.#replaceOthers(this.#input.queue)
+singleSearches?.add(this)
+try {
+for (let timeoutMs = this.#config.timeoutMs; ; timeoutMs = REQUEUE_TIMEOUT_MS) {
+this.#throwIfAborted()
+const search = (this.#search = new Search(this.#config))
+const seat = await this.#wait(search, timeoutMs)
+for (let other; seat && (other = this.#others().find((ticket) => ticket.#joining)); ) await other.#joining
+this.#throwIfAborted()
+const room = seat && (await this.#join(seat))
+if (room) return room
+this.#throwIfAborted()
+await search.backOff(seat ? SEAT_LOST_OUTAGE_MS : 0)
+}
+} catch (error) {
+this.#throwIfAborted()
+throw error
+} finally {
+this.#link?.close()
+singleSearches?.delete(this)
+this.#signal?.removeEventListener("abort", this.#stop)
+}
+}
 
-  get #isEnded() {
-    return this.#replaced || this.#signal?.aborted
-  }
+get #isEnded() {
+return this.#replaced || this.#signal?.aborted
+}
 
-  #stop = () => {
-    this.#link?.request("LeaveQueue", {}).catch(() => {})
-    this.#search?.stop()
-  }
+#stop = () => {
+this.#link?.request("LeaveQueue", {}).catch(() => {})
+this.#search?.stop()
+}
 
-  #others() {
-    return Array.from(this.#config.singleSearches ?? []).filter((ticket) => ticket !== this)
-  }
+#others() {
+return Array.from(this.#config.singleSearches ?? []).filter((ticket) => ticket !== this)
+}
 
-  #replaceOthers(queue) {
-    for (const other of this.#others().filter((ticket) => !queue || ticket.#input.queue === queue)) {
-      other.#replaced = replaced()
-      other.#stop()
-    }
-  }
+#replaceOthers(queue) {
+for (const other of this.#others().filter((ticket) => !queue || ticket.#input.queue === queue)) {
+other.#replaced = replaced()
+other.#stop()
+}
+}
 
-  #throwIfAborted() {
-    if (this.#replaced) throw this.#replaced
-    if (!this.#signal?.aborted) return
-    const { reason = Object.assign(new Error("the search was aborted"), { name: "AbortError" }) } = this.#signal
-    throw reason
-  }
+#throwIfAborted() {
+if (this.#replaced) throw this.#replaced
+if (!this.#signal?.aborted) return
+const { reason = Object.assign(new Error("the search was aborted"), { name: "AbortError" }) } = this.#signal
+throw reason
+}
 
-  async #wait(search, timeoutMs) {
-    const { addresses, pastMatches } = this.#config
-    const input = { ...this.#input, addresses: true, reasons: true }
-    const call = { name: "FindMatch", input: { ...input, resume: this.#resume, formerRooms: pastMatches.roomIds } }
-    const { link } = await search.run(call, addresses.ordered(), timeoutMs)
-    this.#link = link
-    const outcome = new Promise((resolve, reject) => {
-      const onMessage = (/** @type {string | symbol} */ name, /** @type {any} */ data) => {
-        if (name === "$match") resolve(data)
-        if (name === "$unmatched") reject(new RoomraftError(data.code, data.message, data.reason))
-        if (name !== "$waiting") return
-        const { resume = this.#resume, ...status } = data
-        this.#resume = resume
-        if (this.#onWait) notify([this.#onWait], status)
-      }
-      link.listen(onMessage, () => resolve(undefined))
-    })
-    const seat = await outcome
-    if (!seat && !this.#isEnded) addresses.onFailed(link.url)
-    return seat
-  }
+async #wait(search, timeoutMs) {
+const { addresses, pastMatches } = this.#config
+const input = { ...this.#input, addresses: true, reasons: true }
+const call = { name: "FindMatch", input: { ...input, resume: this.#resume, formerRooms: pastMatches.roomIds } }
+const { link } = await search.run(call, addresses.ordered(), timeoutMs)
+this.#link = link
+const outcome = new Promise((resolve, reject) => {
+const onMessage = (name, data) => {
+if (name === "$match") resolve(data)
+if (name === "$unmatched") reject(new RoomraftError(data.code, data.message, data.reason))
+if (name !== "$waiting") return
+const { resume = this.#resume, ...status } = data
+this.#resume = resume
+if (this.#onWait) notify([this.#onWait], status)
+}
+link.listen(onMessage, () => resolve(undefined))
+})
+const seat = await outcome
+if (!seat && !this.#isEnded) addresses.onFailed(link.url)
+return seat
+}
 
-  async #join({ roomId, reservation, team }) {
-    const input = { roomId, reservation, playerData: this.#playerData, ...CAPABILITIES }
-    const { pastMatches, singleSearches } = this.#config
-    const onEnd = (/** @type {string} */ id, /** @type {RoomraftError | undefined} */ error) => {
-      pastMatches.add(id)
-      if (error?.reason === "unfilled") pastMatches.keepWait(this.#input.queue, this.#resume)
-    }
-    const entering = Room.enter(this.#config, { name: "JoinRoom", input }, onEnd).then((room) => {
-      if (!this.#isEnded) this.#replaceOthers()
-      return room
-    })
-    const lingering = setTimeout(() => this.#link?.close(), LINGER_MS)
-    this.#joining = entering.catch(() => {}).then(() => {
-      clearTimeout(lingering)
-      this.#link?.close()
-      this.#joining = undefined
-    })
-    const room = await entering.catch((error) => {
-      if (error.code === "NOT_FOUND" || isTemporary(error)) return
-      pastMatches.add(roomId)
-      throw error
-    })
-    if (!room) return
-    if (singleSearches) pastMatches.add(roomId)
-    if (!this.#isEnded) return Object.assign(room, { team })
-    await room.leave()
-  }
+async #join({ roomId, reservation, team }) {
+const input = { roomId, reservation, playerData: this.#playerData, ...CAPABILITIES }
+const { pastMatches, singleSearches } = this.#config
+const onEnd = (id, error) => {
+pastMatches.add(id)
+if (error?.reason === "unfilled") pastMatches.keepWait(this.#input.queue, this.#resume)
+}
+const entering = Room.enter(this.#config, { name: "JoinRoom", input }, onEnd).then((room) => {
+if (!this.#isEnded) this.#replaceOthers()
+return room
+})
+const lingering = setTimeout(() => this.#link?.close(), LINGER_MS)
+this.#joining = entering.catch(() => {}).then(() => {
+clearTimeout(lingering)
+this.#link?.close()
+this.#joining = undefined
+})
+const room = await entering.catch((error) => {
+if (error.code === "NOT_FOUND" || isTemporary(error)) return
+pastMatches.add(roomId)
+throw error
+})
+if (!room) return
+if (singleSearches) pastMatches.add(roomId)
+if (!this.#isEnded) return Object.assign(room, { team })
+await room.leave()
+}
 }
 
 function replaced() {
-  return new RoomraftError("INVALID_REQUEST", "another search of this client has replaced this one", "replaced")
+return new RoomraftError("INVALID_REQUEST", "another search of this client has replaced this one", "replaced")
 }
 
 // src/client.js
 const DEFAULT_TIMEOUT_MS = 10_000
 
 export class Client {
-  #config
-  #warnedFilters = new Set()
+#config
+#warnedFilters = new Set()
 
-  constructor(addresses, options = {}) {
-    const { WebSocket: Socket = globalThis.WebSocket, token, immutableState = false, timeoutMs = DEFAULT_TIMEOUT_MS } = options
-    const urls = [addresses ?? []].flat().map(resolveAddress)
-    if (!urls.length) throw new TypeError("a Client needs the address of a server, such as wss://play.example.com")
-    if (!Socket) throw new TypeError("there is no WebSocket here: pass a class, as in new Client(address, { WebSocket })")
-    if (!(timeoutMs > 0)) throw new TypeError("timeoutMs must be a positive number")
-    const attemptMs = Math.max(timeoutMs, DEFAULT_TIMEOUT_MS)
-    const isFirefox = Socket === globalThis.WebSocket && /Firefox\//.test(globalThis.navigator?.userAgent)
-    const probe = isFirefox ? new Probe() : undefined
-    const book = new AddressBook(urls)
-    const queues = { pastMatches: new PastMatches(), singleSearches: options.singleSearch ? new Set() : undefined }
-    this.#config = { Socket, token, addresses: book, immutableState, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe, ...queues }
-  }
+constructor(addresses, options = {}) {
+const { WebSocket: Socket = globalThis.WebSocket, token, immutableState = false, timeoutMs = DEFAULT_TIMEOUT_MS } = options
+const urls = [addresses ?? []].flat().map(resolveAddress)
+if (!urls.length) throw new TypeError("a Client needs the address of a server, such as wss://play.example.com")
+if (!Socket) throw new TypeError("there is no WebSocket here: pass a class, as in new Client(address, { WebSocket })")
+if (!(timeoutMs > 0)) throw new TypeError("timeoutMs must be a positive number")
+const attemptMs = Math.max(timeoutMs, DEFAULT_TIMEOUT_MS)
+const isFirefox = Socket === globalThis.WebSocket && /Firefox\//.test(globalThis.navigator?.userAgent)
+const probe = isFirefox ? new Probe() : undefined
+const book = new AddressBook(urls)
+const queues = { pastMatches: new PastMatches(), singleSearches: options.singleSearch ? new Set() : undefined }
+this.#config = { Socket, token, addresses: book, immutableState, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe, ...queues }
+}
 
-  joinOrCreate(roomType, options = {}) {
-    const { metadata, ...rest } = options
-    this.#checkFilter(metadata)
-    return this.#join({ roomType, ...rest, query: metadata && { metadata } })
-  }
+joinOrCreate(roomType, options = {}) {
+const { metadata, ...rest } = options
+this.#checkFilter(metadata)
+return this.#join({ roomType, ...rest, query: metadata && { metadata } })
+}
 
-  join(roomId, options = {}) {
-    return this.#join({ roomId, playerData: options.playerData })
-  }
+join(roomId, options = {}) {
+return this.#join({ roomId, playerData: options.playerData })
+}
 
-  joinNamed(roomType, key, options = {}) {
-    return this.#join({ roomType, roomKey: key ?? "", playerData: options.playerData })
-  }
+joinNamed(roomType, key, options = {}) {
+return this.#join({ roomType, roomKey: key ?? "", playerData: options.playerData })
+}
 
-  watch(roomId) {
-    return this.#join({ roomId, watch: true })
-  }
+watch(roomId) {
+return this.#join({ roomId, watch: true })
+}
 
-  findMatch(queue, options = {}) {
-    return Ticket.findMatch(this.#config, queue, options)
-  }
+findMatch(queue, options = {}) {
+return Ticket.findMatch(this.#config, queue, options)
+}
 
-  reconnect(token) {
-    const call = { name: "ReconnectRoom", input: { sessionToken: token, ...CAPABILITIES } }
-    return Room.enter(this.#config, call, (roomId) => this.#config.pastMatches.add(roomId))
-  }
+reconnect(token) {
+const call = { name: "ReconnectRoom", input: { sessionToken: token, ...CAPABILITIES } }
+return Room.enter(this.#config, call, (roomId) => this.#config.pastMatches.add(roomId))
+}
 
-  async list(query = {}) {
-    this.#checkFilter(query?.metadata)
-    const limit = query?.limit ?? Infinity
-    const found = new Map()
-    for (let page = query; ; ) {
-      const { rooms, nextOffset } = await this.#request("ListRooms", page)
-      for (const room of rooms) found.set(room.roomId, room)
-      if (!nextOffset || found.size >= limit) return Array.from(found.values())
-      page = { ...query, offset: nextOffset, limit: query?.limit && limit - found.size }
-    }
-  }
+async list(query = {}) {
+this.#checkFilter(query?.metadata)
+const limit = query?.limit ?? Infinity
+const found = new Map()
+for (let page = query; ; ) {
+const { rooms, nextOffset } = await this.#request("ListRooms", page)
+for (const room of rooms) found.set(room.roomId, room)
+if (!nextOffset || found.size >= limit) return Array.from(found.values())
+page = { ...query, offset: nextOffset, limit: query?.limit && limit - found.size }
+}
+}
 
-  watchRooms(query, handler) {
-    if (typeof handler !== "function") throw new TypeError("watchRooms takes a query and a function: watchRooms({ type }, (rooms) => …)")
-    this.#checkFilter(query?.metadata)
-    return new RoomList(this.#config, query, handler).start()
-  }
+watchRooms(query, handler) {
+if (typeof handler !== "function") throw new TypeError("watchRooms takes a query and a function: watchRooms({ type }, (rooms) => …)")
+this.#checkFilter(query?.metadata)
+return new RoomList(this.#config, query, handler).start()
+}
 
-  info(roomId) {
-    return this.#request("GetRoomInfo", { roomId })
-  }
+info(roomId) {
+return this.#request("GetRoomInfo", { roomId })
+}
 
-  #join(input) {
-    return Room.enter(this.#config, { name: "JoinRoom", input: { ...input, ...CAPABILITIES } })
-  }
+#join(input) {
+return Room.enter(this.#config, { name: "JoinRoom", input: { ...input, ...CAPABILITIES } })
+}
 
-  async #request(name, input) {
-    const { addresses, timeoutMs } = this.#config
-    const { link, response } = await new Search(this.#config).run({ name, input }, addresses.ordered(), timeoutMs)
-    link.close()
-    return response
-  }
+async #request(name, input) {
+const { addresses, timeoutMs } = this.#config
+const { link, response } = await new Search(this.#config).run({ name, input }, addresses.ordered(), timeoutMs)
+link.close()
+return response
+}
 
-  #checkFilter(metadata) {
-    for (const [key, value] of Object.entries(metadata ?? {})) {
-      if (value !== undefined || this.#warnedFilters.has(key)) continue
-      this.#warnedFilters.add(key)
-      warn(`the filter metadata.${key} is undefined, so it matches every room`)
-    }
-  }
+#checkFilter(metadata) {
+for (const [key, value] of Object.entries(metadata ?? {})) {
+if (value !== undefined || this.#warnedFilters.has(key)) continue
+this.#warnedFilters.add(key)
+warn(`the filter metadata.${key} is undefined, so it matches every room`)
+}
+}
 }

@@ -1,5 +1,6 @@
 // Generates src/gateway/web/roomraft.js from the modules in src. With --check, fails if it is out of date instead.
 // The modules end up in one scope: top-level names must be unique, and imports take one line and rename nothing.
+// Comments and indentation are left out, so no string may span lines.
 import { readFileSync, writeFileSync } from "node:fs"
 
 const OUTPUT = new URL("../../gateway/web/roomraft.js", import.meta.url)
@@ -9,6 +10,8 @@ const HEADER = `// The roomraft client for browsers and Node. Types and API refe
 const IMPORT = /^import \{[\w, ]+\} from "\.\/(.+)"\n/gm
 const INTERNAL_EXPORT = /^export (?!class (Client|RoomraftError) )/gm
 const COMMENT_LINES = /^ *(\/\/.*|\/\*((?!\*\/)[^])*\*\/)\n/gm
+const TYPE_CASTS = /\/\*\* @type .*?\*\/ /g
+const INDENTATION = /^ +/gm
 
 /**
  * The code of a module, after that of its dependencies.
@@ -21,7 +24,8 @@ function bundle(name, included) {
   included.add(name)
   const source = readFileSync(new URL(`src/${name}`, import.meta.url), "utf8")
   const dependencies = [...source.matchAll(IMPORT)].map(([, dependency]) => bundle(dependency, included))
-  const code = source.replace(IMPORT, "").replace(INTERNAL_EXPORT, "").replace(COMMENT_LINES, "")
+  const omitted = [IMPORT, INTERNAL_EXPORT, COMMENT_LINES, TYPE_CASTS, INDENTATION]
+  const code = omitted.reduce((text, pattern) => text.replace(pattern, ""), source)
   return `${dependencies.join("")}\n// src/${name}\n${code.trim()}\n`
 }
 
