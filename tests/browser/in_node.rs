@@ -94,6 +94,12 @@ fn a_ticket_is_handed_in_again_and_can_be_cancelled() {
     run(&["client/tickets.mjs"]);
 }
 
+#[test]
+#[ignore = "needs node"]
+fn seats_are_kept_across_a_reload() {
+    run(&["client/kept_seats.mjs"]);
+}
+
 async fn run_with_server(script: &'static str) {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut server = Node::new(folder.path(), "s1").with(&["--adapter", "memory"]);

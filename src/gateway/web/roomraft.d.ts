@@ -37,7 +37,7 @@ export class Client {
    */
   findMatch(queue: string, options?: MatchOptions): Promise<Room & { readonly team: number }>
 
-  /** Resumes a session with its {@link Room.token}, for example after a page reload. */
+  /** Resumes a session with its {@link Room.token}, for example on another page. See also {@link ClientOptions.keepSeat}. */
   reconnect(token: string): Promise<Room>
 
   /** Lists the rooms of all servers, oldest first. A long list takes several requests. */
@@ -75,6 +75,11 @@ export interface ClientOptions {
    * keeps the waiting time and the seat. Default: `false`, for bots and shared screens.
    */
   singleSearch?: boolean
+  /**
+   * Keeps seats across a reload of the page, in `sessionStorage`. After it, the same `joinOrCreate`, `findMatch` of the same
+   * queue, or `join` of the room's id resumes the seat, and takes a new one only if that is gone. Default: `false`.
+   */
+  keepSeat?: boolean
 }
 
 export interface JoinOptions {

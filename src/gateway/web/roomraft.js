@@ -125,6 +125,86 @@ return []
 }
 }
 
+// src/error.js
+export class RoomraftError extends Error {
+name = "RoomraftError"
+
+constructor(code, message, reason) {
+super(message)
+this.code = code
+this.reason = reason
+}
+}
+
+class BlockedAddressError extends RoomraftError {}
+
+function isTemporary(error) {
+const codes = ["UNAVAILABLE", "RATE_LIMITED", "TIMEOUT", "CONNECTION_CLOSED"]
+return error instanceof RoomraftError && codes.includes(error.code)
+}
+
+// src/runtime.js
+function defer(task) {
+if (globalThis.queueMicrotask) globalThis.queueMicrotask(task)
+else Promise.resolve().then(task)
+}
+
+function preciseNow() {
+return globalThis.performance?.now?.() ?? Date.now()
+}
+
+function warn(message) {
+globalThis.console?.warn(`roomraft: ${message}`)
+}
+
+// src/kept_seats.js
+const STORAGE_KEY = "roomraft seats"
+const KEPT_MAX = 16
+
+let keptSeats
+const seatsInUse = new WeakSet()
+
+async function keepSeat(urls, call, resume, enter) {
+const seats = (keptSeats ??= loadSeats())
+const keyOf = (named) => JSON.stringify([urls, named])
+const former = Array.from(seats).find((seat) => !seatsInUse.has(seat) && seat.keys.includes(keyOf(call)))
+const room = ((former && (await resumeSeat(seats, former, resume))) ?? (await enter()))
+const seat = { keys: [keyOf(call), keyOf({ roomId: room.id })], token: room.token, team: room.team }
+seats.add(seat)
+seatsInUse.add(seat)
+room.onStatus((status, { error }) => status === "left" && (isTemporary(error) ? seatsInUse : seats).delete(seat))
+return room
+}
+
+async function resumeSeat(seats, seat, resume) {
+let room
+seatsInUse.add(seat)
+try {
+room = Object.assign(await resume(seat.token), { team: seat.team })
+} catch (error) {
+seatsInUse.delete(seat)
+if (isTemporary(error)) throw error
+}
+seats.delete(seat)
+return room
+}
+
+function loadSeats() {
+const seats = new Set()
+try {
+const storage = globalThis.sessionStorage
+const stored = storage.getItem(STORAGE_KEY)
+const clear = () => storage.removeItem(STORAGE_KEY)
+clear()
+globalThis.addEventListener("pageshow", clear)
+globalThis.addEventListener("pagehide", () => storage.setItem(STORAGE_KEY, JSON.stringify(Array.from(seats).slice(-KEPT_MAX))))
+for (const seat of JSON.parse(stored ?? "[]")) seats.add(seat)
+} catch {
+warn("keepSeat needs sessionStorage")
+}
+return seats
+}
+
 // src/past_matches.js
 const REMEMBERED_MAX = 8
 
@@ -211,38 +291,6 @@ const passedMs = Date.now() - lastAt
 lastAt += passedMs
 return globalThis.document?.hidden && passedMs <= THROTTLED_MS_MAX ? Math.max(passedMs, STEP_MS) : STEP_MS
 }
-}
-
-// src/error.js
-export class RoomraftError extends Error {
-name = "RoomraftError"
-
-constructor(code, message, reason) {
-super(message)
-this.code = code
-this.reason = reason
-}
-}
-
-class BlockedAddressError extends RoomraftError {}
-
-function isTemporary(error) {
-const codes = ["UNAVAILABLE", "RATE_LIMITED", "TIMEOUT", "CONNECTION_CLOSED"]
-return error instanceof RoomraftError && codes.includes(error.code)
-}
-
-// src/runtime.js
-function defer(task) {
-if (globalThis.queueMicrotask) globalThis.queueMicrotask(task)
-else Promise.resolve().then(task)
-}
-
-function preciseNow() {
-return globalThis.performance?.now?.() ?? Date.now()
-}
-
-function warn(message) {
-globalThis.console?.warn(`roomraft: ${message}`)
 }
 
 // src/handlers.js
@@ -1614,6 +1662,7 @@ const DEFAULT_TIMEOUT_MS = 10_000
 export class Client {
 #config
 #warnedFilters = new Set()
+#keepsSeatsAt
 
 constructor(addresses, options = {}) {
 const { WebSocket: Socket = globalThis.WebSocket, token, immutableState = false, timeoutMs = DEFAULT_TIMEOUT_MS } = options
@@ -1624,6 +1673,7 @@ if (!(timeoutMs > 0)) throw new TypeError("timeoutMs must be a positive number")
 const attemptMs = Math.max(timeoutMs, DEFAULT_TIMEOUT_MS)
 const isFirefox = Socket === globalThis.WebSocket && /Firefox\//.test(globalThis.navigator?.userAgent)
 const probe = isFirefox ? new Probe() : undefined
+if (options.keepSeat) this.#keepsSeatsAt = urls.map(withoutQuery)
 const book = new AddressBook(urls)
 const queues = { pastMatches: new PastMatches(), singleSearches: options.singleSearch ? new Set() : undefined }
 this.#config = { Socket, token, addresses: book, immutableState, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe, ...queues }
@@ -1648,7 +1698,7 @@ return this.#join({ roomId, watch: true })
 }
 
 findMatch(queue, options = {}) {
-return Ticket.findMatch(this.#config, queue, options)
+return this.#keep({ queue }, () => Ticket.findMatch(this.#config, queue, options), options.signal)
 }
 
 reconnect(token) {
@@ -1679,7 +1729,18 @@ return this.#request("GetRoomInfo", { roomId })
 }
 
 #join(input) {
-return Room.enter(this.#config, { name: "JoinRoom", input: { ...input, ...CAPABILITIES } })
+const enter = () => Room.enter(this.#config, { name: "JoinRoom", input: { ...input, ...CAPABILITIES } })
+return input.watch ? enter() : this.#keep({ ...input, playerData: undefined, options: undefined }, enter)
+}
+
+#keep(call, enter, signal) {
+const resume = async (token) => {
+const room = await this.reconnect(token)
+if (!signal?.aborted) return room
+await room.leave()
+throw signal.reason
+}
+return this.#keepsSeatsAt ? keepSeat(this.#keepsSeatsAt, call, resume, enter) : enter()
 }
 
 async #request(name, input) {

@@ -7,8 +7,9 @@
 //              ├ Link, Heartbeat: one WebSocket
 //              ├ Inbox, Outbox: messages to and from the page
 //              └ Reader: decodes the room's state
-import { resolveAddress } from "./address.js"
+import { resolveAddress, withoutQuery } from "./address.js"
 import { AddressBook } from "./address_book.js"
+import { keepSeat } from "./kept_seats.js"
 import { PastMatches } from "./past_matches.js"
 import { Probe } from "./probe.js"
 import { CAPABILITIES, Room } from "./room.js"
@@ -43,6 +44,8 @@ export class Client {
   #config
   /** @type {Set<string>} */
   #warnedFilters = new Set()
+  /** @type {string[] | undefined} The given addresses, with the option `keepSeat`. */
+  #keepsSeatsAt
 
   /** @param {string | string[]} addresses @param {ClientOptions} options */
   constructor(addresses, options = {}) {
@@ -54,6 +57,7 @@ export class Client {
     const attemptMs = Math.max(timeoutMs, DEFAULT_TIMEOUT_MS)
     const isFirefox = Socket === globalThis.WebSocket && /Firefox\//.test(globalThis.navigator?.userAgent)
     const probe = isFirefox ? new Probe() : undefined
+    if (options.keepSeat) this.#keepsSeatsAt = urls.map(withoutQuery)
     const book = new AddressBook(urls)
     const queues = { pastMatches: new PastMatches(), singleSearches: options.singleSearch ? new Set() : undefined }
     this.#config = { Socket, token, addresses: book, immutableState, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe, ...queues }
@@ -84,7 +88,7 @@ export class Client {
 
   /** @type {PublicClient["findMatch"]} */
   findMatch(queue, options = {}) {
-    return Ticket.findMatch(this.#config, queue, options)
+    return this.#keep({ queue }, () => Ticket.findMatch(this.#config, queue, options), options.signal)
   }
 
   /** @type {PublicClient["reconnect"]} */
@@ -120,9 +124,25 @@ export class Client {
     return this.#request("GetRoomInfo", { roomId })
   }
 
-  /** @param {object} input */
+  /** @param {Record<string, unknown>} input */
   #join(input) {
-    return Room.enter(this.#config, { name: "JoinRoom", input: { ...input, ...CAPABILITIES } })
+    const enter = () => Room.enter(this.#config, { name: "JoinRoom", input: { ...input, ...CAPABILITIES } })
+    return input.watch ? enter() : this.#keep({ ...input, playerData: undefined, options: undefined }, enter)
+  }
+
+  /**
+   * @template {import("roomraft").Room} R
+   * @param {object} call @param {() => Promise<R>} enter @param {AbortSignal} [signal]
+   */
+  #keep(call, enter, signal) {
+    const resume = async (/** @type {string} */ token) => {
+      const room = await this.reconnect(token)
+      if (!signal?.aborted) return room
+      await room.leave()
+      // `enter` then rejects as the signal asks.
+      throw signal.reason
+    }
+    return this.#keepsSeatsAt ? keepSeat(this.#keepsSeatsAt, call, resume, enter) : enter()
   }
 
   /** @param {string} name @param {object} input */
