@@ -1,13 +1,13 @@
-//! The command line of a game's own binary: the flags of a node, or a command for operators.
+//! The command line of a game's own binary: the flags of a node, `dev`, or a command for operators.
 
-use std::process;
+use std::{ffi::OsString, process};
 
-use clap::Parser;
+use clap::{Parser, Subcommand};
 
 use super::{exit_code, is_mistake, operator_command::OperatorCommand, output};
 use crate::node::{
     Game,
-    config::{LogFormat, NodeArguments, clap_line, variable_warnings},
+    config::{DevArguments, LogFormat, NodeArguments, clap_line, variable_warnings},
     log_json_error,
 };
 
@@ -18,25 +18,46 @@ use crate::node::{
 )]
 struct CommandLine {
     #[command(subcommand)]
-    command: Option<OperatorCommand>,
+    command: Option<Command>,
     #[command(flatten)]
     node: NodeArguments,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    Dev(Box<DevArguments>),
+    #[command(flatten)]
+    Operator(Box<OperatorCommand>),
 }
 
 impl Game {
     /// The same as [`from_env`](Self::from_env), and flags such as `--gateway` override the variables.
     ///
-    /// The program also has the [operators' commands](crate::guide::operation) of `roomraft`, such as `cert secret`,
+    /// With the command [`dev`](crate::guide::development), the program keeps its rooms across restarts with nothing to set.
+    ///
+    /// It also has the [operators' commands](crate::guide::operation) of `roomraft`, such as `cert secret`,
     /// `status`, `rooms` and `backup`. It ends here after such a command, with `--help`, or if a flag is wrong.
     pub fn from_args() -> Self {
-        match CommandLine::try_parse() {
+        Self::from_words(&std::env::args_os().collect::<Vec<_>>())
+    }
+
+    /// The same with another command line, for tests. It may change with any release.
+    #[cfg(feature = "internals")]
+    #[doc(hidden)]
+    pub fn from_command_line(words: &[OsString]) -> Self {
+        Self::from_words(words)
+    }
+
+    fn from_words(words: &[OsString]) -> Self {
+        match CommandLine::try_parse_from(words) {
             Ok(CommandLine { command: None, node }) => Self::new(node),
+            Ok(CommandLine { command: Some(Command::Dev(arguments)), .. }) => Self::new((*arguments).into()),
             // On another thread, because commands start a runtime and `main` may have one.
-            Ok(CommandLine { command: Some(command), .. }) => {
-                process::exit(std::thread::spawn(move || run(command)).join().map_or(1, i32::from))
+            Ok(CommandLine { command: Some(Command::Operator(command)), .. }) => {
+                process::exit(std::thread::spawn(move || run(*command)).join().map_or(1, i32::from))
             }
             Err(error)
-                if is_mistake(&error) && LogFormat::of_refused_command_line(std::env::args_os()) == LogFormat::Json =>
+                if is_mistake(&error) && LogFormat::of_refused_command_line(words.to_vec()) == LogFormat::Json =>
             {
                 log_json_error(&clap_line(&error));
                 process::exit(error.exit_code())
@@ -59,7 +80,12 @@ mod tests {
 
     #[test]
     fn a_game_takes_the_flags_of_a_node_or_a_command_with_its_own_flags() {
-        let command = |line: &str| CommandLine::try_parse_from(line.split(' ')).map(|line| line.command);
+        let command = |line: &str| {
+            CommandLine::try_parse_from(line.split(' ')).map(|line| match line.command {
+                Some(Command::Operator(command)) => Some(*command),
+                Some(Command::Dev(_)) | None => None,
+            })
+        };
         assert!(matches!(command("game --gateway 127.0.0.1:3001"), Ok(None)));
         assert!(matches!(command("game cert secret"), Ok(Some(OperatorCommand::Cert(_)))));
         assert!(matches!(command("game status --ops 127.0.0.1:9401"), Ok(Some(OperatorCommand::Status(_)))));

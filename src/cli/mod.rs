@@ -31,7 +31,7 @@ use clap::{Parser, Subcommand};
 use self::operator_command::OperatorCommand;
 use crate::{
     node::{
-        config::{LogFormat, NodeArguments, check_worker_threads, clap_line, variable_warnings},
+        config::{DevArguments, LogFormat, NodeArguments, check_worker_threads, clap_line, variable_warnings},
         log_json_error,
     },
     registry::Format,
@@ -52,6 +52,7 @@ struct Command {
 enum Action {
     /// Run one game server in the foreground
     Node(Box<NodeArguments>),
+    Dev(Box<DevArguments>),
     Demo(demo::Arguments),
     /// A node of `demo --deploy`
     #[command(hide = true)]
@@ -121,7 +122,7 @@ fn is_mistake(error: &clap::Error) -> bool {
 
 fn usage_error_format() -> LogFormat {
     let mut words = std::env::args_os();
-    let is_node = words.nth(1).is_some_and(|command| command == "node");
+    let is_node = words.nth(1).is_some_and(|command| command == "node" || command == "dev");
     if is_node { LogFormat::of_refused_command_line(words) } else { LogFormat::Text }
 }
 
@@ -133,11 +134,12 @@ fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
 
 fn act(action: Action) -> Result<(), Failure> {
     // A node writes them to its log.
-    if !matches!(action, Action::Node(_) | Action::ReleaseNode(_)) {
+    if !matches!(action, Action::Node(_) | Action::Dev(_) | Action::ReleaseNode(_)) {
         output::warnings(&variable_warnings());
     }
     match action {
         Action::Node(arguments) => node::run(*arguments),
+        Action::Dev(arguments) => node::run((*arguments).into()),
         Action::Demo(arguments) => demo::run(&arguments),
         Action::ReleaseNode(arguments) => demo::release::run(*arguments),
         Action::Loadtest(arguments) => loadtest::run(&arguments),

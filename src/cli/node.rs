@@ -1,4 +1,4 @@
-//! `roomraft node`: one game server in the foreground.
+//! `roomraft node` and `roomraft dev`: one game server in the foreground.
 
 use super::Failure;
 use crate::node::{Game, GameError, config::NodeArguments};

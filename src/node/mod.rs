@@ -13,6 +13,7 @@
 mod backend;
 pub(crate) mod config;
 mod control;
+mod delay;
 mod fault;
 mod game;
 mod identity;
@@ -34,6 +35,7 @@ use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use backend::NodeBackend;
 use control::Control;
+use delay::DelayingProxy;
 use fault::NodeFault;
 pub use game::{Game, GameError};
 use login::ReloadingLogin;
@@ -118,6 +120,10 @@ struct Node {
     left: CancellationToken,
     /// Cancelled by the first signal: from then on the node says that it is not ready.
     stopping: CancellationToken,
+    /// Where players connect.
+    gateway_address: SocketAddr,
+    /// Delays their connections.
+    proxy: Option<AbortOnDropHandle<()>>,
     ops_address: SocketAddr,
     ops_stop: CancellationToken,
     ops_task: JoinHandle<()>,
@@ -136,7 +142,11 @@ impl Node {
         let ops_address = listener.address().map_err(|error| NodeFault::Other(format!("--ops: {error}")))?;
         let backend = NodeBackend::new(config)?;
         let adapter = backend.adapter();
-        let server = Arc::new(server(config, setup, Arc::clone(&adapter)).await?);
+        let proxy = DelayingProxy::bind(config.gateway.listen, config.dev).await.map_err(ServerError::from)?;
+        let proxy_address = proxy.as_ref().map(|proxy| proxy.address);
+        let server = Arc::new(server(config, setup, adapter, proxy_address).await?);
+        let gateway_address = proxy_address.unwrap_or(server.address());
+        let proxy = proxy.map(|proxy| AbortOnDropHandle::new(spawn(proxy.serve(server.address()))));
         let (left, stopping) = (CancellationToken::new(), CancellationToken::new());
         let view = ProcessView { backend: backend.clone(), server: Arc::clone(&server), stopping: stopping.clone() };
         let control = Control { backend: backend.clone(), server: Arc::clone(&server), left: left.clone() };
@@ -157,14 +167,17 @@ impl Node {
         };
         let ops_stop = CancellationToken::new();
         let ops_task = spawn(listener.serve(state, ops_stop.clone()));
-        Ok(Self { backend, server, left, stopping, ops_address, ops_stop, ops_task, renewal })
+        Ok(Self { backend, server, left, stopping, gateway_address, proxy, ops_address, ops_stop, ops_task, renewal })
     }
 
     /// Serves players; returns only if something fails.
     async fn serve(&self, config: &NodeConfig) -> Result<(), NodeFault> {
         self.start().await?;
         secret_check::remember(config);
-        let (server_id, gateway, ops) = (&config.manager.server_id, self.server.address(), self.ops_address);
+        let (server_id, gateway, ops) = (&config.manager.server_id, self.gateway_address, self.ops_address);
+        if config.dev.is_some() {
+            tracing::info!("look at the rooms on http://{ops}/");
+        }
         // Tells whoever has started the program that players can come. A closed output is no error.
         let _ = writeln!(std::io::stdout(), "ready server={server_id} gateway={gateway} ops={ops}");
         Err(NodeFault::Backend(self.backend.wait_for_fault().await))
@@ -191,7 +204,7 @@ impl Node {
             tokio::time::sleep(drain_wait).await;
         }
         let stopped = shutdown::stop(&self.server, &self.backend).await;
-        drop(self.renewal);
+        drop((self.renewal, self.proxy));
         self.ops_stop.cancel();
         // The token ends the task, which returns nothing.
         let _ = self.ops_task.await;
@@ -199,8 +212,16 @@ impl Node {
     }
 }
 
-/// Builds the game server with its room types; its address is bound, but it is not started yet.
-async fn server(config: &NodeConfig, setup: Setup, adapter: Arc<dyn DistributedAdapter>) -> Result<Server, NodeFault> {
+/// Builds the game server with its room types; its address is bound, but it is not started yet. `proxy`: where players
+/// connect instead.
+async fn server(
+    config: &NodeConfig,
+    setup: Setup,
+    adapter: Arc<dyn DistributedAdapter>,
+    proxy: Option<SocketAddr>,
+) -> Result<Server, NodeFault> {
+    let mut manager = config.manager.clone();
+    manager.server_port = proxy.map_or(manager.server_port, |proxy| proxy.port());
     let mut builder = Server::builder()
         .bind_address(config.gateway.listen.ip())
         .port(config.gateway.listen.port())
@@ -208,9 +229,9 @@ async fn server(config: &NodeConfig, setup: Setup, adapter: Arc<dyn DistributedA
         .tick_rate(0)
         .duplicate_join_policy(config.gateway.duplicate_join_policy)
         .gateway(config.gateway.clone())
-        .adapter(adapter)
+        .adapter(Arc::clone(&adapter))
         .fast_failover(config.fast_failover)
-        .distributed(config.manager.clone());
+        .distributed(manager);
     if let Some(relay) = &config.relay {
         builder = builder.relay(relay.clone());
     }
@@ -220,8 +241,17 @@ async fn server(config: &NodeConfig, setup: Setup, adapter: Arc<dyn DistributedA
     if let Some(login) = &config.login {
         builder = builder.authentication(ReloadingLogin::start(login.clone()).await?);
     }
-    let builder = setup.build.into_iter().fold(builder, |builder, change| change(builder));
+    builder = setup.build.into_iter().fold(builder, |builder, change| change(builder));
+    if config.dev.is_some() {
+        // Whatever the game's code has set, it serves only this machine, and drops only its own rooms.
+        let listen = config.gateway.listen;
+        builder =
+            builder.bind_address(listen.ip()).port(if proxy.is_some() { 0 } else { listen.port() }).adapter(adapter);
+    }
     let server = builder.build().await?;
+    if config.dev.is_some() {
+        server.manager().enter_dev_mode();
+    }
     for prepare in setup.prepare {
         prepare(&server).map_err(|error| NodeFault::Other(error.to_string()))?;
     }

@@ -18,7 +18,7 @@ use super::{
     OpsState,
     audit::{Audit, Outcome},
     failure,
-    token::authorize,
+    token::authorize_operator,
 };
 use crate::{
     adapter::{AdapterError, Consistency},
@@ -75,7 +75,7 @@ pub(super) async fn admin(
         ban_ms: details.ban_ms,
         outcome: Outcome::Interrupted,
     };
-    let authorized = authorize(state.token.as_ref(), &headers).map_err(|(status, problem)| {
+    let authorized = authorize_operator(&state, &headers).map_err(|(status, problem)| {
         ::metrics::counter!("roomraft_ops_refused_total").increment(1);
         (status, problem.to_owned())
     });
@@ -121,6 +121,7 @@ async fn act(state: &OpsState, action: &str, details: Details) -> Result<Reply, 
             let to = details.to.ok_or_else(|| bad("give the server as ?to=NAME"))?;
             order(state, name, RoomOrder::Move { to }).await
         }
+        "crash" => crash(state, &room(name)?).await,
         "retry" => retry(state, &room(name)?).await.map_err(|error| backend(&error)),
         "state" => {
             let saved = state.manager.adapter().load_snapshot(&room(name)?).await.map_err(|error| backend(&error))?;
@@ -165,7 +166,18 @@ async fn retry(state: &OpsState, room_id: &RoomId) -> Result<Reply, AdapterError
 
 async fn order(state: &OpsState, name: &str, order: RoomOrder) -> Result<Reply, Refused> {
     let room_id = room(name)?;
-    match state.manager.order(&room_id, &order).await {
+    ordered(&room_id, state.manager.order(&room_id, &order).await)
+}
+
+async fn crash(state: &OpsState, room_id: &RoomId) -> Result<Reply, Refused> {
+    if !state.manager.is_dev() {
+        return Err(conflict("only a server that was started with `dev` crashes rooms".to_owned()));
+    }
+    ordered(room_id, state.manager.crash(room_id).await)
+}
+
+fn ordered(room_id: &RoomId, outcome: Result<(), OrderError>) -> Result<Reply, Refused> {
+    match outcome {
         Ok(()) => Ok(done(json!({ "roomId": room_id }), None)),
         Err(OrderError::Backend(error)) => Err(backend(&error)),
         Err(error @ OrderError::RoomUnknown(_)) => Err((StatusCode::NOT_FOUND, error.to_string())),

@@ -10,7 +10,10 @@ use axum::{
 use serde::Deserialize;
 use tokio::time::timeout;
 
-use super::{ANSWER_TIME, OpsState, failure, token::authorize};
+use super::{
+    ANSWER_TIME, OpsState, failure,
+    token::{authorize, authorize_operator},
+};
 use crate::{
     model::Preferences,
     protocol::lenient,
@@ -27,7 +30,7 @@ pub(super) async fn reserve(State(state): State<OpsState>, request: Request) -> 
     let headers = request.headers();
     // Operators may do this too.
     if authorize(state.backend_key.as_ref(), headers).is_err()
-        && let Err((status, problem)) = authorize(state.token.as_ref(), headers)
+        && let Err((status, problem)) = authorize_operator(&state, headers)
     {
         ::metrics::counter!("roomraft_ops_refused_total").increment(1);
         return failure(status, format!("{problem}: name that or ROOMRAFT_BACKEND_KEY"));

@@ -1,5 +1,7 @@
 //! `GET /rooms`: the rooms as this node knows them; `GET /rooms/ID`: one of them, with its players.
 
+use std::time::Duration;
+
 use axum::{
     Json,
     extract::{Path, Query, State, rejection::QueryRejection},
@@ -8,6 +10,7 @@ use axum::{
 };
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use tokio::time::timeout;
 
 use super::{OpsState, failure};
 use crate::{
@@ -15,6 +18,9 @@ use crate::{
     model::{RoomId, RoomQuery, RoomRegistration, RoomType, ServerId},
     util::gather::Gather,
 };
+
+/// How long to wait for a room's live state; the operators' page asks every second.
+const LIVE_STATE_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -85,10 +91,23 @@ pub(super) async fn room(State(state): State<OpsState>, Path(name): Path<String>
     match found {
         Ok((room, players)) => {
             let figures = stats_of(&state, &room_id);
-            Json(json!({ "room": room, "players": players, "runsHere": figures.is_some(), "stats": figures }))
-                .into_response()
+            let mut body = json!({ "room": room, "players": players, "runsHere": figures.is_some(), "stats": figures });
+            // Reads need no token, so no other node may show what players must not see.
+            if state.manager.is_dev() && figures.is_some() {
+                body["live"] = live_state(&state, &room_id).await;
+            }
+            Json(body).into_response()
         }
         Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
+    }
+}
+
+/// `{"state": …}` or `{"error": …}`.
+async fn live_state(state: &OpsState, room_id: &RoomId) -> Value {
+    match timeout(LIVE_STATE_MAX, state.manager.live_state(room_id)).await {
+        Ok(Ok(live)) => json!({ "state": live }),
+        Ok(Err(error)) => json!({ "error": error.to_string() }),
+        Err(_) => json!({ "error": "the room does not answer: one of its hooks may still be running" }),
     }
 }
 

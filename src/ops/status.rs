@@ -103,6 +103,9 @@ struct Status {
     /// The newest one that this program reads and writes.
     data_format: u32,
     adapter: &'static str,
+    /// Whether the node was started with `dev`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    dev: bool,
     server_id: ServerId,
     #[serde(flatten)]
     cluster: ClusterStatus,
@@ -142,6 +145,7 @@ pub(super) async fn status(State(state): State<OpsState>) -> Response {
         version: env!("CARGO_PKG_VERSION"),
         data_format: Format::NEWEST.number(),
         adapter: adapter.name(),
+        dev: state.manager.is_dev(),
         server_id: server_id.clone(),
         spare_voters: cluster.spare_voters(),
         cluster,

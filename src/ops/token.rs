@@ -6,8 +6,11 @@ use axum::http::{HeaderMap, StatusCode, header};
 use parking_lot::RwLock;
 use sha2::{Digest, Sha256};
 
+use super::OpsState;
+
 /// Carries the token where a proxy needs `Authorization` for its own password.
 const TOKEN_HEADER: &str = "x-roomraft-token";
+const FROM_ANOTHER_PAGE: (StatusCode, &str) = (StatusCode::FORBIDDEN, "requests from other web pages are refused");
 
 /// The token of requests that change something, sent as `Authorization: Bearer …`; kept as a hash, never printed. Clones
 /// share it: it can be replaced while the listener runs.
@@ -52,9 +55,18 @@ impl std::fmt::Debug for OpsToken {
     }
 }
 
+/// Under `dev` no token is needed. Then only the browser's headers keep other pages out, so no proxy may change them.
+pub(super) fn authorize_operator(state: &OpsState, headers: &HeaderMap) -> Result<(), (StatusCode, &'static str)> {
+    if !state.manager.is_dev() {
+        return authorize(state.token.as_ref(), headers);
+    }
+    let is_from_another_site = headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin");
+    if is_from_another_site || origin_differs_from_host(headers) { Err(FROM_ANOTHER_PAGE) } else { Ok(()) }
+}
+
 pub(super) fn authorize(token: Option<&OpsToken>, headers: &HeaderMap) -> Result<(), (StatusCode, &'static str)> {
     if is_from_another_page(headers) {
-        return Err((StatusCode::FORBIDDEN, "requests from other web pages are refused"));
+        return Err(FROM_ANOTHER_PAGE);
     }
     let Some(token) = token else {
         return Err((StatusCode::FORBIDDEN, "this node has no operators' token: set ROOMRAFT_OPS_TOKEN"));

@@ -152,6 +152,13 @@ impl ClusterSecret {
         URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>())
     }
 
+    /// A secret that no other process has. Random keys need no stretching.
+    #[cfg(feature = "cli")]
+    pub(crate) fn random() -> Self {
+        let keys = Keys { present: rand::random(), older: None };
+        Self { keys: Arc::new(watch::Sender::new(keys)), flaws: Arc::new([None; 2]), stays_clean: false }
+    }
+
     /// From now on this secret, and all its clones, are the other one. Nodes show each other new certificates then; they end
     /// connections that were made with a secret that is no longer accepted.
     ///

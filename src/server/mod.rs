@@ -143,7 +143,10 @@ impl Server {
         self.open()?;
         self.manager.start().await?;
         let checks = std::mem::take(&mut *self.saved_checks.lock());
-        join_all(checks.iter().map(|check| check.run(self.manager.adapter().as_ref()))).await;
+        // Under `dev`, each room that cannot be read is reported when it is dropped.
+        if !self.manager.is_dev() {
+            join_all(checks.iter().map(|check| check.run(self.manager.adapter().as_ref()))).await;
+        }
         Ok(())
     }
 

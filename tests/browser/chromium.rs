@@ -102,6 +102,12 @@ impl Page {
         .await;
     }
 
+    /// Clicks the button with this text, once there is one.
+    pub(crate) async fn click(&mut self, text: &str) {
+        let button = format!("[...document.querySelectorAll('button')].find(b => b.textContent === '{text}')");
+        self.until(&format!("(found => (found?.click(), Boolean(found)))({button})"), "document.body.innerText").await;
+    }
+
     async fn call(&mut self, method: &str, params: Value) -> Result<Value, String> {
         self.last_id += 1;
         let call = json!({ "id": self.last_id, "method": method, "params": params }).to_string();

@@ -7,6 +7,7 @@ mod arena;
 mod chromium;
 mod csharp;
 mod demo_page;
+mod dev;
 mod in_chromium;
 mod in_node;
 mod last_release;

@@ -32,13 +32,8 @@ async fn an_operator_in_chromium_sees_the_leader_die_and_locks_a_room() {
     let token = ClusterSecret::parse(&secret).expect("a secret").ops_token();
     let enter = format!("token.value = '{token}'; token.dispatchEvent(new Event('input')); true");
     page.run(&enter).await.expect("the token is entered");
-    let click = |text: &str| {
-        format!(
-            "(found => (found?.click(), Boolean(found)))([...document.querySelectorAll('button')].find(b => b.textContent === '{text}'))"
-        )
-    };
-    page.until(&click(&place.room_id), text).await;
-    page.until(&click("Lock"), text).await;
+    page.click(&place.room_id).await;
+    page.click("Lock").await;
     page.until("document.querySelector('#rooms').innerText.includes('live, locked')", text).await;
     assert_eq!(page.run("document.querySelector('#room-players').innerText.includes('Kick')").await, Ok(true.into()));
 }

@@ -7,6 +7,7 @@ mod support;
 mod backup;
 mod configuration;
 mod demo;
+mod dev;
 mod embedding;
 mod former_paths;
 mod garbage;

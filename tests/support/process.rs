@@ -27,7 +27,10 @@ pub struct Node {
     pub listen: String,
     pub gateway: String,
     pub ops: String,
+    /// Empty for the default.
     pub data_dir: PathBuf,
+    /// `node` or `dev`.
+    command: &'static str,
     arguments: Vec<String>,
     variables: Vec<(String, String)>,
     /// What its points of failure do, in the words of the crate `fail`.
@@ -52,6 +55,7 @@ impl Node {
             gateway: address(),
             ops: address(),
             data_dir: folder.join(server_id),
+            command: "node",
             arguments: Vec::new(),
             variables: Vec::new(),
             failpoints: String::new(),
@@ -61,6 +65,13 @@ impl Node {
             log: folder.join(format!("{server_id}.log")),
             child: None,
         }
+    }
+
+    /// A node that is to be started with `dev`.
+    pub fn dev(folder: &Path) -> Self {
+        let mut node = Self::new(folder, "dev");
+        node.command = "dev";
+        node
     }
 
     /// Further arguments for each start.
@@ -107,9 +118,14 @@ impl Node {
 
     fn flags(&self) -> Vec<String> {
         let data_dir = self.data_dir.display().to_string();
-        let own = ["--server-id", &self.server_id, "--listen", &self.listen, "--gateway", &self.gateway];
-        let own = own.into_iter().chain(["--ops", &self.ops, "--data-dir", &data_dir]);
-        own.map(str::to_owned).chain(self.arguments.iter().cloned()).collect()
+        let mut own = vec!["--gateway", &self.gateway, "--ops", &self.ops];
+        if self.command == "node" {
+            own.extend(["--server-id", &self.server_id, "--listen", &self.listen]);
+        }
+        if !data_dir.is_empty() {
+            own.extend(["--data-dir", &data_dir]);
+        }
+        own.into_iter().map(str::to_owned).chain(self.arguments.iter().cloned()).collect()
     }
 
     /// Starts its process; standard output and error go to its log.
@@ -129,7 +145,7 @@ impl Node {
             }
         };
         match self.stand_in {
-            None => command.arg("node").args(arguments),
+            None => command.arg(self.command).args(arguments),
             Some(test) => {
                 command.args([test, "--exact", "--ignored", "--nocapture"]).env(ARGUMENTS, arguments.join("\n"))
             }

@@ -9,7 +9,7 @@ use clap::Args;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ConfigError, HOUR_MS,
+    ConfigError, Dev, HOUR_MS,
     environment::unless_service_link,
     manager,
     redis::RedisUrl,
@@ -301,6 +301,10 @@ pub(crate) struct NodeArguments {
     #[arg(long, env = "ROOMRAFT_CONFIG", value_name = "FILE")]
     #[serde(skip)]
     pub(crate) config: Option<PathBuf>,
+    /// Set by the command `dev`.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub(crate) dev: Option<Dev>,
 }
 
 impl NodeArguments {

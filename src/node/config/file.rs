@@ -12,10 +12,11 @@ use super::{
 };
 use crate::util::saved_text::{flaw::is_invisible, text_file};
 
-/// Reads the file and overrides its values with the flags.
-pub(super) fn merge_file(flags: &NodeArguments, path: &Path) -> Result<NodeArguments, ConfigError> {
+/// Reads the file that the flags name, if any, and overrides its values with them.
+pub(super) fn merge_named(flags: NodeArguments) -> Result<NodeArguments, ConfigError> {
+    let Some(path) = &flags.config else { return Ok(flags) };
     let text = text_file::read(path).map_err(|problem| ConfigError::flag("config", problem, "name a TOML file"))?;
-    merge(flags, path, &text)
+    merge(&flags, path, &text)
 }
 
 pub(super) fn merge(flags: &NodeArguments, path: &Path, text: &str) -> Result<NodeArguments, ConfigError> {
@@ -27,6 +28,18 @@ pub(super) fn merge(flags: &NodeArguments, path: &Path, text: &str) -> Result<No
         NodeArguments::deserialize(MapDeserializer::new(values.into_iter()))
     });
     merged.map_err(|error| ConfigError::flag("config", "cannot be combined with the other settings", error))
+}
+
+/// The settings without those of these names, and the names that were among them.
+pub(super) fn without<'n>(
+    given: &NodeArguments,
+    names: &[&'n str],
+) -> Result<(NodeArguments, Vec<&'n str>), ConfigError> {
+    let rest = given_values(given).and_then(|mut values| {
+        let removed = names.iter().copied().filter(|name| values.remove(*name).is_some()).collect();
+        Ok((NodeArguments::deserialize(MapDeserializer::<_, serde_json::Error>::new(values.into_iter()))?, removed))
+    });
+    rest.map_err(|error| ConfigError::new(&format!("the settings cannot be read: {error}")))
 }
 
 /// `toml::from_str` would compile the long code that reads the arguments also for lists, dates and spans.

@@ -4,6 +4,7 @@
 //! reads the TOML file, secrets, keys and Redis's PEM files; it opens no other files and no sockets.
 
 mod arguments;
+mod dev;
 mod environment;
 mod error;
 mod file;
@@ -27,6 +28,7 @@ use std::{
 
 pub(crate) use self::{
     arguments::NodeArguments,
+    dev::DevArguments,
     environment::{check_worker_threads, log_filter, variable_warnings},
     error::{ConfigError, clap_line, one_line},
     login::{KeySource, Login},
@@ -87,7 +89,18 @@ pub(crate) struct NodeConfig {
     pub(crate) secret_verbatim: bool,
     /// The players' login, unless the game has one of its own.
     pub(crate) login: Option<Login>,
+    /// Set under the command `dev`.
+    pub(crate) dev: Option<Dev>,
     pub(crate) findings: Findings,
+}
+
+/// The settings that only `dev` has.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Dev {
+    /// Added to each round trip of a player.
+    pub(crate) latency: Duration,
+    /// The most that is added beyond that.
+    pub(crate) jitter: Duration,
 }
 
 /// Where the registry is kept.
@@ -118,7 +131,8 @@ impl NodeConfig {
     /// of a program with rooms of its own, else 0.
     pub(crate) fn load(flags: NodeArguments, seats: u32) -> Result<Self, ConfigError> {
         let mut findings = Findings::new(&flags);
-        let config = merged(flags).and_then(|given| {
+        let given = if flags.dev.is_some() { dev::settings(flags, &mut findings.warnings) } else { merged(flags) };
+        let config = given.and_then(|given| {
             findings.check_merged(&given);
             if seats == 0 {
                 Self::checked(&given, 1, findings.clone())
@@ -176,6 +190,11 @@ impl NodeConfig {
         let server_id = server_id(given.server_id.as_deref())?;
         let rooms = rooms(&split(given.room.as_deref(), ';').unwrap_or_else(|| vec!["relay=relay".to_owned()]))?;
         let mut gateway = gateway(given)?;
+        let ops = socket("ops", given.ops.as_deref(), loopback(9400))?;
+        if given.dev.is_some() {
+            dev::check_loopback("gateway", gateway.listen)?;
+            dev::check_loopback("ops", ops)?;
+        }
         let backend = backend(given, &server_id, &mut findings)?;
         let relay = relay(given, &backend)?;
         let fast_failover = findings.check_fast_failover(given, &backend, relay.is_some());
@@ -190,7 +209,7 @@ impl NodeConfig {
         let room_limit = |limit| number("rooms-per-address", Some(limit), 0, 0..=1_000_000);
         Ok(Self {
             rooms_per_address: given.rooms_per_address.map(room_limit).transpose()?,
-            ops: socket("ops", given.ops.as_deref(), loopback(9400))?,
+            ops,
             ops_hosts: split(given.ops_hosts.as_deref(), ',').unwrap_or_default(),
             drain_wait: time("drain-wait-ms", given.drain_wait_ms, Duration::ZERO, 0..=HOUR_MS)?,
             rooms,
@@ -211,6 +230,7 @@ impl NodeConfig {
             secret_file,
             secret_verbatim: given.secret_verbatim.unwrap_or(false),
             login: login::login(given)?,
+            dev: given.dev,
             findings,
         })
     }
@@ -227,10 +247,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<Vec<u8>> {
 }
 
 fn merged(flags: NodeArguments) -> Result<NodeArguments, ConfigError> {
-    let mut given = match flags.config.clone() {
-        Some(path) => file::merge_file(&flags, &path)?,
-        None => flags,
-    };
+    let mut given = file::merge_named(flags)?;
     // Who names a Redis and nothing else wants it: as clusters of one, the servers would never find each other.
     if given.adapter.is_none() && given.redis_url.iter().flatten().any(RedisUrl::is_given) {
         given.adapter = Some("redis".to_owned());
@@ -402,6 +419,9 @@ fn data_dir(given: &NodeArguments, server_id: &ServerId) -> Result<PathBuf, Conf
 }
 
 fn security(given: &NodeArguments) -> Result<ClusterSecurity, ConfigError> {
+    if given.dev.is_some() {
+        return Ok(ClusterSecurity::Secret(ClusterSecret::random()));
+    }
     let own = pair("cert", given.cert.as_ref(), "key", given.key.as_ref())?;
     match (given.ca.clone(), own) {
         (Some(ca), Some((cert, key))) if given.secret_file.is_none() => {

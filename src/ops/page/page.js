@@ -11,6 +11,7 @@ const view = { offset: 0, search: "", room: null, status: null };
 const at = (id) => /** @type {T} */ (document.getElementById(id));
 const token = /** @type {HTMLInputElement} */ (at("token"));
 token.value = sessionStorage.getItem("token") ?? "";
+const mayAct = () => Boolean(token.value || view.status?.dev);
 
 /** An element with text or children.
  * @param {string} tag @param {string | number | Node | (string | Node)[]} [content] @param {string} [look] */
@@ -137,6 +138,7 @@ function health(status) {
 function showStatus(status) {
   view.status = status;
   at("server").textContent = `${status.server_id} · ${status.version} · data format ${status.data_format} · ${status.adapter}`;
+  at("login").hidden = Boolean(status.dev);
   const [look, text] = health(status);
   at("health").className = look;
   if (at("health").textContent !== text) at("health").textContent = text;
@@ -154,7 +156,7 @@ function showStatus(status) {
     make("td", `${server.roomCount} of ${server.capacity}`),
     make("td", server.playerCount),
     make("td", `${server.address}:${server.port}`),
-    make("td", server.serverId === status.server_id && token.value
+    make("td", server.serverId === status.server_id && token.value && !status.dev
       ? button("Drain", () => order("drain", { id: server.serverId }, `Move all rooms of ${server.serverId} to other servers? It then takes no players until it is restarted.`)) : ""),
   ]), status.registry_error ? "Unknown." : "No server is online.");
   at("room-count").textContent = `${status.rooms.total} in total`;
@@ -250,7 +252,7 @@ async function openRoom(id) {
 async function showRoom() {
   const id = view.room;
   if (id === null) return;
-  const { room, players, stats } = await ask(`room?id=${encodeURIComponent(id)}`);
+  const { room, players, stats, live } = await ask(`room?id=${encodeURIComponent(id)}`);
   if (view.room !== id) return;
   at("room-problem").textContent = room.failure
     ? `No server could restore it in ${room.failure.attempts} attempts: ${room.failure.reason || "each server stopped during its attempt"}. It is kept; a newer release tries again.` : "";
@@ -264,9 +266,11 @@ async function showRoom() {
   replace("room-players", players.map((/** @type {string} */ player) => {
     const kick = () => order("kick", { id: player }, `Kick ${player}? The player can join again.`);
     const ban = () => order("kick", { id: player, banMs: "3600000" }, `Kick ${player}, and ban the player for an hour?`);
-    return make("li", token.value ? [`${player} `, button("Kick", kick), " ", button("Ban for an hour", ban)] : player);
+    return make("li", mayAct() ? [`${player} `, button("Kick", kick), " ", button("Ban for an hour", ban)] : player);
   }));
-  replace("room-actions", token.value ? actions(room) : [make("small", "Enter the operators' token to make changes.")]);
+  replace("room-actions", mayAct() ? actions(room) : [make("small", "Enter the operators' token to make changes.")]);
+  at("room-live-section").hidden = !live;
+  if (live) replace("room-live", [live.error ?? JSON.stringify(live.state, null, 2)]);
 }
 
 /** What an operator can do with a room.
@@ -286,6 +290,7 @@ function actions(room) {
       at("room-state").hidden = false;
     }),
     ...(room.failure ? [button("Retry restore", () => order("retry", { id }))] : []),
+    ...(view.status?.dev && room.serverId !== null ? [button("Crash", () => order("crash", { id }))] : []),
     button("Dispose", () => order("dispose", { id }, `Dispose of ${room.roomId} permanently? Its players leave, and its state is deleted.`)),
   ];
   return all.flatMap((made) => [made, " "]);

@@ -41,6 +41,9 @@ pub(crate) enum RoomCommand {
     Settle { done: oneshot::Sender<()> },
     /// Save the state now.
     Save { reply: oneshot::Sender<Result<u64, RoomError>> },
+    /// Say what a save would write now.
+    #[cfg(feature = "gateway")]
+    Inspect { reply: oneshot::Sender<Result<Option<Value>, RoomError>> },
     /// Move to another server.
     MoveOut(Box<MoveOrder>),
 }

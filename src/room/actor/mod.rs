@@ -455,6 +455,8 @@ impl RoomActor {
             }
             RoomCommand::Settle { done } => self.gate.settle(done),
             RoomCommand::Save { reply } => _ = reply.send(self.save_now().await),
+            #[cfg(feature = "gateway")]
+            RoomCommand::Inspect { reply } => _ = reply.send(self.state()),
             // In a box, as in `run`.
             RoomCommand::MoveOut(order) => Box::pin(self.move_out(*order)).await,
         }

@@ -45,13 +45,17 @@ impl RoomActor {
 }
 
 /// Keeps a room that could not be restored here: for the server that it came from, if there is one, else for any other.
-/// `Failed` if it was never saved, so that there is nothing to keep.
+/// `Failed` if it was never saved, so that there is nothing to keep, and under `dev`.
 pub(crate) async fn leave_to_others(
     services: &Services,
     core: &RoomCore,
     former_owner: Option<FormerOwner>,
     reason: String,
 ) -> Ended {
+    if let Some(dev) = services.dev.get() {
+        dev.note_dropped(core.room_epoch(), &reason);
+        return Ended::Failed(reason);
+    }
     match former_owner {
         Some(former_owner) => give_back(services, core, &former_owner, &reason).await,
         None => park_failed(services, core, reason, false).await,

@@ -68,7 +68,7 @@ impl RoomActor {
     }
 
     /// The room's present state, as its `save` gives it.
-    fn state(&self) -> Result<Option<Value>, RoomError> {
+    pub(super) fn state(&self) -> Result<Option<Value>, RoomError> {
         guard_call(HookOf(self.handle.room_type(), "save"), || self.room.try_save(&self.context))?
             .inspect_err(|error| report_unsavable(self.core(), error))
     }

@@ -19,8 +19,10 @@
 //! | `lease` | registers this server and sends its heartbeats |
 //! | `events` | reacts to the backend's events |
 //!
-//! The other files have public methods by subject: `lifecycle`, `players`, `operators`, `requests`.
+//! The other files have public methods by subject: `lifecycle`, `players`, `operators`, `requests`, `dev`.
 
+#[cfg(feature = "gateway")]
+mod dev;
 mod events;
 mod groups;
 mod handovers;
@@ -135,6 +137,7 @@ impl DistributedRoomManager {
             shared: Arc::default(),
             tick_origin: tokio::time::Instant::now(),
             standby: OnceLock::new(),
+            dev: OnceLock::new(),
             snapshot_interval: options.snapshot_interval,
             // The rest is for its last save.
             work_patience: WORK_PATIENCE.min(options.migration_timeout / 2),

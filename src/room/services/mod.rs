@@ -1,5 +1,6 @@
 //! The services that all rooms of a server share.
 
+pub(super) mod dev_mode;
 pub(super) mod lease_deadline;
 pub(super) mod releases;
 pub(super) mod restarts;
@@ -17,8 +18,8 @@ use std::{
 };
 
 use self::{
-    lease_deadline::LeaseDeadline, releases::Releases, restarts::Restarts, rollout::Rollout, seated::Sessions,
-    shared_values::SharedValues, standby::Standby, tally::RoomTally, turns::Turns,
+    dev_mode::DevMode, lease_deadline::LeaseDeadline, releases::Releases, restarts::Restarts, rollout::Rollout,
+    seated::Sessions, shared_values::SharedValues, standby::Standby, tally::RoomTally, turns::Turns,
 };
 use super::requests::Dispatcher;
 use crate::{adapter::DistributedAdapter, clock::Clock};
@@ -41,6 +42,8 @@ pub(crate) struct Services {
     pub(crate) shared: Arc<SharedValues>,
     /// Not set on a server without a relay.
     pub(crate) standby: OnceLock<Arc<dyn Standby>>,
+    /// Set only under `dev`.
+    pub(crate) dev: OnceLock<DevMode>,
     /// Time between periodic snapshots; zero = none.
     pub(crate) snapshot_interval: Duration,
     /// How long a room that is to be parked waits for the work of its hooks.

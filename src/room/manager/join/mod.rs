@@ -234,8 +234,9 @@ impl Joins {
         if timeout(END_LIMIT, room.wait_until_ended()).await.is_err() {
             return Err(JoinError::Unavailable("the room is ending: try again".to_owned()).into());
         }
+        let is_dropped = self.local.services.dev.get().is_some_and(|dev| dev.has_dropped(&room.core().room_epoch()));
         match room.core().ended.get() {
-            Some(Ended::Failed(reason)) => {
+            Some(Ended::Failed(reason)) if !is_dropped => {
                 Err(JoinError::Internal(format!("the room could not be started: {reason}")).into())
             }
             _ => room_ended(ended),

@@ -135,7 +135,10 @@ impl Joins {
         match self.hosting.owner(server, room_id).await {
             Ok(Owner::Here(record)) => self.hosting.ensure_running(server, &record).map(RoomLocation::Here),
             Ok(Owner::Elsewhere(record)) => Ok(RoomLocation::Elsewhere(Redirect::to(&record, None))),
-            Err(JoinError::NotFound(_)) => Err(session_over()),
+            Err(JoinError::NotFound(_)) => {
+                let dropped = self.local.services.dev.get().and_then(|dev| dev.why_dropped(room_id));
+                Err(dropped.map_or_else(session_over, JoinError::NotFound))
+            }
             Err(error) => Err(error),
         }
     }

@@ -1,0 +1,138 @@
+//! The settings of `dev`: one Raft node on this machine, for a game's author.
+
+use std::{
+    env,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use clap::{Arg, Args, value_parser};
+
+use super::{ConfigError, Dev, NodeArguments, file};
+use crate::platform::RAFT_UNSUPPORTED;
+
+/// Settings that a shell or a file may hold for a real cluster. `dev` must not join that, or open its data.
+const IGNORED: [&str; 19] = [
+    "adapter",
+    "advertise",
+    "bootstrap-expect",
+    "ca",
+    "cert",
+    "data-dir",
+    "drain-wait-ms",
+    "enable-failover",
+    "fast-failover",
+    "key",
+    "listen",
+    "ops-hosts",
+    "peers",
+    "public-address",
+    "public-port",
+    "redis-url",
+    "relay",
+    "secret-file",
+    "server-id",
+];
+/// No standby keeps copies, so a kill or a crash costs this much play.
+const SNAPSHOT_INTERVAL_MS: i64 = 1000;
+
+/// Run one server on this machine that keeps its rooms across restarts, for writing a game
+#[derive(Debug, Args)]
+#[command(
+    mut_args(adjust_flag),
+    after_help = "The other settings of a node work too, except those for a cluster. The operators' page needs no token."
+)]
+pub(crate) struct DevArguments {
+    /// Add this to the round trip of each player's connection
+    #[arg(long, value_name = "MS", default_value_t = 0, value_parser = value_parser!(u64).range(..=5000))]
+    latency_ms: u64,
+    /// Add up to this much more, at random
+    #[arg(long, value_name = "MS", default_value_t = 0, value_parser = value_parser!(u64).range(..=5000))]
+    jitter_ms: u64,
+    #[command(flatten)]
+    node: NodeArguments,
+}
+
+impl From<DevArguments> for NodeArguments {
+    fn from(DevArguments { latency_ms, jitter_ms, node }: DevArguments) -> Self {
+        let dev = Dev { latency: Duration::from_millis(latency_ms), jitter: Duration::from_millis(jitter_ms) };
+        Self { dev: Some(dev), ..node }
+    }
+}
+
+/// Merges the flags with their file, and replaces the settings of a cluster.
+pub(super) fn settings(mut flags: NodeArguments, warnings: &mut Vec<String>) -> Result<NodeArguments, ConfigError> {
+    let (dev, data_dir) = (flags.dev, flags.data_dir.take());
+    let (given, ignored) = file::without(&file::merge_named(flags)?, &IGNORED)?;
+    if !ignored.is_empty() {
+        warnings.push(format!("dev runs alone, and ignores --{}", ignored.join(", --")));
+    }
+    let (adapter, data_dir) = if let Some(reason) = RAFT_UNSUPPORTED {
+        warnings.push(format!("dev cannot keep rooms across a restart here: {reason}"));
+        ("memory", None)
+    } else {
+        ("raft", Some(data_dir.unwrap_or_else(|| default_data_dir(&env::current_exe().unwrap_or_default()))))
+    };
+    Ok(NodeArguments {
+        dev,
+        data_dir,
+        adapter: Some(adapter.to_owned()),
+        server_id: Some("dev".to_owned()),
+        listen: Some("127.0.0.1:0".to_owned()),
+        // Nobody connects to it. With a new address, each start would first wait a second for an answer at the former one.
+        advertise: Some("127.0.0.1:7400".to_owned()),
+        snapshot_interval_ms: given.snapshot_interval_ms.or(Some(SNAPSHOT_INTERVAL_MS)),
+        ..given
+    })
+}
+
+/// Refuses an address that other machines can reach.
+pub(super) fn check_loopback(flag: &str, address: SocketAddr) -> Result<(), ConfigError> {
+    if address.ip().is_loopback() {
+        return Ok(());
+    }
+    let fix = format!("give 127.0.0.1:{}, or start without dev", address.port());
+    Err(ConfigError::flag(flag, format!("dev serves only this machine, and {address} is no loopback address"), fix))
+}
+
+/// Keeps the help short, and a real node's `ROOMRAFT_DATA_DIR` out.
+fn adjust_flag(flag: Arg) -> Arg {
+    match flag.get_id().as_str() {
+        "data_dir" => flag.env(None).help("Data directory [default: target/roomraft-dev/PROGRAM]"),
+        "latency_ms" | "jitter_ms" | "gateway" | "ops" | "room" => flag,
+        _ => flag.hide(true),
+    }
+}
+
+/// A folder for each program, in the target directory that Cargo has built it in, or else in `./target`.
+fn default_data_dir(program: &Path) -> PathBuf {
+    // The lock is in the folder of a profile, such as `target/debug`.
+    let profile = program.ancestors().find(|folder| folder.join(".cargo-lock").is_file());
+    let target = profile.and_then(Path::parent).unwrap_or(Path::new("target"));
+    target.join("roomraft-dev").join(program.file_stem().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::{super::environment::flag_names, *};
+
+    #[test]
+    fn each_program_has_its_data_in_the_target_directory() {
+        let target = tempfile::tempdir().unwrap();
+        let (debug, data) = (target.path().join("debug"), target.path().join("roomraft-dev"));
+        fs::create_dir(&debug).unwrap();
+        assert_eq!(default_data_dir(&debug.join("installed")), Path::new("target/roomraft-dev/installed"));
+        fs::write(debug.join(".cargo-lock"), "").unwrap();
+        assert_eq!(default_data_dir(&debug.join("arena")), data.join("arena"));
+        assert_eq!(default_data_dir(&debug.join("examples/tag")), data.join("tag"));
+    }
+
+    #[test]
+    fn what_is_ignored_is_a_flag() {
+        let flags = flag_names();
+        assert!(IGNORED.iter().all(|name| flags.iter().any(|flag| flag == name)));
+    }
+}

@@ -1,0 +1,38 @@
+//! What a game's author can do with rooms under `dev`.
+
+use serde_json::Value;
+use tokio::sync::oneshot;
+
+use super::{DistributedRoomManager, OrderError};
+use crate::{
+    model::RoomId,
+    room::{RoomError, actor::RoomCommand},
+};
+
+impl DistributedRoomManager {
+    /// From now on, saved rooms that cannot be restored are dropped, and operators need no token.
+    #[cfg(feature = "cli")]
+    pub(crate) fn enter_dev_mode(&self) {
+        self.parts.local.services.dev.get_or_init(crate::room::services::dev_mode::DevMode::default);
+    }
+
+    pub(crate) fn is_dev(&self) -> bool {
+        self.parts.local.services.dev.get().is_some()
+    }
+
+    /// What a room of this server would save now.
+    pub(crate) async fn live_state(&self, room_id: &RoomId) -> Result<Value, RoomError> {
+        let (reply, answer) = oneshot::channel();
+        self.room(room_id).ok_or(RoomError::Ended)?.command(RoomCommand::Inspect { reply }).await?;
+        answer.await.map_err(|_| RoomError::Ended)??.ok_or(RoomError::NothingToSave)
+    }
+
+    /// Does to a room of this server what a failover does: a new epoch fences its task, and another task goes on from the
+    /// last snapshot.
+    pub(crate) async fn crash(&self, room_id: &RoomId) -> Result<(), OrderError> {
+        let running = self.server_epoch().zip(self.room(room_id));
+        let (server, room) = running.ok_or_else(|| OrderError::RoomUnknown(room_id.clone()))?;
+        self.parts.hosting.claim(&server, room.core().room_epoch()).await?;
+        Ok(())
+    }
+}

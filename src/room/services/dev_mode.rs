@@ -1,0 +1,30 @@
+//! Under `dev`, a saved room that cannot be restored is dropped. Elsewhere it is kept for a newer release, and its players
+//! wait for that.
+
+use parking_lot::Mutex;
+
+use crate::model::{RoomEpoch, RoomId};
+
+/// The rooms that were dropped, each with the reason for its players.
+#[derive(Debug, Default)]
+pub(crate) struct DevMode {
+    dropped: Mutex<Vec<(RoomEpoch, String)>>,
+}
+
+impl DevMode {
+    /// Tells the author why a room is dropped; its players learn it when they ask for their seats.
+    pub(crate) fn note_dropped(&self, room: RoomEpoch, reason: &str) {
+        let advice = "a new field needs `#[serde(default)]`";
+        tracing::warn!(room = %room.room_id, reason, "dropped a saved room that this build cannot restore ({advice})");
+        let told = format!("room {} was dropped, because this build cannot restore it: {reason}", room.room_id);
+        self.dropped.lock().push((room, told));
+    }
+
+    pub(crate) fn has_dropped(&self, room: &RoomEpoch) -> bool {
+        self.dropped.lock().iter().any(|(dropped, _)| dropped == room)
+    }
+
+    pub(crate) fn why_dropped(&self, room_id: &RoomId) -> Option<String> {
+        self.dropped.lock().iter().rfind(|(room, _)| room.room_id == *room_id).map(|(_, told)| told.clone())
+    }
+}
