@@ -10,7 +10,7 @@ use clap::Parser;
 
 use super::{
     NodeFault, Setup, StopSignals,
-    config::{ConfigError, LogFormat, NodeArguments, NodeConfig, check_worker_threads, clap_line},
+    config::{Backend, ConfigError, LogFormat, NodeArguments, NodeConfig, check_worker_threads, clap_line},
     logs, run,
 };
 use crate::{
@@ -185,7 +185,11 @@ impl Game {
     /// # Errors
     /// [`GameError`].
     pub async fn serve(self) -> Result<(), GameError> {
-        self.load_and_run(|_, _| Ok(())).await
+        let loaded = |config: &NodeConfig, _| {
+            log_backend(config);
+            Ok(())
+        };
+        self.load_and_run(loaded).await
     }
 
     /// `loaded` gets the configuration and the time at which loading began.
@@ -209,6 +213,7 @@ impl Game {
 
 fn start_logs(config: &NodeConfig, began: Instant) -> Result<(), ConfigError> {
     logs::to_standard_error(config.log_format)?;
+    log_backend(config);
     if cfg!(debug_assertions) && config.secret().is_some() && began.elapsed() > SLOW {
         let ms = crate::clock::millis(began.elapsed());
         tracing::warn!(
@@ -217,6 +222,18 @@ fn start_logs(config: &NodeConfig, began: Instant) -> Result<(), ConfigError> {
         );
     }
     Ok(())
+}
+
+/// The first line of the log says whether rooms outlive this process, and where.
+fn log_backend(config: &NodeConfig) {
+    match &config.backend {
+        Backend::Memory(_) => tracing::info!("starting on the memory backend: rooms end with this process"),
+        Backend::Redis(..) => tracing::info!("starting on the redis backend"),
+        Backend::Raft(raft, _) => {
+            let purpose = if config.dev.is_some() { ", for development" } else { "" };
+            tracing::info!(data_dir = %raft.data_dir.display(), "starting on the raft backend{purpose}");
+        }
+    }
 }
 
 impl fmt::Debug for Game {

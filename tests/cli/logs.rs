@@ -5,15 +5,29 @@ use std::{fs, net::TcpListener};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use crate::support::{
-    command::{ended, roomraft},
-    player::Player,
-    process::Cluster,
-    wait::until,
+use crate::{
+    secrets::started,
+    support::{
+        command::{ended, roomraft},
+        player::Player,
+        process::{Cluster, Node},
+        wait::until,
+    },
 };
 
 fn parsed(line: &str) -> Value {
     serde_json::from_str(line).unwrap_or_else(|_| panic!("not JSON: {line}"))
+}
+
+#[tokio::test]
+async fn the_first_line_names_the_backend_and_an_unused_data_directory_is_reported() {
+    let folder = tempfile::tempdir().expect("a directory");
+    for backend in ["memory", "raft"] {
+        let node = Node::new(folder.path(), backend).with(&["--adapter", backend]);
+        let log = started(node.with_variable("ROOMRAFT_SECRET", "a-secret-of-this-test-alone")).await.log();
+        assert!(log.lines().next().is_some_and(|line| line.contains(&format!("on the {backend} backend"))), "{log}");
+        assert_eq!(log.contains("--data-dir has no effect"), backend == "memory", "{log}");
+    }
 }
 
 #[test]

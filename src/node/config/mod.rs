@@ -348,6 +348,10 @@ fn backend(given: &NodeArguments, server_id: &ServerId, findings: &mut Findings)
     match choice("adapter", given.adapter.as_deref(), Kind::Raft, &kinds)? {
         Kind::Raft => raft(given, server_id).map(|config| Backend::Raft(Box::new(config), fixed_timeouts(given))),
         Kind::Memory => {
+            if given.data_dir.is_some() {
+                let fix = "to keep rooms there, run on raft, which needs a cluster secret (--secret-file)";
+                findings.warnings.push(format!("--data-dir has no effect on the memory backend: {fix}"));
+            }
             let mut options = MemoryOptions::default();
             options.server_ttl = time("server-ttl-ms", given.server_ttl_ms, options.server_ttl, 100..=HOUR_MS)?;
             let check = given.ttl_check_interval_ms;
