@@ -92,9 +92,13 @@ impl Room for Arena {
     }
 }
 
-pub(crate) fn main() -> Result<(), GameError> {
+pub(crate) fn with_room_and_page(game: Game) -> Game {
     let page = || Router::new().route("/", get(Html(include_str!("arena.html"))));
-    Game::from_env()?.room::<Arena>("arena").routes(move |_| page()).run()
+    game.room::<Arena>("arena").routes(move |_| page())
+}
+
+fn main() -> Result<(), GameError> {
+    with_room_and_page(Game::from_args()).run()
 }
 
 #[cfg(test)]

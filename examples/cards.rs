@@ -109,7 +109,7 @@ impl Cards {
 }
 
 fn main() -> Result<(), GameError> {
-    Game::from_env()?.room::<Cards>("cards").run()
+    Game::from_args().room::<Cards>("cards").run()
 }
 
 #[cfg(test)]

@@ -52,5 +52,5 @@ impl Room for Duel {
 }
 
 fn main() -> Result<(), GameError> {
-    Game::from_env()?.room::<Duel>("duel").run()
+    Game::from_args().room::<Duel>("duel").run()
 }

@@ -71,7 +71,7 @@ async fn rooms(State(manager): State<DistributedRoomManager>) -> Result<String, 
 }
 
 fn main() -> Result<(), GameError> {
-    Game::from_env()?
+    Game::from_args()
         .room::<Hall>("hall")
         .server(|server| server.authentication(Accounts))
         .routes(|manager| Router::new().route("/rooms", get(rooms)).with_state(manager.clone()))

@@ -41,5 +41,5 @@ impl Room for Counter {
 }
 
 fn main() -> Result<(), GameError> {
-    Game::from_env()?.room::<Counter>("counter").run()
+    Game::from_args().room::<Counter>("counter").run()
 }

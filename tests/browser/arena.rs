@@ -1,5 +1,6 @@
 //! The example `arena` with its own page.
 
+use roomraft::node::Game;
 use serde_json::json;
 
 use crate::{
@@ -8,6 +9,7 @@ use crate::{
     support::process::{ARGUMENTS, Cluster},
 };
 
+#[expect(dead_code, reason = "an example has a main function")]
 #[path = "../../examples/arena.rs"]
 mod game;
 
@@ -15,7 +17,7 @@ mod game;
 #[ignore = "a process that other tests start: it serves until it is killed"]
 fn serve() {
     if std::env::var_os(ARGUMENTS).is_some() {
-        game::main().expect("the arena serves");
+        game::with_room_and_page(Game::from_env().expect("valid settings")).run().expect("the arena serves");
     }
 }
 
