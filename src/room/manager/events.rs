@@ -15,8 +15,8 @@ use super::{
 };
 use crate::{
     adapter::{
-        AdapterError, AdapterResult, CLAIM_REQUEST, CLAIMED, Consistency, EventItem, HEARTBEAT_REQUEST, own_events,
-        witnessed_end,
+        AdapterError, AdapterResult, CLAIM_REQUEST, CLAIMED, Consistency, EventItem, EventStream, HEARTBEAT_REQUEST,
+        own_events, witnessed_end,
     },
     model::{DistributedEvent, EventKind, EventPayload, RoomId},
     room::{
@@ -44,9 +44,9 @@ impl Events {
         Self { local: Arc::clone(&hosting.local), hosting, handovers, about_servers }
     }
 
-    pub(super) async fn follow(self: Arc<Self>) {
-        while !self.local.cancel.is_cancelled() {
-            match own_events(self.local.adapter.as_ref()).await {
+    pub(super) async fn follow(self: Arc<Self>, mut subscription: AdapterResult<EventStream>) {
+        loop {
+            match subscription {
                 Ok(mut events) => {
                     // The comparison finds what happened before the subscription.
                     self.hosting.compare_now.notify_one();
@@ -73,9 +73,10 @@ impl Events {
                 Err(error) => tracing::debug!(%error, "events could not be subscribed to"),
             }
             tokio::select! {
-                () = self.local.cancel.cancelled() => {}
+                () = self.local.cancel.cancelled() => return,
                 () = tokio::time::sleep(PERIOD) => {}
             }
+            subscription = own_events(self.local.adapter.as_ref()).await;
         }
     }
 

@@ -10,7 +10,7 @@ use super::{
     local_server::{LocalServer, Phase},
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency},
+    adapter::{AdapterError, AdapterResult, Consistency, own_events},
     model::{RoomQuery, RoomState, RoomUpdate, ServerEpoch},
     room::actor::Stop,
     util::{
@@ -34,7 +34,10 @@ impl DistributedRoomManager {
         }
         // Also if the caller does not wait for the end.
         let _again = StartAgain(local);
-        let granted = lease.connect_and_register().await?;
+        local.adapter.connect().await?;
+        // Once this server is registered, others may give it a room and send that a message.
+        let subscription = own_events(local.adapter.as_ref()).await;
+        let granted = lease.register_first().await?;
         if !local.turn(Phase::Starting, Phase::Running) {
             // It was stopped meanwhile.
             let server = local.registered.send_replace(None);
@@ -47,7 +50,7 @@ impl DistributedRoomManager {
             spawn(writer.run());
         }
         lease.start_heartbeats(granted);
-        spawn(Arc::clone(events).follow());
+        spawn(Arc::clone(events).follow(subscription));
         spawn(Reconciler::new(Arc::clone(hosting)).run());
         spawn(summarise_rooms(Arc::clone(local)));
         Ok(())

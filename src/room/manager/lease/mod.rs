@@ -38,8 +38,7 @@ pub(super) struct LeaseKeeper {
 }
 
 impl LeaseKeeper {
-    pub(super) async fn connect_and_register(&self) -> AdapterResult<Lease> {
-        self.local.adapter.connect().await?;
+    pub(super) async fn register_first(&self) -> AdapterResult<Lease> {
         let lease = self.local.adapter.lease().length;
         let give_up = Instant::now() + (lease * 2).min(FORMER_LEASE_MAX.max(lease));
         let mut waits = false;
