@@ -46,5 +46,10 @@ pub use seat::{
     TokenHash,
 };
 pub use server::{NewServer, RoomTypeSpec, ServerEpoch, ServerRegistration, ServerStatus, ServerUpdate};
+// For tests; it may change with any release.
+#[cfg(feature = "internals")]
+#[doc(hidden)]
+pub use sleep::Sleep;
+#[cfg(not(feature = "internals"))]
 pub(crate) use sleep::Sleep;
 pub use snapshot::{PlayerSnapshot, RoomSnapshot};

@@ -22,7 +22,8 @@ pub struct Sleep {
 }
 
 impl Sleep {
-    pub(crate) fn new(wakes_at: Option<u64>, ttl_ms: Option<u64>) -> Self {
+    /// `None`: it has no timer, or does not expire.
+    pub fn new(wakes_at: Option<u64>, ttl_ms: Option<u64>) -> Self {
         let limited = |ms: u64| ms.clamp(1, TIME_MAX);
         Self { wakes_at: wakes_at.map(limited), ttl_ms: ttl_ms.map(limited) }
     }

@@ -13,7 +13,7 @@ use crate::{
     index::Index,
     lossy::LossyWay,
     side::{Side, room_type, server_id},
-    steps::{SERVERS, Step, TYPES},
+    steps::{SERVERS, START_MS, Step, TYPES},
 };
 
 /// A server's lease.
@@ -36,7 +36,7 @@ pub struct Both {
 impl Both {
     /// The handles reach Redis over `way`, if there is one.
     pub async fn start(url: &str, way: Option<LossyWay>) -> Self {
-        let clock = Clock::manual(1_700_000_000_000);
+        let clock = Clock::manual(START_MS);
         let options = MemoryOptions {
             server_ttl: TTL,
             enable_ttl_check: false,
@@ -189,6 +189,9 @@ async fn state(side: &mut Side) -> String {
         let snapshot = handle.load_snapshot(&room.room_id).await.unwrap();
         lines.push(format!("saved: {:?}", snapshot.map(|snapshot| snapshot.state)));
     }
+    let public = RoomQuery { is_private: Some(false), ..RoomQuery::default() };
+    let listed = handle.rooms(&public, Consistency::Linearizable).await.unwrap().len();
+    lines.push(format!("{listed} listed, {} asleep", handle.sleeping_room_count().await.unwrap()));
     let desert = RoomQuery { metadata: [("kind", 1)].into_iter().collect::<Metadata>(), ..RoomQuery::default() };
     lines.push(format!("{}", handle.rooms(&desert, Consistency::Linearizable).await.unwrap().len()));
     for number in 0..TYPES {

@@ -3,16 +3,17 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use roomraft::{
-    adapter::{AdapterError, AdapterResult, DistributedAdapter},
+    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter},
     model::{
-        Epoch, Metadata, NewRoom, NewServer, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomId, RoomOffer,
+        Epoch, Metadata, NewRoom, NewServer, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery,
         RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomTypeSpec, RoomUpdate, SeatConfirmation, SeatGrant,
-        SeatId, SeatRelease, SeatRequest, SeatTarget, ServerEpoch, ServerId, ServerStatus, ServerUpdate, TokenHash,
+        SeatId, SeatRelease, SeatRequest, SeatTarget, ServerEpoch, ServerId, ServerStatus, ServerUpdate, Sleep,
+        TokenHash,
     },
 };
 use serde_json::json;
 
-use crate::steps::{SEATS, SERVERS, Step, TYPES};
+use crate::steps::{SEATS, SERVERS, START_MS, Step, TYPES};
 
 /// How long a seat is held, in milliseconds.
 const HOLD_MS: u64 = 5000;
@@ -153,6 +154,7 @@ impl Side {
             }
             Step::Join { .. } | Step::Confirm { .. } | Step::Release { .. } => self.run_on_seat(step).await,
             Step::Claim { .. } | Step::Offer { .. } | Step::ClaimOrphans { .. } => self.run_on_owner(step).await,
+            Step::Sleep { .. } | Step::ClaimDue { .. } => self.run_on_sleep(step).await,
             Step::Wait { .. } | Step::SpoilIndex { .. } => Ok(String::new()),
             _ => self.run_on_room(step).await,
         }
@@ -303,6 +305,38 @@ impl Side {
                 let releases = seats.iter().map(release).collect();
                 let outcome = self.handle_of(*server).release_seats(&self.server(*server, *stale), releases).await;
                 self.said(outcome, |_, ()| "done".to_owned())
+            }
+            _ => unreachable!("another kind of step"),
+        }
+    }
+
+    async fn run_on_sleep(&mut self, step: &Step) -> Seen {
+        let handle = Arc::clone(&self.handles[0]);
+        match *step {
+            Step::Sleep { room, is_outdated, wakes_at_ms, ttl_ms } => {
+                let room = self.room(room, false);
+                let record = handle.room(&room.room_id, Consistency::Linearizable).await.unwrap();
+                let version = record.and_then(|record| record.snapshot_version).unwrap_or(0) + 1;
+                let sleep = Sleep::new(wakes_at_ms.map(|ms| START_MS + ms), ttl_ms);
+                let outcome = async {
+                    handle.save_snapshot(room.epoch, &snapshot(&room.room_id, version)).await?;
+                    handle.put_to_sleep(&room, version - u64::from(is_outdated), sleep).await
+                };
+                let outcome = outcome.await;
+                self.said(outcome, |_, ()| "asleep".to_owned())
+            }
+            Step::ClaimDue { server, types } => {
+                let rooms = handle.rooms(&RoomQuery::default(), Consistency::Linearizable).await.unwrap();
+                let has_timer = |room: &&RoomRegistration| room.is_asleep() && !room.options.starts_with("$asleep 0");
+                // Among several, the registry's servers choose at random.
+                if rooms.iter().filter(has_timer).count() > 1 {
+                    return Ok(String::new());
+                }
+                self.run_on_owner(&Step::ClaimOrphans { server, stale: false, types, limit: 5 }).await?;
+                let room_types = specs(types).into_keys().collect();
+                let claim = OrphanClaim { claimant: self.server(server, false), room_types, limit: 5 };
+                let outcome = self.handle_of(server).claim_due_rooms(&claim).await;
+                self.said(outcome, |side, rooms| rooms.iter().map(|room| side.note(room)).collect())
             }
             _ => unreachable!("another kind of step"),
         }

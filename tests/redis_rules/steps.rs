@@ -2,6 +2,8 @@
 
 use proptest::prelude::*;
 
+/// What the clock shows at first.
+pub const START_MS: u64 = 1_700_000_000_000;
 /// Servers that there may be.
 pub const SERVERS: usize = 3;
 /// Room types.
@@ -109,6 +111,17 @@ pub enum Step {
     Forget {
         room: usize,
         stale: bool,
+    },
+    /// A room is saved, and put to sleep with that version or the one before. Its timer is due this long after the start.
+    Sleep {
+        room: usize,
+        is_outdated: bool,
+        wakes_at_ms: Option<u64>,
+        ttl_ms: Option<u64>,
+    },
+    ClaimDue {
+        server: usize,
+        types: u8,
     },
     /// Redis's index of attributes is lost, or an earlier release has made it wrong.
     SpoilIndex {
@@ -246,6 +259,18 @@ fn of_owners() -> impl Strategy<Value = Step> {
     prop_oneof![2 => claim, 2 => offer, 2 => orphans]
 }
 
+fn of_sleep() -> impl Strategy<Value = Step> {
+    let times = (prop::option::of(0..8_000_u64), prop::option::of(1..30_000_u64));
+    let sleep = (room(), stale(), times).prop_map(|(room, is_outdated, (wakes_at_ms, ttl_ms))| Step::Sleep {
+        room,
+        is_outdated,
+        wakes_at_ms,
+        ttl_ms,
+    });
+    let claim = (server(), types()).prop_map(|(server, types)| Step::ClaimDue { server, types });
+    prop_oneof![2 => sleep, 1 => claim]
+}
+
 fn waiting() -> impl Strategy<Value = Step> {
     let time = prop_oneof![6 => 1..1500_u64, 3 => 1500..12_000_u64, 2 => 12_000..40_000_u64, 1 => Just(3_700_000)];
     (time, any::<u8>()).prop_map(|(ms, alive)| Step::Wait { ms, alive })
@@ -253,7 +278,7 @@ fn waiting() -> impl Strategy<Value = Step> {
 
 /// A sequence that begins with servers and rooms, so that there is something to do.
 pub fn sequence() -> impl Strategy<Value = Vec<Step>> {
-    let step = prop_oneof![2 => of_servers(), 4 => of_rooms(), 6 => of_seats(), 4 => of_owners(), 3 => waiting()];
+    let step = prop_oneof![2 => of_servers(), 4 => of_rooms(), 6 => of_seats(), 4 => of_owners(), 3 => of_sleep(), 3 => waiting()];
     let begin = (0..SERVERS, 1..5_u32).prop_map(|(first, capacity)| {
         let register = |server| Step::Register { server, handle: server % 2, capacity, types: 3 };
         (first..SERVERS).map(register).collect::<Vec<_>>()

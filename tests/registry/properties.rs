@@ -213,7 +213,12 @@ fn indexes_agree_with_a_scan(registry: &Registry) {
         assert_eq!(registry.find_available_room(&room_type), open.clone().find(online));
         let query = RoomQuery { room_type: Some(room_type), ..RoomQuery::default() };
         assert_eq!(registry.rooms(&query), of_type);
+        let awake: Vec<_> = of_type.iter().filter(|room| !room.is_asleep()).cloned().collect();
+        assert_eq!(registry.rooms(&RoomQuery { is_private: Some(false), ..query }), awake);
     }
+    let asleep: Vec<_> = rooms.iter().filter(|room| room.is_asleep()).collect();
+    assert_eq!(registry.sleeping_room_count(), asleep.len());
+    assert!(asleep.iter().all(|room| room.seat_count == 0), "nobody has a seat in a room that sleeps");
     for server in registry.servers() {
         let query = RoomQuery { server_id: Some(server.server_id.clone()), ..RoomQuery::default() };
         let owned: Vec<_> = rooms.iter().filter(|room| room.server_id == query.server_id).cloned().collect();

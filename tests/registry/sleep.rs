@@ -8,11 +8,14 @@ use serde_json::json;
 
 use crate::support::{World, rejected, room_type};
 
-/// The command as it lies in logs.
-fn put_to_sleep(world: &mut World, room: &RoomRegistration, version: u64, ttl_ms: u64) -> Reply {
+/// The update as it lies in logs.
+pub fn to_sleep(version: u64, ttl_ms: u64) -> RoomUpdate {
     let metadata = [("$asleep", json!([format!("$asleep 0 {ttl_ms}"), version]))].into_iter().collect();
-    let update = RoomUpdate { state: Some(RoomState::Parked), metadata: Some(metadata), ..RoomUpdate::default() };
-    world.apply(Operation::UpdateRoom { room: room.room_epoch(), update })
+    RoomUpdate { state: Some(RoomState::Parked), metadata: Some(metadata), ..RoomUpdate::default() }
+}
+
+fn put_to_sleep(world: &mut World, room: &RoomRegistration, version: u64, ttl_ms: u64) -> Reply {
+    world.apply(Operation::UpdateRoom { room: room.room_epoch(), update: to_sleep(version, ttl_ms) })
 }
 
 #[test]

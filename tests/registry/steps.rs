@@ -10,6 +10,8 @@ use roomraft::{
     registry::{Command, CommandId, Format, Operation, ProposerId, Registry},
 };
 
+use crate::sleep::to_sleep;
+
 /// A command in the making: what it names is looked up when its turn comes.
 #[derive(Debug, Clone)]
 pub struct Step {
@@ -105,6 +107,11 @@ impl Step {
             }
             6 if registry.format() >= Format::Second && b.is_multiple_of(4) => {
                 Operation::ParkFailedRoom { room: self.room(registry, a), reason: "broken".to_owned() }
+            }
+            6 | 13 if registry.format() >= Format::Seventh && f.is_multiple_of(2) => {
+                let room = self.room(registry, a);
+                let update = to_sleep(kept_version(registry, &room.room_id), u64::from(c % 2) * 20_000);
+                Operation::UpdateRoom { room, update }
             }
             6 => Operation::UpdateRoom { room: self.room(registry, a), update: room_update(b, c, d) },
             7 => Operation::ReserveSeat(SeatRequest {
