@@ -27,4 +27,5 @@ mod reserve_body;
 mod sdk_packages;
 mod secrets;
 mod signals;
+mod sleep;
 mod variables;
