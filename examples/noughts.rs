@@ -1,11 +1,11 @@
 //! Noughts and crosses by link, with a day for each move. Between the moves a game sleeps, and takes no server.
 //!
 //! ```text
-//! $ cargo run --example noughts
-//! ready server=… gateway=127.0.0.1:3000 ops=127.0.0.1:9400
+//! $ cargo run --example noughts -- dev
+//! ready server=dev gateway=127.0.0.1:3000 ops=127.0.0.1:9400
 //! ```
 //! Open <http://127.0.0.1:3000/>, make a move, and open the page's link in a private window. `MOVE_SECONDS=60` shortens the day.
-//! In a cluster (see `examples/README.md`), close both windows, and stop and start all servers: who is late loses all the same.
+//! Close both windows, and stop and start the server: who is late loses all the same.
 
 use std::time::Duration;
 
@@ -81,9 +81,13 @@ impl Room for Noughts {
 
 struct MoveTime(Duration);
 
-pub(crate) fn main() -> Result<(), GameError> {
+pub(crate) fn with_room_and_page(game: Game) -> Game {
     let seconds = std::env::var("MOVE_SECONDS").ok().and_then(|text| text.parse().ok());
     let move_time = MoveTime(seconds.map_or(Duration::from_hours(24), Duration::from_secs));
     let page = || Router::new().route("/", get(Html(include_str!("noughts.html"))));
-    Game::from_env()?.share(move_time).named::<Noughts>("noughts").routes(move |_| page()).run()
+    game.share(move_time).named::<Noughts>("noughts").routes(move |_| page())
+}
+
+fn main() -> Result<(), GameError> {
+    with_room_and_page(Game::from_args()).run()
 }

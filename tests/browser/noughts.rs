@@ -1,5 +1,6 @@
 //! The example `noughts` with its own page.
 
+use roomraft::node::Game;
 use serde_json::Value;
 
 use crate::{
@@ -10,6 +11,7 @@ use crate::{
     },
 };
 
+#[expect(dead_code, reason = "an example has a main function")]
 #[path = "../../examples/noughts.rs"]
 mod game;
 
@@ -17,7 +19,7 @@ mod game;
 #[ignore = "a process that other tests start: it serves until it is killed"]
 fn serve() {
     if std::env::var_os(ARGUMENTS).is_some() {
-        game::main().expect("the game serves");
+        game::with_room_and_page(Game::from_env().expect("valid settings")).run().expect("the game serves");
     }
 }
 
