@@ -124,14 +124,15 @@ async fn nothing_is_lost_while_a_room_falls_asleep(adapters: [Arc<dyn Distribute
     let (a, b) = (&a, &b);
     join_all((0..24_u16).map(async |number| {
         let (id, server) = (den(number.into()), [a, b][usize::from(number % 2)]);
-        tell(a.manager(), &id, "first", None).await;
+        // Both notes are the same, because a join may overtake a message.
+        tell(a.manager(), &id, "join", None).await;
         sleep(LINGER.saturating_sub(Duration::from_millis(10)) + Duration::from_millis(2) * number.into()).await;
         if number % 4 < 2 {
             visit(server, json!({ "roomId": id })).await;
         } else {
             tell(server.manager(), &id, "join", None).await;
         }
-        sleeps_with(&**a.manager().adapter(), &id, &["first", "join"]).await;
+        sleeps_with(&**a.manager().adapter(), &id, &["join", "join"]).await;
     }))
     .await;
 }
