@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use roomraft::{
     adapter::{Consistency, carry_over},
     game::TestGame,
+    gateway::GatewayConfig,
     model::{RoomQuery, RoomRegistration},
     prelude::*,
     room::RoomOrder,
@@ -15,6 +16,7 @@ use tokio::time::sleep;
 use crate::{
     backends::on_every_backend,
     cluster::{address, builder, built, relay},
+    raw::{Raw, code},
     support::{player::Player as Client, wait::until},
 };
 
@@ -158,6 +160,28 @@ async fn it_is_carried_over_with_its_timer_and_operators_reach_it(adapters: [Arc
     assert_eq!(adapter.rooms(&RoomQuery::default(), Consistency::Linearizable).await.expect("a backend"), []);
 }
 on_every_backend!(it_is_carried_over_with_its_timer_and_operators_reach_it);
+
+#[tokio::test]
+async fn a_sleeping_room_counts_towards_the_limit_of_its_address_for_a_day() {
+    let trusted_proxies = vec!["127.0.0.1".parse().expect("a range")];
+    let gateway = GatewayConfig { trusted_proxies, ..GatewayConfig::default() };
+    let memory = MemoryAdapter::default();
+    let server = built(builder(memory.sibling(), "a").gateway(gateway).rooms_per_address(1)).await;
+    server.named::<Den>("den").expect("a valid type");
+    server.start().await.expect("the backend is there");
+    let join = async |number| {
+        let mut raw = Raw::with(&server, &[("x-forwarded-for", "192.0.2.1")]).await.expect("connected");
+        raw.call("JoinRoom", json!({ "roomId": den(number) })).await
+    };
+    assert_eq!(join(1).await[0], 1);
+    sleeps_with(&**server.manager().adapter(), &den(1), &["join"]).await;
+    assert_eq!(code(&join(2).await), "INVALID_REQUEST");
+
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_hours(24)).await;
+    tokio::time::resume();
+    until("another room", async || Some(join(2).await).filter(|answer| answer[0] == 1).ok_or("refused")).await;
+}
 
 #[tokio::test(start_paused = true)]
 async fn a_crowd_of_timers_fires_once_each_although_a_server_dies_and_later_the_rooms_expire() {

@@ -2,7 +2,8 @@
 //!
 //! A new match counts for the address of each of its players. A waiting ticket counts as its part of the smallest match.
 //!
-//! A room counts until it ends or is parked, also after its creator has gone. Not every backend tells a gateway when a room
+//! A room counts until it ends or is parked, also after its creator has gone. One that sleeps takes disk space for good, so it
+//! counts for another day. Not every backend tells a gateway when a room
 //! ends elsewhere, so rooms are looked up: when their address is at its limit, and once a minute to free memory.
 
 use std::{
@@ -28,6 +29,8 @@ use crate::{
 };
 
 const CLEANUP_INTERVAL: Duration = Duration::from_mins(1);
+/// How long a room counts once it is found asleep.
+const ASLEEP_COUNTS: Duration = Duration::from_hours(24);
 /// How many rooms are looked up concurrently.
 const LOOKUP_BATCH: usize = 32;
 /// The pause before the next refresh, for each room that still exists: bounds the lookups that refused joins cause.
@@ -56,6 +59,8 @@ struct Account {
 #[derive(Default)]
 struct Usage {
     rooms: HashSet<RoomId>,
+    /// When each of its other rooms was found asleep. They are not looked up again.
+    asleep: Vec<Instant>,
     /// Joins in progress, each of which may create a room.
     joins: usize,
     /// The parts of rooms that its waiting tickets stand for.
@@ -162,6 +167,7 @@ impl RoomQuota {
     }
 
     async fn refresh(&self, account: &Account) {
+        account.usage.lock().asleep.retain(|since| since.elapsed() < ASLEEP_COUNTS);
         let mut rooms: Vec<_> = account.usage.lock().rooms.iter().cloned().collect();
         rooms.retain(|room_id| self.manager.room(room_id).is_none());
         for batch in rooms.chunks(LOOKUP_BATCH) {
@@ -170,8 +176,10 @@ impl RoomQuota {
             for (room_id, record) in batch.iter().zip(records) {
                 // During an outage each further batch would wait for its timeout.
                 let Ok(record) = record else { return };
-                if record.is_none_or(|room| room.state == RoomState::Parked) {
-                    usage.rooms.remove(room_id);
+                let is_asleep = record.as_ref().is_some_and(RoomRegistration::is_asleep);
+                if record.is_none_or(|room| room.state == RoomState::Parked) && usage.rooms.remove(room_id) && is_asleep
+                {
+                    usage.asleep.push(Instant::now());
                 }
             }
         }
@@ -211,7 +219,7 @@ impl Account {
 
 impl Usage {
     fn lasting(&self) -> usize {
-        self.rooms.len() * ROOM + self.tickets
+        (self.rooms.len() + self.asleep.len()) * ROOM + self.tickets
     }
 
     fn total(&self) -> usize {
