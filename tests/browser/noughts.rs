@@ -54,6 +54,8 @@ async fn in_chromium_a_late_player_loses_while_nobody_is_connected_although_all_
         page.run("room.leave()").await.expect("it leaves");
     }
     let version = asleep_after(&cluster, 0).await;
+    let mut operators_page = browser.open(&format!("http://{}/", cluster.nodes[0].ops)).await;
+    operators_page.until(&format!("/noughts \\(named room\\)\\s+asleep/.test({SHOWN})"), SHOWN).await;
     for node in &mut cluster.nodes {
         node.kill();
     }

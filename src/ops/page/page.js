@@ -165,8 +165,13 @@ function showStatus(status) {
 /** A room's type as the game has defined it; the registry adds suffixes.
  * @param {Item} room */
 function typeOf({ roomType }) {
-  const [, name, single, hidden] = /^(.*?)(\$single)?(\$private)?$/.exec(roomType) ?? [];
-  return single ? `${name} (single room)` : hidden ? `${name} (private)` : roomType;
+  const [, name, named, single, hidden] = /^(.*?)(\$named)?(\$single)?(\$private)?$/.exec(roomType) ?? [];
+  return named ? `${name} (named room)` : single ? `${name} (single room)` : hidden ? `${name} (private)` : roomType;
+}
+
+/** @param {Item} room */
+function stateOf({ state, options, failure }) {
+  return state === "parked" && !failure && options?.startsWith("$asleep") ? "asleep" : state;
 }
 
 /** The tick time and the state size of a room. Only its own server knows them.
@@ -182,7 +187,7 @@ function showRooms(rooms, stats) {
   fill("rooms", rooms.slice(0, PAGE).map((room) => [
     make("td", button(room.roomId, () => openRoom(room.roomId), "link")),
     make("td", typeOf(room)),
-    make("td", room.failure ? "cannot be restored" : room.isLocked ? `${room.state}, locked` : room.state, room.failure ? "bad" : ""),
+    make("td", room.failure ? "cannot be restored" : room.isLocked ? `${stateOf(room)}, locked` : stateOf(room), room.failure ? "bad" : ""),
     make("td", room.serverId ?? "none"),
     make("td", `${room.playerCount} of ${room.maxPlayers}`),
     ...figures(room, Object.keys(stats).includes(room.roomId) ? stats[room.roomId] : null).map((text) => make("td", text)),
@@ -257,7 +262,7 @@ async function showRoom() {
   at("room-problem").textContent = room.failure
     ? `No server could restore it in ${room.failure.attempts} attempts: ${room.failure.reason || "each server stopped during its attempt"}. It is kept; a newer release tries again.` : "";
   const [tick, size] = figures(room, stats);
-  const facts = [["type", typeOf(room)], ["state", room.state], ["server", room.serverId ?? "none"],
+  const facts = [["type", typeOf(room)], ["state", stateOf(room)], ["server", room.serverId ?? "none"],
     ["seats", `${room.seatCount} of ${room.maxPlayers} taken`], ["locked", room.isLocked ? "yes" : "no"],
     ["tick time", tick], ["state size", size],
     ["created", ago(room.createdAt)], ["saved", room.snapshotVersion === null ? "never" : `${room.snapshotVersion} times`],
