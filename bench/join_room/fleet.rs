@@ -10,7 +10,8 @@ use tempfile::TempDir;
 
 use super::{
     bench::{
-        child::{Child, processor_time},
+        child::{Child, anonymous, processor_time},
+        figures::count,
         raft_node, share,
     },
     redis_server::RedisServer,
@@ -100,8 +101,8 @@ impl Fleet {
         filled
     }
 
-    /// Redis goes on for seconds to index the rooms of the servers that have begun to drain.
-    fn wait_for_rest(&self) {
+    /// Work goes on for seconds after a fill: Raft writes a snapshot, and Redis indexes the rooms of servers that drain.
+    pub fn wait_for_rest(&self) {
         const LOOK: Duration = Duration::from_millis(500);
         let deadline = Instant::now() + Duration::from_mins(2);
         loop {
@@ -118,6 +119,13 @@ impl Fleet {
     pub fn commands(&mut self) -> f64 {
         let first = self.servers.first_mut().expect("at least one server");
         first.ask("commands").as_f64().expect("a number")
+    }
+
+    /// The memory of Redis, if it is the backend.
+    #[allow(dead_code, reason = "for the benchmark sleep")]
+    pub fn redis_bytes(&self) -> Option<f64> {
+        let bytes = anonymous(&self.redis.as_ref()?.pid().to_string());
+        Some(count(usize::try_from(bytes).expect("not that much")))
     }
 
     /// The processor time in seconds that the servers have used together, Redis included.

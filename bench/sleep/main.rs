@@ -37,6 +37,7 @@ mod server;
 mod signals;
 
 use std::{
+    ops::Range,
     process::ExitCode,
     thread::sleep,
     time::{Duration, Instant},
@@ -68,17 +69,24 @@ fn measure(backend: Backend, options: &Options) -> Vec<Figure> {
     let (rooms, turns) = (options.number("--rooms", 10_000, 100_000), options.number("--turns", 3, 7));
     let timers = options.number("--timers", 1_000, 10_000).min(rooms);
     let (mut empty, mut full) = (Fleet::start(backend), Fleet::start(backend));
-    let filling = tell(&mut full, rooms, &Value::Null, rooms);
+    let bytes = |fleet: &mut Fleet| count(usize::try_from(child::anonymous(&fleet.servers()[0].id())).unwrap());
+    let half = rooms / 2;
+    tell(&mut full, 0..half, &Value::Null, half);
+    let half_bytes = bytes(&mut full);
+    let filling = tell(&mut full, half..rooms, &Value::Null, rooms);
+    full.wait_for_rest();
     let mut figures = Vec::new();
     let mut add =
         |case: &str, ours, peer, unit| figures.push(Figure { case: format!("{backend}/{case}"), ours, peer, unit });
 
-    sleep(TURN * 5);
     let before = (full.processor_time(), empty.processor_time());
     sleep(TURN * 20);
     add("CPU at rest", (full.processor_time() - before.0) * 5.0, Some((empty.processor_time() - before.1) * 5.0), "%");
-    let bytes = |fleet: &mut Fleet| count(usize::try_from(child::anonymous(&fleet.servers()[0].id())).unwrap());
     add("a server's memory for a room", (bytes(&mut full) - bytes(&mut empty)) / count(rooms), None, "bytes");
+    add("the same for the second half", (bytes(&mut full) - half_bytes) / count(rooms - half), None, "bytes");
+    if let Some(bytes) = full.redis_bytes() {
+        add("Redis' memory for a room", bytes / count(rooms), None, "bytes");
+    }
 
     let (mut usual, mut beside) = (Callers::connect(&empty, 64), Callers::connect(&full, 64));
     let slices = in_turns(turns, (&mut beside, &mut full), (&mut usual, &mut empty), |slice| slice.joins_per_second);
@@ -90,7 +98,7 @@ fn measure(backend: Backend, options: &Options) -> Vec<Figure> {
     add("a join that wakes, p50", slices.0, Some(slices.1), "ms");
     drop((usual, waking, empty));
 
-    let lead = filling.mul_f64(2.0 * count(timers) / count(rooms)) + TURN * 10;
+    let lead = filling.mul_f64(2.0 * count(timers) / count(rooms - half)) + TURN * 20;
     let (late_ms, disturbed) = fire_timers(&mut full, timers, rooms, lead);
     let once: Vec<f64> = late_ms.iter().filter(|late| late.len() == 1).map(|late| late[0]).collect();
     add("timers that did not fire exactly once", count(timers - once.len()), None, "rooms");
@@ -113,12 +121,13 @@ fn in_turns(
     (median(&ours), median(&peer))
 }
 
-/// Sends data to the first rooms, and waits until all sleep. Returns how long that took.
-fn tell(fleet: &mut Fleet, rooms: usize, data: &Value, all: usize) -> Duration {
+/// Sends data to some rooms, and waits until all sleep. Returns how long that took.
+fn tell(fleet: &mut Fleet, rooms: Range<usize>, data: &Value, all: usize) -> Duration {
     let (began, servers) = (Instant::now(), fleet.servers());
     let parts = servers.len();
+    let start = |part: usize| rooms.start + rooms.len() * part / parts;
     for (number, server) in servers.iter_mut().enumerate() {
-        server.order(json!(["tell", rooms * number / parts, rooms * (number + 1) / parts, data]));
+        server.order(json!(["tell", start(number), start(number + 1), data]));
     }
     for server in servers.iter_mut() {
         server.answer();
@@ -143,7 +152,7 @@ fn fire_timers(fleet: &mut Fleet, timers: usize, all: usize, lead: Duration) -> 
     wait_for_sleep(&mut fleet.servers()[0], all);
     let due = Instant::now() + lead;
     let now_ms = fleet.servers()[0].ask("now").as_u64().expect("a time");
-    tell(fleet, timers, &json!(now_ms + u64::try_from(lead.as_millis()).unwrap()), all);
+    tell(fleet, 0..timers, &json!(now_ms + u64::try_from(lead.as_millis()).unwrap()), all);
     assert!(Instant::now() < due, "the rooms were not asleep in time");
     let servers = fleet.servers();
     let leads = |standing: Value| standing["leader"] == standing["epoch"]["server_id"];
