@@ -22,6 +22,9 @@ use crate::{
 /// How often one message wakes its room: only a sender that is held up finds it asleep again.
 const WAKINGS_MAX: usize = 3;
 
+/// A message to a room: its type, its data and its player.
+pub(super) type Message = (String, Value, Option<PlayerId>);
+
 /// The record of the single room of this name, which is registered now if there is none. `None` if no server defines its type.
 /// `freshness`: that of the server list which decides this.
 pub(super) async fn ensure(
@@ -88,12 +91,8 @@ pub(super) async fn send_or_wake(
     Err(Rejection::RoomOrphaned(room_id.clone()).into())
 }
 
-/// Sends messages that came while their room fell asleep, in the background: each with its type, data and player.
-pub(super) fn send_again(
-    adapter: &Arc<dyn DistributedAdapter>,
-    room_id: &RoomId,
-    messages: Vec<(String, Value, Option<PlayerId>)>,
-) {
+/// Sends messages that came while their room fell asleep, in the background.
+pub(super) fn send_again(adapter: &Arc<dyn DistributedAdapter>, room_id: &RoomId, messages: Vec<Message>) {
     let (adapter, room_id) = (Arc::clone(adapter), room_id.clone());
     spawn(async move {
         for (message_type, data, player_id) in messages {

@@ -7,7 +7,7 @@ use roomraft::{
     adapter::{Consistency, carry_over},
     game::TestGame,
     gateway::GatewayConfig,
-    model::{RoomQuery, RoomRegistration},
+    model::{DistributedEvent, EventKind, EventPayload, RoomQuery, RoomRegistration},
     prelude::*,
     room::RoomOrder,
 };
@@ -139,6 +139,38 @@ async fn nothing_is_lost_while_a_room_falls_asleep(adapters: [Arc<dyn Distribute
     .await;
 }
 on_every_backend!(nothing_is_lost_while_a_room_falls_asleep);
+
+/// A server whose events are always late would otherwise pass such a message on for ever.
+#[tokio::test(start_paused = true)]
+async fn late_messages_wake_their_room_where_they_arrive_and_keep_their_order() {
+    let cluster = TestGame::new().named::<Den>("den").start(3).await;
+    for id in (0..12).map(den) {
+        tell(&cluster.manager(0), &id, "first", None).await;
+        let owner = async || {
+            until("the room's start", async || (0..3).find(|at| cluster.manager(*at).room(&id).is_some()).ok_or(()))
+                .await
+        };
+        let former = owner().await;
+        let manager = cluster.manager(former);
+        sleeps_with(&**manager.adapter(), &id, &["first"]).await;
+        let server_id = &manager.options().server_id;
+        for note in ["second", "third"] {
+            let payload = EventPayload::Message { message_type: note.to_owned(), data: Value::Null, player_id: None };
+            let (kind, room_id) = (EventKind::RoomMessage, Some(id.clone()));
+            let late = DistributedEvent {
+                kind,
+                server_id: Some(server_id.clone()),
+                room_id,
+                payload,
+                timestamp: 0,
+                revision: None,
+            };
+            manager.adapter().send_to_server(server_id, late).await.unwrap();
+        }
+        assert_eq!(owner().await, former);
+        sleeps_with(&**manager.adapter(), &id, &["first", "second", "third"]).await;
+    }
+}
 
 async fn it_is_carried_over_with_its_timer_and_operators_reach_it(adapters: [Arc<dyn DistributedAdapter>; 2]) {
     let memory = MemoryAdapter::default();

@@ -11,19 +11,16 @@ use super::{
     handovers::Handovers,
     hosting::{Hosting, reconcile::PERIOD},
     local_server::{LocalServer, Phase},
-    operators::{KICK, carry_out, carry_out_kick},
+    operators::{KICK, carry_out_kick},
+    room_messages::RoomMessages,
 };
 use crate::{
     adapter::{
-        AdapterError, AdapterResult, CLAIM_REQUEST, CLAIMED, Consistency, EventItem, EventStream, HEARTBEAT_REQUEST,
-        own_events, witnessed_end,
+        AdapterResult, CLAIM_REQUEST, CLAIMED, Consistency, EventItem, EventStream, HEARTBEAT_REQUEST, own_events,
+        witnessed_end,
     },
     model::{DistributedEvent, EventKind, EventPayload, RoomId},
-    room::{
-        migration::FORWARDED,
-        requests::{ANSWER, ORDER},
-        single,
-    },
+    room::requests::ANSWER,
     util::task::spawn,
 };
 
@@ -34,6 +31,7 @@ pub(super) struct Events {
     local: Arc<LocalServer>,
     hosting: Arc<Hosting>,
     handovers: Arc<Handovers>,
+    messages: Arc<RoomMessages>,
     /// [`EventItem::Lagged`] comes at the start, and when some may have been missed.
     pub(super) about_servers: broadcast::Sender<EventItem>,
 }
@@ -41,7 +39,8 @@ pub(super) struct Events {
 impl Events {
     pub(super) fn new(hosting: Arc<Hosting>, handovers: Arc<Handovers>) -> Self {
         let about_servers = broadcast::Sender::new(SERVER_EVENTS_KEPT);
-        Self { local: Arc::clone(&hosting.local), hosting, handovers, about_servers }
+        let messages = Arc::new(RoomMessages::new(Arc::clone(&hosting)));
+        Self { local: Arc::clone(&hosting.local), hosting, handovers, messages, about_servers }
     }
 
     pub(super) async fn follow(self: Arc<Self>, mut subscription: AdapterResult<EventStream>) {
@@ -103,11 +102,15 @@ impl Events {
             (EventKind::RoomCreated, Some(room_id))
                 if event.server_id.as_ref() == Some(&self.local.options.server_id) =>
             {
-                if let Err(error) = self.start_placed_room(room_id, Consistency::Local).await {
+                let started = match self.local.adapter.room(room_id, Consistency::Local).await {
+                    Ok(Some(record)) => self.hosting.start_if_placed_here(&record).await,
+                    other => other.map(drop),
+                };
+                if let Err(error) = started {
                     tracing::debug!(room = %room_id, %error, "a placed room is left to the next comparison");
                 }
             }
-            (EventKind::RoomMessage, Some(room_id)) => self.on_room_message(room_id, event).await,
+            (EventKind::RoomMessage, Some(room_id)) => self.messages.receive(room_id, event).await,
             (EventKind::RoomUpdated, Some(room_id))
                 if offered_to(event) == Some(self.local.options.server_id.as_str()) =>
             {
@@ -169,32 +172,6 @@ impl Events {
         }
     }
 
-    async fn on_room_message(&self, room_id: &RoomId, event: &DistributedEvent) {
-        let EventPayload::Message { message_type, data, player_id } = &event.payload else { return };
-        // Servers may share a handle.
-        let is_for_here = event.server_id.as_ref().is_none_or(|owner| *owner == self.local.options.server_id);
-        // The sender may have given this server the room, or learn of its claim, before this server has started it.
-        if is_for_here
-            && self.hosting.table.room(room_id).is_none_or(|room| room.core().is_asleep())
-            && let Err(error) = self.start_placed_room(room_id, Consistency::Linearizable).await
-        {
-            tracing::debug!(room = %room_id, %error, "a message has not found its room");
-        }
-        let is_too_late = match (self.hosting.table.room(room_id), message_type.as_str()) {
-            (Some(room), FORWARDED) => return room.forwarded(data),
-            (Some(room), ORDER) => return carry_out(&self.hosting, room, data),
-            (Some(room), _) => !room.remote_message(message_type, data, player_id.as_ref()),
-            (None, _) => self.hosting.table.has_slept(room_id),
-        };
-        if is_too_late && is_for_here {
-            single::send_again(
-                &self.local.adapter,
-                room_id,
-                vec![(message_type.clone(), data.clone(), player_id.clone())],
-            );
-        }
-    }
-
     /// Whether the event gives this server a room that does not run here.
     fn lacks_room_of(&self, event: &DistributedEvent) -> bool {
         event.kind == EventKind::RoomCreated
@@ -209,22 +186,6 @@ impl Events {
         match self.local.adapter.room(room_id, Consistency::Local).await? {
             Some(record) => self.hosting.take_offer(&server, &record).await,
             None => Ok(()),
-        }
-    }
-
-    /// Starts a room that was placed on this server, perhaps by another one.
-    async fn start_placed_room(&self, room_id: &RoomId, consistency: Consistency) -> Result<(), AdapterError> {
-        let server = self.local.registration();
-        let record = self.local.adapter.room(room_id, consistency).await?;
-        // A room without a seat was placed by somebody who is about to take one. Started now, it would wait for its first
-        // player for ever; the next comparison starts it if need be.
-        let placed =
-            record.filter(|record| record.seat_count > 0 || record.room_type.is_single() || record.is_waking());
-        match placed.zip(server).filter(|(record, server)| record.server_id.as_ref() == Some(&server.server_id)) {
-            Some((record, server)) if !self.hosting.table.has_ended(&record.room_id, record.epoch) => {
-                self.hosting.start_or_clear(&server, &record).await
-            }
-            _ => Ok(()),
         }
     }
 }

@@ -17,6 +17,7 @@
 //! | `join` | joins, spectators and reconnects |
 //! | `groups` | seats for a group, or for the match of a queue |
 //! | `lease` | registers this server and sends its heartbeats |
+//! | `room_messages` | passes messages from the cluster to their rooms |
 //! | `events` | reacts to the backend's events |
 //!
 //! The other files have public methods by subject: `lifecycle`, `players`, `operators`, `requests`, `dev`.
@@ -39,6 +40,7 @@ mod refusal;
 #[cfg(feature = "gateway")]
 mod remote_leave;
 mod requests;
+mod room_messages;
 mod room_types;
 mod seats;
 #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]

@@ -1,0 +1,91 @@
+//! Passes messages from elsewhere in the cluster to this server's rooms, and starts a room for them if need be.
+
+use std::{collections::HashMap, sync::Arc};
+
+use parking_lot::Mutex;
+use serde_json::Value;
+use tokio::sync::Semaphore;
+
+use super::{hosting::Hosting, operators::carry_out};
+use crate::{
+    adapter::{AdapterResult, Consistency},
+    model::{DistributedEvent, EventPayload, PlayerId, RoomId},
+    room::{actor::MAILBOX_CAPACITY, migration::FORWARDED, requests::ORDER, single},
+    util::{log_limit::log_limited, task::spawn},
+};
+
+/// For how many rooms the registry is asked at once. Beyond that, all events wait.
+const STARTS_MAX: usize = 256;
+
+pub(super) struct RoomMessages {
+    hosting: Arc<Hosting>,
+    /// The messages for rooms that are being started, in order.
+    waiting: Mutex<HashMap<RoomId, Vec<single::Message>>>,
+    starts: Arc<Semaphore>,
+}
+
+impl RoomMessages {
+    pub(super) fn new(hosting: Arc<Hosting>) -> Self {
+        Self { hosting, waiting: Mutex::default(), starts: Arc::new(Semaphore::new(STARTS_MAX)) }
+    }
+
+    pub(super) async fn receive(self: &Arc<Self>, room_id: &RoomId, event: &DistributedEvent) {
+        let EventPayload::Message { message_type, data, player_id } = &event.payload else { return };
+        let message = || (message_type.clone(), data.clone(), player_id.clone());
+        if let Some(waiting) = self.waiting.lock().get_mut(room_id) {
+            if waiting.len() < MAILBOX_CAPACITY {
+                return waiting.push(message());
+            }
+            return log_limited!(warn, room = %room_id, message_type, "a remote message was dropped: the room is starting");
+        }
+        // Servers may share a handle.
+        let is_for_here = event.server_id.as_ref().is_none_or(|owner| *owner == self.hosting.local.options.server_id);
+        if self.hand_over(room_id, message_type, data, player_id.as_ref()) || !is_for_here {
+            return;
+        }
+        let Ok(turn) = Arc::clone(&self.starts).acquire_owned().await else { return };
+        self.waiting.lock().insert(room_id.clone(), vec![message()]);
+        let (messages, room_id) = (Arc::clone(self), room_id.clone());
+        spawn(async move {
+            if let Err(error) = messages.start(&room_id).await {
+                tracing::debug!(room = %room_id, %error, "a message has not found its room");
+            }
+            messages.hand_over_waiting(&room_id);
+            drop(turn);
+        });
+    }
+
+    /// The sender may have given this server the room, or learnt of its claim, before this server has started it.
+    async fn start(&self, room_id: &RoomId) -> AdapterResult<()> {
+        let local = &self.hosting.local;
+        let Some(record) = local.adapter.room(room_id, Consistency::Linearizable).await? else { return Ok(()) };
+        match local.registration() {
+            // It has fallen asleep while the message was on its way. Sent again, the message could be too late every time.
+            Some(server) if record.is_asleep() && self.hosting.table.has_slept(room_id) => {
+                self.hosting.claim(&server, record.room_epoch()).await.map(drop)
+            }
+            _ => self.hosting.start_if_placed_here(&record).await,
+        }
+    }
+
+    fn hand_over_waiting(&self, room_id: &RoomId) {
+        let mut waiting = self.waiting.lock();
+        let mut messages = waiting.remove(room_id).unwrap_or_default();
+        messages.retain(|(kind, data, player_id)| !self.hand_over(room_id, kind, data, player_id.as_ref()));
+        drop(waiting);
+        if !messages.is_empty() && self.hosting.table.has_slept(room_id) {
+            single::send_again(&self.hosting.local.adapter, room_id, messages);
+        }
+    }
+
+    /// `false` if the room does not run here.
+    fn hand_over(&self, room_id: &RoomId, message_type: &str, data: &Value, player_id: Option<&PlayerId>) -> bool {
+        let Some(room) = self.hosting.table.room(room_id).filter(|room| !room.core().is_asleep()) else { return false };
+        match message_type {
+            FORWARDED => room.forwarded(data),
+            ORDER => carry_out(&self.hosting, room, data),
+            _ => return room.remote_message(message_type, data, player_id),
+        }
+        true
+    }
+}
