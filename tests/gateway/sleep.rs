@@ -172,6 +172,36 @@ async fn late_messages_wake_their_room_where_they_arrive_and_keep_their_order() 
     }
 }
 
+#[derive(Default, Serialize, Deserialize)]
+struct DenWithNewField {
+    depth: u32,
+}
+
+impl Room for DenWithNewField {
+    type Input = ();
+}
+
+async fn a_player_who_wakes_a_room_on_a_server_that_cannot_restore_it_gets_in_elsewhere(
+    [first, second]: [Arc<dyn DistributedAdapter>; 2],
+) {
+    let ((good, connected), id) = (tokio::join!(Box::pin(start(first)), second.connect()), den(1));
+    connected.expect("the backend is there");
+    tell(good.manager(), &id, "first", None).await;
+    sleeps_with(&**good.manager().adapter(), &id, &["first"]).await;
+    let bad = builder(MemoryAdapter::default(), "unused").adapter(second).distributed(ManagerOptions::default());
+    let bad = built(bad.relay(relay())).await;
+    bad.named::<DenWithNewField>("den").expect("a valid type");
+    bad.start().await.expect("the backend is there");
+    let answer = until("a final answer", async || {
+        let mut raw = Raw::with(&bad, &[]).await.expect("connected");
+        let answer = raw.call("JoinRoom", json!({ "roomId": id })).await;
+        if answer[0] == 2 && code(&answer) == "UNAVAILABLE" { Err(answer) } else { Ok(answer) }
+    })
+    .await;
+    assert!(answer[2]["sessionToken"].is_string(), "{answer}");
+}
+on_every_backend!(a_player_who_wakes_a_room_on_a_server_that_cannot_restore_it_gets_in_elsewhere);
+
 async fn it_is_carried_over_with_its_timer_and_operators_reach_it(adapters: [Arc<dyn DistributedAdapter>; 2]) {
     let memory = MemoryAdapter::default();
     let (former, (a, _b), id) = (start(Arc::new(memory.sibling())).await, pair(adapters).await, den(1));

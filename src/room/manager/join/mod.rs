@@ -173,7 +173,9 @@ impl Joins {
             },
             attempt => return attempt,
         };
-        if redirect.server_id.as_ref().is_some_and(|owner| self.handovers.is_suspect(owner)) {
+        // The seat of an earlier attempt may be in a room that could not be restored, or has lost its server.
+        let Some(owner) = &redirect.server_id else { return Err(Setback::Moved(redirect.into())) };
+        if self.handovers.is_suspect(owner) {
             Box::pin(self.handovers.wait_for_verdict(self.local.adapter.as_ref(), &redirect.room_id)).await;
             return Err(Setback::Moved(redirect.into()));
         }
