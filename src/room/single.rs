@@ -109,6 +109,17 @@ async fn wake(adapter: &dyn DistributedAdapter, room_id: &RoomId) -> AdapterResu
     if !record.is_asleep() {
         return Ok(record.server_id.is_some());
     }
+    match claim_for_any_server(adapter, &record).await {
+        Ok(_) | Err(AdapterError::Rejected(Rejection::RoomOwned(_))) => Ok(true),
+        Err(error) => Err(error),
+    }
+}
+
+/// Claims a room without an owner in the name of a server that has its type and a free place.
+pub(super) async fn claim_for_any_server(
+    adapter: &dyn DistributedAdapter,
+    record: &RoomRegistration,
+) -> AdapterResult<RoomRegistration> {
     let servers = server_list(adapter, Freshness::Cached).await?;
     let mut servers: Vec<&ServerRegistration> =
         servers.iter().filter(|server| server.room_types.contains_key(&record.room_type)).collect();
@@ -116,9 +127,8 @@ async fn wake(adapter: &dyn DistributedAdapter, room_id: &RoomId) -> AdapterResu
     servers.shuffle(&mut rand::rng());
     for server in servers {
         match adapter.claim_room(RoomClaim { claimant: server.server_epoch(), room: record.room_epoch() }).await {
-            Ok(_) | Err(AdapterError::Rejected(Rejection::RoomOwned(_))) => return Ok(true),
             Err(error) if error.is_server_unfit() => {}
-            Err(error) => return Err(error),
+            outcome => return outcome,
         }
     }
     Err(Rejection::NoCapacity(record.room_type.defined()).into())

@@ -218,6 +218,7 @@ async fn it_is_carried_over_with_its_timer_and_operators_reach_it(adapters: [Arc
     let client = Client::connect(&address(&a)).await.expect("connected");
     let refused = client.join_with(json!({ "roomId": id })).await.err().expect("it is locked");
     assert_eq!(refused.code(), "NOT_FOUND");
+    a.manager().drain().await;
     a.manager().order(&id, &RoomOrder::Dispose { reason: "unused".to_owned() }).await.expect("it is deleted");
     assert_eq!(adapter.rooms(&RoomQuery::default(), Consistency::Linearizable).await.expect("a backend"), []);
 }

@@ -111,7 +111,7 @@ impl DistributedRoomManager {
         }
     }
 
-    /// Ends a room that no server runs: this one takes it, and removes it.
+    /// Ends a room that no server runs: it is claimed, and then removed.
     async fn dispose_ownerless(&self, record: RoomRegistration, reason: &str) -> AdapterResult<()> {
         let adapter = self.adapter();
         let claimant = self
@@ -124,6 +124,7 @@ impl DistributedRoomManager {
                 adapter.retry_room(&record.room_id).await?;
                 adapter.claim_room(claim).await?
             }
+            Err(error) if error.is_server_unfit() => single::claim_for_any_server(adapter.as_ref(), &record).await?,
             claimed => claimed?,
         };
         adapter.unregister_room(&claimed.room_epoch(), reason).await
