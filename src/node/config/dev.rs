@@ -72,7 +72,7 @@ pub(super) fn settings(mut flags: NodeArguments, warnings: &mut Vec<String>) -> 
         warnings.push(format!("dev cannot keep rooms across a restart here: {reason}"));
         ("memory", None)
     } else {
-        ("raft", Some(data_dir.unwrap_or_else(|| default_data_dir(&env::current_exe().unwrap_or_default()))))
+        ("raft", Some(own_data_dir(data_dir.as_deref(), &env::current_exe().unwrap_or_default())))
     };
     Ok(NodeArguments {
         dev,
@@ -99,17 +99,18 @@ pub(super) fn check_loopback(flag: &str, address: SocketAddr) -> Result<(), Conf
 /// Keeps the help short, and a real node's `ROOMRAFT_DATA_DIR` out.
 fn adjust_flag(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
-        "data_dir" => flag.env(None).help("Data directory [default: target/roomraft-dev/PROGRAM]"),
+        "data_dir" => flag.env(None).help("Keep the data in this directory's roomraft-dev/PROGRAM [default: target]"),
         "latency_ms" | "jitter_ms" | "gateway" | "ops" | "room" => flag,
         _ => flag.hide(true),
     }
 }
 
-/// A folder for each program, in the target directory that Cargo has built it in, or else in `./target`.
-fn default_data_dir(program: &Path) -> PathBuf {
+/// A folder for each program: in the given directory, in the one that Cargo has built it in, or else in `./target`. It is never
+/// the given one itself, which may be a real node's.
+fn own_data_dir(given: Option<&Path>, program: &Path) -> PathBuf {
     // The lock is in the folder of a profile, such as `target/debug`.
     let profile = program.ancestors().find(|folder| folder.join(".cargo-lock").is_file());
-    let target = profile.and_then(Path::parent).unwrap_or(Path::new("target"));
+    let target = given.or(profile.and_then(Path::parent)).unwrap_or(Path::new("target"));
     target.join("roomraft-dev").join(program.file_stem().unwrap_or_default())
 }
 
@@ -124,10 +125,11 @@ mod tests {
         let target = tempfile::tempdir().unwrap();
         let (debug, data) = (target.path().join("debug"), target.path().join("roomraft-dev"));
         fs::create_dir(&debug).unwrap();
-        assert_eq!(default_data_dir(&debug.join("installed")), Path::new("target/roomraft-dev/installed"));
+        assert_eq!(own_data_dir(None, &debug.join("installed")), Path::new("target/roomraft-dev/installed"));
         fs::write(debug.join(".cargo-lock"), "").unwrap();
-        assert_eq!(default_data_dir(&debug.join("arena")), data.join("arena"));
-        assert_eq!(default_data_dir(&debug.join("examples/tag")), data.join("tag"));
+        assert_eq!(own_data_dir(None, &debug.join("arena")), data.join("arena"));
+        assert_eq!(own_data_dir(None, &debug.join("examples/tag")), data.join("tag"));
+        assert_eq!(own_data_dir(Some(Path::new("s1")), &debug.join("arena")), Path::new("s1/roomraft-dev/arena"));
     }
 
     #[test]
