@@ -143,7 +143,11 @@ async fn warn_of_unserved_types(
         rooms.iter().filter(|room| !servers.iter().any(|server| server.room_types.contains_key(&room.room_type)));
     let types: BTreeSet<_> = unserved.map(|room| room.room_type.defined()).gather();
     let (prefix, ttl) = (&options.prefix, options.snapshots.ttl);
-    let limit = if ttl.is_zero() { String::new() } else { format!(" for {}", indicatif::HumanDuration(ttl)) };
+    let limit = if ttl.is_zero() {
+        String::new()
+    } else {
+        format!(" for {}, unless they sleep or are single or named", indicatif::HumanDuration(ttl))
+    };
     for room_type in types {
         output::error(&format!(
             "warning: no server on this Redis with the prefix {prefix:?} serves the room type {room_type} yet: its rooms are \
