@@ -21,5 +21,5 @@ mod tape_writer;
 
 pub(crate) use json::{NullFields, Patch};
 pub(crate) use lossy::SAFE_INTEGER_MAX;
-pub use rounding::{hundredths, tenths};
+pub use rounding::{hundredths, rounded, tenths};
 pub use tape::{Tape, Unwritable};

@@ -42,6 +42,21 @@ pub fn hundredths<S: Serializer>(number: &(impl Serialize + ?Sized), serializer:
     HUNDREDTHS.serialize(number, serializer)
 }
 
+/// Applies [`tenths`] and [`hundredths`] to the data of a message, which is otherwise exact:
+/// `ctx.broadcast("shot", &rounded(&shot), None)`. In `json!`, wrap each value that has such fields.
+pub fn rounded(data: impl Serialize) -> impl Serialize {
+    Rounded(data)
+}
+
+struct Rounded<T>(T);
+
+impl<T: Serialize> Serialize for Rounded<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let _in_view = ROUNDED.with_borrow(Option::is_none).then(InView::begin);
+        self.0.serialize(serializer)
+    }
+}
+
 impl Rounding {
     /// `None` for a number that stays as it is.
     #[inline]
@@ -80,6 +95,13 @@ impl Rounding {
 /// Ends the rounding also after a panic: the thread saves rooms too.
 struct InView;
 
+impl InView {
+    fn begin() -> Self {
+        ROUNDED.set(Some(BTreeMap::new()));
+        Self
+    }
+}
+
 impl Drop for InView {
     fn drop(&mut self) {
         ROUNDED.take();
@@ -90,8 +112,7 @@ impl Tape {
     /// As [`write`](Self::write), for a view that may itself serialize numbers that are to be rounded, as `json!` does.
     pub(crate) fn write_view<V: Serialize>(&mut self, build: impl FnOnce() -> V) -> Result<(), Unwritable> {
         let (view, rounded) = {
-            let _in_view = InView;
-            ROUNDED.set(Some(BTreeMap::new()));
+            let _in_view = InView::begin();
             (build(), ROUNDED.take().unwrap_or_default())
         };
         self.write(&view)?;
@@ -136,6 +157,13 @@ mod tests {
         };
         assert_eq!(numbers(&built), numbers(&plain));
         assert_eq!(numbers(&built)[0], Number::whole(tape::TENTHS, 12));
+    }
+
+    #[test]
+    fn a_message_is_rounded_only_by_choice() {
+        let text = serde_json::to_string(&(rounded((rounded(&RUNNER), &RUNNER)), &RUNNER)).unwrap();
+        let (short, exact) = (r#"{"a":1.2,"b":-5.68,"exact":0.123}"#, r#"{"a":1.234,"b":-5.678,"exact":0.123}"#);
+        assert_eq!(text, format!("[[{short},{short}],{exact}]"));
     }
 
     #[test]
