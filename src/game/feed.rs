@@ -70,7 +70,7 @@ impl Feed {
         let audience = ctx.audience();
         let (known, new) = self.update_viewers(&audience);
         let (mut outcome, mut own_messages) = (self.show_timers(R::SHOWN_TIMERS, ctx, &new, &known), BTreeMap::new());
-        for member in audience.iter().filter(|member| !member.is_watching) {
+        for member in audience.iter().filter(|member| has_own_view::<R>(member)) {
             match self.take_own(room, ctx, member) {
                 Ok(own) => own_messages.extend(own.map(|own| (own.0.id(), own))),
                 Err(error) => outcome = outcome.and(Err(error)),
@@ -101,7 +101,7 @@ impl Feed {
             let id = member.connection.id();
             match self.viewers.get_mut(&id).filter(|viewer| viewer.is(&member)) {
                 None => check.has_new_viewers = true,
-                Some(viewer) if !member.is_watching && !check.has_changed && receivers.contains(&id) => {
+                Some(viewer) if has_own_view::<R>(&member) && !check.has_changed && receivers.contains(&id) => {
                     let own = viewer.own.as_deref_mut().unwrap_or(&mut self.nothing);
                     check.has_changed = own.differs_from(|| room.view_for(member.player.id()));
                     check.weight += own.last.weight();
@@ -193,6 +193,10 @@ impl Feed {
         // The next patch starts from what the player has.
         ctx.send_state(&[to], message).inspect_err(|_| std::mem::swap(&mut own.last, &mut own.before))
     }
+}
+
+fn has_own_view<R: Room>(member: &Connected) -> bool {
+    R::VIEW_FOR_SPECTATORS || !member.is_watching
 }
 
 fn deadlines(names: &[&str], ctx: &RoomContext) -> Vec<Option<u64>> {

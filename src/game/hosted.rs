@@ -5,10 +5,10 @@ use std::any::Any;
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::{Room, feed::Feed, input, saved};
+use super::{Room, feed::Feed, input, saved, stepping};
 use crate::{
     model::{Login, PlayerId, RoomType},
-    protocol::message::{ERROR, REQUEST},
+    protocol::message::{ERROR, REQUEST, STEP},
     room::{
         DistributedRoomManager, InvalidRoomType, Player, Problem, RoomContext, RoomError, RoomHooks, SaveConfig,
         StateCheck, Then,
@@ -62,6 +62,10 @@ impl<R: Room> Hosted<R> {
             player.send(ERROR, &json!({ "message": error.to_string() }));
         }
     }
+
+    pub(super) fn tick(&mut self, ctx: &mut RoomContext, dt: f32) {
+        if R::STEPS { stepping::tick(&mut self.room, ctx, dt) } else { self.room.on_tick(ctx, dt) }
+    }
 }
 
 #[async_trait]
@@ -71,6 +75,9 @@ impl<R: Room> RoomHooks for Hosted<R> {
     }
 
     async fn on_create(&mut self, ctx: &mut RoomContext, options: Value) -> Result<(), RoomError> {
+        if R::STEPS {
+            stepping::check_config(ctx)?;
+        }
         self.room.on_create(ctx, options)
     }
 
@@ -82,6 +89,9 @@ impl<R: Room> RoomHooks for Hosted<R> {
     async fn on_leave(&mut self, ctx: &mut RoomContext, player: &Player, reason: &str) -> Result<(), RoomError> {
         self.room.on_leave(ctx, player, reason);
         ctx.forget_requests_of(player.id());
+        if let Some(steps) = &mut ctx.steps {
+            steps.forget(player.id());
+        }
         Ok(())
     }
 
@@ -106,6 +116,8 @@ impl<R: Room> RoomHooks for Hosted<R> {
             ctx.handle_request(player, data, |ctx, request_type, data| {
                 self.room.on_request(ctx, player, input::read(request_type, data)?)
             });
+        } else if R::STEPS && message_type == STEP {
+            stepping::receive(ctx, player, data);
         } else {
             self.take_input(ctx, player, input::read(message_type, data));
         }
@@ -128,7 +140,7 @@ impl<R: Room> RoomHooks for Hosted<R> {
     }
 
     async fn on_tick(&mut self, ctx: &mut RoomContext, dt: f32) -> Result<(), RoomError> {
-        self.room.on_tick(ctx, dt);
+        self.tick(ctx, dt);
         Ok(())
     }
 
@@ -167,6 +179,11 @@ impl<R: Room> RoomHooks for Hosted<R> {
     async fn restore(&mut self, ctx: &mut RoomContext, mut state: Value) -> Result<(), RoomError> {
         let requests = saved::take_requests(&mut state);
         ctx.timers = saved::take_timers(&mut state)?;
+        if R::STEPS {
+            let mut steps = saved::take_steps(&mut state)?.unwrap_or_default();
+            steps.allow_catching_up(ctx.tick_rate());
+            ctx.steps = Some(steps);
+        }
         self.room = saved::restored(state)?;
         if let Some(requests) = requests {
             ctx.restore_requests(requests)?;
@@ -183,7 +200,8 @@ impl<R: Room> RoomHooks for Hosted<R> {
     }
 
     fn show_state(&mut self, ctx: &mut RoomContext, anew: bool) -> Result<(), RoomError> {
-        self.feed.show(&self.room, ctx, anew)
+        let shown = self.feed.show(&self.room, ctx, anew);
+        if R::STEPS { shown.and(stepping::show_tick(ctx)) } else { shown }
     }
 
     fn check_state(&mut self, ctx: &RoomContext) -> StateCheck {

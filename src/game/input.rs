@@ -49,7 +49,7 @@ pub(super) fn read<T: DeserializeOwned>(message_type: &str, mut data: Value) -> 
     })
 }
 
-fn is_in_range(data: &Value) -> bool {
+pub(super) fn is_in_range(data: &Value) -> bool {
     match data {
         Value::Number(number) => number.as_f64().is_none_or(|number| number.abs() <= f64::from(f32::MAX)),
         Value::Array(values) => values.iter().all(is_in_range),

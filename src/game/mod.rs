@@ -41,27 +41,36 @@
 //! | who is shown what | `feed` |
 //! | how a message becomes an `Input` | `input` |
 //! | versions of a saved state | `saved`, `saved_check` |
+//! | rooms with a fixed step; rewind; visibility | `stepping`, `history`, `sight` |
 //! | the test kit | `testing` |
 
 mod exact;
 mod feed;
+mod history;
 mod hosted;
 mod input;
 mod room;
 mod saved;
 #[cfg(feature = "gateway")]
 mod saved_check;
+mod sight;
+mod stepping;
 mod testing;
 
 pub use exact::Exact;
+pub use history::History;
 pub use hosted::hosted;
 pub(crate) use hosted::{RoomKind, define};
 pub use room::Room;
 #[cfg(feature = "gateway")]
 pub(crate) use saved_check::SavedCheck;
+pub use sight::Sight;
 pub use testing::cluster::TestCluster;
 pub use testing::game::TestGame;
 pub use testing::player::TestPlayer;
 pub use testing::room::TestRoom;
 
-pub use crate::state::{hundredths, tenths};
+pub use crate::{
+    room::Step,
+    state::{hundredths, rounded, tenths},
+};

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::{
     model::{Login, PlayerId},
-    room::{Player, RequestError, RoomConfig, RoomContext, RoomError, RoomRequest, SaveConfig},
+    room::{Player, RequestError, RoomConfig, RoomContext, RoomError, RoomRequest, SaveConfig, Step},
 };
 
 /// A game's room, which is its own state. Every hook has a default.
@@ -35,6 +35,13 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
 
     /// The names of the [timers](crate::guide::timers) whose time is shown to all players. Their clients count it down.
     const SHOWN_TIMERS: &'static [&'static str] = &[];
+
+    /// Whether the room runs with a fixed [step](crate::guide::steps), so that clients can predict and interpolate. It needs
+    /// a `tick_rate`. Inputs go to [`on_step`](Self::on_step), and `on_tick` always gets the same `dt`.
+    const STEPS: bool = false;
+
+    /// Whether [`view_for`](Self::view_for) is also called for each spectator, with its id.
+    const VIEW_FOR_SPECTATORS: bool = false;
 
     /// Decides whether a player may create the [named room](crate::guide::named_rooms) with this key, before anything is
     /// stored. An error refuses the player, who gets its text. Rooms and programs are not checked.
@@ -92,6 +99,12 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
         if let Err(error) = answer {
             self.on_error(ctx, &error.into());
         }
+    }
+
+    /// In a room with [`STEPS`](Self::STEPS): a player's next input, before `on_tick`. A tick has one for each player, none
+    /// if it is late, and several to catch up. An error is answered as `$error {message}`, and the input counts as applied.
+    fn on_step(&mut self, ctx: &mut RoomContext, player: &Player, step: Step) -> Result<(), RoomError> {
+        Ok(())
     }
 
     /// Called `tick_rate` times a second; `dt` is the time since the last call, in seconds. Ticks that could not run in time

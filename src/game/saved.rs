@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::Room;
 use crate::{
     registry::Rejection,
-    room::{RoomConfig, RoomContext, RoomError, SavedTimers, requests::Requests, write_json},
+    room::{RoomConfig, RoomContext, RoomError, SavedTimers, Steps, requests::Requests, write_json},
     state::Tape,
 };
 
@@ -30,6 +30,9 @@ struct Saved<'a, S> {
     /// Read by [`take_timers`].
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     timers: Option<&'a SavedTimers>,
+    /// Releases without steps ignore the field. It is read by [`take_steps`].
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    steps: Option<&'a Steps>,
 }
 
 /// What is saved beside the room's own fields.
@@ -37,12 +40,13 @@ struct Saved<'a, S> {
 struct Pending<'a> {
     requests: Option<&'a Requests>,
     timers: Option<&'a SavedTimers>,
+    steps: Option<&'a Steps>,
 }
 
 impl Pending<'_> {
     fn of<T>(ctx: &RoomContext, read: impl FnOnce(Pending<'_>) -> T) -> T {
         let timers = (!ctx.timers.is_empty()).then_some(&ctx.timers);
-        ctx.with_saved_requests(|requests| read(Pending { requests, timers }))
+        ctx.with_saved_requests(|requests| read(Pending { requests, timers, steps: ctx.steps.as_deref() }))
     }
 }
 
@@ -102,11 +106,11 @@ fn write<R: Room>(room: &R, pending: Pending<'_>, bytes: &mut Vec<u8>) -> Result
     Ok(())
 }
 
-fn versioned<'a, R: Room>(room: &'a R, Pending { requests, timers }: Pending<'a>) -> Saved<'a, &'a R> {
+fn versioned<'a, R: Room>(room: &'a R, Pending { requests, timers, steps }: Pending<'a>) -> Saved<'a, &'a R> {
     let RoomConfig { state_version, readable_by, .. } = R::CONFIG;
     let oldest = readable_by.unwrap_or(state_version);
     let (readable_by, readable_with_timers_by) = timers.map_or((oldest, None), |_| (u32::MAX, Some(oldest)));
-    Saved { state_version, readable_by, readable_with_timers_by, state: room, requests, timers }
+    Saved { state_version, readable_by, readable_with_timers_by, state: room, requests, timers, steps }
 }
 
 /// The numbers that JSON cannot hold, with their JSON pointers.
@@ -143,6 +147,11 @@ pub(super) fn take_requests(saved: &mut Value) -> Option<Value> {
 pub(super) fn take_timers(saved: &mut Value) -> Result<SavedTimers, RoomError> {
     let timers = saved.as_object_mut().and_then(|saved| saved.remove("timers"));
     Ok(timers.map(serde_json::from_value).transpose()?.unwrap_or_default())
+}
+
+pub(super) fn take_steps(saved: &mut Value) -> Result<Option<Box<Steps>>, RoomError> {
+    let steps = saved.as_object_mut().and_then(|saved| saved.remove("steps"));
+    Ok(steps.map(serde_json::from_value).transpose()?)
 }
 
 /// The room of a saved state.

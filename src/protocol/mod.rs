@@ -74,7 +74,7 @@ pub mod message {
     /// A sign of life that promises nothing: each second while the server reads nothing from a player who has sent too much,
     /// and instead of a heartbeat's answer while it is open whether the player's room gets what was read.
     pub const BUSY: &str = "$busy";
-    /// Announces the server's message size limit: `{messageBytes}`.
+    /// Announces the server's message size limit, and that it reads the short packet of a step: `{messageBytes, steps}`.
     #[cfg(any(feature = "gateway", feature = "client"))]
     pub(crate) const LIMITS: &str = "$limits";
     /// Announces the public addresses of a few other servers: `{addresses}`.
@@ -104,6 +104,10 @@ pub mod message {
     pub(crate) const BOTH: &str = "$both";
     /// The milliseconds that the room's shown timers have left, by name. It replaces the one before.
     pub(crate) const TIMERS: &str = "$timers";
+    /// Type of a player's room message with a numbered input: `[number, input?, seen?, repeated?]`.
+    pub(crate) const STEP: &str = "$step";
+    /// Follows each state of a room with steps: `[tick, rate, applied?, waiting?, heldMs?]`.
+    pub(crate) const TICK: &str = "$tick";
     /// Type of the room message to a player that was removed from its room without having asked for it:
     /// `{roomId, reason, canReconnect}`.
     pub const LEFT: &str = "$left";

@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     model::ServerId,
-    protocol::message::{LEFT, REQUEST, ROOM_MESSAGE, UNCERTAIN},
+    protocol::message::{LEFT, REQUEST, ROOM_MESSAGE, STEP, UNCERTAIN},
     quic::{Peer, read_message},
     room::{Connection, JoinError, JoinOutcome, Outgoing, SeatEnd},
 };
@@ -146,7 +146,9 @@ impl RoomStream {
         for relayed in players.values() {
             let mut uncertain = relayed.backlog.lock().lost();
             // The client sends these again.
-            uncertain.retain(|(text, _)| !text.starts_with(format!(r#"{{"type":"{REQUEST}""#).as_bytes()));
+            for repeated in [REQUEST, STEP] {
+                uncertain.retain(|(text, _)| !text.starts_with(format!(r#"{{"type":"{repeated}""#).as_bytes()));
+            }
             if !uncertain.is_empty() {
                 relayed.connection.send(uncertain_message(&uncertain));
             }

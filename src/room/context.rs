@@ -17,6 +17,7 @@ use super::{
     saved_timers::{Kind, Now, SavedTimers},
     saves::Saves,
     single,
+    steps::Steps,
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter},
@@ -42,14 +43,16 @@ pub struct RoomContext {
     pub(super) saves: Saves,
     pub(super) requests: Mutex<Option<Box<Requests>>>,
     pub(crate) timers: SavedTimers,
+    /// Only in a room with steps.
+    pub(crate) steps: Option<Box<Steps>>,
     /// The player whose message the running hook handles.
-    pub(super) acting_player: Option<PlayerId>,
+    pub(crate) acting_player: Option<PlayerId>,
 }
 
 impl RoomContext {
     pub(super) fn new(core: Arc<RoomCore>, adapter: Arc<dyn DistributedAdapter>) -> Self {
         let (saves, timers) = (Saves::new(core.saved_version()), SavedTimers::default());
-        Self { core, adapter, saves, requests: Mutex::default(), timers, acting_player: None }
+        Self { core, adapter, saves, requests: Mutex::default(), timers, steps: None, acting_player: None }
     }
 
     /// The room's id.
@@ -116,6 +119,12 @@ impl RoomContext {
     /// The clock to take time from.
     pub fn clock(&self) -> &Clock {
         &self.core.clock
+    }
+
+    /// The number of the current or last tick in a room with [steps](crate::guide::steps), from 1; otherwise 0. It is saved
+    /// with the state.
+    pub fn tick(&self) -> u64 {
+        self.steps.as_ref().map_or(0, |steps| steps.tick())
     }
 
     /// Sends a `RoomMessage` to all players except `exclude`, as [`Player::send`] does, and to all who watch.
@@ -304,6 +313,10 @@ impl RoomContext {
     /// The connections for which the hooks' messages wait.
     pub(crate) fn event_receivers(&self) -> HashSet<ConnectionId> {
         self.core.outbox.event_receivers()
+    }
+
+    pub(crate) fn tick_rate(&self) -> u32 {
+        self.core.config.tick_rate
     }
 
     pub(crate) fn effects(&self) -> &Effects {

@@ -11,6 +11,7 @@
 //! | joins, placement, takeovers | `manager` |
 //! | messages that are answered | `requests` |
 //! | the timers that a game sets | `saved_timers`, `actor::game_timers` |
+//! | the tick and the numbered inputs of a room with a fixed step | `steps` |
 //! | moves to another server | `migration` |
 //! | rooms that exist once in the cluster | `single` |
 //! | the built-in room | `builtin` |
@@ -42,6 +43,7 @@ mod saves;
 mod services;
 mod single;
 mod stage;
+mod steps;
 mod takeovers;
 
 pub use crate::protocol::{RequestError, message::LEFT as LEFT_MESSAGE};
@@ -88,6 +90,8 @@ pub use saves::config::SaveConfig;
 pub(crate) use services::shared_values::SharedValues;
 pub(crate) use services::standby::{NewCopy, SnapshotId, Standby, write_json};
 pub(crate) use stage::{Stage, connect};
+pub use steps::Step;
+pub(crate) use steps::Steps;
 #[cfg(feature = "gateway")]
 pub(crate) use {
     self::core::FORMER_PLAYERS_MAX,

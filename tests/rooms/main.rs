@@ -35,6 +35,7 @@ mod sessions;
 mod shop;
 mod snapshots;
 mod standby;
+mod steps;
 mod support;
 mod survivors;
 mod ticks;

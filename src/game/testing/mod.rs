@@ -7,4 +7,5 @@ mod requests;
 pub(super) mod room;
 mod saved;
 mod seen;
+mod steps;
 mod warnings;

@@ -270,7 +270,7 @@ impl<R: Room> TestRoom<R> {
                 self.hosted.room.on_timer(&mut self.stage.context, &name, data);
             } else if let Some(period) = period {
                 self.since_tick = Duration::ZERO;
-                self.hosted.room.on_tick(&mut self.stage.context, period.as_secs_f32());
+                self.hosted.tick(&mut self.stage.context, period.as_secs_f32());
             }
             self.settle();
             self.time_out_requests();

@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::{
     protocol::{
         Packet, ShownState, StateUpdate, Taken,
-        message::{BOTH, REDIRECT, TIMERS},
+        message::{BOTH, REDIRECT, TICK, TIMERS},
     },
     room::{LEFT_MESSAGE, Outgoing, SendQueue},
 };
@@ -47,7 +47,7 @@ impl Seen {
         };
         let Ok(Packet::Message { name, data: mut packet }) = Packet::decode(text.as_bytes()) else { return };
         self.shown.observe(&name);
-        if name == BOTH || name == TIMERS {
+        if name == BOTH || name == TIMERS || name == TICK {
             return;
         }
         let (message_type, data) = (packet["type"].as_str().unwrap_or_default().to_owned(), packet["data"].take());

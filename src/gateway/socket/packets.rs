@@ -55,7 +55,7 @@ impl Sorter {
 
     /// Decides what to do with a message from the player.
     pub(in crate::gateway) fn sort(&mut self, text: &[u8]) -> Action {
-        if let Some(message) = usual_message(text) {
+        if let Some(message) = usual_message(text).or_else(|| step(text)) {
             return Action::Call(Call::RoomMessage(message));
         }
         self.decode(text)
@@ -104,6 +104,14 @@ impl Sorter {
 /// Reads a message as the clients write it, without building the packet around it first.
 fn usual_message(text: &[u8]) -> Option<RoomMessage> {
     serde_json::from_slice(text.strip_prefix(br#"[3,"RoomMessage","#)?.strip_suffix(b"]")?).ok()
+}
+
+/// Reads `[8, …]`, which is short for a `$step` with the data `[…]`.
+fn step(text: &[u8]) -> Option<RoomMessage> {
+    text.strip_prefix(b"[8,")?;
+    let Ok(Value::Array(mut parts)) = lenient::parse(text) else { return None };
+    parts.remove(0);
+    Some(RoomMessage { message_type: message::STEP.to_owned(), data: parts.into() })
 }
 
 fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
@@ -221,6 +229,12 @@ mod tests {
             let text = format!(r#"[3,"RoomMessage",{}]"#, around.replace('_', &parts.join(",")));
             prop_assert_eq!(Sorter::new(1).sort(text.as_bytes()), Sorter::new(1).decode(text.as_bytes()));
         }
+    }
+
+    #[test]
+    fn the_packet_of_a_step_is_short_for_a_message() {
+        let long = sort(&mut Sorter::new(1), r#"[3,"RoomMessage",{"type":"$step","data":[7,{"dx":1}]}]"#);
+        assert_eq!(sort(&mut Sorter::new(1), r#"[8,7,{"dx":1}]"#), long);
     }
 
     fn code(action: &Action) -> Option<&ErrorCode> {

@@ -186,7 +186,7 @@ impl Reader {
             _ => return,
         };
         if compact_state || (reservations && self.shared.config.message_bytes_max != MESSAGE_BYTES_MAX) {
-            let data = json!({ "messageBytes": self.shared.config.message_bytes_max });
+            let data = json!({ "messageBytes": self.shared.config.message_bytes_max, "steps": true });
             self.connection.send(Outgoing::message(message::LIMITS, data));
         }
     }

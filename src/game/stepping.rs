@@ -1,0 +1,66 @@
+//! Runs a room with [`Room::STEPS`]: takes its inputs, applies them at each tick, and tells players how far it is.
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::{Room, input};
+use crate::{
+    clock::millis,
+    protocol::{
+        lenient,
+        message::{ERROR, TICK},
+    },
+    room::{Outgoing, Player, RoomContext, RoomError, Step},
+};
+
+impl Step {
+    /// Reads the input as your own type.
+    ///
+    /// # Errors
+    /// [`RoomError::Malformed`] names the wrong field.
+    pub fn read<T: DeserializeOwned>(&self) -> Result<T, RoomError> {
+        let read = if input::is_in_range(&self.input) {
+            T::deserialize(&self.input).or_else(|_| lenient::read(&mut self.input.clone()))
+        } else {
+            Err("a number is too large".to_owned())
+        };
+        read.map_err(|problem| RoomError::Malformed(format!("step: {problem}")))
+    }
+}
+
+pub(super) fn check_config(ctx: &RoomContext) -> Result<(), RoomError> {
+    if ctx.tick_rate() == 0 { Err("a room with `STEPS` needs a `tick_rate` in its `CONFIG`".into()) } else { Ok(()) }
+}
+
+pub(super) fn receive(ctx: &mut RoomContext, player: &Player, data: Value) {
+    let (rate, now_ms) = (ctx.tick_rate(), millis(ctx.clock().boot()));
+    if let Err(problem) = ctx.steps.get_or_insert_default().receive(player.id(), data, rate, now_ms) {
+        player.send(ERROR, &json!({ "message": problem }));
+    }
+}
+
+/// `dt` is the time that has really passed.
+pub(super) fn tick<R: Room>(room: &mut R, ctx: &mut RoomContext, dt: f32) {
+    let rate = ctx.tick_rate();
+    for (id, step) in ctx.steps.get_or_insert_default().advance(dt, rate) {
+        let Some(player) = ctx.player(&id) else { continue };
+        ctx.acting_player = Some(id);
+        if let Err(error) = room.on_step(ctx, &player, step) {
+            player.send(ERROR, &json!({ "message": error.to_string() }));
+        }
+    }
+    ctx.acting_player = None;
+    #[expect(clippy::cast_precision_loss, reason = "it is at most 1,000")]
+    room.on_tick(ctx, 1.0 / rate as f32);
+}
+
+/// Follows each state, also one without changes.
+pub(super) fn show_tick(ctx: &mut RoomContext) -> Result<(), RoomError> {
+    let (rate, now_ms) = (ctx.tick_rate(), millis(ctx.clock().boot()));
+    for member in ctx.audience() {
+        let player = (!member.is_watching).then(|| member.player.id());
+        let report = ctx.steps.get_or_insert_default().report(player, rate, now_ms);
+        ctx.send_state(&[member.connection], &Outgoing::message(TICK, report))?;
+    }
+    Ok(())
+}

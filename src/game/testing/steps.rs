@@ -1,0 +1,44 @@
+//! [Steps](crate::guide::steps) in a [`TestRoom`].
+
+use std::time::Duration;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::{
+    game::{Room, TestRoom, stepping},
+    model::PlayerId,
+};
+
+impl<R: Room> TestRoom<R> {
+    /// A player sends its next [step](crate::guide::steps). It is applied when [time passes](Self::advance). `seen` is the
+    /// tick that the player's screen showed.
+    ///
+    /// # Panics
+    /// If the room has no `STEPS`, or the input cannot be written as JSON.
+    pub fn step(&mut self, player: &PlayerId, input: &impl Serialize, seen: Option<f64>) {
+        assert!(R::STEPS, "the room has no `STEPS`");
+        let number = self.context().steps.as_ref().map_or(1, |steps| steps.next_number(player));
+        let player = self.player(player);
+        self.call(|_, ctx| stepping::receive(ctx, &player, json!([number, input, seen])));
+    }
+
+    /// Plays one input a tick, and returns what the player saw at first and after each. Write it to a file: `checkSteps` in
+    /// JavaScript and `Prediction.Check` in C# [compare the client's step with it](crate::guide::steps#test-that-both-steps-agree).
+    ///
+    /// # Panics
+    /// As [`step`](Self::step).
+    pub fn trace(&mut self, player: &PlayerId, inputs: impl IntoIterator<Item = impl Serialize>) -> Value {
+        let seen = |room: &mut Self, input: Value| {
+            let state = room.sees(player).clone();
+            json!({ "input": input, "playerId": player, "state": state, "own": room.sees_alone(player) })
+        };
+        let mut trace = vec![seen(self, Value::Null)];
+        for input in inputs {
+            self.step(player, &input, None);
+            self.advance(Duration::from_secs(1) / R::CONFIG.tick_rate);
+            trace.push(seen(self, json!(input)));
+        }
+        trace.into()
+    }
+}

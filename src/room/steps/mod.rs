@@ -1,0 +1,107 @@
+//! The fixed step of a room: its tick, and each player's numbered inputs. Pure: time is passed in.
+//!
+//! ```text
+//! client ─ `$step` 7, 8, 9 ─► queue ─ one for each tick ─► `on_step` ─► state, then `$tick`: "7 is applied, 2 wait"
+//! ```
+//! All of it is saved with the room, so a restored state says which inputs it includes. The client repeats the others.
+
+mod queue;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use self::queue::Queue;
+use crate::model::PlayerId;
+
+/// One input of a player in a room with [steps](crate::guide::steps).
+#[derive(Debug)]
+pub struct Step {
+    pub(crate) input: Value,
+    seen: f64,
+    is_repeated: bool,
+}
+
+impl Step {
+    /// The tick at which the player saw the others when it made this input, with a fraction. It is the current tick if the
+    /// client does not interpolate, and never later. A client can claim any earlier one: a
+    /// [`History`](crate::game::History) sets the limit.
+    pub fn seen(&self) -> f64 {
+        self.seen
+    }
+
+    /// Whether the client has sent it again, after a rollback or a lost connection. It is still applied only once in this
+    /// history of the room, but it is late: keep its movement, and drop its shot.
+    pub fn is_repeated(&self) -> bool {
+        self.is_repeated
+    }
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Steps {
+    tick: u64,
+    queues: BTreeMap<PlayerId, Queue>,
+    /// How far the ticks are behind their times, below one tick.
+    #[serde(skip)]
+    behind: f32,
+}
+
+impl Steps {
+    pub(crate) fn tick(&self) -> u64 {
+        self.tick
+    }
+
+    /// Takes the data of a `$step`. `rate`: ticks a second.
+    pub(crate) fn receive(&mut self, player: &PlayerId, data: Value, rate: u32, now_ms: u64) -> Result<(), String> {
+        match self.queues.get_mut(player) {
+            Some(queue) => queue.receive(data, rate, now_ms),
+            None => self.queues.entry(player.clone()).or_insert(Queue::new(rate)).receive(data, rate, now_ms),
+        }
+    }
+
+    /// Begins the next tick, `dt` seconds after the last one. Returns the inputs to apply, in order.
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_precision_loss,
+        clippy::cast_sign_loss,
+        reason = "rates and ticks are small enough, and the casts saturate"
+    )]
+    pub(crate) fn advance(&mut self, dt: f32, rate: u32) -> Vec<(PlayerId, Step)> {
+        self.tick += 1;
+        // Clients do not skip the ticks that a busy server skips.
+        self.behind = (self.behind + dt * rate as f32 - 1.0).max(-1.0);
+        let skipped = self.behind as u32;
+        self.behind -= skipped as f32;
+        let (mut due, now) = (Vec::new(), self.tick as f64);
+        for (player, queue) in &mut self.queues {
+            for sent in queue.take_due(skipped.saturating_add(1), rate).filter(|sent| !sent.input.is_null()) {
+                let seen = sent.seen.map_or(now, |seen| seen.min(now));
+                due.push((player.clone(), Step { input: sent.input, seen, is_repeated: sent.is_repeated }));
+            }
+        }
+        due
+    }
+
+    /// The data of `$tick`, for a player or a spectator.
+    pub(crate) fn report(&self, player: Option<&PlayerId>, rate: u32, now_ms: u64) -> Value {
+        let queue = player.and_then(|player| self.queues.get(player));
+        [self.tick, rate.into()].into_iter().chain(queue.into_iter().flat_map(|queue| queue.report(now_ms))).collect()
+    }
+
+    /// The number of a player's next input.
+    pub(crate) fn next_number(&self, player: &PlayerId) -> u64 {
+        self.queues.get(player).map_or(0, Queue::received) + 1
+    }
+
+    pub(crate) fn forget(&mut self, player: &PlayerId) {
+        self.queues.remove(player);
+    }
+
+    /// The room was restored: its clients are about to repeat what it has lost.
+    pub(crate) fn allow_catching_up(&mut self, rate: u32) {
+        self.queues.values_mut().for_each(|queue| queue.allow_burst(rate));
+    }
+}

@@ -1,0 +1,104 @@
+//! One player's inputs: each number is applied once and in order, and no faster than time passes.
+
+use std::collections::{VecDeque, vec_deque::Drain};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::protocol::json_bytes;
+
+/// So many inputs may stay in the queue after a tick, to even out jitter. Clients slow down when they do.
+pub(super) const SLACK: usize = 2;
+/// Ticks without an input are made up for later, up to this part of a second.
+pub(super) const CREDIT_DIVISOR: u32 = 4;
+/// The seconds of input that clients keep, and may repeat at once after a restore.
+pub(super) const BURST_SECONDS: u32 = 2;
+/// Waiting inputs are saved, so they must not fill the snapshot.
+const INPUT_BYTES_MAX: usize = 256;
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Sent {
+    pub(super) input: Value,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) seen: Option<f64>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_repeated: bool,
+    /// By this server's clock.
+    #[serde(skip)]
+    arrived_ms: Option<u64>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Queue {
+    /// The number of the last input that was applied. The waiting ones follow it without a gap.
+    applied: u64,
+    waiting: VecDeque<Sent>,
+    /// The last one received, which a bare number stands for.
+    last: Sent,
+    /// How many inputs may be applied beyond one for each coming tick.
+    credit: u32,
+    /// How many more inputs bring their own credit.
+    #[serde(skip)]
+    burst: u32,
+    #[serde(skip)]
+    applied_arrived_ms: Option<u64>,
+}
+
+impl Queue {
+    pub(super) fn new(rate: u32) -> Self {
+        Self { credit: rate / CREDIT_DIVISOR, ..Self::default() }
+    }
+
+    pub(super) fn received(&self) -> u64 {
+        self.applied + self.waiting.len() as u64
+    }
+
+    pub(super) fn allow_burst(&mut self, rate: u32) {
+        self.burst = rate * BURST_SECONDS;
+    }
+
+    /// Takes `[number]` or `[number, input, seen?, repeated?]`. It ignores all but the next number, and that too while a
+    /// second of input waits: the client sends again what the reports do not count.
+    pub(super) fn receive(&mut self, mut data: Value, rate: u32, now_ms: u64) -> Result<(), String> {
+        let number = data[0].as_u64().ok_or("a step is [number, input, seen, repeated]")?;
+        if number != self.received() + 1 || self.waiting.len() >= (rate + self.credit) as usize {
+            return Ok(());
+        }
+        let mut outcome = Ok(());
+        if let Some(input) = data.get_mut(1) {
+            self.last.input = input.take();
+            self.last.seen = data[2].as_f64();
+            if !json_bytes(&self.last.input).is_ok_and(|bytes| bytes <= INPUT_BYTES_MAX) {
+                // It still counts, or the client would send it again and again.
+                self.last.input = Value::Null;
+                outcome = Err(format!("step {number} is skipped: its input has more than {INPUT_BYTES_MAX} bytes"));
+            }
+        } else {
+            self.last.seen = self.last.seen.map(|seen| seen + 1.0);
+        }
+        self.waiting.push_back(Sent { is_repeated: data[3] == true, arrived_ms: Some(now_ms), ..self.last.clone() });
+        if self.burst > 0 {
+            (self.burst, self.credit) = (self.burst - 1, self.credit + 1);
+        }
+        outcome
+    }
+
+    /// The inputs of a tick that stands for so many `ticks`: one, or more to catch up.
+    pub(super) fn take_due(&mut self, ticks: u32, rate: u32) -> Drain<'_, Sent> {
+        let allowed = self.credit.saturating_add(ticks);
+        let wanted = self.waiting.len().saturating_sub(SLACK).max(1).min(self.waiting.len());
+        let count = u32::try_from(wanted).unwrap_or(u32::MAX).min(allowed);
+        self.credit = (allowed - count).min(rate / CREDIT_DIVISOR);
+        self.applied += u64::from(count);
+        if let Some(last) = (count as usize).checked_sub(1) {
+            self.applied_arrived_ms = self.waiting[last].arrived_ms;
+        }
+        self.waiting.drain(..count as usize)
+    }
+
+    /// The last applied number, how many wait, and how long ago the applied one has arrived, if that is known.
+    pub(super) fn report(&self, now_ms: u64) -> impl Iterator<Item = u64> {
+        let held_ms = self.applied_arrived_ms.map(|arrived_ms| now_ms.saturating_sub(arrived_ms));
+        [self.applied, self.waiting.len() as u64].into_iter().chain(held_ms)
+    }
+}

@@ -1,0 +1,85 @@
+//! Rooms with a fixed step apply numbered inputs once, also across the loss of their server.
+
+use std::time::Duration;
+
+use roomraft::{
+    game::{Step, TestCluster, TestRoom},
+    prelude::*,
+};
+
+const TICK: Duration = Duration::from_millis(50);
+
+#[derive(Default, Serialize, Deserialize)]
+struct Typist {
+    text: String,
+    seconds: f32,
+}
+
+impl Room for Typist {
+    type Input = ();
+    const CONFIG: RoomConfig = RoomConfig::new().tick_rate(20);
+    const STEPS: bool = true;
+
+    fn on_step(&mut self, _: &mut RoomContext, _: &Player, step: Step) -> Result<(), RoomError> {
+        let letter: char = step.read()?;
+        self.text.push(if step.is_repeated() { letter.to_ascii_uppercase() } else { letter });
+        Ok(())
+    }
+
+    fn on_tick(&mut self, _: &mut RoomContext, dt: f32) {
+        self.seconds = dt;
+    }
+}
+
+#[test]
+fn waiting_inputs_and_the_tick_are_saved_and_a_wrong_input_fails_alone() {
+    let mut room = TestRoom::<Typist>::new().strict();
+    let ada = room.join("ada");
+    for input in [json!("a"), json!(7), json!("b")] {
+        room.step(&ada, &input, None);
+    }
+    room.advance(TICK);
+    assert_eq!(room.text, "a");
+    room.restart();
+    room.advance(TICK * 2);
+    assert_eq!((room.text.as_str(), room.context().tick()), ("ab", 3));
+    let heard = room.heard(&ada);
+    assert!(
+        matches!(&heard[..], [(name, data)] if name == "$error" && data.to_string().contains("step:")),
+        "{heard:?}"
+    );
+    room.leave(&ada);
+    assert_eq!(room.saved()["steps"]["queues"], json!({}));
+}
+
+#[test]
+#[should_panic(expected = "needs a `tick_rate`")]
+fn steps_without_ticks_are_refused() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Still;
+
+    impl Room for Still {
+        type Input = ();
+        const STEPS: bool = true;
+    }
+
+    TestRoom::<Still>::new();
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_crash_a_client_may_repeat_everything_and_only_what_was_lost_is_applied() {
+    let mut cluster = TestCluster::start::<Typist>("typist", 3).await;
+    let mut ada = cluster.join("ada").await;
+    for (number, letter) in (1..).zip("abc".chars()) {
+        ada.say("$step", (number, letter)).await;
+    }
+    ada.sees(|state| state["text"] == "abc").await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    cluster.kill(ada.server()).await;
+    for (number, letter) in (1..).zip("abcde".chars()) {
+        ada.say("$step", (number, letter, (), true)).await;
+    }
+    ada.say("$step", [6]).await;
+    let state = ada.sees(|state| state["text"].as_str().is_some_and(|text| text.ends_with('e'))).await;
+    assert_eq!((&state["text"], &state["seconds"]), (&json!("abcDEe"), &json!(0.05)));
+}
