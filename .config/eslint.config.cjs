@@ -1,4 +1,4 @@
-// Lints the browser client, its tests, the example `tag` and the peer on Bun. Run from the repository's root; see .github/CONTRIBUTING.md.
+// Lints the browser client, its tests, the examples `tag` and `shooter`, and the peer on Bun. Run from the repository's root; see .github/CONTRIBUTING.md.
 
 // Both come with ESLint 9, which is installed outside the source tree.
 const requireFromEslint = require("node:module").createRequire(require.main.filename)
@@ -22,7 +22,7 @@ module.exports = [
     },
   },
   {
-    files: ["src/sdk/js/src/*.js"],
+    files: ["src/sdk/js/src/**/*.js"],
     // All that every runtime has. Anything else is optional, and read from `globalThis`.
     languageOptions: { globals: { setTimeout: false, clearTimeout: false, setInterval: false, clearInterval: false } },
     rules: {
@@ -33,6 +33,6 @@ module.exports = [
       ],
     },
   },
-  { files: ["examples/tag/*.js"], languageOptions: { globals: globals.browser } },
+  { files: ["examples/*/*.js"], languageOptions: { globals: globals.browser } },
   { files: ["**/*.mjs"], languageOptions: { globals: globals.nodeBuiltin } },
 ]

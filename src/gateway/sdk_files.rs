@@ -1,4 +1,5 @@
-//! The clients that every gateway serves: `GET /roomraft.js` with its types, `GET /roomraft.d.ts`, and `GET /Roomraft.cs`.
+//! The clients that every gateway serves: `GET /roomraft.js` and `GET /roomraft-steps.js`, each with its types in a `.d.ts`,
+//! and `GET /Roomraft.cs`.
 //!
 //! Pages of any origin may load them: who may connect is decided elsewhere. Their sources are in `src/sdk`. The bundle
 //! `roomraft.js` is committed in the npm package `src/gateway/web`, so the crate builds without Node.
@@ -51,6 +52,11 @@ const CSHARP_CLIENT: &str = csharp_file![
     "Json/Member.cs",
     "Json/Shape.cs",
     "Json/ToJson.cs",
+    "Steps/Interpolation.cs",
+    "Steps/Prediction.cs",
+    "Steps/ServerClock.cs",
+    "Steps/Smoothing.cs",
+    "Steps/StepInputs.cs",
     "Internal/AddressBook.cs",
     "Internal/Backlog.cs",
     "Internal/CompactReader.cs",
@@ -75,10 +81,16 @@ const CSHARP_CLIENT: &str = csharp_file![
     "Internal/Ticket.cs",
 ];
 
-static FILES: LazyLock<[File; 3]> = LazyLock::new(|| {
+static FILES: LazyLock<[File; 5]> = LazyLock::new(|| {
     [
         File::new("/roomraft.js", "text/javascript; charset=utf-8", CLIENT),
         File::new("/roomraft.d.ts", "application/typescript; charset=utf-8", include_str!("web/roomraft.d.ts")),
+        File::new("/roomraft-steps.js", "text/javascript; charset=utf-8", include_str!("web/roomraft-steps.js")),
+        File::new(
+            "/roomraft-steps.d.ts",
+            "application/typescript; charset=utf-8",
+            include_str!("web/roomraft-steps.d.ts"),
+        ),
         File::new("/Roomraft.cs", "text/plain; charset=utf-8", CSHARP_CLIENT),
     ]
 });

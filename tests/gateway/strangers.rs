@@ -47,6 +47,8 @@ async fn every_page_may_load_the_client_and_asks_whether_it_has_changed() {
     for (path, kind, part) in [
         ("/roomraft.js", "text/javascript", "export class Client"),
         ("/roomraft.d.ts", "application/typescript", "export interface Room"),
+        ("/roomraft-steps.js", "text/javascript", "export function predict"),
+        ("/roomraft-steps.d.ts", "application/typescript", "export interface Prediction"),
         ("/Roomraft.cs", "text/plain", "public sealed class Client"),
     ] {
         let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\norigin: https://play.example.com\r\n");

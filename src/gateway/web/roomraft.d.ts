@@ -5,8 +5,10 @@
  *
  * All methods retry temporary failures at every address until {@link ClientOptions.timeoutMs} has passed, and reject with a
  * {@link RoomraftError}.
+ *
+ * `Rooms` may describe the game: a {@link RoomTypes} for each room type. TypeScript then checks names and data.
  */
-export class Client {
+export class Client<Rooms = any> {
   /**
    * @param addresses One or more of: a URL (`wss://play.example.com/game`), a host (`example.com:3000`), which gets `wss:`
    * on an `https:` page and `ws:` elsewhere, or a path relative to the page (`/game`, `./game`). One is
@@ -16,29 +18,36 @@ export class Client {
   constructor(addresses: string | string[], options?: ClientOptions)
 
   /** Joins an open room of this type, or creates one. */
-  joinOrCreate(roomType: string, options?: JoinOptions): Promise<Room>
+  joinOrCreate<Type extends keyof Rooms & string>(roomType: Type, options?: JoinOptions): Promise<RoomOf<Rooms, Type>>
 
   /** Joins a room by id. Rejects with `NOT_FOUND` if it does not exist, is full or is locked. */
-  join(roomId: string, options?: Pick<JoinOptions, "playerData">): Promise<Room>
+  join<Type extends keyof Rooms>(roomId: string, options?: Pick<JoinOptions, "playerData">): Promise<RoomOf<Rooms, Type>>
 
   /**
    * Joins the named room of a type with this key, and creates it if there is none. The key is any text of 1 to 72 bytes.
    * Rejects with `INVALID_REQUEST` if the game does not let this player create it.
    */
-  joinNamed(roomType: string, key: string, options?: Pick<JoinOptions, "playerData">): Promise<Room>
+  joinNamed<Type extends keyof Rooms & string>(
+    roomType: Type,
+    key: string,
+    options?: Pick<JoinOptions, "playerData">,
+  ): Promise<RoomOf<Rooms, Type>>
 
   /** Joins as a spectator, who takes no seat and receives the state and broadcasts. */
-  watch(roomId: string): Promise<Room>
+  watch<Type extends keyof Rooms>(roomId: string): Promise<RoomOf<Rooms, Type>>
 
   /**
    * Waits in a queue, without a time limit, and joins the match that it finds. The player keeps its waiting time when a
    * server fails. Rejects with `NOT_FOUND` if there is no such queue or it is full, and with `INVALID_REQUEST` if the game
    * refuses the player or the same login enters the queue again.
    */
-  findMatch(queue: string, options?: MatchOptions): Promise<Room & { readonly team: number }>
+  findMatch<Type extends keyof Rooms>(
+    queue: string,
+    options?: MatchOptions,
+  ): Promise<RoomOf<Rooms, Type> & { readonly team: number }>
 
   /** Resumes a session with its {@link Room.token}, for example on another page. See also {@link ClientOptions.keepSeat}. */
-  reconnect(token: string): Promise<Room>
+  reconnect<Type extends keyof Rooms>(token: string): Promise<RoomOf<Rooms, Type>>
 
   /** Lists the rooms of all servers, oldest first. A long list takes several requests. */
   list(query?: RoomQuery): Promise<RoomInfo[]>
@@ -175,8 +184,8 @@ export interface Room {
   /** The state that all players see; `undefined` if the room has none. Do not modify it: updates are applied to it. */
   readonly state: any
   /**
-   * The state that only this player sees, such as a hand of cards. `onMessage("$own", …)` receives each new value, or
-   * `undefined` if it is gone after a reconnect. It changes together with the {@link state} of the same moment.
+   * The state that only this player sees, such as a hand of cards. It changes together with the {@link state} of the same
+   * moment. {@link onOwn} and `onMessage("$own", …)` receive each new value.
    */
   readonly own: any
 
@@ -191,6 +200,19 @@ export interface Room {
    * with `null` for removed ones. When the whole state is replaced, as after a reconnect, `changes === state`.
    */
   onState<T = any>(handler: (state: T, changes: any) => void): () => void
+
+  /**
+   * Calls `handler` asynchronously with the current {@link own}, if there is one, then after each update. It gets `undefined`
+   * if that is gone after a reconnect.
+   */
+  onOwn<T = any>(handler: (own: T) => void): () => void
+
+  /**
+   * In a room with steps, calls `handler` when {@link state} and {@link own} are those of a tick, also if nothing has changed.
+   * `roomraft/steps` is built on it. Once the player has sent a step, `applied` is the number of the last one that the state
+   * includes, `waiting` counts those that the room has besides, and `heldMs` is how long it has had the applied one.
+   */
+  onTick(handler: (tick: number, rate: number, applied?: number, waiting?: number, heldMs?: number) => void): () => void
 
   /**
    * Calls `handler` when {@link status} changes. It is also called if the room's server fails while the connection stays
@@ -212,6 +234,61 @@ export interface Room {
    */
   leave(): Promise<void>
 }
+
+/** The description of a room type, for {@link Client}. What it leaves out is not checked. */
+export interface RoomTypes {
+  /** What `view` returns. */
+  state?: unknown
+  /** What `view_for` returns. */
+  own?: unknown
+  /** The room's `Input`: the union that `ts-rs` makes of the enum, or the data of each type, as in `{ steer: Steer }`. */
+  inputs?: unknown
+  /** The data of each type of message that the room sends, in either form. */
+  messages?: unknown
+  /** The answer to each type of request. Its data is that of the input of the same name. */
+  requests?: unknown
+  /** The input of a step. */
+  step?: unknown
+}
+
+/** The room of a type: a {@link TypedRoom}, or a plain {@link Room} if there is no description. */
+export type RoomOf<Rooms, Type extends keyof Rooms> = unknown extends Rooms
+  ? Room
+  : Type extends unknown
+    ? TypedRoom<Rooms[Type]>
+    : never
+
+/** A {@link Room} whose names and data are checked against a {@link RoomTypes}. */
+export interface TypedRoom<Types> extends Omit<Room, "state" | "own" | "send" | "request" | "onMessage" | "onState" | "onOwn"> {
+  /** Only for the type checker: it has no value. */
+  readonly types?: Types
+  readonly state: Part<Types, "state">
+  readonly own: Part<Types, "own"> | undefined
+  send<Name extends Names<Part<Types, "inputs">>>(type: Name, ...data: DataArgument<Types, Name>): boolean
+  request<Name extends Names<Part<Types, "requests">>>(
+    type: Name,
+    ...rest: [...DataArgument<Types, Name>, RequestOptions?]
+  ): Promise<Data<Part<Types, "requests">, Name>>
+  onMessage(type: "*", handler: (data: unknown, type: string) => void): () => void
+  onMessage(type: "$error", handler: (data: { message: string }) => void): () => void
+  onMessage<Name extends Names<Part<Types, "messages">>>(
+    type: Name,
+    handler: (data: Data<Part<Types, "messages">, Name>) => void,
+  ): () => void
+  onState(handler: (state: Part<Types, "state">, changes: any) => void): () => void
+  onOwn(handler: (own: Part<Types, "own"> | undefined) => void): () => void
+}
+
+type Part<Types, Key> = Key extends keyof Types ? Types[Key] : any
+/** A variant of a Rust enum is also known by its name with a small first letter. */
+type Spellings<Name> = Name extends string ? Name | Uncapitalize<Name> : never
+type Names<Union> = unknown extends Union ? string : Union extends string ? Spellings<Union> : Spellings<keyof Union>
+type Data<Union, Name> = unknown extends Union
+  ? any
+  : Union extends string
+    ? Name extends Spellings<Union> ? undefined : never
+    : { [Key in keyof Union]: Name extends Spellings<Key> ? Union[Key] : never }[keyof Union]
+type DataArgument<Types, Name, Given = Data<Part<Types, "inputs">, Name>> = undefined extends Given ? [Given?] : [Given]
 
 export interface RequestOptions {
   /** How long the request is repeated, in milliseconds. Default: {@link ClientOptions.timeoutMs}. */
@@ -286,3 +363,6 @@ export class RoomraftError extends Error {
    */
   readonly reason: string | undefined
 }
+
+// Without this, the helper types above would be exported too.
+export {}

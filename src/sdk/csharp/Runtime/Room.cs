@@ -18,16 +18,27 @@ namespace Roomraft
         readonly Seat _seat;
         readonly Backlog.Lane _notices = new Backlog.Lane { CountMax = NoticesMax };
         readonly Handlers<Action> _rollbackHandlers = new Handlers<Action>();
+        Backlog.Lane _ticks;
+        ServerClock _clock;
 
         internal Room(Context context)
         {
             _context = context;
             _backlog = new Backlog(this);
             _seat = new Seat(context, _backlog);
-            _seat.OnRollback = () => _backlog.Add(_notices, () => _rollbackHandlers.ForEach(_backlog.Call));
+            _seat.OnRollback = () => _backlog.Add(_notices, () =>
+            {
+                Interrupted?.Invoke();
+                _rollbackHandlers.ForEach(_backlog.Call);
+            });
+            _seat.OnTick = report => _backlog.Add(_ticks = _ticks ?? Backlog.Lane.OfVersions(), () => _backlog.Raise(Ticked, report));
             _seat.OnStatus = change =>
             {
-                _backlog.Add(_notices, () => _backlog.Raise(StatusChanged, change));
+                _backlog.Add(_notices, () =>
+                {
+                    Interrupted?.Invoke();
+                    _backlog.Raise(StatusChanged, change);
+                });
                 if (change.Status == RoomStatus.Left) _backlog.HasEnded = true;
             };
         }
@@ -83,6 +94,15 @@ namespace Roomraft
             add => _rollbackHandlers.Add(value, value);
             remove => _rollbackHandlers.Remove(value);
         }
+
+        /// <summary>In a room with steps: <see cref="State"/> and <see cref="Own"/> are those of this tick.</summary>
+        internal event Action<TickReport> Ticked;
+
+        /// <summary>The connection or the room's server was lost, or the player is back.</summary>
+        internal event Action Interrupted;
+
+        /// <summary>The time of a room with steps. It follows the room from the first use on.</summary>
+        public ServerClock Clock => _clock = _clock ?? new ServerClock(this, _context.Loop);
 
         /// <summary>The room's id, for others to join.</summary>
         public string Id => _seat.Id;
@@ -239,6 +259,10 @@ namespace Roomraft
         {
             set => _seat.OnEnd = value;
         }
+
+        internal JsonValue ToJson(object value) => _context.ToJson(value);
+
+        internal void SendStep(JsonValue data) => _context.Loop.Post(() => _seat.Link?.SendStep(data));
 
         internal void Abandon() => _seat.Abandon();
 

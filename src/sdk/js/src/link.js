@@ -7,7 +7,8 @@ import { preciseNow } from "./runtime.js"
 /** @typedef {import("./client.js").Config} Config */
 /** @typedef {{ resolve: (response?: any) => void, reject: (error: Error) => void, sentCount: number }} Pending */
 
-export const PACKET = { request: 0, response: 1, error: 2, message: 3, heartbeat: 9 }
+export const PACKET = { request: 0, response: 1, error: 2, message: 3, step: 8, heartbeat: 9 }
+export const STEP_TYPE = "$step"
 /** The name under which binary messages are passed on. */
 export const BINARY = Symbol("binary")
 /** The handshake is tracked like a request with this id. */
@@ -28,6 +29,8 @@ export class Link {
   unconfirmed = []
   /** @type {RoomraftError | undefined} Why it closed. */
   error
+  /** Older servers do not read the short packet of a step. */
+  #readsSteps = false
   #addresses
   #socket
   #label
@@ -85,6 +88,13 @@ export class Link {
     this.#sentCount++
     this.unconfirmed.push(packet)
     if (!this.error) this.#socket.send(packet)
+  }
+
+  /** @param {any} data A prediction sends it again if it has to, so it is never unconfirmed. */
+  sendStep(data) {
+    const packet = this.#readsSteps ? [PACKET.step].concat(data) : [PACKET.message, "RoomMessage", { type: STEP_TYPE, data }]
+    if (!this.error) this.#socket.send(JSON.stringify(packet))
+    return true
   }
 
   /**
@@ -162,7 +172,7 @@ export class Link {
   /** @param {string | symbol} name @param {any} data */
   #pass(name, data) {
     if (name === "$busy") this.#onBusy(data)
-    else if (name === "$limits") this.messageBytesMax = data.messageBytes
+    else if (name === "$limits") [this.messageBytesMax, this.#readsSteps] = [data.messageBytes, data.steps]
     else if (name === "$addresses") this.#addresses.learn(data.addresses, this.url)
     else if (this.#onMessage) this.#onMessage(name, data)
     else this.#backlog.push([name, data])

@@ -1,4 +1,4 @@
-import { PACKET, totalLength } from "./link.js"
+import { PACKET, STEP_TYPE, totalLength } from "./link.js"
 import { utf8Length } from "./utf8.js"
 
 /** @typedef {import("roomraft").Message} Message */
@@ -23,6 +23,7 @@ export class Outbox {
 
   /** @param {Message} message @param {Link} [link] @returns {boolean} Whether it was accepted. */
   send(message, link) {
+    if (message.type === STEP_TYPE) return link?.sendStep(message.data) ?? false
     const packet = JSON.stringify([PACKET.message, "RoomMessage", message])
     return link ? this.#transmit(packet, link) : this.#enqueue(packet)
   }
@@ -70,11 +71,11 @@ export function fits(packet, { messageBytesMax }) {
 }
 
 /**
- * Requests are sent again, so they are never uncertain.
+ * Requests and steps are sent again, so they are never uncertain.
  * @param {Message[]} messages
  */
 export function withoutRequests(messages) {
-  return messages.filter(({ type }) => type !== REQUEST)
+  return messages.filter(({ type }) => type !== REQUEST && type !== STEP_TYPE)
 }
 
 /** @param {string[]} packets @returns {Message[]} */

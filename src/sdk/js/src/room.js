@@ -67,6 +67,10 @@ export class Room {
   #statusHandlers = new Set()
   /** @type {Set<(state: any, changes: any) => void>} */
   #stateHandlers = new Set()
+  /** @type {Set<Function>} */
+  #ownHandlers = new Set()
+  /** @type {Set<Function>} */
+  #tickHandlers = new Set()
   /** @type {(error?: RoomraftError) => void} */
   #settleFirstState = () => {}
   /** @type {Promise<RoomraftError | undefined>} */
@@ -145,6 +149,17 @@ export class Room {
     return subscribe(this.#stateHandlers, handler)
   }
 
+  /** @type {PublicRoom["onOwn"]} */
+  onOwn(handler) {
+    if (this.own !== undefined) defer(() => notify([handler], this.own))
+    return subscribe(this.#ownHandlers, handler)
+  }
+
+  /** @type {PublicRoom["onTick"]} */
+  onTick(handler) {
+    return subscribe(this.#tickHandlers, handler)
+  }
+
   /** @type {PublicRoom["onRollback"]} */
   onRollback(handler) {
     return subscribe(this.#rollbacks.handlers, handler)
@@ -190,6 +205,8 @@ export class Room {
       this.#reconnect(moved, resolveRedirect(data.address, this.address))
     } else if (name === "$timers") {
       this.#deadlines = new Map(Object.entries(data).map(([timer, leftMs]) => [timer, Date.now() + leftMs]))
+    } else if (name === "$tick") {
+      notify(this.#tickHandlers, ...data)
     } else if (name === "$restored") {
       this.#requests.repeatAll()
     } else if (name === "$uncertain") {
@@ -241,7 +258,7 @@ export class Room {
     if (isWhole && this.own !== undefined) {
       this.own = undefined
       // The server sends it again right after the state, unless it is gone.
-      setTimeout(() => this.own === undefined && this.#inbox.deliver("$own", undefined), OWN_STATE_WAIT_MS)
+      setTimeout(() => this.own === undefined && this.#setOwn(undefined)(), OWN_STATE_WAIT_MS)
     }
     this.#settleFirstState()
     return () => notify(this.#stateHandlers, state, changes)
@@ -253,7 +270,10 @@ export class Room {
    */
   #setOwn(value) {
     this.own = value
-    return () => this.#inbox.deliver("$own", value)
+    return () => {
+      notify(this.#ownHandlers, value)
+      this.#inbox.deliver("$own", value)
+    }
   }
 
   /** @param {Search} search @param {Call} call @param {string[]} urls @param {number} timeoutMs */

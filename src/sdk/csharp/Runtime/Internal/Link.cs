@@ -19,7 +19,7 @@ namespace Roomraft.Internal
     /// <summary>One WebSocket and its pending requests. It closes once, whatever the reason.</summary>
     sealed class Link : ITransportListener
     {
-        const int RequestPacket = 0, ResponsePacket = 1, ErrorPacket = 2, MessagePacket = 3, HeartbeatPacket = 9;
+        const int RequestPacket = 0, ResponsePacket = 1, ErrorPacket = 2, MessagePacket = 3, StepPacket = 8, HeartbeatPacket = 9;
         /// <summary>The handshake is tracked like a request with this id.</summary>
         const int HandshakeId = 0;
         const int CloseTooLarge = 1009;
@@ -41,6 +41,8 @@ namespace Roomraft.Internal
         readonly Queue<Incoming> _unheard = new Queue<Incoming>();
         /// <summary>Older servers do not announce their limit.</summary>
         long _messageBytesMax = long.MaxValue;
+        /// <summary>Older servers do not read the short packet of a step.</summary>
+        bool _readsSteps;
         long _sentCount;
         int _lastId = HandshakeId;
         Alarm _ticker;
@@ -103,6 +105,10 @@ namespace Roomraft.Internal
             Transmit(packet);
             return null;
         }
+
+        /// <summary>A prediction sends it again if it has to, so it is never unconfirmed.</summary>
+        public void SendStep(JsonValue data) => Transmit(
+            _readsSteps ? $"[{StepPacket},{data.ToString().Substring(1)}" : RoomMessage(Message.ToJson(StepInputs.StepType, data)));
 
         /// <summary>Starts with the messages that arrived since the last response.</summary>
         public void Listen(Action<Incoming> onMessage, Action<RoomraftException> onClose)
@@ -246,7 +252,10 @@ namespace Roomraft.Internal
             {
                 if (message.Name == "$busy") Heartbeat.OnBusy(message.Data);
                 else if (message.Name == "$limits")
+                {
                     _messageBytesMax = message.Data["messageBytes"].As<long?>() ?? _messageBytesMax;
+                    _readsSteps = message.Data["steps"].IsTrue;
+                }
                 else if (message.Name == "$addresses") _context.Addresses.Learn(message.Data["addresses"], Url);
                 else if (_onMessage != null) _onMessage(message);
                 else _unheard.Enqueue(message);

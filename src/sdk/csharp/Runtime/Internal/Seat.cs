@@ -23,6 +23,7 @@ namespace Roomraft.Internal
         public volatile RoomStatus Status = RoomStatus.Reconnecting;
         public Action<StatusChange> OnStatus;
         public Action OnRollback;
+        public Action<TickReport> OnTick;
         /// <summary>Called in the loop when it begins to leave, and when it has: so before the game's handlers.</summary>
         public Action<RoomraftException> OnEnd;
 
@@ -164,6 +165,7 @@ namespace Roomraft.Internal
                 _timers = data;
                 _timersAt = _context.Loop.Now;
             }
+            else if (message.Name == "$tick") OnTick(new TickReport(data, _context.Loop.Now));
             else if (message.Name == "$uncertain") ReportUncertain(data["messages"]);
             else if (message.Name == "$redirect")
             {
@@ -239,8 +241,8 @@ namespace Roomraft.Internal
 
         static Message[] ToMessages(string[] packets) => WithoutRequests((packets ?? new string[0]).Select(Outbox.ToMessage));
 
-        /// <summary>Requests are repeated, and have an outcome of their own.</summary>
+        /// <summary>Requests and steps are repeated.</summary>
         static Message[] WithoutRequests(IEnumerable<Message> messages) =>
-            messages.Where(message => message.Type != Requests.RequestType).ToArray();
+            messages.Where(message => message.Type != Requests.RequestType && message.Type != StepInputs.StepType).ToArray();
     }
 }

@@ -142,6 +142,9 @@ namespace Roomraft
             return builder.ToObject();
         }
 
+        /// <summary>Like <see cref="As{T}"/>, with the default value for null.</summary>
+        internal T OrDefault<T>() => IsNull && typeof(T) != typeof(JsonValue) ? default(T) : As<T>();
+
         internal int IndexOf(string key)
         {
             if (KeyArray.Length <= LinearSearchMax) return System.Array.LastIndexOf(KeyArray, key);

@@ -1,0 +1,80 @@
+// Plays the lines of a scenario on virtual time. tests/csharp/Stepping.cs does the same with the C# client.
+//
+// A line's keys are read in order. These act:
+//   own, tick             the room sends this own state, or this `$tick`
+//   predict, interpolate  starts on `own.me` or `own.others`, before the line's tick
+//   hold                  the input is `{ dx }` from now on, and a step adds it to `x`
+//   wait                  so many milliseconds pass, with a frame after each 25
+//   event                 "rollback" or "reconnect"
+// The others are expected: me, others, sent (since the last check), stalled, corrected, roundTrip, serverTick.
+import assert from "node:assert/strict"
+import { interpolate, predict, serverClock } from "../../../src/gateway/web/roomraft-steps.js"
+import { Network } from "../client/network.mjs"
+
+export const FRAME_MS = 25
+
+export class Player {
+  #network = new Network({ a: {} }, { performance: undefined })
+  #dx = 0
+  #epoch = 0
+  #checkedCount = 0
+  #frame = {}
+
+  static async join() {
+    const player = new Player()
+    player.room = await player.#network.join()
+    player.room.onStatus((_, { uncertain, unsent }) => assert.deepEqual([uncertain, unsent], [[], []]))
+    player.clock = serverClock(player.room)
+    return player
+  }
+
+  /** @param {Record<string, any>} line */
+  async play(line) {
+    for (const [key, value] of Object.entries(line)) {
+      if (key === "own") this.#network.last.receive(3, "RoomMessage", { type: "$own", data: value, whole: true })
+      else if (key === "tick") this.#tick(value, line)
+      else if (key === "hold") this.#dx = value
+      else if (key === "wait") await this.#wait(value)
+      else if (key === "event") await this.#interrupt(value)
+      else if (key !== "predict" && key !== "interpolate") assert.deepEqual(rounded(this.observe(key)), rounded(value), key)
+    }
+  }
+
+  /** @param {string} key */
+  observe(key) {
+    if (key === "sent") {
+      const steps = this.#network.sockets.flatMap(({ sent }) => sent).filter((packet) => packet[2]?.type === "$step")
+      return steps.slice(this.#checkedCount, (this.#checkedCount = steps.length)).map((packet) => packet[2].data)
+    }
+    const [roundTrip, serverTick] = [this.clock.roundTripMs(), this.clock.tick()]
+    return { ...this.#frame, stalled: this.me?.isStalled, corrected: this.me?.correctedBy, roundTrip, serverTick }[key]
+  }
+
+  /** @param {number[]} data @param {Record<string, any>} line */
+  #tick(data, line) {
+    const step = (me, { dx }) => ({ ...me, x: me.x + dx })
+    if (line.predict) this.me = predict(this.room, { read: (room) => room.own.me, step, input: () => ({ dx: this.#dx }) })
+    if (line.interpolate) this.others = interpolate(this.room, (room) => room.own.others)
+    this.#network.last.receive(3, "$tick", data)
+  }
+
+  /** @param {number} ms */
+  async #wait(ms) {
+    for (let left = ms; left > 0; left -= FRAME_MS) {
+      await this.#network.advance(FRAME_MS)
+      this.#frame = { me: this.me?.value(), others: this.others?.value() }
+    }
+  }
+
+  /** @param {string} event */
+  async #interrupt(event) {
+    if (event === "rollback") return this.#network.last.receive(3, "$restored", { epoch: ++this.#epoch })
+    this.#network.last.onclose({ code: 1006 })
+    return this.#network.until(() => this.room.status === "playing")
+  }
+}
+
+/** @param {any} value */
+function rounded(value) {
+  return JSON.parse(JSON.stringify(value ?? null, (_, part) => (typeof part === "number" ? Math.round(part * 100) / 100 : part)))
+}

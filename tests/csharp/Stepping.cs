@@ -1,0 +1,141 @@
+// Prediction and interpolation. The argument is a file of scenarios, whose lines tests/browser/steps/player.mjs describes.
+using System;
+using System.Collections.Generic;
+using System.IO;
+using System.Linq;
+using Roomraft;
+using static Check;
+
+static class Stepping
+{
+    public static void ItPlaysEachScenarioAsTheBrowserClientDoes()
+    {
+        var scenarios = JsonValue.Parse(File.ReadAllText(Harness.Arguments[0]));
+        That(scenarios.Count > 0, "there are scenarios");
+        foreach (var name in scenarios.Keys)
+        {
+            var player = new Player();
+            for (var at = 0; at < scenarios[name].Count; at++) player.Play(scenarios[name][at], $"{name}, line {at + 1}");
+        }
+    }
+
+    public static void ItWorksWithTypesAndSendsShortPacketsWhereTheServerReadsThem()
+    {
+        var network = new Network();
+        var room = network.Join();
+        network.Last.Receive("[3, '$limits', {'messageBytes': 1000, 'steps': true}]");
+        network.Last.FromRoom("$own", "{'x': 1, 'hitPoints': 3}", ", 'whole': true");
+        network.Advance(0);
+        Func<Prediction<Body, Keys>> start = () => new Prediction<Body, Keys>(room, _ => room.Own, Walk, _ => new Keys { Dx = 4 });
+        start().Dispose();
+        var me = start();
+        Throws<InvalidOperationException>(() => start());
+        network.Last.Receive("[3, '$tick', [1, 10]]");
+        network.Advance(50);
+        var body = me.Value();
+        Equal("3 3", $"{body.X} {body.HitPoints}");
+        Equal(Json("[8, 1, {'dx': 4}]"), network.Last.Sent.Last());
+
+        // An older gateway lists steps as uncertain.
+        network.Last.Receive("[3, '$uncertain', {'messages': [{'type': '$step', 'data': [1]}]}]");
+        network.Advance(0);
+        Items("", network.Told);
+    }
+
+    public static void AStepThatDiffersFromTheServersIsNamed()
+    {
+        var trace = Json("[{'own': {'x': 0}}, {'input': {'dx': 1}, 'own': {'x': 1}}, {'input': {'dx': 1}, 'own': {'x': 3}}]");
+        var error = Throws<InvalidOperationException>(() => Prediction.Check<Body, Keys>(trace, seen => seen["own"], Walk));
+        Contains("step 2", error.Message);
+        Contains("value.x is 2 here, and 3 on the server", error.Message);
+        Prediction.Check<Body, Keys>(trace, seen => seen["own"], Walk, 1);
+    }
+
+    static Body Walk(Body body, Keys keys)
+    {
+        body.X += keys.Dx;
+        return body;
+    }
+
+    public sealed class Body
+    {
+        public float X;
+        public int HitPoints { get; set; }
+    }
+
+    public struct Keys
+    {
+        public int Dx;
+    }
+
+    sealed class Player
+    {
+        const int FrameMs = 25;
+
+        readonly Network _network = new Network();
+        readonly Room _room;
+        readonly ServerClock _clock;
+        readonly Dictionary<string, JsonValue> _frame = new Dictionary<string, JsonValue>();
+        Prediction<JsonValue, Keys> _me;
+        Interpolation<JsonValue> _others;
+        int _dx, _epoch, _checkedCount;
+
+        public Player()
+        {
+            _room = _network.Join();
+            _room.StatusChanged += change => Equal(0, change.Uncertain.Count + change.Unsent.Count);
+            _clock = _room.Clock;
+        }
+
+        public void Play(JsonValue line, string place)
+        {
+            foreach (var key in line.Keys.Except(new[] { "predict", "interpolate" }))
+            {
+                var value = line[key];
+                if (key == "own") _network.Last.FromRoom("$own", value.ToString(), ", 'whole': true");
+                else if (key == "tick") Tick(line);
+                else if (key == "hold") _dx = value.As<int>();
+                else if (key == "wait") Wait(value.As<int>());
+                else if (key == "event" && value.As<string>() == "reconnect") _network.Last.Break();
+                else if (key == "event") _network.Last.Receive($"[3, '$restored', {{'epoch': {++_epoch}}}]");
+                else Equal(null, Prediction.Difference(Observe(key), value, 0.0051, $"{place}: {key}"));
+                _network.Until(() => _room.Status == RoomStatus.Playing);
+            }
+        }
+
+        JsonValue Observe(string key)
+        {
+            switch (key)
+            {
+                case "sent":
+                    var steps = _network.Sockets.SelectMany(socket => socket.Messages).Skip(_checkedCount).ToList();
+                    _checkedCount += steps.Count;
+                    return JsonValue.From(steps.Select(message => message["data"]).ToList());
+                case "stalled": return JsonValue.From(_me.IsStalled);
+                case "corrected": return JsonValue.From(_me.CorrectedBy);
+                case "roundTrip": return JsonValue.From(_clock.RoundTripMs);
+                case "serverTick": return JsonValue.From(_clock.Tick);
+                default: return _frame[key];
+            }
+        }
+
+        void Tick(JsonValue line)
+        {
+            Func<JsonValue, Keys, JsonValue> step = (me, keys) => me.With("x", me["x"].As<double>() + keys.Dx);
+            if (line.ContainsKey("predict"))
+                _me = new Prediction<JsonValue, Keys>(_room, room => room.Own["me"], step, _ => new Keys { Dx = _dx });
+            if (line.ContainsKey("interpolate")) _others = new Interpolation<JsonValue>(_room, room => room.Own["others"]);
+            _network.Last.Receive($"[3, '$tick', {line["tick"]}]");
+        }
+
+        void Wait(int ms)
+        {
+            for (; ms > 0; ms -= FrameMs)
+            {
+                _network.Advance(FrameMs);
+                _frame["me"] = _me?.Value();
+                _frame["others"] = _others?.Value();
+            }
+        }
+    }
+}
