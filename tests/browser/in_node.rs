@@ -100,6 +100,18 @@ fn seats_are_kept_across_a_reload() {
     run(&["client/kept_seats.mjs"]);
 }
 
+#[test]
+#[ignore = "needs node"]
+fn it_predicts_and_interpolates_also_across_failovers() {
+    run(&["steps/main.mjs"]);
+}
+
+#[test]
+#[ignore = "needs node"]
+fn the_shooter_has_the_same_step_on_its_page_and_its_server() {
+    run(&["../../examples/shooter/agree.mjs"]);
+}
+
 async fn run_with_server(script: &'static str) {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut server = Node::new(folder.path(), "s1").with(&["--adapter", "memory"]);
@@ -108,7 +120,7 @@ async fn run_with_server(script: &'static str) {
     tokio::task::block_in_place(|| run(&[script, &server.gateway]));
 }
 
-fn run(arguments: &[&str]) {
+pub(crate) fn run(arguments: &[&str]) {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/browser");
     let output = Command::new("node").current_dir(folder).args(arguments).output().expect("node");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));

@@ -14,6 +14,7 @@ mod last_release;
 mod noughts;
 mod operators_page;
 mod requests;
+mod shooter;
 mod states;
 #[path = "../support/mod.rs"]
 mod support;

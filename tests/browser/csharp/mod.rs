@@ -40,6 +40,7 @@ on_both_runtimes! {
     the_default_transport_keeps_to_its_options
     without_threads_it_handles_slow_dead_and_limited_servers
     it_has_the_state_that_the_server_has
+    it_predicts_and_interpolates_as_the_client_in_node_does
     players_meet_through_redirects
     a_player_logs_in
     a_game_that_does_not_update_outlives_its_server
@@ -81,6 +82,13 @@ async fn without_threads_it_handles_slow_dead_and_limited_servers(runtime: Runti
 async fn it_has_the_state_that_the_server_has(runtime: Runtime) {
     let corpus = crate::states::corpus();
     run(runtime, &["States", corpus.path().to_str().expect("text")]).await;
+}
+
+async fn it_predicts_and_interpolates_as_the_client_in_node_does(runtime: Runtime) {
+    let scenarios = tempfile::NamedTempFile::new().expect("a throwaway file");
+    let path = scenarios.path().to_str().expect("text");
+    crate::in_node::run(&["steps/main.mjs", path]);
+    run(runtime, &["Stepping", path]).await;
 }
 
 async fn players_meet_through_redirects(runtime: Runtime) {
@@ -131,7 +139,7 @@ async fn a_party_meets_through_a_queue_while_a_gateway_is_killed(runtime: Runtim
 }
 
 async fn the_samples_of_the_guide_compile_and_the_first_one_plays(runtime: Runtime) {
-    let page = read("src/guide/csharp.md");
+    let page = read("src/guide/csharp.md") + &read("src/guide/steps.md");
     let samples: Vec<_> = page.split("```csharp\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     let stubs = read("tests/csharp/engines/Stubs.cs");
     let client = served_client().await;
