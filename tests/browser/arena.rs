@@ -50,13 +50,17 @@ async fn with_one_address_the_arena_in_chromium_plays_on_while_its_server_is_kil
         let victim = server_of(&mut page, &cluster).await;
         cluster.nodes[victim].kill();
         page.until(&format!("rollbacks === {kills} && watched === {kills} && room.status === 'playing'"), shown).await;
-        page.run(&format!("onblur(); onkeydown({{ key: '{key}' }})")).await.expect("it steers");
+        page.run(&format!("onblur(); onkeydown({{ code: '{key}' }})")).await.expect("it steers");
         page.until(&format!("fighter().dx === {dx}"), shown).await;
         if kills < 5 {
             cluster.start().await;
             cluster.witnessed().await;
         }
     }
+    page.run("onblur(); onkeydown({ key: 's', code: 'KeyS' })").await.expect("it steers");
+    page.until("fighter().dy === 1", shown).await;
+    page.run("onkeyup({ key: 'S', code: 'KeyS' })").await.expect("the key is released with Shift");
+    page.until("fighter().dy === 0", shown).await;
     assert_eq!(page.run("[room.id, room.playerId, room.state.coins.length]").await, Ok(seat));
     assert_eq!(page.run("Object.keys(room.state.fighters).length").await, Ok(json!(1)));
 }
