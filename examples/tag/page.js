@@ -21,6 +21,8 @@ const playerData = { name: "" }
 let hall
 /** @type {Room | undefined} */
 let match
+/** When the match's last state came. */
+let heardAt = 0
 
 /** @param {string} id */
 function element(id) {
@@ -104,6 +106,7 @@ async function play(joining) {
   history.replaceState(null, "", `#${match.id}`)
   show("match", "Run with the arrow keys or the pointer. To invite a friend, send this page's address.")
   match.onState((_, changes) => "chat" in changes && showChat())
+  match.onState(() => (heardAt = performance.now()))
   match.onRollback(steerByKeys)
   match.onMessage("won", ({ name, place }) => show("match", `${name} wins${place ? `, and is number ${place}` : ""}.`))
   match.onStatus((status, { error }) => {
@@ -147,6 +150,9 @@ function steerByPointer({ offsetX, offsetY, buttons }) {
 
 function draw() {
   requestAnimationFrame(draw)
+  // A relayed player stays connected, but in a round the state changes with each tick.
+  const isSilent = Boolean(match?.state.it) && performance.now() - heardAt > 500
+  element("outage").hidden = !isSilent && (match ?? hall)?.status !== "reconnecting"
   if (!match) return
   const { it, round } = match.state
   /** @type {[string, Runner][]} */

@@ -80,7 +80,7 @@ async fn a_party_and_six_others_meet_in_chromium_and_in_mono_while_the_queue_los
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
 async fn in_chromium_a_friend_follows_a_link_and_a_dead_link_says_so() {
-    let cluster = game(1, "tag::serve", &["--bootstrap-expect", "1"]).await;
+    let mut cluster = game(1, "tag::serve", &["--bootstrap-expect", "1"]).await;
     let (browser, home) = (Browser::start(), format!("http://{}/", cluster.any().gateway));
     let mut ada = enter(&browser, &format!("{home}#tag-AAAAAAAA"), "Ada").await;
     ada.until(&format!("{TEXT}.includes('does not exist')"), TEXT).await;
@@ -94,5 +94,7 @@ async fn in_chromium_a_friend_follows_a_link_and_a_dead_link_says_so() {
     ada.run("leave.click()").await.expect("a match");
     ada.until("!lobby.hidden", TEXT).await;
     ada.run("document.querySelector('#open').click()").await.expect("a lobby");
-    ben.until("rooms.textContent === 'Join: 1 of 8'", TEXT).await;
+    ben.until("rooms.textContent === 'Join: 1 of 8' && outage.hidden", TEXT).await;
+    cluster.nodes[0].kill();
+    ben.until("!outage.hidden", TEXT).await;
 }
