@@ -1,6 +1,6 @@
 // Generates the scripts in src/gateway/web from the modules in src. With --check, fails if one is out of date instead.
 // A script's modules end up in one scope: top-level names must be unique, and imports take one line and rename nothing.
-// Comments, indentation and empty lines are left out, so no string may span lines.
+// Comments and most white space are left out, so no string may span lines.
 import { readFileSync, writeFileSync } from "node:fs"
 
 const SCRIPTS = [
@@ -13,6 +13,9 @@ const COMMENT_LINES = /^ *(\/\/.*|\/\*((?!\*\/)[^])*\*\/)\n/gm
 const TYPE_CASTS = /\/\*\* @type .*?\*\/ /g
 const INDENTATION = /^ +/gm
 const EMPTY_LINES = /^\n/gm
+/** A line up to where a string or a regular expression may begin. */
+const PLAIN_CODE = /^[^"'`/\n]+/gm
+const SPACED_PUNCTUATION = / ?([=!<>?:,|&*{}()]+) ?/g
 
 /**
  * The code of a module, after that of its dependencies.
@@ -26,7 +29,8 @@ function bundle(file, included) {
   const source = readFileSync(file, "utf8")
   const dependencies = [...source.matchAll(IMPORT)].map(([, dependency]) => bundle(new URL(dependency, file), included))
   const omitted = [IMPORT, INTERNAL_EXPORT, COMMENT_LINES, TYPE_CASTS, INDENTATION, EMPTY_LINES]
-  return dependencies.join("") + omitted.reduce((text, pattern) => text.replace(pattern, ""), source)
+  const code = omitted.reduce((text, pattern) => text.replace(pattern, ""), source)
+  return dependencies.join("") + code.replace(PLAIN_CODE, (plain) => plain.replace(SPACED_PUNCTUATION, "$1"))
 }
 
 for (const { name, entry, title } of SCRIPTS) {
