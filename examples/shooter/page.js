@@ -35,6 +35,8 @@ const controls = { held: new Set(), aim: () => 0 }
 const me = watched ? undefined : predict(room, { read: ({ own }) => own?.me, step, input })
 const others = interpolate(room, ({ own }) => own?.fighters ?? {})
 const clock = serverClock(room)
+/** As they were drawn last. */
+let fighters = others.value()
 // To look at in the browser's console.
 Object.assign(globalThis, { room, me, others, controls })
 
@@ -45,7 +47,7 @@ function input(body) {
   const dy = key("KeyS", "ArrowDown") - key("KeyW", "ArrowUp")
   if (!body || body.reload > 0 || !key("Space", "Pointer")) return { dx, dy }
   const fire = controls.aim()
-  const targets = Object.entries(others.value()).flatMap(([id, fighter]) => (id === room.playerId ? [] : fighter))
+  const targets = Object.entries(fighters).flatMap(([id, fighter]) => (id === room.playerId ? [] : fighter))
   scene.addBeam(room.playerId, body, fire, reach(body, fire, targets))
   return { dx, dy, fire }
 }
@@ -57,8 +59,8 @@ room.onMessage("shot", (shot) => {
 
 function frame() {
   requestAnimationFrame(frame)
-  const [body, fighters] = [me?.value(), { ...others.value() }]
-  const own = room.own?.fighters[room.playerId]
+  const [body, own] = [me?.value(), room.own?.fighters[room.playerId]]
+  fighters = { ...others.value() }
   if (body && own) fighters[room.playerId] = { ...own, x: body.x, y: body.y, aim: controls.aim() }
   scene.draw(fighters, room.playerId, body ?? { x: WIDTH / 2, y: HEIGHT / 2 }, body ? 760 : HEIGHT + 100)
 }

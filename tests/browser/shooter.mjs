@@ -122,3 +122,12 @@ export async function timeKeys(count) {
   times.sort((one, other) => one - other)
   return { medianMs: times[count >> 1], mostMs: times.at(-1), frameMs: Math.round((performance.now() - counted) / 60) }
 }
+
+/** What a spectator has at its first tick. */
+export async function watch() {
+  const spectator = await new Client(room.address).watch(room.id)
+  const [, ...report] = await new Promise((resolve) => spectator.onTick((...data) => resolve(data)))
+  const { own } = spectator
+  await spectator.leave()
+  return { report, me: own?.me, fighters: Object.keys(own?.fighters ?? {}).length }
+}

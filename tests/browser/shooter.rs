@@ -4,7 +4,7 @@
 //! of the guide.
 
 use roomraft::node::Game;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{
     chromium::{Browser, Page},
@@ -42,7 +42,7 @@ async fn in_chromium_a_kill_does_not_throw_a_relayed_player_back() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_exact_shots_hit_a_crossing_target() {
+async fn in_chromium_exact_shots_hit_a_crossing_target_and_a_spectator_sees_both() {
     let (cluster, browser) = (game(3, "shooter::serve", &[]).await, Browser::start());
     let mut page = open(&browser, &cluster).await;
     for round in 1..=rounds() {
@@ -51,6 +51,7 @@ async fn in_chromium_exact_shots_hit_a_crossing_target() {
         println!("shot {round}: {shot}");
         assert_eq!(shot["hasHit"], true, "{shot}");
     }
+    assert_eq!(page.run("probe.watch()").await, Ok(json!({ "report": [30], "me": null, "fighters": 2 })));
     println!(
         "from a key to the movement: {}",
         page.run(&format!("probe.timeKeys({})", rounds())).await.expect("times")

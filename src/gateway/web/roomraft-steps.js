@@ -244,11 +244,11 @@ for(const stop of this.#stops.splice(0))stop()
 this.#advancedAt=undefined
 }
 #step(now){
-const{clock,seen}=this.#timeline
+const{clock}=this.#timeline
 this.#shownBefore=this.#shown
 if(!this.isStalled){
 const text=JSON.stringify(this.#options.input(copy(this.#predicted))??null)
-this.#room.send("$step", this.#inputs.add(text, seen, clock.rate, now))
+this.#room.send("$step", this.#inputs.add(text, this.#timeline.seen, clock.rate, now))
 this.#predicted=this.#apply(this.#predicted,text)
 this.#shown=this.#apply(this.#shown,text)
 }
