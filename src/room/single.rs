@@ -4,10 +4,11 @@
 //! A single room's id is its name, so the registry refuses a second one. Servers announce the single rooms that they can run among
 //! their room types, so a server that does not define one finds it too.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use rand::seq::SliceRandom;
 use serde_json::Value;
+use tokio::time::{Instant, sleep};
 
 use super::services::rollout;
 use crate::{
@@ -21,6 +22,9 @@ use crate::{
 
 /// How often one message wakes its room: only a sender that is held up finds it asleep again.
 const WAKINGS_MAX: usize = 3;
+/// How long a message that is sent again waits for its room to get a server, and the pause between its attempts.
+const OWNER_WAIT_MAX: Duration = Duration::from_secs(10);
+const OWNER_PAUSE: Duration = Duration::from_millis(250);
 
 /// A message to a room: its type, its data and its player.
 pub(super) type Message = (String, Value, Option<PlayerId>);
@@ -91,13 +95,20 @@ pub(super) async fn send_or_wake(
     Err(Rejection::RoomOrphaned(room_id.clone()).into())
 }
 
-/// Sends messages that came while their room fell asleep, in the background.
+/// Sends messages that came while their room fell asleep or failed to wake, in the background.
 pub(super) fn send_again(adapter: &Arc<dyn DistributedAdapter>, room_id: &RoomId, messages: Vec<Message>) {
     let (adapter, room_id) = (Arc::clone(adapter), room_id.clone());
     spawn(async move {
+        let deadline = Instant::now() + OWNER_WAIT_MAX;
         for (message_type, data, player_id) in messages {
-            if let Err(error) = send_or_wake(&*adapter, &room_id, &message_type, &data, player_id.as_ref()).await {
-                log_limited!(warn, room = %room_id, %error, "a message could not wake its room");
+            while let Err(error) = send_or_wake(&*adapter, &room_id, &message_type, &data, player_id.as_ref()).await {
+                let lacks_server =
+                    matches!(error, AdapterError::Rejected(Rejection::RoomOrphaned(_) | Rejection::NoCapacity(_)));
+                if !lacks_server || Instant::now() >= deadline {
+                    log_limited!(warn, room = %room_id, %error, "a message could not wake its room");
+                    break;
+                }
+                sleep(OWNER_PAUSE).await;
             }
         }
     });
