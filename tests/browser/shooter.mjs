@@ -39,7 +39,7 @@ export async function run() {
   const [start, { correctedBy }, rollbacksBefore] = [me.value().x, me, rollbacks]
   const direction = start < WIDTH / 2 ? 1 : -1
   let [farthest, backwardsPx, stalledMs, before] = [0, 0, 0, performance.now()]
-  const watch = () => {
+  const measure = () => {
     const [way, now] = [(me.value().x - start) * direction, performance.now()]
     farthest = Math.max(farthest, way)
     backwardsPx = Math.max(backwardsPx, farthest - way)
@@ -48,12 +48,12 @@ export async function run() {
     return farthest
   }
   hold(direction > 0 ? "KeyD" : "KeyA")
-  await until(() => watch() > 100)
+  await until(() => measure() > 100)
   recovery = (async () => {
-    await until(() => (watch(), rollbacks > rollbacksBefore))
+    await until(() => (measure(), rollbacks > rollbacksBefore))
     // The room confirms a position beyond all that the page has predicted without it.
     const stalledAt = farthest
-    await until(() => (watch(), (room.own.me.x - start) * direction > stalledAt + 50))
+    await until(() => (measure(), (room.own.me.x - start) * direction > stalledAt + 50))
     hold()
     const rounded = (/** @type {number} */ px) => Math.round(px * 1_000) / 1_000
     return { correctedPx: rounded(me.correctedBy - correctedBy), backwardsPx: rounded(backwardsPx), stalledMs: Math.round(stalledMs) }
