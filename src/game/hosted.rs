@@ -180,9 +180,7 @@ impl<R: Room> RoomHooks for Hosted<R> {
         let requests = saved::take_requests(&mut state);
         ctx.timers = saved::take_timers(&mut state)?;
         if R::STEPS {
-            let mut steps = saved::take_steps(&mut state)?.unwrap_or_default();
-            steps.allow_catching_up(ctx.tick_rate());
-            ctx.steps = Some(steps);
+            stepping::restore(ctx, saved::take_steps(&mut state)?.unwrap_or_default());
         }
         self.room = saved::restored(state)?;
         if let Some(requests) = requests {

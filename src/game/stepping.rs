@@ -10,7 +10,7 @@ use crate::{
         lenient,
         message::{ERROR, TICK},
     },
-    room::{Outgoing, Player, RoomContext, RoomError, Step},
+    room::{Outgoing, Player, RoomContext, RoomError, Step, Steps},
 };
 
 impl Step {
@@ -30,6 +30,18 @@ impl Step {
 
 pub(super) fn check_config(ctx: &RoomContext) -> Result<(), RoomError> {
     if ctx.tick_rate() == 0 { Err("a room with `STEPS` needs a `tick_rate` in its `CONFIG`".into()) } else { Ok(()) }
+}
+
+pub(super) fn restore(ctx: &mut RoomContext, mut steps: Box<Steps>) {
+    if ctx.is_after_panic {
+        // One of the lost inputs may be the cause. The clock counts faster than any client.
+        for player in ctx.players() {
+            steps.skip_to(player.id(), ctx.clock().wall_ms());
+        }
+    } else {
+        steps.allow_catching_up(ctx.tick_rate());
+    }
+    ctx.steps = Some(steps);
 }
 
 pub(super) fn receive(ctx: &mut RoomContext, player: &Player, data: Value) {

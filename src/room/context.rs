@@ -45,6 +45,8 @@ pub struct RoomContext {
     pub(crate) timers: SavedTimers,
     /// Only in a room with steps.
     pub(crate) steps: Option<Box<Steps>>,
+    /// Whether the room was restored because one of its hooks had panicked.
+    pub(crate) is_after_panic: bool,
     /// The player whose message the running hook handles.
     pub(crate) acting_player: Option<PlayerId>,
 }
@@ -52,7 +54,16 @@ pub struct RoomContext {
 impl RoomContext {
     pub(super) fn new(core: Arc<RoomCore>, adapter: Arc<dyn DistributedAdapter>) -> Self {
         let (saves, timers) = (Saves::new(core.saved_version()), SavedTimers::default());
-        Self { core, adapter, saves, requests: Mutex::default(), timers, steps: None, acting_player: None }
+        Self {
+            core,
+            adapter,
+            saves,
+            requests: Mutex::default(),
+            timers,
+            steps: None,
+            is_after_panic: false,
+            acting_player: None,
+        }
     }
 
     /// The room's id.

@@ -13,21 +13,41 @@ const TICK: Duration = Duration::from_millis(50);
 struct Typist {
     text: String,
     seconds: f32,
+    restores: u32,
+}
+
+#[derive(Deserialize)]
+enum Input {
+    Mark,
 }
 
 impl Room for Typist {
-    type Input = ();
+    type Input = Input;
     const CONFIG: RoomConfig = RoomConfig::new().tick_rate(20);
     const STEPS: bool = true;
 
-    fn on_step(&mut self, _: &mut RoomContext, _: &Player, step: Step) -> Result<(), RoomError> {
+    fn on_step(&mut self, ctx: &mut RoomContext, _: &Player, step: Step) -> Result<(), RoomError> {
         let letter: char = step.read()?;
+        assert_ne!(letter, '!', "a bug of the game");
+        if letter == '.' {
+            ctx.save();
+        }
         self.text.push(if step.is_repeated() { letter.to_ascii_uppercase() } else { letter });
         Ok(())
     }
 
     fn on_tick(&mut self, _: &mut RoomContext, dt: f32) {
         self.seconds = dt;
+    }
+
+    fn on_restore(&mut self, _: &mut RoomContext) -> Result<(), RoomError> {
+        self.restores += 1;
+        Ok(())
+    }
+
+    fn on_input(&mut self, _: &mut RoomContext, _: &Player, Input::Mark: Input) -> Result<(), RoomError> {
+        self.text.push('#');
+        Ok(())
     }
 }
 
@@ -82,4 +102,21 @@ async fn after_a_crash_a_client_may_repeat_everything_and_only_what_was_lost_is_
     ada.say("$step", [6]).await;
     let state = ada.sees(|state| state["text"].as_str().is_some_and(|text| text.ends_with('e'))).await;
     assert_eq!((&state["text"], &state["seconds"]), (&json!("abcDEe"), &json!(0.05)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_input_that_panics_is_applied_neither_from_the_snapshot_nor_when_it_is_repeated() {
+    let cluster = TestCluster::start::<Typist>("typist", 1).await;
+    let mut ada = cluster.join("ada").await;
+    for (number, letter) in (1..).zip(".a!".chars()) {
+        ada.say("$step", (number, letter)).await;
+    }
+    ada.sees(|state| state["restores"] == 1).await;
+    for (number, letter) in (2..).zip("a!".chars()) {
+        ada.say("$step", (number, letter, (), true)).await;
+    }
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    ada.say("mark", ()).await;
+    let state = ada.sees(|state| state["text"].as_str().is_some_and(|text| text.ends_with('#'))).await;
+    assert_eq!((&state["text"], &state["restores"]), (&json!(".#"), &json!(1)));
 }

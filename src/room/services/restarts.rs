@@ -1,7 +1,7 @@
 //! How often a server starts a room again whose hooks panic.
 
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::{HashMap, HashSet, VecDeque},
     time::Duration,
 };
 
@@ -23,6 +23,8 @@ pub(crate) struct Restarts(Mutex<Recent>);
 struct Recent {
     in_order: VecDeque<(Instant, RoomId)>,
     by_room: HashMap<RoomId, usize>,
+    /// Those that have yet to start again.
+    admitted: HashSet<RoomId>,
 }
 
 impl Restarts {
@@ -34,7 +36,13 @@ impl Restarts {
         let pause = PAUSES.get(*restarts).copied()?;
         *restarts += 1;
         recent.in_order.push_back((now, room_id.clone()));
+        recent.admitted.insert(room_id.clone());
         Some(pause)
+    }
+
+    /// Whether this start of a room is the one that was admitted.
+    pub(crate) fn take_admission(&self, room_id: &RoomId) -> bool {
+        self.0.lock().admitted.remove(room_id)
     }
 }
 
@@ -46,6 +54,7 @@ impl Recent {
                 *restarts -= 1;
                 if *restarts == 0 {
                     self.by_room.remove(&room_id);
+                    self.admitted.remove(&room_id);
                 }
             }
         }

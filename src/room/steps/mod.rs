@@ -100,6 +100,11 @@ impl Steps {
         self.queues.remove(player);
     }
 
+    /// Drops a player's inputs up to this number, also those that it would repeat. Its client then snaps to the state.
+    pub(crate) fn skip_to(&mut self, player: &PlayerId, number: u64) {
+        self.queues.insert(player.clone(), Queue::after(number));
+    }
+
     /// The room was restored: its clients are about to repeat what it has lost.
     pub(crate) fn allow_catching_up(&mut self, rate: u32) {
         self.queues.values_mut().for_each(|queue| queue.allow_burst(rate));

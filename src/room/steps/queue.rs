@@ -49,6 +49,10 @@ impl Queue {
         Self { credit: rate / CREDIT_DIVISOR, ..Self::default() }
     }
 
+    pub(super) fn after(applied: u64) -> Self {
+        Self { applied, ..Self::default() }
+    }
+
     pub(super) fn received(&self) -> u64 {
         self.applied + self.waiting.len() as u64
     }
