@@ -122,6 +122,7 @@ static class Stepping
         void Tick(JsonValue line)
         {
             Func<JsonValue, Keys, JsonValue> step = (me, keys) => me.With("x", me["x"].As<double>() + keys.Dx);
+            if (line.ContainsKey("predict")) _me?.Dispose();
             if (line.ContainsKey("predict"))
                 _me = new Prediction<JsonValue, Keys>(_room, room => room.Own["me"], step, _ => new Keys { Dx = _dx });
             if (line.ContainsKey("interpolate")) _others = new Interpolation<JsonValue>(_room, room => room.Own["others"]);

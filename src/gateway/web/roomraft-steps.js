@@ -63,83 +63,6 @@ arriving(time){
 return this.#originMs===undefined?undefined:(time - this.#originMs)/ this.tickMs
 }
 }
-function defer(task){
-if(globalThis.queueMicrotask)globalThis.queueMicrotask(task)
-else Promise.resolve().then(task)
-}
-function preciseNow(){
-return globalThis.performance?.now?.()??Date.now()
-}
-function warn(message){
-globalThis.console?.warn(`roomraft: ${message}`)
-}
-const TIMELINES=new WeakMap()
-class Timeline{
-clock=new Clock()
-seen
-hasPrediction=false
-static of(room){
-const timeline=TIMELINES.get(room)??new Timeline(room)
-TIMELINES.set(room,timeline)
-return timeline
-}
-constructor(room){
-room.onTick((tick,rate)=>this.clock.onTick(tick,rate,preciseNow()))
-onInterruption(room,()=>this.clock.restart())
-}
-}
-function onInterruption(room,handler){
-const stops=[room.onRollback(handler),room.onStatus(handler)]
-return()=>stops.forEach((stop)=>stop())
-}
-const DELAY_MS=100
-const SPARE_MS=1_000
-class Interpolation{
-#frames
-#shownTick=-Infinity
-#era=-1
-#timeline
-#options
-#delayMs
-#stop
-constructor(room,read,options){
-this.#timeline=Timeline.of(room)
-this.#options=options
-this.#delayMs=options.delayMs??DELAY_MS
-this.#frames=[{tick:-Infinity,value:copy(read(room))}]
-this.#stop=room.onTick((tick)=>this.#add(tick,copy(read(room))))
-}
-value(){
-const frames=this.#frames
-const newest=frames[frames.length - 1].tick
-const due=this.#timeline.clock.arriving(preciseNow()- this.#delayMs)
-if(due!==undefined)this.#shownTick=Math.max(this.#shownTick,Math.min(due,newest))
-if(this.#shownTick>-Infinity)this.#timeline.seen=this.#shownTick
-return this.#valueAt(this.#shownTick)
-}
-stop(){
-this.#stop()
-this.#timeline.seen=undefined
-}
-#valueAt(tick){
-const frames=this.#frames
-while(frames[1]?.tick<=tick)frames.shift()
-const [before,after]=frames
-if(!after||tick<=before.tick)return before.value
-return blend(before.value,after.value,(tick - before.tick)/ (after.tick - before.tick), this.#options)
-}
-#add(tick,value){
-const{era,tickMs}=this.#timeline.clock
-if(era!==this.#era){
-const shown=this.#valueAt(this.#shownTick)
-this.#shownTick=tick - this.#delayMs / tickMs
-this.#frames=[{tick:this.#shownTick,value:shown}]
-this.#era=era
-}
-const oldest=tick -(this.#delayMs + SPARE_MS)/ tickMs
-this.#frames=this.#frames.filter((frame)=>frame.tick>=oldest&&frame.tick<tick).concat({tick,value})
-}
-}
 const KEPT_SECONDS=2
 const LOST_MS=1_000
 const SEEN_ERROR_MAX=0.25
@@ -191,34 +114,115 @@ for(const entry of missing)Object.assign(entry,{sentAt:now,isRepeated:true})
 return missing.map(({number,text})=>[number,JSON.parse(text),null,true])
 }
 }
+function defer(task){
+if(globalThis.queueMicrotask)globalThis.queueMicrotask(task)
+else Promise.resolve().then(task)
+}
+function preciseNow(){
+return globalThis.performance?.now?.()??Date.now()
+}
+function warn(message){
+globalThis.console?.warn(`roomraft: ${message}`)
+}
+const TIMELINES=new WeakMap()
+class Timeline{
+clock=new Clock()
+inputs=new Inputs()
+seen
+hasPrediction=false
+static of(room){
+const timeline=TIMELINES.get(room)??new Timeline(room)
+TIMELINES.set(room,timeline)
+return timeline
+}
+constructor(room){
+room.onTick((tick,rate)=>this.clock.onTick(tick,rate,preciseNow()))
+const interrupt=()=>{
+this.clock.restart()
+this.inputs.interrupt()
+}
+room.onRollback(interrupt)
+room.onStatus(interrupt)
+}
+}
+const DELAY_MS=100
+const SPARE_MS=1_000
+class Interpolation{
+#frames
+#shownTick=-Infinity
+#era=-1
+#timeline
+#options
+#delayMs
+#stop
+constructor(room,read,options){
+this.#timeline=Timeline.of(room)
+this.#options=options
+this.#delayMs=options.delayMs??DELAY_MS
+this.#frames=[{tick:-Infinity,value:copy(read(room))}]
+this.#stop=room.onTick((tick)=>this.#add(tick,copy(read(room))))
+}
+value(){
+const frames=this.#frames
+const newest=frames[frames.length - 1].tick
+const due=this.#timeline.clock.arriving(preciseNow()- this.#delayMs)
+if(due!==undefined)this.#shownTick=Math.max(this.#shownTick,Math.min(due,newest))
+if(this.#shownTick>-Infinity)this.#timeline.seen=this.#shownTick
+return this.#valueAt(this.#shownTick)
+}
+stop(){
+this.#stop()
+this.#timeline.seen=undefined
+}
+#valueAt(tick){
+const frames=this.#frames
+while(frames[1]?.tick<=tick)frames.shift()
+const [before,after]=frames
+if(!after||tick<=before.tick)return before.value
+return blend(before.value,after.value,(tick - before.tick)/ (after.tick - before.tick), this.#options)
+}
+#add(tick,value){
+const{era,tickMs}=this.#timeline.clock
+if(era!==this.#era){
+const shown=this.#valueAt(this.#shownTick)
+this.#shownTick=tick - this.#delayMs / tickMs
+this.#frames=[{tick:this.#shownTick,value:shown}]
+this.#era=era
+}
+const oldest=tick -(this.#delayMs + SPARE_MS)/ tickMs
+this.#frames=this.#frames.filter((frame)=>frame.tick>=oldest&&frame.tick<tick).concat({tick,value})
+}
+}
 const AHEAD_MS=400
 const AHEAD_MS_MAX=1_000
 const CATCH_UP_MS=250
 const FADE_MS=80
 const SLOWDOWN=0.05
+const FIRST_TICK_MS=3_000
 class Prediction{
 correctedBy=0
 #room
 #options
 #timeline
-#inputs=new Inputs()
+#inputs
 #predicted
 #shown
 #shownBefore
 #phase=1
 #advancedAt
 #waitingCount=0
+#warnsAt=preciseNow()+ FIRST_TICK_MS
 #stops
 constructor(room,options){
 this.#room=room
 this.#options=options
 this.#timeline=Timeline.of(room)
+this.#inputs=this.#timeline.inputs
 if(this.#timeline.hasPrediction)throw new TypeError("this room has a prediction already: stop that one first")
 this.#predicted=this.#shown=this.#shownBefore=copy(options.read(room))
 this.#timeline.hasPrediction=true
 this.#stops=[
 room.onTick((_tick,_rate,applied=0,waiting=0,heldMs)=>this.#reconcile(applied,waiting,heldMs)),
-onInterruption(room,()=>this.#inputs.interrupt()),
 ()=>(this.#timeline.hasPrediction=false),
 ]
 }
@@ -236,6 +240,9 @@ while(this.#phase>=1){
 this.#phase--
 this.#step(now)
 }
+}else if(this.#timeline.clock.rate===0&&this.#room.status==="playing" && preciseNow() > this.#warnsAt) {
+this.#warnsAt=Infinity
+warn("the room reports no ticks: `predict` needs `const STEPS: bool = true` in the room")
 }
 return blend(this.#shown,this.#shownBefore,1 - this.#phase,this.#options)
 }
@@ -268,7 +275,10 @@ this.#waitingCount=waiting
 this.#advancedAt??=now
 }
 #apply(value,text){
-return value===undefined||value===null||text==="null" ? value : this.#options.step(copy(value), JSON.parse(text))
+if(value===undefined||value===null||text==="null") return value
+const next=this.#options.step(copy(value),JSON.parse(text))
+if(next===undefined)throw new TypeError("`step` must return the new value")
+return next
 }
 }
 export function predict(room,options){

@@ -37,6 +37,14 @@ if (process.argv[2]) writeFileSync(process.argv[2], JSON.stringify(scenarios))
   network.last.receive(3, "$uncertain", { messages: [{ type: "$step", data: [1] }] })
 }
 
+// A step that returns nothing is named.
+{
+  const network = new Network({ a: {} })
+  const me = predict(await network.join(), { read: () => ({ x: 0 }), step: (value) => void value.x++, input: () => 1 })
+  network.last.receive(3, "$tick", [1, 10])
+  assert.throws(() => me.value(), /must return/)
+}
+
 // `onOwn` gets the current value, and each later one.
 {
   const network = new Network({ a: {} })

@@ -2,7 +2,7 @@
 //
 // A line's keys are read in order. These act:
 //   own, tick             the room sends this own state, or this `$tick`
-//   predict, interpolate  starts on `own.me` or `own.others`, before the line's tick
+//   predict, interpolate  starts on `own.me` or `own.others`, before the line's tick; a former prediction stops
 //   hold                  the input is `{ dx }` from now on, and a step adds it to `x`
 //   wait                  so many milliseconds pass, with a frame after each 25
 //   event                 "rollback" or "reconnect"
@@ -53,6 +53,7 @@ export class Player {
   /** @param {number[]} data @param {Record<string, any>} line */
   #tick(data, line) {
     const step = (me, { dx }) => ({ ...me, x: me.x + dx })
+    if (line.predict) this.me?.stop()
     if (line.predict) this.me = predict(this.room, { read: (room) => room.own.me, step, input: () => ({ dx: this.#dx }) })
     if (line.interpolate) this.others = interpolate(this.room, (room) => room.own.others)
     this.#network.last.receive(3, "$tick", data)

@@ -25,7 +25,7 @@ namespace Roomraft
         readonly Func<Room, JsonValue> _read;
         readonly Func<TValue, TInput, TValue> _step;
         readonly Func<TValue, TInput> _input;
-        readonly StepInputs _inputs = new StepInputs();
+        readonly StepInputs _inputs;
         JsonValue _predicted;
         /// <summary>What is drawn at the start and at the end of this step: it follows the prediction smoothly.</summary>
         JsonValue _shownBefore, _shown;
@@ -55,11 +55,11 @@ namespace Roomraft
             _step = step ?? throw new ArgumentNullException(nameof(step));
             _input = input ?? throw new ArgumentNullException(nameof(input));
             _clock = room.Clock;
+            _inputs = _clock.Inputs;
             if (_clock.HasPrediction) throw new InvalidOperationException("this room has a prediction already: dispose of it first");
             _predicted = _shown = _shownBefore = Read();
             _clock.HasPrediction = true;
             room.Ticked += Reconcile;
-            room.Interrupted += _inputs.Interrupt;
         }
 
         /// <summary>What is smoothed between steps, and after a correction.</summary>
@@ -106,7 +106,6 @@ namespace Roomraft
             if (_isDisposed) return;
             _isDisposed = true;
             _room.Ticked -= Reconcile;
-            _room.Interrupted -= _inputs.Interrupt;
             _clock.HasPrediction = false;
             _advancedAt = null;
         }

@@ -16,6 +16,8 @@ namespace Roomraft
         /// <summary>The tick that an interpolation has shown last.</summary>
         internal double? Seen;
         internal bool HasPrediction;
+        /// <summary>They outlast a prediction: those of one that has stopped may still be on their way.</summary>
+        internal readonly StepInputs Inputs = new StepInputs();
 
         readonly Room _room;
         readonly Loop _loop;
@@ -30,6 +32,7 @@ namespace Roomraft
             _loop = loop;
             room.Ticked += OnTick;
             room.Interrupted += () => _originMs = null;
+            room.Interrupted += Inputs.Interrupt;
         }
 
         /// <summary>

@@ -1,7 +1,6 @@
 import { blend, copy, gap } from "./blend.js"
-import { Inputs } from "./inputs.js"
-import { onInterruption, Timeline } from "./timeline.js"
-import { preciseNow } from "../runtime.js"
+import { Timeline } from "./timeline.js"
+import { preciseNow, warn } from "../runtime.js"
 
 /** @typedef {import("roomraft").Room} Room */
 /** @typedef {import("roomraft/steps").PredictOptions<Room, any, any>} Options */
@@ -15,6 +14,8 @@ const CATCH_UP_MS = 250
 const FADE_MS = 80
 /** How much longer a step takes for each input beyond the first that waits at the room. */
 const SLOWDOWN = 0.05
+/** A room with steps has reported a tick by then. */
+const FIRST_TICK_MS = 3_000
 
 /** The player's own part of the state, with the inputs that the room has not answered yet. */
 export class Prediction {
@@ -22,7 +23,7 @@ export class Prediction {
   #room
   #options
   #timeline
-  #inputs = new Inputs()
+  #inputs
   /** @type {any} */
   #predicted
   /** @type {any} What is drawn at the end of this step: it follows the prediction smoothly. */
@@ -34,6 +35,7 @@ export class Prediction {
   /** @type {number | undefined} Unset before the first tick, and after `stop`. */
   #advancedAt
   #waitingCount = 0
+  #warnsAt = preciseNow() + FIRST_TICK_MS
   /** @type {(() => void)[]} */
   #stops
 
@@ -42,12 +44,12 @@ export class Prediction {
     this.#room = room
     this.#options = options
     this.#timeline = Timeline.of(room)
+    this.#inputs = this.#timeline.inputs
     if (this.#timeline.hasPrediction) throw new TypeError("this room has a prediction already: stop that one first")
     this.#predicted = this.#shown = this.#shownBefore = copy(options.read(room))
     this.#timeline.hasPrediction = true
     this.#stops = [
       room.onTick((_tick, _rate, applied = 0, waiting = 0, heldMs) => this.#reconcile(applied, waiting, heldMs)),
-      onInterruption(room, () => this.#inputs.interrupt()),
       () => (this.#timeline.hasPrediction = false),
     ]
   }
@@ -67,6 +69,9 @@ export class Prediction {
         this.#phase--
         this.#step(now)
       }
+    } else if (this.#timeline.clock.rate === 0 && this.#room.status === "playing" && preciseNow() > this.#warnsAt) {
+      this.#warnsAt = Infinity
+      warn("the room reports no ticks: `predict` needs `const STEPS: bool = true` in the room")
     }
     return blend(this.#shown, this.#shownBefore, 1 - this.#phase, this.#options)
   }
@@ -106,6 +111,9 @@ export class Prediction {
 
   /** @param {any} value @param {string} text An input as JSON. */
   #apply(value, text) {
-    return value === undefined || value === null || text === "null" ? value : this.#options.step(copy(value), JSON.parse(text))
+    if (value === undefined || value === null || text === "null") return value
+    const next = this.#options.step(copy(value), JSON.parse(text))
+    if (next === undefined) throw new TypeError("`step` must return the new value")
+    return next
   }
 }

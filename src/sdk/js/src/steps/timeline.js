@@ -1,4 +1,5 @@
 import { Clock } from "./clock.js"
+import { Inputs } from "./inputs.js"
 import { preciseNow } from "../runtime.js"
 
 /** @typedef {import("roomraft").Room} Room */
@@ -9,6 +10,8 @@ const TIMELINES = new WeakMap()
 /** What the prediction and the interpolations of one room share. */
 export class Timeline {
   clock = new Clock()
+  /** They outlast a prediction: those of one that has stopped may still be on their way. */
+  inputs = new Inputs()
   /** @type {number | undefined} The tick that an interpolation has shown last. */
   seen
   hasPrediction = false
@@ -23,15 +26,12 @@ export class Timeline {
   /** @param {Room} room */
   constructor(room) {
     room.onTick((tick, rate) => this.clock.onTick(tick, rate, preciseNow()))
-    onInterruption(room, () => this.clock.restart())
+    // The connection or the room's server is lost, or the player is back.
+    const interrupt = () => {
+      this.clock.restart()
+      this.inputs.interrupt()
+    }
+    room.onRollback(interrupt)
+    room.onStatus(interrupt)
   }
-}
-
-/**
- * Calls `handler` when the connection or the room's server is lost, and when the player is back.
- * @param {Room} room @param {() => void} handler
- */
-export function onInterruption(room, handler) {
-  const stops = [room.onRollback(handler), room.onStatus(handler)]
-  return () => stops.forEach((stop) => stop())
 }
