@@ -82,15 +82,12 @@ const CSHARP_CLIENT: &str = csharp_file![
 ];
 
 static FILES: LazyLock<[File; 5]> = LazyLock::new(|| {
+    let (script, types) = ("text/javascript; charset=utf-8", "application/typescript; charset=utf-8");
     [
-        File::new("/roomraft.js", "text/javascript; charset=utf-8", CLIENT),
-        File::new("/roomraft.d.ts", "application/typescript; charset=utf-8", include_str!("web/roomraft.d.ts")),
-        File::new("/roomraft-steps.js", "text/javascript; charset=utf-8", include_str!("web/roomraft-steps.js")),
-        File::new(
-            "/roomraft-steps.d.ts",
-            "application/typescript; charset=utf-8",
-            include_str!("web/roomraft-steps.d.ts"),
-        ),
+        File::new("/roomraft.js", script, CLIENT),
+        File::new("/roomraft.d.ts", types, include_str!("web/roomraft.d.ts")),
+        File::new("/roomraft-steps.js", script, include_str!("web/roomraft-steps.js")),
+        File::new("/roomraft-steps.d.ts", types, include_str!("web/roomraft-steps.d.ts")),
         File::new("/Roomraft.cs", "text/plain; charset=utf-8", CSHARP_CLIENT),
     ]
 });
