@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::packets::error_message;
+use super::packets::{STEP_START, error_message};
 use crate::{
     gateway::config::GatewayConfig,
     protocol::{ErrorCode, Packet, call_id, is_message},
@@ -45,7 +45,20 @@ impl PacketRate {
         if let Some(id) = call_id(text) {
             return Some(Packet::Error { id, code, message: problem("slow down, then try again") });
         }
-        let is_first = is_message(text) && self.last_drop.replace(now).is_none_or(|last| now - last >= BURST_GAP);
+        let is_first = (is_message(text) || text.starts_with(STEP_START))
+            && self.last_drop.replace(now).is_none_or(|last| now - last >= BURST_GAP);
         is_first.then(|| error_message(&json!({ "message": problem("messages are dropped"), "code": code.name() })))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dropped_steps_are_reported_once_like_messages() {
+        let now = Instant::now();
+        let mut rate = PacketRate::new(&GatewayConfig::default());
+        assert_eq!([b"[8,1]", b"[8,2]"].map(|step| rate.refusal(step, now).is_some()), [true, false]);
     }
 }

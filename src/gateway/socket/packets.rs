@@ -106,9 +106,12 @@ fn usual_message(text: &[u8]) -> Option<RoomMessage> {
     serde_json::from_slice(text.strip_prefix(br#"[3,"RoomMessage","#)?.strip_suffix(b"]")?).ok()
 }
 
+/// How the short packet of a step begins.
+pub(super) const STEP_START: &[u8] = b"[8,";
+
 /// Reads `[8, …]`, which is short for a `$step` with the data `[…]`.
 fn step(text: &[u8]) -> Option<RoomMessage> {
-    text.strip_prefix(b"[8,")?;
+    text.strip_prefix(STEP_START)?;
     let Ok(Value::Array(mut parts)) = lenient::parse(text) else { return None };
     parts.remove(0);
     Some(RoomMessage { message_type: message::STEP.to_owned(), data: parts.into() })
