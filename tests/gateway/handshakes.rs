@@ -78,6 +78,8 @@ async fn the_socket_and_the_client_are_served_under_a_path_prefix_unless_the_gam
         let response = exchange(server, request.as_bytes()).await;
         assert!(response.contains(content), "{response}");
     }
+    let request = b"GET /games/one/roomraft-steps.js HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
+    assert!(exchange(&plain, request).await.contains("function predict"));
 }
 
 #[tokio::test]

@@ -243,7 +243,7 @@ async fn answer_page(shared: &Shared, request: Request) -> Response {
 /// The browser client at a path such as `/game/roomraft.js`, for proxies that do not strip their prefix.
 fn web_file_under_prefix(request: &Request) -> Option<Response> {
     let path = request.uri().path();
-    let name = &path[path.rfind("/roomraft.")?..];
+    let name = &path[path.rfind("/roomraft")?..];
     let mut stripped = Request::builder().method(request.method()).uri(name).body(Body::empty()).ok()?;
     stripped.headers_mut().clone_from(request.headers());
     sdk_files::file(&stripped)
