@@ -31,13 +31,13 @@ fn serve() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
 async fn in_chromium_a_kill_does_not_throw_a_direct_player_back() {
-    kill_while_running(&["--fast-failover", "true"], false).await;
+    Box::pin(kill_while_running(&["--fast-failover", "true"], false)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
 async fn in_chromium_a_kill_does_not_throw_a_relayed_player_back() {
-    kill_while_running(&["--redirect", "never"], true).await;
+    Box::pin(kill_while_running(&["--redirect", "never"], true)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
