@@ -111,12 +111,12 @@ fn measure(backend: Backend, options: &Options) -> Vec<Figure> {
 /// The medians of two groups of callers. The first turn warms up and is not counted.
 fn in_turns(
     turns: usize,
-    ours: (&mut Callers, &mut Fleet),
-    peer: (&mut Callers, &mut Fleet),
+    (ours, our_fleet): (&mut Callers, &mut Fleet),
+    (peer, peer_fleet): (&mut Callers, &mut Fleet),
     value: fn(&Slice) -> f64,
 ) -> (f64, f64) {
     let pairs: Vec<_> =
-        (0..=turns).map(|_| (value(&ours.0.run(ours.1, TURN)), value(&peer.0.run(peer.1, TURN)))).collect();
+        (0..=turns).map(|_| (value(&ours.run(our_fleet, TURN)), value(&peer.run(peer_fleet, TURN)))).collect();
     let (ours, peer): (Vec<f64>, Vec<f64>) = pairs[1..].iter().copied().unzip();
     (median(&ours), median(&peer))
 }
