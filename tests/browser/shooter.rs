@@ -1,7 +1,7 @@
 //! The example `shooter` with its own page, at a round trip of 120 ms. `shooter.mjs` plays it.
 //!
 //! `ROUNDS=20 cargo test --test browser shooter::in_chromium -- --ignored --nocapture --test-threads 1` prints the figures
-//! of the guide.
+//! of twenty kills, shots and keys.
 
 use roomraft::node::Game;
 use serde_json::{Value, json};
