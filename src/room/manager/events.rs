@@ -99,6 +99,9 @@ impl Events {
         }
         self.on_server_event(event);
         match (&event.kind, &event.room_id) {
+            // The join or message that has created it starts it. In a crowd of them, a read here would hold up those messages.
+            (EventKind::RoomCreated, Some(room_id))
+                if self.local.types.type_by_name(room_id).is_some_and(|room_type| room_type.is_named()) => {}
             (EventKind::RoomCreated, Some(room_id))
                 if event.server_id.as_ref() == Some(&self.local.options.server_id) =>
             {
