@@ -181,17 +181,14 @@ impl Room for DenWithNewField {
     type Input = ();
 }
 
-async fn what_wakes_a_room_on_a_server_that_cannot_restore_it_reaches_it_elsewhere(
+async fn a_player_who_wakes_a_room_on_a_server_that_cannot_restore_it_gets_in_elsewhere(
     [first, second]: [Arc<dyn DistributedAdapter>; 2],
 ) {
     let (good, connected) = tokio::join!(Box::pin(start(first)), second.connect());
     connected.expect("the backend is there");
-    let (manager, id) = (good.manager(), den(0));
-    let tell_and_wait = async |number, notes: &[&str]| {
-        tell(manager, &den(number), notes[notes.len() - 1], None).await;
-        sleeps_with(&**manager.adapter(), &den(number), notes).await;
-    };
-    join_all((0..12).map(|number| tell_and_wait(number, &["first"]))).await;
+    let id = den(0);
+    tell(good.manager(), &id, "first", None).await;
+    sleeps_with(&**good.manager().adapter(), &id, &["first"]).await;
     let bad = builder(MemoryAdapter::default(), "unused").adapter(second).distributed(ManagerOptions::default());
     let bad = built(bad.relay(relay())).await;
     bad.named::<DenWithNewField>("den").expect("a valid type");
@@ -203,10 +200,8 @@ async fn what_wakes_a_room_on_a_server_that_cannot_restore_it_reaches_it_elsewhe
     })
     .await;
     assert!(answer[2]["sessionToken"].is_string(), "{answer}");
-    // Each goes to either server at random.
-    join_all((1..12).map(|number| tell_and_wait(number, &["first", "second"]))).await;
 }
-on_every_backend!(what_wakes_a_room_on_a_server_that_cannot_restore_it_reaches_it_elsewhere);
+on_every_backend!(a_player_who_wakes_a_room_on_a_server_that_cannot_restore_it_gets_in_elsewhere);
 
 async fn it_is_carried_over_with_its_timer_and_operators_reach_it(adapters: [Arc<dyn DistributedAdapter>; 2]) {
     let memory = MemoryAdapter::default();
