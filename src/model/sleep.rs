@@ -68,6 +68,11 @@ impl RoomRegistration {
     pub(crate) fn is_waking(&self) -> bool {
         let is_first_claim =
             self.failure.as_ref().is_some_and(|failure| failure.attempts == 1 && !failure.has_reason());
-        self.state == RoomState::Live && is_first_claim && self.options.starts_with(ASLEEP)
+        self.state == RoomState::Live && is_first_claim && self.has_sleep_note()
+    }
+
+    /// Whether it has not run since it fell asleep. Servers may have tried to restore it.
+    pub(crate) fn has_sleep_note(&self) -> bool {
+        self.state != RoomState::Creating && self.options.starts_with(ASLEEP)
     }
 }

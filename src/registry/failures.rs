@@ -14,7 +14,10 @@ use super::{
     limits,
     records::{Room, RoomNumber, Server},
 };
-use crate::model::{Epoch, EventKind, EventPayload, RoomEpoch, RoomFailure, RoomId, RoomState, Seat, SeatState};
+use crate::model::{
+    Epoch, EventKind, EventPayload, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomState, Seat, SeatState,
+    ServerRegistration,
+};
 
 /// How often a room may be claimed in vain before only a newer release may try.
 pub(crate) const ATTEMPTS_MAX: u32 = 3;
@@ -56,7 +59,7 @@ impl Registry {
         self.change_room(effects, number, |room| {
             if let Some((failure, owner)) = room.registration.failure.as_mut().zip(owner) {
                 failure.attempts = ATTEMPTS_MAX;
-                failure.release = release_of(&owner);
+                failure.release = release_of(&owner.registration);
                 failure.tried = vec![owner.registration.epoch];
             }
         });
@@ -96,11 +99,14 @@ impl Registry {
         Ok(Reply::Done)
     }
 
-    /// Whether a server may try to restore a room.
     pub(super) fn may_try(&self, server: &Server, number: RoomNumber) -> bool {
-        let failure = self.rooms.get(&number).and_then(|room| room.registration.failure.as_ref());
-        failure.is_none_or(|failure| may_try(failure, release_of(server), server.registration.epoch))
+        self.rooms.get(&number).is_none_or(|room| may_restore(&server.registration, &room.registration))
     }
+}
+
+/// Whether a server may try to restore a room.
+pub(crate) fn may_restore(server: &ServerRegistration, room: &RoomRegistration) -> bool {
+    room.failure.as_ref().is_none_or(|failure| may_try(failure, release_of(server), server.epoch))
 }
 
 /// Whether a server of this release, with this registration, may try to restore a room that has failed.
@@ -111,7 +117,7 @@ pub(crate) fn may_try(failure: &RoomFailure, release: u64, registration: Epoch) 
 impl Room {
     /// Counts an attempt of a server to restore this room; it ends when the room runs.
     pub(super) fn begin_attempt(&mut self, server: &Server) {
-        let release = release_of(server);
+        let release = release_of(&server.registration);
         let failure = self.registration.failure.get_or_insert_default();
         if release > failure.release && failure.attempts >= ATTEMPTS_MAX {
             *failure = RoomFailure { reason: std::mem::take(&mut failure.reason), ..RoomFailure::default() };
@@ -129,6 +135,6 @@ impl Room {
 }
 
 /// The release of the game that a server runs, from its attributes; 0 if it does not say.
-fn release_of(server: &Server) -> u64 {
-    server.registration.metadata.entries().get("release").and_then(serde_json::Value::as_u64).unwrap_or(0)
+fn release_of(server: &ServerRegistration) -> u64 {
+    server.metadata.entries().get("release").and_then(serde_json::Value::as_u64).unwrap_or(0)
 }

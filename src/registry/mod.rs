@@ -45,7 +45,7 @@ mod snapshots;
 use std::sync::Arc;
 
 pub use command::{Command, CommandId, Operation, ProposerId};
-pub(crate) use failures::{ATTEMPTS_MAX, REPAIRED_GRACE_MS, may_try};
+pub(crate) use failures::{ATTEMPTS_MAX, REPAIRED_GRACE_MS, may_restore, may_try};
 pub use format::Format;
 pub use image::{ImageError, Record, RecordKind};
 use imbl::{OrdMap, OrdSet};

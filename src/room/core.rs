@@ -194,8 +194,13 @@ impl RoomCore {
         self.saved_version.fetch_max(version, Ordering::AcqRel);
     }
 
-    pub(crate) fn is_asleep(&self) -> bool {
-        matches!(self.ended.get(), Some(Ended::Asleep))
+    /// Whether it has fallen asleep, or could not be restored here. Messages that it has not handled are sent again then.
+    pub(crate) fn returns_messages(&self) -> bool {
+        match self.ended.get() {
+            Some(Ended::Asleep) => true,
+            Some(Ended::Parked) => !self.begun.is_cancelled(),
+            _ => false,
+        }
     }
 
     pub(crate) fn is_moving(&self) -> bool {

@@ -191,7 +191,7 @@ impl RoomHandle {
         });
     }
 
-    /// Passes on a message from elsewhere in the cluster; drops it if the mailbox is full. `false` if the room has fallen asleep.
+    /// Passes on a message from elsewhere in the cluster; drops it if the mailbox is full. `false` if it is to be sent again.
     pub(crate) fn remote_message(&self, message_type: &str, data: &Value, player_id: Option<&PlayerId>) -> bool {
         let command = RoomCommand::Remote {
             message_type: message_type.to_owned(),
@@ -199,7 +199,7 @@ impl RoomHandle {
             player_id: player_id.cloned(),
         };
         if let Err(error) = self.mailbox.try_send(command) {
-            if self.core.is_asleep() {
+            if self.core.returns_messages() {
                 return false;
             }
             if matches!(error, mpsc::error::TrySendError::Full(_)) {

@@ -16,7 +16,7 @@ use crate::{
     model::{
         Names, NewRoom, PlayerId, RoomClaim, RoomId, RoomRegistration, RoomType, ServerRegistration, ServerStatus,
     },
-    registry::Rejection,
+    registry::{Rejection, may_restore},
     util::{log_limit::log_limited, task::spawn},
 };
 
@@ -117,23 +117,26 @@ pub(super) fn send_again(adapter: &Arc<dyn DistributedAdapter>, room_id: &RoomId
 /// Gives a sleeping room to a server, which starts it when the message arrives. Returns whether the room has an owner now.
 async fn wake(adapter: &dyn DistributedAdapter, room_id: &RoomId) -> AdapterResult<bool> {
     let Some(record) = adapter.room(room_id, Consistency::Linearizable).await? else { return Ok(false) };
-    if !record.is_asleep() {
+    if record.server_id.is_some() || !record.has_sleep_note() {
         return Ok(record.server_id.is_some());
     }
     match claim_for_any_server(adapter, &record).await {
         Ok(_) | Err(AdapterError::Rejected(Rejection::RoomOwned(_))) => Ok(true),
-        Err(error) => Err(error),
+        Err(error) if record.is_asleep() => Err(error),
+        // It has failed to wake, and waits for a server like any such room.
+        Err(_) => Ok(false),
     }
 }
 
-/// Claims a room without an owner in the name of a server that has its type and a free place.
+/// Claims a room without an owner in the name of a server that has its type and a free place, and may try.
 pub(super) async fn claim_for_any_server(
     adapter: &dyn DistributedAdapter,
     record: &RoomRegistration,
 ) -> AdapterResult<RoomRegistration> {
     let servers = server_list(adapter, Freshness::Cached).await?;
-    let mut servers: Vec<&ServerRegistration> =
-        servers.iter().filter(|server| server.room_types.contains_key(&record.room_type)).collect();
+    let is_suited =
+        |server: &&ServerRegistration| server.room_types.contains_key(&record.room_type) && may_restore(server, record);
+    let mut servers: Vec<&ServerRegistration> = servers.iter().filter(is_suited).collect();
     // By the counts of a cached list, a crowd would go to one server.
     servers.shuffle(&mut rand::rng());
     for server in servers {

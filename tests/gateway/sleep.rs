@@ -7,7 +7,7 @@ use roomraft::{
     adapter::{Consistency, carry_over},
     game::TestGame,
     gateway::GatewayConfig,
-    model::{DistributedEvent, EventKind, EventPayload, RoomQuery, RoomRegistration},
+    model::{DistributedEvent, EventKind, EventPayload, RoomClaim, RoomQuery, RoomRegistration},
     prelude::*,
     room::RoomOrder,
 };
@@ -57,10 +57,14 @@ impl Room for Den {
 }
 
 async fn start(adapter: Arc<dyn DistributedAdapter>) -> Server {
-    let builder = builder(MemoryAdapter::default(), "unused").adapter(adapter).distributed(ManagerOptions::default());
+    start_with::<Den>(adapter, ManagerOptions::default()).await
+}
+
+async fn start_with<R: Room>(adapter: Arc<dyn DistributedAdapter>, options: ManagerOptions) -> Server {
+    let builder = builder(MemoryAdapter::default(), "unused").adapter(adapter).distributed(options);
     let server = built(builder.relay(relay())).await;
-    server.named::<Den>("den").expect("a valid type");
-    server.room::<Den>("cave").expect("a valid type");
+    server.named::<R>("den").expect("a valid type");
+    server.room::<R>("cave").expect("a valid type");
     server.start().await.expect("the backend is there");
     server
 }
@@ -75,6 +79,20 @@ fn den(number: usize) -> RoomId {
 
 async fn tell(manager: &DistributedRoomManager, room_id: &RoomId, note: &str, timer_ms: Option<u64>) {
     manager.send_to_remote_room(room_id, note, json!(timer_ms), None).await.expect("the message is sent");
+}
+
+/// A message reaches this server, which the sender took for the room's owner.
+async fn tell_late(manager: &DistributedRoomManager, room_id: &RoomId, note: &str) {
+    let server_id = &manager.options().server_id;
+    let late = DistributedEvent {
+        kind: EventKind::RoomMessage,
+        server_id: Some(server_id.clone()),
+        room_id: Some(room_id.clone()),
+        payload: EventPayload::Message { message_type: note.to_owned(), data: Value::Null, player_id: None },
+        timestamp: 0,
+        revision: None,
+    };
+    manager.adapter().send_to_server(server_id, late).await.expect("the message is sent");
 }
 
 /// Joins and leaves; returns the room's id and its notes.
@@ -153,19 +171,8 @@ async fn late_messages_wake_their_room_where_they_arrive_and_keep_their_order() 
         let former = owner().await;
         let manager = cluster.manager(former);
         sleeps_with(&**manager.adapter(), &id, &["first"]).await;
-        let server_id = &manager.options().server_id;
         for note in ["second", "third"] {
-            let payload = EventPayload::Message { message_type: note.to_owned(), data: Value::Null, player_id: None };
-            let (kind, room_id) = (EventKind::RoomMessage, Some(id.clone()));
-            let late = DistributedEvent {
-                kind,
-                server_id: Some(server_id.clone()),
-                room_id,
-                payload,
-                timestamp: 0,
-                revision: None,
-            };
-            manager.adapter().send_to_server(server_id, late).await.unwrap();
+            tell_late(&manager, &id, note).await;
         }
         assert_eq!(owner().await, former);
         sleeps_with(&**manager.adapter(), &id, &["first", "second", "third"]).await;
@@ -189,10 +196,7 @@ async fn a_player_who_wakes_a_room_on_a_server_that_cannot_restore_it_gets_in_el
     let id = den(0);
     tell(good.manager(), &id, "first", None).await;
     sleeps_with(&**good.manager().adapter(), &id, &["first"]).await;
-    let bad = builder(MemoryAdapter::default(), "unused").adapter(second).distributed(ManagerOptions::default());
-    let bad = built(bad.relay(relay())).await;
-    bad.named::<DenWithNewField>("den").expect("a valid type");
-    bad.start().await.expect("the backend is there");
+    let bad = start_with::<DenWithNewField>(second, ManagerOptions::default()).await;
     let answer = until("a final answer", async || {
         let mut raw = Raw::with(&bad, &[]).await.expect("connected");
         let answer = raw.call("JoinRoom", json!({ "roomId": id })).await;
@@ -202,6 +206,42 @@ async fn a_player_who_wakes_a_room_on_a_server_that_cannot_restore_it_gets_in_el
     assert!(answer[2]["sessionToken"].is_string(), "{answer}");
 }
 on_every_backend!(a_player_who_wakes_a_room_on_a_server_that_cannot_restore_it_gets_in_elsewhere);
+
+async fn a_message_that_wakes_a_room_on_a_server_that_cannot_restore_it_arrives_elsewhere(
+    [first, second]: [Arc<dyn DistributedAdapter>; 2],
+) {
+    // So nothing but a message brings a room here.
+    let passive = ManagerOptions { enable_failover: false, ..ManagerOptions::default() };
+    let (good, connected) = tokio::join!(Box::pin(start_with::<Den>(first, passive)), second.connect());
+    connected.expect("the backend is there");
+    let (manager, adapter) = (good.manager(), &**good.manager().adapter());
+    let mut rooms = Vec::new();
+    for number in 0..6 {
+        for input in [json!({ "roomId": den(number) }), json!({ "roomType": "cave", "metadata": { "n": number } })] {
+            rooms.push(visit(&good, input).await.0);
+        }
+    }
+    join_all(rooms.iter().map(|id| sleeps_with(adapter, id, &["join"]))).await;
+    let bad = start_with::<DenWithNewField>(second, ManagerOptions::default()).await;
+    let (late, usual) = rooms.split_at(4);
+    for id in late {
+        let room = adapter.room(id, Consistency::Linearizable).await.expect("a backend").expect("a room").room_epoch();
+        let claimant = bad.manager().server_epoch().expect("it is registered");
+        adapter.claim_room(RoomClaim { claimant, room }).await.expect("it sleeps");
+    }
+    for id in late {
+        until("the room's failure", async || {
+            let record = adapter.room(id, Consistency::Linearizable).await.expect("a backend").expect("a room");
+            record.server_id.map_or(Ok(()), Err)
+        })
+        .await;
+        tell_late(bad.manager(), id, "message").await;
+    }
+    // Each goes to either server at random.
+    join_all(usual.iter().map(|id| tell(manager, id, "message", None))).await;
+    join_all(rooms.iter().map(|id| sleeps_with(adapter, id, &["join", "message"]))).await;
+}
+on_every_backend!(a_message_that_wakes_a_room_on_a_server_that_cannot_restore_it_arrives_elsewhere);
 
 async fn it_is_carried_over_with_its_timer_and_operators_reach_it(adapters: [Arc<dyn DistributedAdapter>; 2]) {
     let memory = MemoryAdapter::default();

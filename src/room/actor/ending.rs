@@ -90,9 +90,7 @@ impl RoomActor {
                 _ => {}
             }
         }
-        // A message may have woken it on a server that cannot restore it.
-        let is_left_to_others = self.transfer.is_restoring && matches!(self.core().ended.get(), Some(Ended::Parked));
-        if (self.core().is_asleep() || is_left_to_others) && !late.is_empty() {
+        if self.core().returns_messages() && !late.is_empty() {
             single::send_again(&self.services.adapter, &self.core().room_id, late);
         }
     }

@@ -61,7 +61,7 @@ impl RoomMessages {
         let Some(record) = local.adapter.room(room_id, Consistency::Linearizable).await? else { return Ok(()) };
         match local.registration() {
             // It has fallen asleep while the message was on its way. Sent again, the message could be too late every time.
-            Some(server) if record.is_asleep() && self.hosting.table.has_slept(room_id) => {
+            Some(server) if record.is_asleep() && self.hosting.table.returns_messages(room_id) => {
                 self.hosting.claim(&server, record.room_epoch()).await.map(drop)
             }
             _ => self.hosting.start_if_placed_here(&record).await,
@@ -73,14 +73,16 @@ impl RoomMessages {
         let mut messages = waiting.remove(room_id).unwrap_or_default();
         messages.retain(|(kind, data, player_id)| !self.hand_over(room_id, kind, data, player_id.as_ref()));
         drop(waiting);
-        if !messages.is_empty() && self.hosting.table.has_slept(room_id) {
+        if !messages.is_empty() && self.hosting.table.returns_messages(room_id) {
             single::send_again(&self.hosting.local.adapter, room_id, messages);
         }
     }
 
     /// `false` if the room does not run here.
     fn hand_over(&self, room_id: &RoomId, message_type: &str, data: &Value, player_id: Option<&PlayerId>) -> bool {
-        let Some(room) = self.hosting.table.room(room_id).filter(|room| !room.core().is_asleep()) else { return false };
+        let Some(room) = self.hosting.table.room(room_id).filter(|room| !room.core().returns_messages()) else {
+            return false;
+        };
         match message_type {
             FORWARDED => room.forwarded(data),
             ORDER => carry_out(&self.hosting, room, data),

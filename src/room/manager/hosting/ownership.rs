@@ -94,7 +94,7 @@ impl Hosting {
     pub(crate) async fn start_if_placed_here(self: &Arc<Self>, record: &RoomRegistration) -> AdapterResult<()> {
         // A room without a seat was placed by somebody who is about to take one. Started now, it would wait for its first
         // player for ever; the next comparison starts it if need be.
-        let is_wanted = record.seat_count > 0 || record.room_type.is_single() || record.is_waking();
+        let is_wanted = record.seat_count > 0 || record.room_type.is_single() || record.has_sleep_note();
         match self.local.registration().filter(|server| record.server_id.as_ref() == Some(&server.server_id)) {
             Some(server) if is_wanted && !self.table.has_ended(&record.room_id, record.epoch) => {
                 self.start_or_clear(&server, record).await

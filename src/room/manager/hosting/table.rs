@@ -34,8 +34,8 @@ struct Inner {
     /// Each with whether the room is kept, for this server or another one.
     over: HashMap<RoomEpoch, bool>,
     over_in_order: VecDeque<RoomEpoch>,
-    /// The last ones that have fallen asleep.
-    slept: VecDeque<RoomId>,
+    /// The last ones whose late messages are sent again.
+    returning: VecDeque<RoomId>,
 }
 
 #[derive(Debug)]
@@ -123,9 +123,11 @@ impl RoomTable {
         self.inner.lock().over.get(room).is_some_and(|is_kept| *is_kept)
     }
 
-    /// Whether the room has fallen asleep here not long ago.
-    pub(crate) fn has_slept(&self, room_id: &RoomId) -> bool {
-        self.inner.lock().slept.contains(room_id)
+    /// Whether [`RoomCore::returns_messages`] holds for a room that has ended here, or did so not long ago.
+    pub(crate) fn returns_messages(&self, room_id: &RoomId) -> bool {
+        let inner = self.inner.lock();
+        inner.rooms.get(room_id).is_some_and(|entry| entry.handle.core().returns_messages())
+            || inner.returning.contains(room_id)
     }
 
     /// Aborts the tasks of all rooms without waiting for them.
@@ -141,9 +143,9 @@ impl RoomTable {
         if inner.rooms.get(&core.room_id).is_some_and(|entry| std::ptr::eq(entry.handle.core(), core)) {
             inner.rooms.remove(&core.room_id);
         }
-        if core.is_asleep() {
-            inner.slept.push_front(core.room_id.clone());
-            inner.slept.truncate(OVER_KEPT);
+        if core.returns_messages() {
+            inner.returning.push_front(core.room_id.clone());
+            inner.returning.truncate(OVER_KEPT);
         }
         // A lost room is not remembered: it may start again under the same ownership, for example after its
         // snapshot could not be read. Nor is one that a panic has ended.
