@@ -98,7 +98,7 @@ impl Drain {
                 Err(error) => return tracing::warn!(%error, "no room was moved: the servers could not be listed"),
             };
             let to_move = |room: &RoomHandle| RoomToMove {
-                room_type: Some(&room.core().saved_type).filter(|it| it.is_named()).unwrap_or(room.room_type()).clone(),
+                room_type: room.core().saved_type.clone(),
                 excluded: excluded.get(room.id()).cloned().unwrap_or_default(),
             };
             let rooms_to_move: Vec<RoomToMove> = rooms.iter().map(to_move).collect();
