@@ -9,6 +9,7 @@ use roomraft::{
     gateway::GatewayConfig,
     model::{Login, RoomQuery},
     prelude::*,
+    room::RoomOrder,
     server::ServerBuilder,
 };
 
@@ -34,6 +35,10 @@ impl Room for Guild {
             _ if key.starts_with("royal") => Err("this name is taken".into()),
             _ => Ok(()),
         }
+    }
+
+    fn on_create(&mut self, ctx: &mut RoomContext, _: Value) -> Result<(), RoomError> {
+        if ctx.key().is_some_and(|key| key.starts_with("broken")) { Err("no charter".into()) } else { Ok(()) }
     }
 
     fn on_join(&mut self, ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
@@ -106,6 +111,26 @@ async fn the_game_decides_by_the_login_also_if_the_gateway_lacks_the_type() {
     }
     for key in ["", "a\nb", &"x".repeat(73)] {
         assert_eq!(visit(&host, key, None).await.err().as_deref(), Some("INVALID_REQUEST"), "{key:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_player_on_its_way_to_a_room_that_ends_gets_a_new_one_or_the_reason() {
+    let memory = MemoryAdapter::default();
+    let (host, gateway) = (start(builder(memory.sibling(), "a"), true).await, start(builder(memory, "b"), false).await);
+    let _founder = visit(&host, "red", None).await.expect("a seat");
+    let id = RoomId::named("guild", "red").expect("a valid key");
+    let join = async |server, input| Raw::to(server).await.call("JoinRoom", input).await;
+    let redirect = join(&gateway, json!({ "roomId": id, "reservations": true })).await;
+    assert!(redirect[2]["reservation"].is_string(), "{redirect}");
+    host.manager().order(&id, &RoomOrder::Dispose { reason: "disbanded".to_owned() }).await.expect("it ends");
+    let answer = join(&host, json!({ "roomId": id, "reservation": redirect[2]["reservation"] })).await;
+    assert!(answer[2]["sessionToken"].is_string(), "{answer}");
+
+    for server in [&host, &gateway] {
+        let client = Client::connect(&address(server)).await.expect("connected");
+        let error = client.join_with(json!({ "roomId": "guild:broken" })).await.err();
+        assert!(format!("{error:?}").contains("no charter"), "{error:?}");
     }
 }
 

@@ -23,9 +23,16 @@ impl Joins {
     /// Takes a seat in the room, or in a room of the type, that the player asks for.
     pub(super) async fn find_seat(&self, seat: &SeatRequest, join: &mut Join) -> Result<Found, JoinError> {
         match (&join.request.target, join.request.reservation) {
-            (JoinTarget::Room(room_id), Some(seat_id)) => match self.take_reserved(seat, room_id, seat_id).await? {
-                Ok(found) => Ok(found),
-                Err(room_type) => {
+            (JoinTarget::Room(room_id), Some(seat_id)) => match self.take_reserved(seat, room_id, seat_id).await {
+                // It has ended since the seat was reserved, and is created again.
+                Err(JoinError::NotFound(_))
+                    if seat_id.team().is_none() && self.local.types.type_by_name(room_id).is_some() =>
+                {
+                    self.reserve_in(seat, &room_id.clone(), join).await
+                }
+                Err(error) => Err(error),
+                Ok(Ok(found)) => Ok(found),
+                Ok(Err(room_type)) => {
                     let any = JoinTarget::Type {
                         room_type: room_type.clone(),
                         options: Value::Null,
