@@ -1,15 +1,13 @@
 //! `roomraft rooms`: the rooms of the cluster, oldest first.
 
 use clap::Args;
-
-use serde::Deserialize;
 use serde_json::Value;
 
 use super::{
     Failure, health, output,
     query::{Query, encoded},
 };
-use crate::{model::RoomRegistration, util::printable};
+use crate::util::printable;
 
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
@@ -41,14 +39,17 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
         output::json(&answer);
         return Ok(());
     }
+    let mut has_keys = false;
     for room in answer["rooms"].as_array_mut().into_iter().flatten() {
-        if RoomRegistration::deserialize(&*room).is_ok_and(|record| record.is_asleep()) {
+        has_keys |= room["key"].is_string();
+        if room["isAsleep"] == true {
             room["state"] = "asleep".into();
         }
     }
-    let fields = ["roomId", "roomType", "state", "serverId", "playerCount", "maxPlayers", "isLocked", "epoch"];
-    let header = ["room", "type", "state", "server", "players", "seats", "locked", "epoch"];
-    output::table(&header, output::rows(&answer["rooms"], &fields));
+    let fields = ["roomId", "roomType", "state", "serverId", "playerCount", "maxPlayers", "isLocked", "epoch", "key"];
+    let header = ["room", "type", "state", "server", "players", "seats", "locked", "epoch", "key"];
+    let columns = header.len() - usize::from(!has_keys);
+    output::table(&header[..columns], output::rows(&answer["rooms"], &fields[..columns]));
     for room in answer["rooms"].as_array().into_iter().flatten().filter(|room| room["failure"].is_object()) {
         output::line(&failure(room));
     }

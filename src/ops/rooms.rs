@@ -8,13 +8,13 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;
 
 use super::{OpsState, failure};
 use crate::{
-    adapter::Consistency,
+    adapter::{Consistency, Freshness, is_served},
     model::{RoomId, RoomQuery, RoomRegistration, RoomType, ServerId},
     util::gather::Gather,
 };
@@ -40,7 +40,11 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
         Ok(Query(query)) => query,
         Err(rejection) => return failure(StatusCode::BAD_REQUEST, rejection.body_text()),
     };
-    let mut query = RoomQuery { room_type: r#type, server_id: server, limit, offset, ..RoomQuery::default() };
+    let room_type = match r#type {
+        Some(name) => Some(registered_type(&state, name).await),
+        None => None,
+    };
+    let mut query = RoomQuery { room_type, server_id: server, limit, offset, ..RoomQuery::default() };
     let is_filtered = search.is_some() || asleep.is_some();
     if is_filtered {
         // The registry has no such filters: all rooms are read, and cut to the page here.
@@ -53,14 +57,21 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
                 rooms.retain(|room| asleep.is_none_or(|wanted| wanted == room.is_asleep()));
                 rooms = rooms.into_iter().skip(offset.unwrap_or(0)).take(limit.unwrap_or(usize::MAX)).collect();
             }
-            let rooms: Vec<_> = rooms.into_iter().map(|room| with_wall_times(&state, room)).collect();
             let running =
                 rooms.iter().filter_map(|room| Some((room.room_id.to_string(), stats_of(&state, &room.room_id)?)));
             let figures: Map<String, Value> = running.gather();
+            let rooms: Vec<_> = rooms.into_iter().map(|room| shown(&state, room)).collect();
             Json(json!({ "rooms": rooms, "stats": figures })).into_response()
         }
         Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
     }
+}
+
+/// Named rooms are registered under another type than the one that the game has given.
+async fn registered_type(state: &OpsState, name: RoomType) -> RoomType {
+    let Ok(named) = RoomType::of_named(name.as_str()) else { return name };
+    let is_named = is_served(state.manager.adapter().as_ref(), &named, Freshness::Cached).await;
+    if is_named.unwrap_or(false) { named } else { name }
 }
 
 #[derive(Debug, Deserialize)]
@@ -84,7 +95,7 @@ pub(super) async fn room(State(state): State<OpsState>, Path(name): Path<String>
     };
     let adapter = state.manager.adapter();
     let found = match adapter.room(&room_id, Consistency::Local).await {
-        Ok(Some(room)) => adapter.players(&room_id).await.map(|players| (with_wall_times(&state, room), players)),
+        Ok(Some(room)) => adapter.players(&room_id).await.map(|players| (shown(&state, room), players)),
         Ok(None) => return failure(StatusCode::NOT_FOUND, format!("there is no room {room_id}")),
         Err(error) => Err(error),
     };
@@ -116,10 +127,21 @@ fn stats_of(state: &OpsState, room_id: &RoomId) -> Option<Value> {
     state.manager.room(room_id).map(|room| json!(*room.core().stats.lock()))
 }
 
-fn with_wall_times(state: &OpsState, mut room: RoomRegistration) -> RoomRegistration {
+/// A record with times of the wall clock, and with what it encodes.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ShownRoom {
+    #[serde(flatten)]
+    record: RoomRegistration,
+    is_asleep: bool,
+    key: Option<String>,
+}
+
+fn shown(state: &OpsState, mut room: RoomRegistration) -> ShownRoom {
     let deadline = room.migration.as_mut().map(|migration| &mut migration.deadline_ms).filter(|time| **time > 0);
     for time in [&mut room.created_at, &mut room.updated_at].into_iter().chain(deadline) {
         *time = state.manager.adapter().display_time_ms(*time);
     }
-    room
+    let key = room.room_id.type_and_key().filter(|(room_type, _)| *room_type == room.room_type).map(|(_, key)| key);
+    ShownRoom { is_asleep: room.is_asleep(), key, record: room }
 }

@@ -37,7 +37,7 @@ impl Room for Diary {
 fn serve() {
     let Ok(arguments) = std::env::var(ARGUMENTS) else { return };
     let words: Vec<OsString> = ["game"].into_iter().chain(arguments.lines()).map(Into::into).collect();
-    Game::from_command_line(&words).room::<Diary>("diary").run().expect("the game serves");
+    Game::from_command_line(&words).room::<Diary>("diary").named::<Diary>("journal").run().expect("the game serves");
 }
 
 async fn until_asleep(node: &Node) {
@@ -92,4 +92,16 @@ async fn a_sleeping_room_keeps_its_state_and_timer_through_a_backup_and_a_move_t
     node.ready().await;
     until_asleep(&node).await;
     assert_eq!(visit(&node, json!({ "roomId": id })).await.1, json!([3, true]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn operators_find_a_named_room_by_the_games_type_and_see_its_key() {
+    let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1"]);
+    cluster.nodes[0].serve_by("sleep::serve");
+    cluster.start().await;
+    let node = &cluster.nodes[0];
+    visit(node, json!({ "roomType": "journal", "roomKey": "F\u{fc}chse" })).await;
+    let listed = roomraft().args(["rooms", "--type", "journal"]).env("ROOMRAFT_OPS", &node.ops).output();
+    let listed = ended(listed.expect("the binary starts")).stdout;
+    assert!(listed.contains("asleep") && listed.contains("F\u{fc}chse"), "{listed}");
 }

@@ -170,8 +170,8 @@ function typeOf({ roomType }) {
 }
 
 /** @param {Item} room */
-function stateOf({ state, options, failure }) {
-  return state === "parked" && !failure && options?.startsWith("$asleep") ? "asleep" : state;
+function stateOf({ state, isAsleep }) {
+  return isAsleep ? "asleep" : state;
 }
 
 /** The tick time and the state size of a room. Only its own server knows them.
@@ -262,7 +262,7 @@ async function showRoom() {
   at("room-problem").textContent = room.failure
     ? `No server could restore it in ${room.failure.attempts} attempts: ${room.failure.reason || "each server stopped during its attempt"}. It is kept; a newer release tries again.` : "";
   const [tick, size] = figures(room, stats);
-  const facts = [["type", typeOf(room)], ["state", stateOf(room)], ["server", room.serverId ?? "none"],
+  const facts = [["type", typeOf(room)], ...(room.key ? [["key", room.key]] : []), ["state", stateOf(room)], ["server", room.serverId ?? "none"],
     ["seats", `${room.seatCount} of ${room.maxPlayers} taken`], ["locked", room.isLocked ? "yes" : "no"],
     ["tick time", tick], ["state size", size],
     ["created", ago(room.createdAt)], ["saved", room.snapshotVersion === null ? "never" : `${room.snapshotVersion} times`],
