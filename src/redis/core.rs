@@ -24,7 +24,7 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult},
     clock::millis,
-    model::{Epoch, RoomId, ServerId},
+    model::{Epoch, RoomId, RoomType, ServerId},
     registry::Rejection,
 };
 
@@ -39,6 +39,8 @@ pub(super) struct Core {
     pub(super) directory: Directory,
     /// The servers that were registered through this handle.
     pub(super) own_servers: Mutex<BTreeMap<ServerId, Epoch>>,
+    /// Their types of named rooms.
+    pub(super) named_types: Mutex<BTreeSet<RoomType>>,
     /// The shards that have said that a sleeping room has a timer which is due.
     pub(super) due_shards: Mutex<BTreeSet<ShardName>>,
 }
@@ -60,6 +62,7 @@ impl Core {
             link: Mutex::new(None),
             cache: ServerCache::default(),
             own_servers: Mutex::new(BTreeMap::new()),
+            named_types: Mutex::default(),
             due_shards: Mutex::default(),
         }
     }
@@ -188,6 +191,12 @@ impl Core {
         call: Arguments,
         extra: &[u8],
     ) -> AdapterResult<Answer> {
+        if let Some(shard) = self.likely_shard(room_id) {
+            match self.shard_call(script, &shard, call.clone(), extra).await {
+                Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => {}
+                outcome => return outcome,
+            }
+        }
         let shard = self.shard_of(room_id).await?.ok_or_else(|| Rejection::RoomUnknown(room_id.clone()))?;
         self.shard_call(script, &shard, call, extra).await
     }

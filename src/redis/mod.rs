@@ -119,8 +119,9 @@ impl RedisAdapter {
         })
     }
 
-    /// Subscribes to this node's sharded channels for these room types.
+    /// Notes the types of an own server, and subscribes to this node's sharded channels for them.
     async fn listen_to(&self, room_types: &BTreeMap<RoomType, RoomTypeSpec>) -> AdapterResult<()> {
+        self.core.named_types.lock().extend(room_types.keys().filter(|room_type| room_type.is_named()).cloned());
         if let Some(shard_bus) = &self.session().await?.shard_bus {
             let shards = room_types.keys().flat_map(|name| ShardName::of_type(name, self.core.options.shards));
             shard_bus.add(shards.collect()).await;

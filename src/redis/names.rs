@@ -40,6 +40,14 @@ impl Core {
         }
     }
 
+    /// The shard of a named room, which follows from its id. A room of another type may have such an id, so only
+    /// [`shard_of`](Self::shard_of) can tell that there is no room.
+    pub(super) fn likely_shard(&self, room_id: &RoomId) -> Option<ShardName> {
+        let (room_type, _) = room_id.type_and_key()?;
+        let is_served = self.named_types.lock().contains(&room_type);
+        is_served.then(|| ShardName::of_single(&room_type, room_id, self.options.shards))
+    }
+
     /// Looks for a room that has no name key. A part of Redis that does not answer counts as empty: nearly always, there is
     /// no such room.
     async fn recover_name(&self, room_id: &RoomId) -> Option<ShardName> {

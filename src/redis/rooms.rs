@@ -60,7 +60,7 @@ impl Core {
         let mut answer =
             self.shard_call_maybe(&scripts::NEW_DATA, &shard, &mut call, &[]).await?.ok_or_else(nothing)?;
         let room = records::room(&answer.fields()?)?;
-        if self.keeps_capacity(&call, &room).await? {
+        if self.keeps_capacity(&shard, &call, &room).await? {
             self.name_for_rollback(&room);
             return Ok(room);
         }
@@ -156,8 +156,13 @@ impl Core {
 
     /// The bytes of a room's last snapshot.
     pub(super) async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Vec<u8>>> {
-        let Some(shard) = self.shard_of(room_id).await? else { return Ok(None) };
         let call = arguments!({ "op": "load_snapshot", "room": room_id });
+        if let Some(shard) = self.likely_shard(room_id)
+            && let Some(bytes) = self.shard_call(&scripts::ROOMS, &shard, call.clone(), &[]).await?.bytes()?
+        {
+            return Ok(Some(bytes));
+        }
+        let Some(shard) = self.shard_of(room_id).await? else { return Ok(None) };
         self.shard_call(&scripts::ROOMS, &shard, call, &[]).await?.bytes()
     }
 

@@ -19,8 +19,8 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult},
     model::{
-        Metadata, RoomType, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, SeatTarget, ServerEpoch,
-        ServerId,
+        Metadata, RoomId, RoomType, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, SeatTarget,
+        ServerEpoch, ServerId,
     },
     registry::{HELD_BY_ADDRESS_MAX, Rejection, limits},
     util::task::{join_all, try_join_all},
@@ -50,11 +50,7 @@ impl Core {
         });
         let (taken, refusal) = match &request.target {
             SeatTarget::Room(room_id) => {
-                call.insert("room".to_owned(), room_id.as_str().into());
-                let answer = match self.shard_of(room_id).await? {
-                    Some(shard) => self.join_in(&shard, &mut call).await?,
-                    None => None,
-                };
+                let answer = self.join_by_id(room_id, call).await?;
                 let taken = answer.map(|mut answer| records::grant(&mut answer)).transpose()?;
                 (taken, Rejection::RoomUnknown(room_id.clone()))
             }
@@ -73,6 +69,18 @@ impl Core {
             self.check_present(&request.caller).await?;
         }
         taken.ok_or_else(|| refusal.into())
+    }
+
+    async fn join_by_id(&self, room_id: &RoomId, mut call: Arguments) -> AdapterResult<Option<Answer>> {
+        call.insert("room".to_owned(), room_id.as_str().into());
+        if let Some(shard) = self.likely_shard(room_id) {
+            match self.join_in(&shard, &mut call.clone()).await {
+                Ok(None) | Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => {}
+                outcome => return outcome,
+            }
+        }
+        let Some(shard) = self.shard_of(room_id).await? else { return Ok(None) };
+        self.join_in(&shard, &mut call).await
     }
 
     async fn reserve_by_type(
@@ -138,7 +146,7 @@ impl Core {
                 if grant.created {
                     self.name_for_rollback(&grant.room);
                 }
-                if !grant.created || self.keeps_capacity(&call, &grant.room).await? {
+                if !grant.created || self.keeps_capacity(shard, &call, &grant.room).await? {
                     return Ok(Some(grant));
                 }
             }

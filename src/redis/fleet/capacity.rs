@@ -57,6 +57,7 @@ impl Core {
     /// Removes a new room again if its server has too many by now, and returns `false` then. `call` made the room.
     pub(in crate::redis) async fn keeps_capacity(
         &self,
+        shard: &ShardName,
         call: &Arguments,
         room: &RoomRegistration,
     ) -> AdapterResult<bool> {
@@ -84,6 +85,6 @@ impl Core {
             "op": "withdraw", "room": room.room_id, "epoch": number(room.epoch.0), "reason": "its server is full",
             "seats": u8::from(call.contains_key("seat")),
         });
-        Ok(!self.room_call(&scripts::ROOMS, &room.room_id, withdrawal, &[]).await?.text()?.is_empty())
+        Ok(!self.shard_call(&scripts::ROOMS, shard, withdrawal, &[]).await?.text()?.is_empty())
     }
 }
