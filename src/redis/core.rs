@@ -155,6 +155,7 @@ impl Core {
         extra: &[u8],
     ) -> AdapterResult<Option<Answer>> {
         let mut fetched: Vec<String> = Vec::new();
+        self.tell_recent_count(shard, call);
         loop {
             match self.shard_step(script, shard, call, extra).await? {
                 Outcome::Done(answer) => return Ok(Some(answer)),

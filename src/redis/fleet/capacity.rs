@@ -3,6 +3,8 @@
 //! A script counts the rooms in its own shard exactly. The number in the other shards is read first and sent to the
 //! script, so it can be out of date when the script runs. Therefore the rooms are counted again after a new one is
 //! made, and the newest above the capacity are removed, unless somebody else has come into them by then.
+//!
+//! A room that wakes is not counted again. For such rooms a recent number will do while the server is far from full.
 
 use std::collections::BTreeSet;
 
@@ -26,6 +28,14 @@ use crate::{
 };
 
 impl Core {
+    /// Adds to a call that may wake a room how many rooms its caller had in other shards a moment ago, if that is known.
+    pub(in crate::redis) fn tell_recent_count(&self, shard: &ShardName, call: &mut Arguments) {
+        let caller = call.get("caller").and_then(Value::as_str).filter(|_| call.contains_key("room"));
+        if let Some(rooms) = caller.and_then(|caller| self.cache.recent_rooms_outside(shard, caller)) {
+            call.insert("recent".to_owned(), rooms.into());
+        }
+    }
+
     /// Adds to `call` how many rooms a server has in other shards, and the same for all candidates of the call.
     pub(in crate::redis) async fn tell_counts(
         &self,
@@ -45,10 +55,14 @@ impl Core {
         let servers = self.records(&asked.iter().collect::<Vec<_>>()).await?;
         let counts = self.counts(&servers, Some(shard)).await?;
         let spread = servers.iter().any(|record| record.shards.iter().any(|other| other != shard));
-        told.extend(asked.into_iter().map(|id| {
+        for id in asked {
             let counts = counts.get(&id).copied().unwrap_or_default();
-            (id.to_string(), counts.rooms.saturating_add(counts.offered).into())
-        }));
+            let rooms = counts.rooms.saturating_add(counts.offered);
+            if id.as_str() == server_id {
+                self.cache.note_rooms_outside(shard, server_id, rooms);
+            }
+            told.insert(id.to_string(), rooms.into());
+        }
         call.insert("elsewhere".to_owned(), Value::Object(told));
         call.insert("spread".to_owned(), spread.into());
         Ok(())

@@ -3,7 +3,9 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
+use super::census::LOCAL_AGE;
 use crate::{
     adapter::AdapterResult,
     model::ServerRegistration,
@@ -62,9 +64,22 @@ pub(in crate::redis) struct ServerCache {
     pub(in crate::redis) newest: tokio::sync::Mutex<Option<Cached<ServerView>>>,
     /// The counts of registrations in the shards.
     counts: Mutex<HashMap<(ShardName, String), Counts>>,
+    /// How many rooms a server had outside a shard, and when.
+    outside: Mutex<HashMap<(ShardName, String), (u32, Instant)>>,
 }
 
 impl ServerCache {
+    pub(super) fn note_rooms_outside(&self, shard: &ShardName, server_id: &str, rooms: u32) {
+        let mut kept = self.outside.lock();
+        kept.retain(|_, (_, counted_at)| counted_at.elapsed() < LOCAL_AGE);
+        kept.insert((shard.clone(), server_id.to_owned()), (rooms, Instant::now()));
+    }
+
+    pub(super) fn recent_rooms_outside(&self, shard: &ShardName, server_id: &str) -> Option<u32> {
+        let (rooms, counted_at) = *self.outside.lock().get(&(shard.clone(), server_id.to_owned()))?;
+        (counted_at.elapsed() < LOCAL_AGE).then_some(rooms)
+    }
+
     /// Remembers the counts of these registrations in a shard, and gives them back.
     pub(super) fn remember(&self, shard: &ShardName, registrations: &[String], counts: Vec<Counts>) -> Vec<Counts> {
         let mut kept = self.counts.lock();

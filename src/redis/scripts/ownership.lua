@@ -2,6 +2,8 @@
 
 -- How many passed deadlines one script handles at most; the rest waits for the next call.
 local EXPIRED_MAX = 500
+-- With fewer free places, a server's rooms are always counted afresh.
+local MARGIN_MIN = 32
 
 local function dispose(room, reason)
   for _, entry in ipairs(seats_of(room)) do
@@ -149,15 +151,18 @@ local function present(server_id, epoch)
 end
 
 -- How many more rooms a server may get, after those that are offered to it. The handle sends in `elsewhere` how many
--- the server has in other shards; if that is missing, the script asks for it.
+-- the server has in other shards; if that is missing, the script asks for it. `recent` is an older such number for the
+-- caller, which will do if it leaves a wide margin.
 local function rooms_left(server_id, copy)
+  local reg, capacity = registration(server_id, copy.epoch), tonumber(copy.capacity)
+  local left = capacity - redis.call('ZCARD', base .. 'of:' .. reg) - redis.call('ZCARD', base .. 'offered:' .. reg)
   local elsewhere = call.elsewhere and call.elsewhere[server_id]
-  if not elsewhere then
-    refuse('COUNTS', server_id)
+  if elsewhere then
+    return left - elsewhere
+  elseif call.recent and left - call.recent > math.max(capacity / 2, MARGIN_MIN) then
+    return left - call.recent
   end
-  local reg = registration(server_id, copy.epoch)
-  local here = redis.call('ZCARD', base .. 'of:' .. reg) + redis.call('ZCARD', base .. 'offered:' .. reg)
-  return tonumber(copy.capacity) - here - elsewhere
+  refuse('COUNTS', server_id)
 end
 
 local function present_with_capacity(server_id, epoch)
