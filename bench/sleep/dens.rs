@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::{StreamExt, stream};
+use futures_util::{StreamExt, future::join_all, stream};
 use roomraft::{clock::Clock, prelude::*};
 
 use super::{
@@ -62,25 +62,34 @@ pub fn serve(role: &Value) {
         }
         _ => {
             let (what, first, end, data): (String, usize, usize, Value) = serde_json::from_str(command).expect("JSON");
-            let visits = stream::iter(first..end).map(|number| visit(server.manager(), den(number), &what, &data));
-            runtime.block_on(visits.buffer_unordered(AT_ONCE).concat()).into()
+            let batches = stream::iter(first..end).map(den).chunks(AT_ONCE);
+            runtime.block_on(batches.then(|rooms| visit(server.manager(), rooms, &what, &data)).concat()).into()
         }
     });
 }
 
-/// `tell` sends the data to the room. `read` gives its `late_ms`, without waking it.
-async fn visit(manager: &DistributedRoomManager, room_id: RoomId, what: &str, data: &Value) -> Vec<Value> {
+/// `tell` sends the data to the rooms. `read` gives the `late_ms` of each, and `empty` those that lack their ballast, without
+/// waking them.
+async fn visit(manager: &DistributedRoomManager, rooms: Vec<RoomId>, what: &str, data: &Value) -> Vec<Value> {
     let adapter = manager.adapter();
-    if what == "read" {
-        let snapshot = adapter.load_snapshot(&room_id).await.expect("a backend").expect("a snapshot");
-        return vec![snapshot.state["state"]["late_ms"].clone()];
+    if what != "tell" {
+        let states = join_all(rooms.iter().map(|room_id| adapter.load_snapshot(room_id))).await.into_iter();
+        let states = states.map(|read| read.expect("a backend").expect("a snapshot").state["state"].take());
+        return match what {
+            "read" => states.map(|mut state| state["late_ms"].take()).collect(),
+            _ => states.filter(|state| state["ballast"] == "").collect(),
+        };
     }
-    let awake =
-        async || adapter.server(&manager.options().server_id).await.ok().flatten().map_or(0, |own| own.room_count);
-    while awake().await as usize > AWAKE_MAX
-        || manager.send_to_remote_room(&room_id, what, data.clone(), None).await.is_err()
-    {
-        tokio::time::sleep(Duration::from_millis(50)).await;
+    let pause = || tokio::time::sleep(Duration::from_millis(50));
+    let own = || adapter.server(&manager.options().server_id);
+    while own().await.ok().flatten().is_some_and(|own| own.room_count as usize > AWAKE_MAX) {
+        pause().await;
     }
+    join_all(rooms.iter().map(async |room_id| {
+        while manager.send_to_remote_room(room_id, what, data.clone(), None).await.is_err() {
+            pause().await;
+        }
+    }))
+    .await;
     Vec::new()
 }

@@ -52,6 +52,8 @@ use fleet::{Backend, Fleet};
 use serde_json::{Value, json};
 
 const TURN: Duration = Duration::from_secs(1);
+/// For how long Redis keeps the replies to calls, and the ids of new rooms for a check.
+const REDIS_MEMORY: Duration = Duration::from_mins(1);
 
 fn main() -> ExitCode {
     if let Some(role) = child::role() {
@@ -74,6 +76,9 @@ fn measure(backend: Backend, options: &Options) -> Vec<Figure> {
     tell(&mut full, 0..half, &Value::Null, half);
     let half_bytes = bytes(&mut full);
     let filling = tell(&mut full, half..rooms, &Value::Null, rooms);
+    if backend == Backend::Redis {
+        sleep(REDIS_MEMORY + TURN * 10);
+    }
     full.wait_for_rest();
     let mut figures = Vec::new();
     let mut add =
@@ -87,6 +92,10 @@ fn measure(backend: Backend, options: &Options) -> Vec<Figure> {
     if let Some(bytes) = full.redis_bytes() {
         add("Redis' memory for a room", bytes / count(rooms), None, "bytes");
     }
+
+    add("rooms created", count(rooms - half) / filling.as_secs_f64(), None, "rooms/s");
+    let lost = full.servers()[0].ask(json!(["empty", 0, rooms, null]));
+    add("rooms that lack their first message", count(lost.as_array().expect("a list").len()), None, "rooms");
 
     let (mut usual, mut beside) = (Callers::connect(&empty, 64), Callers::connect(&full, 64));
     let slices = in_turns(turns, (&mut beside, &mut full), (&mut usual, &mut empty), |slice| slice.joins_per_second);
