@@ -70,6 +70,7 @@ fn far_leader(cluster: &mut Cluster) -> Checked {
 fn far_learner(cluster: &mut Cluster) -> Checked {
     settle(cluster)?;
     set_distance(cluster, &in_role(cluster, RaftRole::Learner), 300);
+    adapt_to_distance(cluster)?;
     stay_steady(cluster)?;
     fail_over(cluster, 7_000)
 }
@@ -78,8 +79,7 @@ fn slow_route(cluster: &mut Cluster) -> Checked {
     settle(cluster)?;
     let (first_term, local_leases) = (term(cluster), leases_ms(cluster));
     set_distance(cluster, &[0, 1, 2], 300);
-    wait_for(cluster, "longer leases", SETTLE_MS, |cluster| leases_ms(cluster).iter().all(|lease| *lease > 3_000))?;
-    settle(cluster)?;
+    adapt_to_distance(cluster)?;
     stay_steady(cluster)?;
     set_distance(cluster, &[0, 1, 2], 0);
     wait_for(cluster, "the leases of a local network", SETTLE_MS, |cluster| leases_ms(cluster) == local_leases)?;
@@ -108,6 +108,15 @@ pub(crate) fn settle(cluster: &mut Cluster) -> Checked {
     wait_for(cluster, "a working cluster", SETTLE_MS, |cluster| {
         cluster.nodes.iter().all(works) && cluster.players.iter().all(|player| player.played_ms() > since_ms)
     })
+}
+
+/// After a jump to 300 ms. Until the nodes have measured it, one lost packet can end the lease of a local network.
+fn adapt_to_distance(cluster: &mut Cluster) -> Checked {
+    let short_ms = leases_ms(cluster).into_iter().max().unwrap_or_default();
+    wait_for(cluster, "longer leases", SETTLE_MS, |cluster| leases_ms(cluster).iter().all(|lease| *lease > 3_000))?;
+    // Servers may still hold a short one.
+    (0..short_ms).for_each(|_| cluster.step());
+    settle(cluster)
 }
 
 /// There is no election, and no lease runs out.
