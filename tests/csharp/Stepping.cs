@@ -42,6 +42,19 @@ static class Stepping
         Items("", network.Told);
     }
 
+    public static void ARoomWithoutStepsIsNamedOnce()
+    {
+        var network = new Network();
+        var me = new Prediction<Body, Keys>(network.Join(), room => room.Own, Walk, _ => new Keys());
+        foreach (var count in new[] { 0, 1, 1 })
+        {
+            network.Advance(2000);
+            me.Value();
+            Equal(count, network.Warnings.Count);
+        }
+        Contains("STEPS", network.Warnings[0]);
+    }
+
     public static void AStepThatDiffersFromTheServersIsNamed()
     {
         var trace = Json("[{'own': {'x': 0}}, {'input': {'dx': 1}, 'own': {'x': 1}}, {'input': {'dx': 1}, 'own': {'x': 3}}]");

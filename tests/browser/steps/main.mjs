@@ -45,6 +45,18 @@ if (process.argv[2]) writeFileSync(process.argv[2], JSON.stringify(scenarios))
   assert.throws(() => me.value(), /must return/)
 }
 
+// A room without steps is named once.
+{
+  const network = new Network({ a: {} }, { performance: undefined })
+  const me = predict(await network.join(), { read: () => 0, step: () => 0, input: () => 1 })
+  for (const count of [0, 1, 1]) {
+    await network.advance(2_000)
+    me.value()
+    assert.equal(network.warnings.length, count)
+  }
+  assert.match(network.warnings[0], /STEPS/)
+}
+
 // `onOwn` gets the current value, and each later one.
 {
   const network = new Network({ a: {} })

@@ -262,6 +262,8 @@ namespace Roomraft
 
         internal JsonValue ToJson(object value) => _context.ToJson(value);
 
+        internal void Log(string message) => _context.Log(message);
+
         internal void SendStep(JsonValue data) => _context.Loop.Post(() => _seat.Link?.SendStep(data));
 
         internal void Abandon() => _seat.Abandon();

@@ -19,6 +19,8 @@ namespace Roomraft
         const double FadeMs = 80;
         /// <summary>How much longer a step takes for each input beyond the first that waits at the room.</summary>
         const double Slowdown = 0.05;
+        /// <summary>A room with steps has reported a tick by then.</summary>
+        const double FirstTickMs = 3000;
 
         readonly Room _room;
         readonly ServerClock _clock;
@@ -34,6 +36,7 @@ namespace Roomraft
         /// <summary>Null before the first tick, and after <see cref="Dispose"/>.</summary>
         double? _advancedAt;
         long _waitingCount;
+        double _warnsAt;
         bool _isDisposed;
 
         /// <summary>Starts to predict.</summary>
@@ -58,6 +61,7 @@ namespace Roomraft
             _inputs = _clock.Inputs;
             if (_clock.HasPrediction) throw new InvalidOperationException("this room has a prediction already: dispose of it first");
             _predicted = _shown = _shownBefore = Read();
+            _warnsAt = _clock.Now + FirstTickMs;
             _clock.HasPrediction = true;
             room.Ticked += Reconcile;
         }
@@ -96,6 +100,11 @@ namespace Roomraft
                     _phase--;
                     Step(now);
                 }
+            }
+            else if (_clock.Rate == 0 && _room.Status == RoomStatus.Playing && _clock.Now > _warnsAt)
+            {
+                _warnsAt = double.PositiveInfinity;
+                _room.Log("the room reports no ticks: a prediction needs `const STEPS: bool = true` in the room");
             }
             return Smoothing.Blend(_shown, _shownBefore, 1 - _phase).OrDefault<TValue>();
         }
