@@ -2,6 +2,7 @@
 
 use std::{ffi::OsString, fs, time::Duration};
 
+use nix::sys::signal::Signal;
 use roomraft::prelude::*;
 
 use crate::support::{
@@ -9,6 +10,7 @@ use crate::support::{
     player::Player as Client,
     process::{ARGUMENTS, Cluster, Node},
     redis::RedisServer,
+    releases::Release,
     wait::until,
 };
 
@@ -48,13 +50,18 @@ async fn until_asleep(node: &Node) {
     .await;
 }
 
-/// Joins and leaves. Returns the room's id, its number of visits, and whether it had a timer.
 async fn visit(node: &Node, input: Value) -> (String, Value) {
+    let visited = join_and_leave(node, input).await;
+    until_asleep(node).await;
+    visited
+}
+
+/// Returns the room's id, its number of visits, and whether it had a timer.
+async fn join_and_leave(node: &Node, input: Value) -> (String, Value) {
     let client = Client::connect(&node.gateway).await.expect("connected");
     let (mut client, place) = client.join_with(input).await.expect("a seat");
     let found = client.heard("found").await.expect("the room greets");
     client.call("LeaveRoom", json!({})).await.expect("it leaves");
-    until_asleep(node).await;
     (place.room_id, found)
 }
 
@@ -104,4 +111,32 @@ async fn operators_find_a_named_room_by_the_games_type_and_see_its_key() {
     let listed = roomraft().args(["rooms", "--type", "journal"]).env("ROOMRAFT_OPS", &node.ops).output();
     let listed = ended(listed.expect("the binary starts")).stdout;
     assert!(listed.contains("asleep") && listed.contains("F\u{fc}chse"), "{listed}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the program of the last release"]
+async fn on_raft_named_rooms_and_sleep_wait_for_a_node_of_the_last_release() {
+    let mut cluster = Cluster::new(3, &["--lease-ms", "60000"]);
+    cluster.nodes[0].program = Some(Release::Last.program());
+    for node in &mut cluster.nodes[1..] {
+        node.serve_by("sleep::serve");
+    }
+    cluster.start().await;
+    let (id, _) = join_and_leave(&cluster.nodes[1], json!({ "roomType": "diary" })).await;
+    until("the warning of the room's server", async || {
+        cluster.nodes.iter().find(|node| node.log().contains("wait until this server is updated")).ok_or(())
+    })
+    .await;
+    let journal = json!({ "roomType": "journal", "roomKey": "one" });
+    let client = Client::connect(&cluster.nodes[1].gateway).await.expect("connected");
+    assert_eq!(client.join_with(journal.clone()).await.err().expect("it is too early").code(), "UNAVAILABLE");
+    assert_eq!(cluster.nodes[0].rooms().await.expect("a list")[0]["state"], "live");
+
+    cluster.nodes[0].signal(Signal::SIGTERM);
+    cluster.nodes[0].exit().await;
+    cluster.nodes[0].serve_by("sleep::serve");
+    cluster.start().await;
+    until_asleep(&cluster.nodes[0]).await;
+    assert_eq!(visit(&cluster.nodes[0], json!({ "roomId": id })).await.1, json!([2, true]));
+    assert_eq!(join_and_leave(&cluster.nodes[0], journal).await.1, json!([1, false]));
 }

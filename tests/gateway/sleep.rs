@@ -158,6 +158,19 @@ async fn nothing_is_lost_while_a_room_falls_asleep(adapters: [Arc<dyn Distribute
 }
 on_every_backend!(nothing_is_lost_while_a_room_falls_asleep);
 
+#[cfg(feature = "redis")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn rooms_sleep_and_wake_in_several_shards_of_a_redis_cluster() {
+    let redis = crate::support::redis::RedisCluster::start();
+    let handles = |prefix: &str| {
+        let options = || RedisOptions { prefix: prefix.to_owned(), shards: 4, ..RedisOptions::new(redis.urls()) };
+        [(); 2].map(|()| Arc::new(RedisAdapter::new(options())) as _)
+    };
+    Box::pin(a_join_a_message_a_timer_and_a_request_wake_a_room(handles("one:"))).await;
+    Box::pin(nothing_is_lost_while_a_room_falls_asleep(handles("two:"))).await;
+}
+
 /// A server whose events are always late would otherwise pass such a message on for ever.
 #[tokio::test(start_paused = true)]
 async fn late_messages_wake_their_room_where_they_arrive_and_keep_their_order() {

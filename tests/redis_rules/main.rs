@@ -9,6 +9,7 @@
 mod both;
 mod index;
 mod lossy;
+mod named;
 #[path = "../support/ports.rs"]
 mod ports;
 #[path = "../support/redis.rs"]

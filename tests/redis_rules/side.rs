@@ -368,7 +368,7 @@ impl Side {
     }
 }
 
-fn snapshot(room_id: &RoomId, version: u64) -> RoomSnapshot {
+pub fn snapshot(room_id: &RoomId, version: u64) -> RoomSnapshot {
     RoomSnapshot {
         room_id: room_id.clone(),
         room_type: room_type(0),
