@@ -113,6 +113,12 @@ impl Registry {
         self.room_record(room_id)?.snapshot.as_ref()
     }
 
+    /// The same for all rooms that have one, oldest first.
+    #[cfg(feature = "raft")]
+    pub(crate) fn snapshots(&self) -> impl Iterator<Item = (&RoomId, &SnapshotMeta)> {
+        self.rooms.values().filter_map(|room| Some((&room.registration.room_id, room.snapshot.as_ref()?)))
+    }
+
     /// The number of rooms, in any state.
     pub fn room_count(&self) -> usize {
         self.rooms.len()

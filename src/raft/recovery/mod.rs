@@ -27,7 +27,7 @@ pub use self::{
     found::restore_backup,
 };
 use super::storage::error::StorageError;
-use crate::{model::RoomQuery, registry::Registry};
+use crate::registry::Registry;
 
 /// What a backup or a data folder holds.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -56,11 +56,9 @@ impl Contents {
             players: registry.player_count(),
             ..Self::default()
         };
-        for room in registry.rooms(&RoomQuery::default()) {
-            if let Some(saved) = registry.snapshot_meta(&room.room_id) {
-                contents.saved_rooms += 1;
-                contents.state_bytes += saved.size;
-            }
+        for (_, saved) in registry.snapshots() {
+            contents.saved_rooms += 1;
+            contents.state_bytes += saved.size;
         }
         contents
     }

@@ -16,7 +16,7 @@ use super::{
     store::{AppliedState, Store, StoreBatch, StoredItem},
 };
 use crate::{
-    model::{RoomId, RoomQuery},
+    model::RoomId,
     raft::{
         storage::{
             error::StorageError,
@@ -215,10 +215,9 @@ impl Collected {
     pub(in crate::raft) fn into_registry(self) -> io::Result<Registry> {
         let invalid = |problem: String| io::Error::new(io::ErrorKind::InvalidData, problem);
         let registry = Registry::restore(self.records).map_err(|error| invalid(error.to_string()))?;
-        for room in registry.rooms(&RoomQuery::default()) {
-            let Some(meta) = registry.snapshot_meta(&room.room_id) else { continue };
-            if self.room_bytes.get(&(room.room_id.clone(), meta.index)) != Some(&meta.crc32) {
-                return Err(invalid(format!("the snapshot of room {} is missing or damaged", room.room_id)));
+        for (room_id, meta) in registry.snapshots() {
+            if self.room_bytes.get(&(room_id.clone(), meta.index)) != Some(&meta.crc32) {
+                return Err(invalid(format!("the snapshot of room {room_id} is missing or damaged")));
             }
         }
         Ok(registry)

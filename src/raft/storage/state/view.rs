@@ -11,7 +11,6 @@ use super::{
     store::{AppliedState, Store},
 };
 use crate::{
-    model::RoomQuery,
     raft::{
         storage::snapshots::{SnapshotItem, SnapshotWriter},
         types::SnapshotMeta,
@@ -56,9 +55,8 @@ impl StateView {
         for record in self.registry.records() {
             writer.push(&SnapshotItem::Record(record))?;
         }
-        for room in self.registry.rooms(&RoomQuery::default()) {
-            let Some(meta) = self.registry.snapshot_meta(&room.room_id) else { continue };
-            let key = (room.room_id, meta.index);
+        for (room_id, meta) in self.registry.snapshots() {
+            let key = (room_id.clone(), meta.index);
             let in_memory = self.in_memory.iter().find_map(|rooms| rooms.get(&key).cloned());
             let bytes = match in_memory {
                 Some(bytes) => Some(bytes),
