@@ -26,6 +26,8 @@ impl Registry {
         self.change_room(effects, number, |room| {
             room.leave_owner(RoomState::Parked, now_ms);
             (room.registration.options, room.registration.failure) = (sleep.note(), None);
+            // A map that has become empty keeps its memory.
+            room.seats.clear();
         });
         effects.room_event(EventKind::RoomUpdated, owner.as_ref(), &room.room_id, EventPayload::None);
         Ok(Reply::Done)
