@@ -20,15 +20,23 @@ mod signals;
 mod steps;
 mod watched;
 
-use proptest::test_runner::{Config, TestCaseError, TestRunner};
+use proptest::{
+    strategy::Strategy,
+    test_runner::{Config, TestCaseError, TestRunner},
+};
 
-use crate::{both::Both, lossy::LossyWay, redis_server::RedisServer, steps::sequence};
+use crate::{
+    both::Both,
+    lossy::LossyWay,
+    redis_server::RedisServer,
+    steps::{Step, sequence, sequence_of_sleep},
+};
 
-fn compare(cases: u32, side: impl AsyncFn() -> Both) {
+fn compare(cases: u32, sequence: impl Strategy<Value = Vec<Step>>, side: impl AsyncFn() -> Both) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let cases = std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(cases);
     let config = Config { cases, failure_persistence: None, max_shrink_iters: 400, ..Config::default() };
-    let outcome = TestRunner::new(config).run(&sequence(), |steps| {
+    let outcome = TestRunner::new(config).run(&sequence, |steps| {
         runtime.block_on(async {
             let mut both = side().await;
             let ended = both.run(&steps).await;
@@ -45,7 +53,14 @@ fn compare(cases: u32, side: impl AsyncFn() -> Both) {
 #[ignore = "needs redis-server"]
 fn random_sequences_on_redis_end_as_in_the_registry() {
     let server = RedisServer::start(&[]);
-    compare(100, async || Both::start(&server.url(), None).await);
+    compare(100, sequence(), async || Both::start(&server.url(), None).await);
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn rooms_sleep_and_wake_on_redis_as_in_the_registry() {
+    let server = RedisServer::start(&[]);
+    compare(12, sequence_of_sleep(), async || Both::start(&server.url(), None).await);
 }
 
 /// A script whose reply is lost is sent again: it must give the same, and change nothing.
@@ -53,5 +68,5 @@ fn random_sequences_on_redis_end_as_in_the_registry() {
 #[ignore = "needs redis-server"]
 fn a_lost_reply_of_redis_makes_no_difference() {
     let server = RedisServer::start(&[]);
-    compare(4, async || Both::start(&server.url(), Some(LossyWay::to(server.port).await)).await);
+    compare(4, sequence(), async || Both::start(&server.url(), Some(LossyWay::to(server.port).await)).await);
 }

@@ -288,3 +288,28 @@ pub fn sequence() -> impl Strategy<Value = Vec<Step>> {
         steps
     })
 }
+
+/// A sequence in which two rooms sleep and wake. In the other sequences they seldom get that far.
+pub fn sequence_of_sleep() -> impl Strategy<Value = Vec<Step>> {
+    let times = (prop::option::weighted(0.7, 0..3_000_u64), prop::option::of(1..3_000_u64));
+    let sleep = (0..2_usize, prop::bool::weighted(0.3), times)
+        .prop_map(|(room, is_outdated, (wakes_at_ms, ttl_ms))| Step::Sleep { room, is_outdated, wakes_at_ms, ttl_ms });
+    let claim = server().prop_map(|server| Step::ClaimDue { server, types: 3 });
+    let wait = (1..1_500_u64).prop_map(|ms| Step::Wait { ms, alive: u8::MAX });
+    let steps =
+        prop::collection::vec(prop_oneof![3 => sleep, 3 => claim, 3 => wait, 2 => of_seats(), 1 => of_owners()], 20);
+    steps.prop_map(|steps| {
+        let servers = (0..SERVERS).map(|server| Step::Register { server, handle: server % 2, capacity: 2, types: 3 });
+        let rooms = (0..2).map(|server| Step::MakeRoom {
+            server,
+            stale: false,
+            room_type: 0,
+            max: 2,
+            grace: false,
+            live: true,
+            attributes: 0,
+            name: None,
+        });
+        servers.chain(rooms).chain(steps).collect()
+    })
+}

@@ -60,6 +60,20 @@ fn a_join_wakes_it_on_a_caller_with_capacity_and_ends_its_expiry() {
 }
 
 #[test]
+fn a_locked_room_refuses_a_join_without_waking() {
+    let mut world = World::newest();
+    let server = world.server("a", 1);
+    let room = world.room(&server);
+    let update = RoomUpdate { is_locked: Some(true), ..RoomUpdate::default() };
+    world.apply(Operation::UpdateRoom { room: room.room_epoch(), update });
+    world.save(&room, 1);
+    put_to_sleep(&mut world, &room, 1, 0);
+    let refusal = rejected(world.try_join(&server, SeatTarget::Room(room.room_id.clone())));
+    assert_eq!(refusal, Rejection::RoomLocked(room.room_id.clone()));
+    assert!(world.present(&room).is_asleep());
+}
+
+#[test]
 fn an_older_format_reads_the_command_as_it_did() {
     let mut world = World::default();
     world.apply(Operation::RaiseFormat(Format::Sixth));

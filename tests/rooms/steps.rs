@@ -73,6 +73,26 @@ fn waiting_inputs_and_the_tick_are_saved_and_a_wrong_input_fails_alone() {
 }
 
 #[test]
+fn only_after_a_restore_a_second_of_inputs_is_applied_at_once() {
+    let applied_in_a_tick = |is_restored| {
+        let mut room = TestRoom::<Typist>::new().strict();
+        let ada = room.join("ada");
+        room.step(&ada, &'a', None);
+        room.advance(TICK);
+        if is_restored {
+            room.restart();
+        }
+        for _ in 0..20 {
+            room.step(&ada, &'b', None);
+        }
+        room.advance(TICK);
+        room.text.matches('b').count()
+    };
+    // A quarter of a second beyond this tick; all but the buffer.
+    assert_eq!([false, true].map(applied_in_a_tick), [6, 18]);
+}
+
+#[test]
 #[should_panic(expected = "needs a `tick_rate`")]
 fn steps_without_ticks_are_refused() {
     #[derive(Default, Serialize, Deserialize)]
