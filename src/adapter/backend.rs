@@ -95,6 +95,11 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     }
     /// The bytes of a room's last snapshot, by a linearizable read.
     async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>>;
+    /// For this crate's own backends: the bytes of the snapshot that a record names, or of a newer one.
+    #[doc(hidden)]
+    async fn snapshot_bytes_of(&self, record: &RoomRegistration) -> AdapterResult<Option<Bytes>> {
+        self.snapshot_bytes(&record.room_id).await
+    }
     /// The hub from which this handle's subscribers get their events.
     fn hub(&self) -> &EventHub;
     /// Sends an event to the subscribers of every handle.
@@ -143,8 +148,16 @@ pub(crate) fn encode_snapshot(snapshot: &RoomSnapshot, logins: &SavedLogins, byt
     Ok(Bytes::from(bytes))
 }
 
+/// Decodes a snapshot, if there is one, and its logins.
+pub(crate) fn decode_with_logins(
+    room_id: &RoomId,
+    bytes: Option<&[u8]>,
+) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
+    bytes.map(|bytes| Ok((decode_snapshot(room_id, bytes)?, decode_logins(bytes)))).transpose()
+}
+
 /// The logins in an encoded snapshot; none if it has none that can be read.
-pub(crate) fn decode_logins(bytes: &[u8]) -> SavedLogins {
+fn decode_logins(bytes: &[u8]) -> SavedLogins {
     #[derive(serde::Deserialize)]
     struct Encoded {
         logins: SavedLogins,
@@ -428,8 +441,11 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     }
 
     async fn load_with_logins(&self, room_id: &RoomId) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
-        let Some(bytes) = self.snapshot_bytes(room_id).await? else { return Ok(None) };
-        Ok(Some((decode_snapshot(room_id, &bytes)?, decode_logins(&bytes))))
+        decode_with_logins(room_id, self.snapshot_bytes(room_id).await?.as_deref())
+    }
+
+    async fn load_woken(&self, record: &RoomRegistration) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
+        decode_with_logins(&record.room_id, self.snapshot_bytes_of(record).await?.as_deref())
     }
 
     async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()> {

@@ -21,7 +21,7 @@ use async_trait::async_trait;
 
 pub use backend::{RegistryBackend, SnapshotTerms};
 #[cfg(feature = "redis")]
-pub(crate) use backend::{decode_logins, decode_snapshot, encode_snapshot};
+pub(crate) use backend::{decode_snapshot, decode_with_logins, encode_snapshot};
 #[cfg(feature = "cli")]
 pub(crate) use carry_over::Carrier;
 pub use carry_over::{CarriedOver, carry_over};
@@ -303,6 +303,12 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     #[doc(hidden)]
     async fn load_with_logins(&self, room_id: &RoomId) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
         Ok(self.load_snapshot(room_id).await?.map(|snapshot| (snapshot, SavedLogins::default())))
+    }
+    /// For this crate's own backends: the same for a room that the caller has just woken, and has not saved since. With its
+    /// record, a backend can be faster.
+    #[doc(hidden)]
+    async fn load_woken(&self, record: &RoomRegistration) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
+        self.load_with_logins(&record.room_id).await
     }
     /// Deletes a room's snapshot. Idempotent.
     async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()>;

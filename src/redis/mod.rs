@@ -62,7 +62,7 @@ pub(crate) use self::{
 use crate::{
     adapter::{
         AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub, EventStream,
-        Freshness, HeldLock, Lease, RemoteRegistry, ServerList, Totals, decode_logins, decode_snapshot,
+        Freshness, HeldLock, Lease, RemoteRegistry, ServerList, Totals, decode_snapshot, decode_with_logins,
         encode_snapshot,
     },
     model::{
@@ -358,8 +358,11 @@ impl DistributedAdapter for RedisAdapter {
     }
 
     async fn load_with_logins(&self, room_id: &RoomId) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
-        let Some(bytes) = self.core.snapshot_bytes(room_id).await? else { return Ok(None) };
-        Ok(Some((decode_snapshot(room_id, &bytes)?, decode_logins(&bytes))))
+        decode_with_logins(room_id, self.core.snapshot_bytes(room_id).await?.as_deref())
+    }
+
+    async fn load_woken(&self, record: &RoomRegistration) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
+        decode_with_logins(&record.room_id, self.core.woken_snapshot_bytes(record).await?.as_deref())
     }
 
     async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()> {

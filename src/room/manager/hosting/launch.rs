@@ -50,10 +50,10 @@ impl Hosting {
             let unknown = format!("room type {} is not served by this server", record.room_type);
             return Err(JoinError::Unavailable(unknown));
         };
-        let admission = self.table.admit(&record.room_epoch(), || {
+        let admission = self.table.admit(&record.room_epoch(), |has_run| {
             // Whoever ends a registration stops the rooms in the table after that, so none is missed.
             let is_registered = self.local.registered.borrow().as_ref() == Some(server);
-            is_registered.then(|| self.prepare(record, definition, how_to_start(record, snapshot)))
+            is_registered.then(|| self.prepare(record, definition, how_to_start(record, snapshot, has_run)))
         });
         Ok(match admission {
             Admission::Running(room) => Some(room),
@@ -130,8 +130,9 @@ impl Hosting {
     }
 }
 
-/// A room that has never run is created; any other one is restored.
-fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, SavedLogins)>) -> Start {
+/// A room that has never run is created; any other one is restored. `has_run`: under this ownership, so the record may be
+/// older than its last save.
+fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, SavedLogins)>, has_run: bool) -> Start {
     let keeps_empty = record.seat_count == 0;
     if record.state != RoomState::Creating {
         let has_failed = record.failure.as_ref().is_some_and(RoomFailure::has_reason);
@@ -141,7 +142,7 @@ fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, Saved
             former_owner: former_owner(record),
             has_failed,
             is_first_attempt,
-            is_waking: record.is_waking(),
+            woken: (record.is_waking() && !has_run).then(|| Box::new(record.clone())),
             keeps_empty,
         };
     }
