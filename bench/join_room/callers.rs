@@ -61,8 +61,12 @@ pub struct Callers {
 impl Callers {
     /// Connects so many, spread evenly over the gateways.
     pub fn connect(fleet: &Fleet, count: usize) -> Self {
+        Self::connect_to(fleet.gateways(), count)
+    }
+
+    /// The same with only these gateways.
+    pub fn connect_to(gateways: &[String], count: usize) -> Self {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        let gateways = fleet.gateways();
         let connecting = (0..count).map(|number| Caller::connect(&gateways[number % gateways.len()]));
         let callers = runtime.block_on(join_all(connecting));
         Self { runtime, all: callers, uses_queue: false, room_ids: RefCell::default() }

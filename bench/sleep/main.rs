@@ -101,11 +101,9 @@ fn measure(backend: Backend, options: &Options) -> Vec<Figure> {
     let slices = in_turns(turns, (&mut beside, &mut full), (&mut usual, &mut empty), |slice| slice.joins_per_second);
     add("joins beside them", slices.0, Some(slices.1), "joins/s");
     drop((usual, beside));
-    let sleepers = (0..rooms).map(|number| dens::den(number).to_string()).collect();
-    let (mut usual, mut waking) = (Callers::connect(&empty, 1), Callers::connect(&full, 1).by_id(sleepers));
-    let slices = in_turns(turns, (&mut waking, &mut full), (&mut usual, &mut empty), |slice| slice.p50_ms);
-    add("a join that wakes, p50", slices.0, Some(slices.1), "ms");
-    drop((usual, waking, empty));
+    let (waking_ms, usual_ms) = join_times(&mut full, &mut empty, rooms, turns);
+    add("a join that wakes, p50", waking_ms, Some(usual_ms), "ms");
+    drop(empty);
 
     let lead = filling.mul_f64(2.0 * count(timers) / count(rooms - half)) + TURN * 20;
     let (late_ms, disturbed) = fire_timers(&mut full, timers, rooms, lead);
@@ -115,6 +113,21 @@ fn measure(backend: Backend, options: &Options) -> Vec<Figure> {
     add("timers late, at most", maximum(&once), None, "ms");
     add("survivors with a new lease or term", count(disturbed), None, "servers");
     figures
+}
+
+/// How long a join takes that wakes a room, and a usual one. Each is the mean of all gateways, since a leader's is faster.
+fn join_times(full: &mut Fleet, empty: &mut Fleet, rooms: usize, turns: usize) -> (f64, f64) {
+    let gateways = full.gateways().len();
+    let (mut waking_ms, mut usual_ms) = (0.0, 0.0);
+    for place in 0..gateways {
+        let caller = |fleet: &Fleet| Callers::connect_to(&fleet.gateways()[place..], 1);
+        let sleepers = (place..rooms).step_by(gateways).map(|number| dens::den(number).to_string()).collect();
+        let (mut waking, mut usual) = (caller(full).by_id(sleepers), caller(empty));
+        let medians =
+            in_turns(turns.div_ceil(gateways), (&mut waking, full), (&mut usual, empty), |slice| slice.p50_ms);
+        (waking_ms, usual_ms) = (waking_ms + medians.0, usual_ms + medians.1);
+    }
+    (waking_ms / count(gateways), usual_ms / count(gateways))
 }
 
 /// The medians of two groups of callers. The first turn warms up and is not counted.
