@@ -177,7 +177,7 @@ impl<R: Room> RoomHooks for Hosted<R> {
     }
 
     async fn restore(&mut self, ctx: &mut RoomContext, mut state: Value) -> Result<(), RoomError> {
-        let requests = saved::take_requests(&mut state);
+        let (requests, disposal) = (saved::take_requests(&mut state), saved::take_disposal(&mut state));
         ctx.timers = saved::take_timers(&mut state)?;
         if R::STEPS {
             stepping::restore(ctx, saved::take_steps(&mut state)?.unwrap_or_default());
@@ -186,7 +186,11 @@ impl<R: Room> RoomHooks for Hosted<R> {
         if let Some(requests) = requests {
             ctx.restore_requests(requests)?;
         }
-        self.room.on_restore(ctx)
+        self.room.on_restore(ctx)?;
+        if let Some(reason) = disposal {
+            ctx.dispose(&reason);
+        }
+        Ok(())
     }
 
     fn shows_state(&self) -> bool {

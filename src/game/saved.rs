@@ -33,6 +33,9 @@ struct Saved<'a, S> {
     /// Releases without steps ignore the field. It is read by [`take_steps`].
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     steps: Option<&'a Steps>,
+    /// Why a hook has disposed of the room: its server may die before the registry has removed it. Read by [`take_disposal`].
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    disposal: Option<&'a String>,
 }
 
 /// What is saved beside the room's own fields.
@@ -41,12 +44,14 @@ struct Pending<'a> {
     requests: Option<&'a Requests>,
     timers: Option<&'a SavedTimers>,
     steps: Option<&'a Steps>,
+    disposal: Option<&'a String>,
 }
 
 impl Pending<'_> {
     fn of<T>(ctx: &RoomContext, read: impl FnOnce(Pending<'_>) -> T) -> T {
         let timers = (!ctx.timers.is_empty()).then_some(&ctx.timers);
-        ctx.with_saved_requests(|requests| read(Pending { requests, timers, steps: ctx.steps.as_deref() }))
+        let (steps, disposal) = (ctx.steps.as_deref(), ctx.disposal.get());
+        ctx.with_saved_requests(|requests| read(Pending { requests, timers, steps, disposal }))
     }
 }
 
@@ -106,11 +111,12 @@ fn write<R: Room>(room: &R, pending: Pending<'_>, bytes: &mut Vec<u8>) -> Result
     Ok(())
 }
 
-fn versioned<'a, R: Room>(room: &'a R, Pending { requests, timers, steps }: Pending<'a>) -> Saved<'a, &'a R> {
+fn versioned<'a, R: Room>(room: &'a R, pending: Pending<'a>) -> Saved<'a, &'a R> {
+    let Pending { requests, timers, steps, disposal } = pending;
     let RoomConfig { state_version, readable_by, .. } = R::CONFIG;
     let oldest = readable_by.unwrap_or(state_version);
     let (readable_by, readable_with_timers_by) = timers.map_or((oldest, None), |_| (u32::MAX, Some(oldest)));
-    Saved { state_version, readable_by, readable_with_timers_by, state: room, requests, timers, steps }
+    Saved { state_version, readable_by, readable_with_timers_by, state: room, requests, timers, steps, disposal }
 }
 
 /// The numbers that JSON cannot hold, with their JSON pointers.
@@ -152,6 +158,10 @@ pub(super) fn take_timers(saved: &mut Value) -> Result<SavedTimers, RoomError> {
 pub(super) fn take_steps(saved: &mut Value) -> Result<Option<Box<Steps>>, RoomError> {
     let steps = saved.as_object_mut().and_then(|saved| saved.remove("steps"));
     Ok(steps.map(serde_json::from_value).transpose()?)
+}
+
+pub(super) fn take_disposal(saved: &mut Value) -> Option<String> {
+    serde_json::from_value(saved.as_object_mut()?.remove("disposal")?).ok()
 }
 
 /// The room of a saved state.

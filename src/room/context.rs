@@ -1,6 +1,11 @@
 //! The context that a room's hooks get: reads and changes the room, and sends messages.
 
-use std::{any::Any, collections::HashSet, sync::Arc, time::Duration};
+use std::{
+    any::Any,
+    collections::HashSet,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -45,6 +50,8 @@ pub struct RoomContext {
     pub(crate) timers: SavedTimers,
     /// Only in a room with steps.
     pub(crate) steps: Option<Box<Steps>>,
+    /// Why a hook has disposed of the room, if one has.
+    pub(crate) disposal: OnceLock<String>,
     /// Whether the room was restored because one of its hooks had panicked.
     pub(crate) is_after_panic: bool,
     /// The player whose message the running hook handles.
@@ -61,6 +68,7 @@ impl RoomContext {
             requests: Mutex::default(),
             timers,
             steps: None,
+            disposal: OnceLock::new(),
             is_after_panic: false,
             acting_player: None,
         }
@@ -189,6 +197,7 @@ impl RoomContext {
     /// Ends the room for good, once the current hook has returned. A crash right afterwards can bring the room back: with
     /// [`save`](Self::save), the hook's output waits until that is no longer possible.
     pub fn dispose(&self, reason: &str) {
+        self.disposal.get_or_init(|| reason.to_owned());
         self.core.ask(Effect::Dispose { reason: reason.to_owned() });
     }
 

@@ -208,12 +208,18 @@ async fn a_prize_is_paid_once_if_its_room_is_taken_over_before_it_has_ended() {
 
         flaky.silent.store(true, Ordering::SeqCst);
         lab.pass(16);
-        let second = Server::start(lab.handle(), "s2", payer).await.manager;
-        eventually("the room is taken over", async || second.room(&entered.room_id).is_some()).await;
+        let Server { manager: second, ledger: second_ledger, .. } = Server::start(lab.handle(), "s2", payer).await;
+        if is_saved {
+            eventually("the room has ended", async || record(second.adapter(), &entered.room_id).await.is_none()).await;
+        } else {
+            eventually("the room is taken over", async || second.room(&entered.room_id).is_some()).await;
+            let mut back = ann.again();
+            joined(back.reconnect(&second, &entered.session_token).await);
+            assert_eq!(back.next_of("$state").await["hooks"], 0);
+        }
         gate.add_permits(1);
         assert_eq!(output(&ledger, &mut ann).await, [""; 0]);
-        let mut back = ann.again();
-        joined(back.reconnect(&second, &entered.session_token).await);
-        assert_eq!(back.next_of("$state").await["hooks"], u32::from(is_saved));
+        // Only a request is saved with the room.
+        assert_eq!(output(&second_ledger, &mut ann).await, ["request"][..usize::from(is_saved)]);
     }
 }

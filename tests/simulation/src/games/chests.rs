@@ -41,12 +41,8 @@ impl Room for Chest {
         Ok(json!({ "moment": self.moment }))
     }
 
-    /// Its server may have died between the save and the end.
     fn on_restore(&mut self, ctx: &mut RoomContext) -> Result<(), RoomError> {
         acts(ctx, "on_restore");
-        if self.is_empty {
-            ctx.dispose("it is empty");
-        }
         Ok(())
     }
 
