@@ -24,8 +24,8 @@ impl Joins {
     pub(super) async fn find_seat(&self, seat: &SeatRequest, join: &mut Join) -> Result<Found, JoinError> {
         match (&join.request.target, join.request.reservation) {
             (JoinTarget::Room(room_id), Some(seat_id)) => match self.take_reserved(seat, room_id, seat_id).await {
-                // It has ended since the seat was reserved, and is created again.
-                Err(JoinError::NotFound(_))
+                // If it has ended since the seat was reserved, it is created again.
+                Ok(Err(_)) | Err(JoinError::NotFound(_))
                     if seat_id.team().is_none() && self.local.types.type_by_name(room_id).is_some() =>
                 {
                     self.reserve_in(seat, &room_id.clone(), join).await
@@ -100,7 +100,12 @@ impl Joins {
                 {
                     return Ok(Found::Elsewhere(redirect));
                 }
-                self.seats.reserve_in_room(seat, room_id).await.map_err(refusal)
+                self.seats.reserve_in_room(seat, room_id).await.map_err(|error| match error {
+                    AdapterError::Rejected(Rejection::RoomUnknown(_)) => {
+                        JoinError::Unavailable(format!("room {room_id} has just ended: try again"))
+                    }
+                    error => refusal(error),
+                })
             }
             outcome => outcome.map_err(refusal),
         }
