@@ -27,7 +27,7 @@ const LIVE_STATE_MAX: Duration = Duration::from_secs(1);
 pub(super) struct RoomsQuery {
     r#type: Option<RoomType>,
     server: Option<ServerId>,
-    /// Only rooms with this text in their ids.
+    /// Only rooms with this text in their ids or keys.
     search: Option<String>,
     /// Only rooms that sleep, or only the others.
     asleep: Option<bool>,
@@ -53,7 +53,7 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
     match state.manager.adapter().rooms(&query, Consistency::Local).await {
         Ok(mut rooms) => {
             if is_filtered {
-                rooms.retain(|room| search.as_ref().is_none_or(|text| room.room_id.as_str().contains(text)));
+                rooms.retain(|room| search.as_ref().is_none_or(|text| mentions(room, text)));
                 rooms.retain(|room| asleep.is_none_or(|wanted| wanted == room.is_asleep()));
                 rooms = rooms.into_iter().skip(offset.unwrap_or(0)).take(limit.unwrap_or(usize::MAX)).collect();
             }
@@ -142,6 +142,13 @@ fn shown(state: &OpsState, mut room: RoomRegistration) -> ShownRoom {
     for time in [&mut room.created_at, &mut room.updated_at].into_iter().chain(deadline) {
         *time = state.manager.adapter().display_time_ms(*time);
     }
-    let key = room.room_id.type_and_key().filter(|(room_type, _)| *room_type == room.room_type).map(|(_, key)| key);
-    ShownRoom { is_asleep: room.is_asleep(), key, record: room }
+    ShownRoom { is_asleep: room.is_asleep(), key: key_of(&room), record: room }
+}
+
+fn key_of(room: &RoomRegistration) -> Option<String> {
+    room.room_type.is_named().then(|| room.room_id.type_and_key())?.map(|(_, key)| key)
+}
+
+fn mentions(room: &RoomRegistration, text: &str) -> bool {
+    room.room_id.as_str().contains(text) || key_of(room).is_some_and(|key| key.contains(text))
 }

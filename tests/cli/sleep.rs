@@ -110,6 +110,8 @@ async fn operators_find_a_named_room_by_the_games_type_and_see_its_key() {
     visit(node, json!({ "roomType": "journal", "roomKey": "F\u{fc}chse" })).await;
     let listed = roomraft().args(["rooms", "--type", "journal"]).env("ROOMRAFT_OPS", &node.ops).output();
     let listed = ended(listed.expect("the binary starts")).stdout;
+    let found = node.http("/rooms?search=%C3%BCch").await.expect("a list");
+    assert_eq!(found["rooms"][0]["key"], "F\u{fc}chse");
     assert!(listed.contains("asleep") && listed.contains("F\u{fc}chse"), "{listed}");
 }
 

@@ -182,16 +182,23 @@ function figures({ serverId }, stats) {
   return [stats.tickMs === null ? "–" : `${stats.tickMs.toFixed(2)} ms`, stats.stateBytes === null ? "–" : `${(stats.stateBytes / 1024).toFixed(1)} KiB`];
 }
 
+/** The cell with a room's id, and with its key if the id encodes that.
+ * @param {Item} room */
+function nameOf({ roomId, key }) {
+  const link = button(roomId, () => openRoom(roomId), "link");
+  return key && !roomId.endsWith(`:${key}`) ? make("td", [link, make("div", key)], "long") : make("td", link);
+}
+
 /** @param {Item[]} rooms @param {Item} stats */
 function showRooms(rooms, stats) {
   fill("rooms", rooms.slice(0, PAGE).map((room) => [
-    make("td", button(room.roomId, () => openRoom(room.roomId), "link")),
+    nameOf(room),
     make("td", typeOf(room)),
     make("td", room.failure ? "cannot be restored" : room.isLocked ? `${stateOf(room)}, locked` : stateOf(room), room.failure ? "bad" : ""),
     make("td", room.serverId ?? "none"),
     make("td", `${room.playerCount} of ${room.maxPlayers}`),
     ...figures(room, Object.keys(stats).includes(room.roomId) ? stats[room.roomId] : null).map((text) => make("td", text)),
-  ]), view.search ? "No room has this in its id." : "There are no rooms.");
+  ]), view.search ? "No room has this in its id or key." : "There are no rooms.");
   /** @type {HTMLButtonElement} */ (at("newer")).disabled = view.offset === 0;
   /** @type {HTMLButtonElement} */ (at("older")).disabled = rooms.length <= PAGE;
 }
