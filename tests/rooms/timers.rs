@@ -183,11 +183,14 @@ async fn players_are_told_the_time_of_shown_timers_only() {
     joined(ada.join_type(&manager).await);
     assert_eq!(timers(&mut ada).await, json!({}));
     sleep(SECOND).await;
+    let due = Instant::now() + SECOND * 10;
+    // They are told with the next patch.
+    let left = || json!({ "egg": due.duration_since(Instant::now()).as_millis() });
     say(&manager, &ada, "after", json!(["egg", 10])).await;
-    assert_eq!(timers(&mut ada).await, json!({ "egg": 10_000 }));
+    assert_eq!(timers(&mut ada).await, left());
     say(&manager, &ada, "after", json!(["secret", 20])).await;
     sleep(SECOND * 4).await;
     joined(ben.join_type(&manager).await);
-    assert_eq!(timers(&mut ben).await, json!({ "egg": 6_000 }));
+    assert_eq!(timers(&mut ben).await, left());
     assert_eq!(timers(&mut ada).await, json!({}), "her next message is that of its end");
 }
