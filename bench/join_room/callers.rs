@@ -54,6 +54,7 @@ pub struct Callers {
     runtime: Runtime,
     all: Vec<Caller>,
     uses_queue: bool,
+    pause: Option<Duration>,
     /// The rooms to join by id, one player each.
     room_ids: RefCell<Vec<String>>,
 }
@@ -69,7 +70,7 @@ impl Callers {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let connecting = (0..count).map(|number| Caller::connect(&gateways[number % gateways.len()]));
         let callers = runtime.block_on(join_all(connecting));
-        Self { runtime, all: callers, uses_queue: false, room_ids: RefCell::default() }
+        Self { runtime, all: callers, uses_queue: false, pause: None, room_ids: RefCell::default() }
     }
 
     /// Has them find their rooms through the queue. They are too many to connect to all servers in a warm-up.
@@ -92,11 +93,18 @@ impl Callers {
         Self { room_ids: room_ids.into(), ..self }
     }
 
+    /// Has them wait before each join, so that it meets no work that the one before has left.
+    #[allow(dead_code, reason = "for the benchmark sleep")]
+    pub fn with_pause(self, pause: Option<Duration>) -> Self {
+        Self { pause, ..self }
+    }
+
     /// Has them join for so long.
     pub fn run(&mut self, fleet: &mut Fleet, seconds: Duration) -> Slice {
         let commands = fleet.commands();
         let (servers, own, began) = (fleet.processor_time(), processor_time("self"), Instant::now());
-        let run = Run { until: began + seconds, uses_queue: self.uses_queue, callers_left: Cell::new(self.all.len()) };
+        let callers_left = Cell::new(self.all.len());
+        let run = Run { until: began + seconds, uses_queue: self.uses_queue, pause: self.pause, callers_left };
         let running = self.all.iter_mut().map(|caller| caller.run(&run, &self.room_ids));
         let tallies = self.runtime.block_on(join_all(running));
         let took = began.elapsed().as_secs_f64();
@@ -121,6 +129,7 @@ impl Callers {
 struct Run {
     until: Instant,
     uses_queue: bool,
+    pause: Option<Duration>,
     callers_left: Cell<usize>,
 }
 
@@ -162,6 +171,9 @@ impl Caller {
             }
             let player = &mut self.players[turn];
             player.leave().await;
+            if let Some(pause) = run.pause {
+                tokio::time::sleep(pause).await;
+            }
             let began = Instant::now();
             let input = if run.uses_queue {
                 let Some(seat) = player.find_match(run).await else { break };

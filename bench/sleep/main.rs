@@ -101,8 +101,10 @@ fn measure(backend: Backend, options: &Options) -> Vec<Figure> {
     let slices = in_turns(turns, (&mut beside, &mut full), (&mut usual, &mut empty), |slice| slice.joins_per_second);
     add("joins beside them", slices.0, Some(slices.1), "joins/s");
     drop((usual, beside));
-    let (waking_ms, usual_ms) = join_times(&mut full, &mut empty, rooms, turns);
-    add("a join that wakes, p50", waking_ms, Some(usual_ms), "ms");
+    for (case, pause) in [("a join that wakes, p50", Some(TURN / 50)), ("the same without pauses", None)] {
+        let (waking_ms, usual_ms) = join_times(&mut full, &mut empty, (rooms, turns), pause);
+        add(case, waking_ms, Some(usual_ms), "ms");
+    }
     drop(empty);
 
     let lead = filling.mul_f64(2.0 * count(timers) / count(rooms - half)) + TURN * 20;
@@ -116,11 +118,16 @@ fn measure(backend: Backend, options: &Options) -> Vec<Figure> {
 }
 
 /// How long a join takes that wakes a room, and a usual one. Each is the mean of all gateways, since a leader's is faster.
-fn join_times(full: &mut Fleet, empty: &mut Fleet, rooms: usize, turns: usize) -> (f64, f64) {
+fn join_times(
+    full: &mut Fleet,
+    empty: &mut Fleet,
+    (rooms, turns): (usize, usize),
+    pause: Option<Duration>,
+) -> (f64, f64) {
     let gateways = full.gateways().len();
     let (mut waking_ms, mut usual_ms) = (0.0, 0.0);
     for place in 0..gateways {
-        let caller = |fleet: &Fleet| Callers::connect_to(&fleet.gateways()[place..], 1);
+        let caller = |fleet: &Fleet| Callers::connect_to(&fleet.gateways()[place..], 1).with_pause(pause);
         let sleepers = (place..rooms).step_by(gateways).map(|number| dens::den(number).to_string()).collect();
         let (mut waking, mut usual) = (caller(full).by_id(sleepers), caller(empty));
         let medians =
