@@ -116,10 +116,10 @@ async fn operators_find_a_named_room_by_the_games_type_and_see_its_key() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the program of the last release"]
-async fn on_raft_named_rooms_and_sleep_wait_for_a_node_of_the_last_release() {
+#[ignore = "needs the program of the release before the last"]
+async fn on_raft_named_rooms_and_sleep_wait_for_a_node_from_before_the_last_release() {
     let mut cluster = Cluster::new(3, &["--lease-ms", "60000"]);
-    cluster.nodes[0].program = Some(Release::Last.program());
+    cluster.nodes[0].program = Some(Release::BeforeLast.program());
     for node in &mut cluster.nodes[1..] {
         node.serve_by("sleep::serve");
     }

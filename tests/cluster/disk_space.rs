@@ -61,10 +61,10 @@ async fn store_and_raft_snapshot_shrink_when_the_rooms_have_ended() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the program of the last release"]
-async fn a_directory_that_the_last_release_has_grown_shrinks_and_keeps_its_rooms() {
+#[ignore = "needs the program of the release before the last"]
+async fn a_large_directory_from_before_the_last_release_shrinks_and_keeps_its_rooms() {
     let mut cluster = alone("reconnect_grace_ms=600000,snapshot_interval_ms=300", &[]);
-    cluster.nodes[0].program = Some(Release::Last.program());
+    cluster.nodes[0].program = Some(Release::BeforeLast.program());
     cluster.start().await;
     let (mut player, place) = in_a_large_room(cluster.any()).await;
     let (node, mut moves) = (cluster.any(), 0);

@@ -156,7 +156,7 @@ async fn fast_failover_works_among_witnesses_of_the_last_release() {
     }
 }
 
-/// That release has no fast failover.
+/// The older voter runs without fast failover.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the release before the last"]
 async fn fast_failover_works_beside_a_voter_from_before_the_last_release() {

@@ -37,7 +37,7 @@ async fn copies_go_to_and_come_from_nodes_of_the_last_release() {
 #[ignore = "needs the program of the release before the last"]
 async fn copies_work_beside_a_node_from_before_the_last_release() {
     let mut cluster = Cluster::new(3, &ARENA);
-    // It relays the player, and takes no room over: it would know nothing of the copy.
+    // It relays the player, and takes no room over.
     let mut older = cluster.nodes.remove(2).with(&["--enable-failover", "false"]);
     older.program = Some(Release::BeforeLast.program());
     cluster.nodes.push(older);

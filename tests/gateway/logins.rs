@@ -180,8 +180,8 @@ async fn a_login_survives_a_crash_in_the_copy_of_its_room() {
 
 #[cfg(feature = "cli")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the last release"]
-async fn a_login_is_unknown_after_a_gateway_or_snapshot_of_the_last_release_on_redis() {
+#[ignore = "needs redis-server and the program of the release before the last"]
+async fn a_login_is_unknown_after_a_gateway_or_snapshot_from_before_the_last_release_on_redis() {
     use roomraft::redis::{RedisAdapter, RedisOptions};
 
     use crate::support::{process::Node, redis::RedisServer, releases::Release};
@@ -190,7 +190,7 @@ async fn a_login_is_unknown_after_a_gateway_or_snapshot_of_the_last_release_on_r
     let mut old = Node::new(folder.path(), "old")
         .with(&["--redis-url", &redis.url(), "--room", "lounge=relay,reconnect_grace_ms=300000"])
         .with_variable("ROOMRAFT_SECRET", "a secret of these tests");
-    old.program = Some(Release::Last.program());
+    old.program = Some(Release::BeforeLast.program());
     old.start();
     old.ready().await;
     let new = server(Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])))).await;

@@ -359,15 +359,15 @@ async fn a_crowd_of_timers_fires_once_each_although_a_server_dies_and_later_the_
 
 #[cfg(feature = "cli")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the last release"]
-async fn timers_named_rooms_and_sleep_wait_for_a_server_of_the_last_release_on_redis() {
+#[ignore = "needs redis-server and the program of the release before the last"]
+async fn timers_named_rooms_and_sleep_wait_for_a_server_from_before_the_last_release_on_redis() {
     use crate::support::{process::Node, redis::RedisServer, releases::Release};
 
     let (redis, folder) = (RedisServer::start(&[]), tempfile::tempdir().expect("a folder"));
     let mut old = Node::new(folder.path(), "old")
         .with(&["--redis-url", &redis.url(), "--room", "lounge=relay"])
         .with_variable("ROOMRAFT_SECRET", "a secret of these tests");
-    old.program = Some(Release::Last.program());
+    old.program = Some(Release::BeforeLast.program());
     old.start();
     old.ready().await;
     let new = start(Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])))).await;

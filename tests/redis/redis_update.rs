@@ -46,7 +46,7 @@ async fn both_releases_work_together(urls: &[String], release: Release) {
     cluster.nodes[0].start();
     cluster.nodes[0].ready().await;
     for (stays, dies) in [(0, 1), (1, 0)] {
-        // The first room is made before the old release starts, so its id has a form that `e4b5501` does not generate.
+        // The first room is made before the old release starts.
         if stays == 1 {
             cluster.start().await;
         }
@@ -142,9 +142,9 @@ async fn a_server_of_the_last_release_works_in_the_same_fleet_on_a_redis_cluster
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the last release"]
+#[ignore = "needs redis-server and the program of the release before the last"]
 async fn a_join_by_metadata_finds_the_rooms_of_the_last_release_at_once() {
-    Box::pin(joins_by_metadata_meet(Release::Last)).await;
+    Box::pin(joins_by_metadata_meet(Release::BeforeLast)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -20,8 +20,8 @@ impl Release {
     /// The newest data format that it reads, for `ROOMRAFT_FORMAT_MAX`.
     pub fn format(self) -> &'static str {
         match self {
-            Self::Last => "6",
-            Self::BeforeLast => "5",
+            Self::Last => "7",
+            Self::BeforeLast => "6",
         }
     }
 }
