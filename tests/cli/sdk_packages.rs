@@ -19,6 +19,13 @@ fn both_packages_have_the_version_of_the_crate() {
     }
 }
 
+/// Unity rejects a package whose `unity` field is not `<year>.<version>`.
+#[test]
+fn the_unity_manifest_requires_unity_2021_2() {
+    let manifest: Value = serde_json::from_str(&read(&Path::new(UNITY_PACKAGE).join("package.json"))).expect("JSON");
+    assert_eq!(manifest["unity"], "2021.2");
+}
+
 /// Unity cannot write to a package from git, and ignores whatever has no `.meta` file there.
 #[test]
 fn everything_in_the_unity_package_has_a_meta_file_with_its_own_guid() {
