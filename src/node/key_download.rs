@@ -2,14 +2,15 @@
 
 use std::{io::ErrorKind, time::Duration};
 
+use rustls::crypto::CryptoProvider;
 use ureq::{
     Agent, Error,
     tls::{Certificate, RootCerts, TlsConfig},
 };
 
-use crate::util::threads;
+use crate::util::{cryptography, threads};
 
-/// Half of the time that a login may take by default.
+/// Half of the default login timeout.
 const DOWNLOAD_MAX: Duration = Duration::from_secs(5);
 /// Key sets have a few kilobytes.
 const BYTES_MAX: u64 = 1024 * 1024;
@@ -19,7 +20,7 @@ pub(super) enum DownloadError {
     /// The provider cannot be reached or is overloaded.
     #[error("{0}")]
     Outage(String),
-    /// It has answered, but not with keys or not with a valid certificate.
+    /// The response has no keys, or the certificate is invalid.
     #[error("{0}")]
     Unusable(String),
 }
@@ -44,7 +45,8 @@ pub(super) async fn download(url: String) -> Result<Vec<u8>, DownloadError> {
 }
 
 fn get(url: &str) -> Result<Vec<u8>, Error> {
-    let tls = TlsConfig::builder().root_certs(roots()).build();
+    let provider = CryptoProvider::get_default().cloned().unwrap_or_else(|| cryptography::provider().into());
+    let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(provider).root_certs(roots()).build();
     // A redirect to plain HTTP would let anybody on the way replace the keys.
     let config = Agent::config_builder().https_only(true).tls_config(tls).timeout_global(Some(DOWNLOAD_MAX));
     Agent::from(config.build()).get(url).call()?.body_mut().with_config().limit(BYTES_MAX).read_to_vec()
