@@ -1,9 +1,6 @@
 //! A game that makes something durable before it says so: a shop, on three real processes, one of which is killed.
 #![allow(clippy::expect_used, reason = "a test fails by a panic")]
 
-#[path = "support/mod.rs"]
-mod support;
-
 use std::{
     env,
     process::{Child, Command, Stdio},
@@ -21,7 +18,7 @@ use roomraft::{
     server::Server,
 };
 use serde_json::{Value, json};
-use support::{ports::free_address, wait::until};
+use test_support::{ports::free_address, wait::until};
 
 /// What a shop's process is told: name, folder, its node's address, its players' port, all nodes, secret.
 const ORDERS: &str = "ROOMRAFT_TEST_SHOP";
@@ -130,7 +127,7 @@ async fn a_purchase_that_was_confirmed_is_there_after_its_server_was_killed() {
     let mut shops: Vec<Process> = (0..3).map(start).collect();
     let gateway = gateways[0].to_string();
     let (mut player, place) = until("a seat in a shop", async || {
-        support::player::Player::join(&gateway, "shop").await.map_err(|error| format!("{error:?}"))
+        test_support::player::Player::join(&gateway, "shop").await.map_err(|error| format!("{error:?}"))
     })
     .await;
     for item in ["sword", "shield"] {
@@ -142,10 +139,10 @@ async fn a_purchase_that_was_confirmed_is_there_after_its_server_was_killed() {
     let other = gateways[1].to_string();
     let token = json!({ "sessionToken": place.session_token });
     let mut back = until("the player to be back", async || {
-        let mut player = support::player::Player::connect(&other).await.map_err(|error| format!("{error:?}"))?;
+        let mut player = test_support::player::Player::connect(&other).await.map_err(|error| format!("{error:?}"))?;
         let mut answer = player.call("ReconnectRoom", token.clone()).await.map_err(|error| format!("{error:?}"))?;
         if let Some(address) = answer["redirect"].as_str().map(str::to_owned) {
-            player = support::player::Player::connect(&address).await.map_err(|error| format!("{error:?}"))?;
+            player = test_support::player::Player::connect(&address).await.map_err(|error| format!("{error:?}"))?;
             answer = player.call("ReconnectRoom", token.clone()).await.map_err(|error| format!("{error:?}"))?;
         }
         if answer["playerId"] == place.player_id.as_str() { Ok(player) } else { Err(answer.to_string()) }

@@ -1,14 +1,9 @@
 //! A few short rounds of `bench/soak`: when the players have gone, what the servers use returns to its bounds.
 #![expect(clippy::expect_used, reason = "a test fails by a panic")]
 
-#[expect(dead_code, unreachable_pub, reason = "the benchmark uses the rest")]
-#[path = "../bench/soak/run/mod.rs"]
-mod run;
-mod support;
-
 use std::time::Duration;
 
-use self::run::{Backend, Resource, Setting, Soak};
+use test_support::soak::{Backend, Resource, Setting, Soak};
 
 /// The first round has a kill.
 async fn two_rounds(backend: Backend, setting: Setting) {

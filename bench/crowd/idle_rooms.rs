@@ -2,18 +2,14 @@
 
 use std::sync::Arc;
 
+use bench_support::{
+    child::{self, Child},
+    game_server::Stock,
+    raft_node,
+};
 use roomraft::model::RoomType;
 use serde_json::{Value, json};
-
-use super::{
-    bench::{
-        self,
-        child::{self, Child},
-        game_server::Stock,
-        raft_node,
-    },
-    support::{ports::free_address, process::Cluster},
-};
+use test_support::{ports::free_address, process::Cluster};
 
 /// Registers so many rooms in the cluster; they are there until the process ends.
 pub fn register(cluster: &Cluster, rooms: usize) -> Child {
@@ -30,7 +26,7 @@ pub fn register(cluster: &Cluster, rooms: usize) -> Child {
 
 /// The process: registers as many rooms as it is told, and then keeps its lease.
 pub fn serve(role: &Value) {
-    let runtime = bench::runtime();
+    let runtime = bench_support::runtime();
     let adapter = raft_node::adapter(role);
     let room_type = RoomType::new("idle").expect("a name");
     let stock = runtime.block_on(async {

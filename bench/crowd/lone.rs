@@ -5,14 +5,14 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bench_support::figures::percentile;
 use parking_lot::Mutex;
 use serde_json::json;
+use test_support::player::Player;
 use tokio::{
     task::JoinHandle,
     time::{MissedTickBehavior, interval},
 };
-
-use super::{bench::figures::percentile, support::player::Player};
 
 /// What the crowd does meanwhile; the last is all of it together.
 pub const PHASES: [&str; 4] = ["come", "stay", "leave", "come, stay or leave"];

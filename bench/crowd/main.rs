@@ -15,23 +15,20 @@
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-#[path = "../support/mod.rs"]
-mod bench;
 mod idle_rooms;
 mod lone;
 mod players;
 mod round;
-#[path = "../../tests/support/mod.rs"]
-mod support;
 
 use std::{process::ExitCode, thread};
 
-use bench::{
+use bench_support::{
     Options, child,
     figures::{Figure, count, maximum, median},
 };
+use test_support::process::Cluster;
+
 use round::{Plan, Round};
-use support::process::Cluster;
 
 /// Room enough for everybody; nothing else differs from the defaults.
 const ARGUMENTS: [&str; 4] = ["--capacity", "1000000", "--connections-max", "200000"];
@@ -46,11 +43,11 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let mut faults = 0;
-    let done = bench::run(
+    let done = bench_support::run(
         "crowd",
         &["--players", "--at-once", "--seconds", "--rounds", "--busy", "--idle-rooms"],
         |options| {
-            let rounds = bench::runtime().block_on(measure(options));
+            let rounds = bench_support::runtime().block_on(measure(options));
             faults = rounds.iter().map(Round::faults).sum();
             summary(&rounds)
         },

@@ -9,17 +9,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bench_support::child::{self, Child};
 use futures_util::{StreamExt, stream};
 use serde_json::{Value, json};
+use test_support::player::{CallError, Player};
 use tokio::runtime::Runtime;
-
-use super::{
-    bench::{
-        self,
-        child::{self, Child},
-    },
-    support::player::{CallError, Player},
-};
 
 /// Players of one process, so that the usual limit of open files is enough.
 const EACH: usize = 10_000;
@@ -41,7 +35,7 @@ impl Crowd {
         let (processes, began) = (players.div_ceil(EACH), Instant::now());
         let mut crowd: Vec<Child> = (0..processes).map(|_| Child::start(&Value::Null)).collect();
         for (number, child) in crowd.iter_mut().enumerate() {
-            let own = bench::share(players, processes, number);
+            let own = bench_support::share(players, processes, number);
             child.order(format!("{} {} {} {own}", json!(gateways), number + 1, at_once / processes));
         }
         let arrived: Vec<Value> = crowd.iter_mut().map(Child::answer).collect();
@@ -67,7 +61,7 @@ fn number(value: &Value) -> Option<usize> {
 /// One process: answers `["gateway", …] NUMBER AT_ONCE PLAYERS` with how many got a seat, and `look` with how many have
 /// been disturbed since.
 pub fn serve() {
-    let runtime = bench::runtime();
+    let runtime = bench_support::runtime();
     let disturbed = Arc::new(AtomicUsize::new(0));
     child::serve(move |order| {
         let mut words = order.split(' ');

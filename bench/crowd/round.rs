@@ -5,12 +5,12 @@ use std::{
     time::{Duration, Instant},
 };
 
+use test_support::process::Cluster;
 use tokio::time::sleep;
 
 use super::{
     lone::{Joins, Lone},
     players::{Arrival, Crowd},
-    support::process::Cluster,
 };
 
 /// How long the rooms of a crowd that left may take to end.

@@ -2,8 +2,16 @@
 
 use std::time::Duration;
 
+use bench_support::{
+    figures::{Figure, count, maximum, median},
+    meter::Meter,
+};
 use futures_util::{SinkExt, StreamExt};
 use serde_json::json;
+use test_support::{
+    player::{Player, Socket},
+    process::{Cluster, Node},
+};
 use tokio::{
     task::JoinSet,
     time::{Instant, interval_at, sleep},
@@ -12,15 +20,7 @@ use tokio_tungstenite::tungstenite::Message;
 
 use crate::{
     Compared,
-    bench::{
-        figures::{Figure, count, maximum, median},
-        meter::Meter,
-    },
     servers::{Backend, Build, Failover, open_room},
-    support::{
-        player::{Player, Socket},
-        process::{Cluster, Node},
-    },
 };
 
 const ARENAS: usize = 20;

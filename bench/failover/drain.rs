@@ -8,19 +8,19 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bench_support::figures::{Figure, percentile};
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
 use serde_json::json;
+use test_support::{player::Player, process::Cluster, wait::DEADLINE};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::{
     Compared,
-    bench::figures::{Figure, percentile},
     guest::{Guest, Silence},
     millis,
     servers::{Backend, Build, Failover, open_room},
-    support::{player::Player, process::Cluster, wait::DEADLINE},
 };
 
 /// Without a grace, rooms end with their round. The fifth seat is for the player who opens the room.

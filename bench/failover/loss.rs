@@ -7,15 +7,15 @@
 
 use std::time::{Duration, Instant};
 
+use bench_support::figures::Figure;
 use futures_util::future::join_all;
+use test_support::process::Cluster;
 use tokio::{sync::Mutex, time::sleep};
 
 use crate::{
     Compared,
-    bench::figures::Figure,
     guest::Guest,
     servers::{Backend, Build, Failover, open_room},
-    support::process::Cluster,
 };
 
 const ARGUMENTS: [&str; 2] = ["--room", "arena=relay"];

@@ -22,8 +22,6 @@
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-#[path = "../support/mod.rs"]
-mod bench;
 mod cost;
 mod drain;
 mod guest;
@@ -32,8 +30,6 @@ mod many;
 mod players;
 mod round;
 mod servers;
-#[path = "../../tests/support/mod.rs"]
-mod support;
 mod watch;
 
 use std::{
@@ -41,10 +37,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bench::{
+use bench_support::{
     Options,
     figures::{Figure, maximum, median},
 };
+
 use servers::{Backend, Build};
 
 /// What was measured of this build, and of the peer if there is one.
@@ -83,8 +80,8 @@ fn millis(time: Duration) -> f64 {
 fn main() -> ExitCode {
     let mut broken = Vec::new();
     let pairs = ["--kills", "--rooms", "--warm-seconds", "--turns", "--seconds", "--servers", "--many-rooms"];
-    let done = bench::run("failover", &pairs, |options| {
-        let (runtime, mut figures) = (bench::runtime(), Vec::new());
+    let done = bench_support::run("failover", &pairs, |options| {
+        let (runtime, mut figures) = (bench_support::runtime(), Vec::new());
         let parts =
             ["players", "lost", "redis", "cpu", "fleet", "drain"].into_iter().filter(|part| options.wants(part));
         for part in parts.chain(options.names("many").then_some("many")) {

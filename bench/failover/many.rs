@@ -4,17 +4,15 @@
 
 use std::time::{Duration, Instant};
 
+use bench_support::figures::{Figure, count};
 use futures_util::{StreamExt, stream};
+use test_support::{
+    player::{CallError, Player},
+    process::Cluster,
+};
 use tokio::time::sleep;
 
-use super::{
-    bench::figures::{Figure, count},
-    support::{
-        player::{CallError, Player},
-        process::Cluster,
-    },
-    watch::{self, Survivor},
-};
+use super::watch::{self, Survivor};
 
 /// A player who is away keeps the seat, and so the room; nothing else differs from the defaults but the room for them.
 const ARGUMENTS: [&str; 8] = [

@@ -5,9 +5,10 @@
 
 use std::time::Duration;
 
+use bench_support::figures::{Figure, count};
+
 use crate::{
     Compared,
-    bench::figures::{Figure, count},
     round::{Round, Victim},
     servers::{Backend, Build, Failover},
 };

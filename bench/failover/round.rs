@@ -7,14 +7,14 @@ use std::{
 };
 
 use serde_json::{Value, json};
+use test_support::{
+    process::Cluster,
+    wait::{DEADLINE, until},
+};
 use tokio::{task::JoinSet, time::sleep};
 
 use crate::{
     guest::Guest,
-    support::{
-        process::Cluster,
-        wait::{DEADLINE, until},
-    },
     watch::{self, Survivor},
 };
 

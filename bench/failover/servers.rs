@@ -3,8 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
-
-use crate::support::{
+use test_support::{
     player::Player,
     process::{Cluster, Node},
     redis::RedisServer,

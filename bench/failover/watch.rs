@@ -6,9 +6,8 @@ use std::{
 };
 
 use serde_json::{Value, json};
+use test_support::{player::Player, process::Node, wait::DEADLINE};
 use tokio::{task::JoinSet, time::sleep};
-
-use crate::support::{player::Player, process::Node, wait::DEADLINE};
 
 /// Time between two looks.
 const GLANCE: Duration = Duration::from_millis(5);

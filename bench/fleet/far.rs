@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use test_support::{process::Cluster, redis::RedisServer};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{
@@ -17,7 +18,6 @@ use crate::{
     Rows,
     players::{ARENA, Crowd},
     processes::on_redis,
-    support::{process::Cluster, redis::RedisServer},
 };
 
 /// Joins a second.

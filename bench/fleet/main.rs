@@ -18,19 +18,15 @@
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-#[path = "../support/mod.rs"]
-mod bench;
 mod far;
 mod players;
 mod processes;
-#[path = "../../tests/support/mod.rs"]
-mod support;
 mod thousand;
 mod usage;
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
-use bench::{
+use bench_support::{
     Options,
     figures::{Figure, median},
 };
@@ -39,15 +35,15 @@ use bench::{
 type Rows = Vec<(&'static str, f64, &'static str)>;
 
 fn main() -> ExitCode {
-    if let Some(role) = bench::child::role() {
+    if let Some(role) = bench_support::child::role() {
         thousand::serve(&role);
         return ExitCode::SUCCESS;
     }
-    bench::run("fleet", &["--servers", "--turns", "--seconds", "--round-trip-ms", "--lease-ms"], measure)
+    bench_support::run("fleet", &["--servers", "--turns", "--seconds", "--round-trip-ms", "--lease-ms"], measure)
 }
 
 fn measure(options: &Options) -> Vec<Figure> {
-    let (runtime, mut figures) = (bench::runtime(), Vec::new());
+    let (runtime, mut figures) = (bench_support::runtime(), Vec::new());
     let (turns, seconds) = (options.number("--turns", 1, 3), options.number("--seconds", 4, 12));
     let peer = std::env::var_os("ROOMRAFT_PEER").map(PathBuf::from);
     let sizes = |part: &str, usual: &[usize]| match options.number("--servers", 0, 0) {

@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
+use bench_support::figures::{count, maximum, median};
 use futures_util::future::join_all;
 use serde_json::json;
+use test_support::{player::Player, process::Cluster, wait::DEADLINE};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{
-    Rows,
-    bench::figures::{count, maximum, median},
-    support::{player::Player, process::Cluster, wait::DEADLINE},
-};
+use crate::Rows;
 
 /// The arguments of every node.
 pub const ARENA: [&str; 4] = ["--capacity", "1000", "--room", "arena=relay,max_players=4"];

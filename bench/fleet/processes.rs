@@ -2,16 +2,16 @@
 
 use std::{path::Path, time::Duration};
 
+use bench_support::{figures::count, meter::Meter};
+use test_support::{
+    process::{Cluster, Node},
+    redis::RedisServer,
+};
 use tokio::time::sleep;
 
 use crate::{
     Rows,
-    bench::{figures::count, meter::Meter},
     players::{ARENA, Crowd},
-    support::{
-        process::{Cluster, Node},
-        redis::RedisServer,
-    },
     usage::{counts_per_join, reset_counts},
 };
 

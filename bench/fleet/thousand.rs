@@ -6,22 +6,22 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bench_support::{
+    child::{self, Child},
+    figures::{count, maximum, median},
+    meter::Meter,
+};
 use futures_util::future::join_all;
 use roomraft::{redis::RedisOptions, room::ManagerOptions};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use test_support::{
+    managers::{Held, join, saved_room, start_manager},
+    redis::{RedisCluster, RedisServer},
+};
 
 use crate::{
     Rows,
-    bench::{
-        child::{self, Child},
-        figures::{count, maximum, median},
-        meter::Meter,
-    },
-    support::{
-        managers::{Held, join, saved_room, start_manager},
-        redis::{RedisCluster, RedisServer},
-    },
     usage::{counts_per_join, reset_counts},
 };
 
@@ -52,7 +52,7 @@ enum Order {
 /// The life of a child process.
 pub fn serve(role: &Value) {
     let (urls, lease_ms): (Vec<String>, u64) = serde_json::from_value(role.clone()).expect("a role");
-    let (runtime, mut managers) = (crate::bench::runtime(), BTreeMap::new());
+    let (runtime, mut managers) = (bench_support::runtime(), BTreeMap::new());
     child::serve(|line| match serde_json::from_str(line).expect("an order") {
         Order::Start { server } => {
             let redis = RedisOptions { server_ttl: Duration::from_millis(lease_ms), ..RedisOptions::new(&urls) };

@@ -1,6 +1,9 @@
 //! What Redis counts over a stretch of time.
 
-use crate::{Rows, bench::figures::count, support::redis::RedisServer};
+use bench_support::figures::count;
+use test_support::redis::RedisServer;
+
+use crate::Rows;
 
 pub fn reset_counts(redis: &[RedisServer]) {
     for server in redis {

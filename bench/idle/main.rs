@@ -15,20 +15,15 @@
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-#[path = "../support/mod.rs"]
-mod bench;
-#[path = "../../tests/support/mod.rs"]
-mod support;
-
 use std::{process::ExitCode, thread::sleep, time::Duration};
 
-use bench::{
+use bench_support::{
     Options,
     child::{anonymous, processor_time, resident},
     etcd::Etcd,
     figures::{Figure, count, maximum},
 };
-use support::process::Cluster;
+use test_support::process::Cluster;
 
 /// How long both clusters have to come to rest.
 const SETTLE: Duration = Duration::from_secs(5);
@@ -45,13 +40,13 @@ struct Idle {
 }
 
 fn main() -> ExitCode {
-    bench::run("idle", &["--seconds"], measure)
+    bench_support::run("idle", &["--seconds"], measure)
 }
 
 fn measure(options: &Options) -> Vec<Figure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let (cluster, etcd) = (runtime.block_on(Cluster::started(3, &[])), Etcd::start());
-    let ours: Vec<u32> = cluster.nodes.iter().filter_map(support::process::Node::process).collect();
+    let ours: Vec<u32> = cluster.nodes.iter().filter_map(test_support::process::Node::process).collect();
     let theirs = etcd.as_ref().map(Etcd::processes).unwrap_or_default();
     sleep(SETTLE);
     let seconds = options.number("--seconds", 10, 30);

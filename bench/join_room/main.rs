@@ -22,39 +22,29 @@
 )]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-#[path = "../support/mod.rs"]
-mod bench;
-mod callers;
-mod fleet;
-#[path = "../../tests/support/ports.rs"]
-mod ports;
-#[path = "../../tests/support/redis.rs"]
-mod redis_server;
-mod server;
-#[path = "../../tests/support/signals.rs"]
-mod signals;
-
 use std::{process::ExitCode, time::Duration};
 
-use bench::{
+use bench_support::{
     Options, child,
     figures::{Figure, median},
+    joins::{
+        callers::{Callers, Slice},
+        fleet::{Backend, Fleet},
+    },
 };
-use callers::{Callers, Slice};
-use fleet::{Backend, Fleet};
 
 fn main() -> ExitCode {
     if let Some(role) = child::role() {
-        server::serve(&role);
+        bench_support::joins::server::serve(&role);
         return ExitCode::SUCCESS;
     }
-    bench::run("join_room", &["--callers", "--turns", "--seconds"], measure_all)
+    bench_support::run("join_room", &["--callers", "--turns", "--seconds"], measure_all)
 }
 
 fn measure_all(options: &Options) -> Vec<Figure> {
     let mut figures = Vec::new();
     for backend in Backend::ALL.into_iter().filter(|backend| options.wants(&backend.to_string())) {
-        if backend == Backend::Redis && !redis_server::is_installed() {
+        if backend == Backend::Redis && !test_support::redis::is_installed() {
             eprintln!("redis takes no part: install redis-server");
             continue;
         }

@@ -16,19 +16,18 @@
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-#[path = "../support/mod.rs"]
-mod bench;
 mod node;
 mod nodes;
 mod puts;
 
 use std::{process::ExitCode, time::Duration};
 
-use bench::{
+use bench_support::{
     Options, child,
     etcd::Etcd,
     figures::{self, Figure, maximum, median},
 };
+
 use nodes::Nodes;
 
 /// How long both clusters are left alone before a kill.
@@ -56,7 +55,7 @@ fn main() -> ExitCode {
         node::serve(&role);
         return ExitCode::SUCCESS;
     }
-    bench::run("leader_kill", &["--kills"], measure)
+    bench_support::run("leader_kill", &["--kills"], measure)
 }
 
 fn measure(options: &Options) -> Vec<Figure> {

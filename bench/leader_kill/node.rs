@@ -5,14 +5,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bench_support::{child, raft_node};
 use roomraft::{adapter::DistributedAdapter, raft::RaftAdapter};
 use serde_json::{Value, json};
 use tokio::{
     task::JoinSet,
     time::{interval, timeout},
 };
-
-use super::bench::{self, child, raft_node};
 
 /// Another write is begun so often, whatever became of those before.
 const EVERY: Duration = Duration::from_millis(10);
@@ -21,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Serves until the parent is gone.
 pub fn serve(role: &Value) {
-    let runtime = bench::runtime();
+    let runtime = bench_support::runtime();
     let adapter = raft_node::adapter(role);
     runtime.block_on(adapter.connect()).expect("the node joins its cluster");
     let own = raft_node::name("server", role);

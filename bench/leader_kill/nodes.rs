@@ -6,13 +6,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bench_support::{child::Child, raft_node};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{
-    Outage,
-    bench::{child::Child, raft_node},
-};
+use super::Outage;
 
 /// How long the nodes may take to become a cluster.
 const START_MAX: Duration = Duration::from_mins(1);

@@ -7,7 +7,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Outage, bench::etcd::Etcd};
+use bench_support::etcd::Etcd;
+
+use super::Outage;
 
 /// Kills the leader after a rest, has the others take puts, and starts it again.
 pub fn lose_leader(etcd: &mut Etcd, rest: Duration) -> Outage {

@@ -5,10 +5,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bench_support::figures::{count, percentile};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
-
-use super::bench::figures::{count, percentile};
 
 /// After so many reads of one caller the others get a turn, since a read that need not wait never gives way.
 const IN_A_ROW: usize = 64;

@@ -22,21 +22,13 @@
 )]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-#[path = "../support/mod.rs"]
-mod bench;
 mod callers;
 mod node;
-#[path = "../../tests/support/ports.rs"]
-mod ports;
 mod redis_reads;
-#[path = "../../tests/support/redis.rs"]
-mod redis_server;
-#[path = "../../tests/support/signals.rs"]
-mod signals;
 
 use std::process::ExitCode;
 
-use bench::{
+use bench_support::{
     Options,
     child::{self, Child},
     figures::{Figure, median},
@@ -61,7 +53,7 @@ fn main() -> ExitCode {
         serve(&role);
         return ExitCode::SUCCESS;
     }
-    bench::run("local_reads", &["--rooms", "--turns", "--seconds"], measure)
+    bench_support::run("local_reads", &["--rooms", "--turns", "--seconds"], measure)
 }
 
 fn measure(options: &Options) -> Vec<Figure> {

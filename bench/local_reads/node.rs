@@ -2,6 +2,11 @@
 
 use std::{hint::black_box, sync::Arc, time::Duration};
 
+use bench_support::{
+    child,
+    game_server::{self, live_room},
+    raft_node,
+};
 use futures_util::{StreamExt, stream};
 use roomraft::{
     adapter::{Consistency, DistributedAdapter},
@@ -9,14 +14,7 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 
-use super::{
-    bench::{
-        self, child,
-        game_server::{self, live_room},
-        raft_node,
-    },
-    callers::{self, Slice},
-};
+use super::callers::{self, Slice};
 
 /// Rooms that are registered at once.
 const AT_ONCE: usize = 256;
@@ -25,7 +23,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// Serves until the parent is gone.
 pub fn serve(role: &Value) {
-    let runtime = bench::runtime();
+    let runtime = bench_support::runtime();
     let adapter = raft_node::adapter(role);
     runtime.block_on(adapter.connect()).expect("the node joins its cluster");
     let node = Node { adapter, room_type: RoomType::new("arena").expect("a name"), role: role.clone() };

@@ -5,16 +5,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bench_support::child::{self, Child};
 use serde_json::{Value, json};
+use test_support::redis::{RedisServer, is_installed};
 
-use super::{
-    bench::{
-        self,
-        child::{self, Child},
-    },
-    callers::{self, Slice},
-    redis_server::{self, RedisServer},
-};
+use super::callers::{self, Slice};
 
 /// The server, and the process of its callers.
 pub struct RedisReads {
@@ -26,7 +21,7 @@ impl RedisReads {
     /// Starts a server that holds a room's record, as one value and by its fields; none where there is no
     /// `redis-server`, which is said.
     pub fn start(record: &Value) -> Option<Self> {
-        if !redis_server::is_installed() {
+        if !is_installed() {
             eprintln!("Redis takes no part: install redis-server");
             return None;
         }
@@ -47,7 +42,7 @@ impl RedisReads {
 
 /// The callers: serves until the parent is gone.
 pub fn serve(role: &Value) {
-    let runtime = bench::runtime();
+    let runtime = bench_support::runtime();
     let client = redis::Client::open(role["redis"].as_str().expect("an address")).expect("an address");
     let connection = runtime.block_on(client.get_multiplexed_async_connection()).expect("a connection");
     child::serve(|command| {

@@ -18,42 +18,29 @@
 )]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-#[path = "../support/mod.rs"]
-mod bench;
-#[expect(dead_code, reason = "join_room reports more")]
-#[path = "../join_room/callers.rs"]
-mod callers;
 mod chance;
-#[expect(dead_code, reason = "join_room registers further rooms")]
-#[path = "../join_room/fleet.rs"]
-mod fleet;
-#[path = "../../tests/support/ports.rs"]
-mod ports;
 mod quality;
-#[path = "../../tests/support/redis.rs"]
-mod redis_server;
-#[path = "../join_room/server.rs"]
-mod server;
-#[path = "../../tests/support/signals.rs"]
-mod signals;
 mod speed;
 
 use std::{process::ExitCode, time::Duration};
 
-use bench::{
+use bench_support::{
     Options, child,
     figures::{Figure, median},
+    joins::{
+        callers::{Callers, Slice},
+        fleet::{Backend, Fleet},
+    },
 };
-use callers::{Callers, Slice};
-use fleet::{Backend, Fleet};
+
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 fn main() -> ExitCode {
     if let Some(role) = child::role() {
-        server::serve(&role);
+        bench_support::joins::server::serve(&role);
         return ExitCode::SUCCESS;
     }
-    bench::run("matchmaking", &["--callers", "--turns", "--seconds", "--tickets"], measure_all)
+    bench_support::run("matchmaking", &["--callers", "--turns", "--seconds", "--tickets"], measure_all)
 }
 
 fn measure_all(options: &Options) -> Vec<Figure> {
@@ -65,7 +52,7 @@ fn measure_all(options: &Options) -> Vec<Figure> {
         figures.extend(speed::measure(options.number("--tickets", 100_000, 100_000), options.number("--turns", 3, 7)));
     }
     for backend in Backend::ALL.into_iter().filter(|backend| options.wants(&backend.to_string())) {
-        if backend == Backend::Redis && !redis_server::is_installed() {
+        if backend == Backend::Redis && !test_support::redis::is_installed() {
             eprintln!("redis takes no part: install redis-server");
             continue;
         }

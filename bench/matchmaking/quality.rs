@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
+use bench_support::figures::{Figure, count, percentile};
 use roomraft::matchmaking::{Match, Matcher, Pool, SkillMatcher, Teams, Ticket};
 
-use super::{
-    bench::figures::{Figure, count, percentile},
-    chance::Chance,
-};
+use super::chance::Chance;
 
 const PLAYERS: usize = 8_000;
 const ARRIVALS_PER_SECOND: f64 = 2.0;

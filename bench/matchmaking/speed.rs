@@ -2,12 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use bench_support::figures::{Figure, count, median};
 use roomraft::matchmaking::{Matcher, Pool, RunningMatch, SkillMatcher, Teams, Ticket};
 
-use super::{
-    bench::figures::{Figure, count, median},
-    chance::Chance,
-};
+use super::chance::Chance;
 
 type MakeTicket = fn(&mut Chance, usize) -> Ticket;
 

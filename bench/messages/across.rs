@@ -7,6 +7,12 @@ use std::{
 };
 
 use async_trait::async_trait;
+use bench_support::{
+    child::{self, Child},
+    figures::{count, percentile},
+    raft_node::{self, name},
+    share,
+};
 use futures_util::future::join_all;
 use roomraft::{
     model::{PlayerId, RoomId, RoomType},
@@ -17,16 +23,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::sync::oneshot;
 
-use super::{
-    Slice,
-    bench::{
-        self,
-        child::{self, Child},
-        figures::{count, percentile},
-        raft_node::{self, name},
-        share,
-    },
-};
+use super::Slice;
 
 const ROOM_TYPE: &str = "island";
 /// So much text is in each message, as in those between players.
@@ -118,7 +115,7 @@ impl RoomHooks for Island {
 
 /// Serves until the parent is gone.
 pub fn serve(role: &Value) {
-    let runtime = bench::runtime();
+    let runtime = bench_support::runtime();
     let awaited = Awaited::default();
     let server = runtime.block_on(start(role, Arc::clone(&awaited)));
     let (manager, mut own, mut number) = (server.manager().clone(), None, 0);

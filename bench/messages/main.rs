@@ -24,16 +24,12 @@
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
 mod across;
-#[path = "../support/mod.rs"]
-mod bench;
 mod memory;
 mod rooms;
-#[path = "../../tests/support/mod.rs"]
-mod support;
 
 use std::process::ExitCode;
 
-use bench::{
+use bench_support::{
     Options, child,
     figures::{Figure, median},
 };
@@ -57,13 +53,13 @@ fn main() -> ExitCode {
         across::serve(&role);
         return ExitCode::SUCCESS;
     }
-    bench::run("messages", &["--turns", "--seconds", "--connections"], measure)
+    bench_support::run("messages", &["--turns", "--seconds", "--connections"], measure)
 }
 
 fn measure(options: &Options) -> Vec<Figure> {
     let (turns, seconds) = (options.number("--turns", 3, 7), options.number("--seconds", 2, 5));
     let connections = options.number("--connections", 1_000, 1_000);
-    let runtime = bench::runtime();
+    let runtime = bench_support::runtime();
     let mut figures = Vec::new();
     // One cluster after the other, so that each has the machine for itself.
     let mut local: [Vec<Slice>; 2] = Default::default();

@@ -2,17 +2,14 @@
 
 use std::time::Duration;
 
+use bench_support::{
+    child::resident,
+    figures::{Figure, count},
+};
 use futures_util::{StreamExt, stream};
 use serde_json::json;
+use test_support::{player::Player, process::Cluster};
 use tokio::time::sleep;
-
-use super::{
-    bench::{
-        child::resident,
-        figures::{Figure, count},
-    },
-    support::{player::Player, process::Cluster},
-};
 
 /// Players that connect or join at the same time.
 const AT_ONCE: usize = 16;

@@ -2,9 +2,11 @@
 
 use std::process::Command;
 
+use bench_support::child::processor_time;
 use serde_json::Value;
+use test_support::process::Cluster;
 
-use super::{Slice, bench::child::processor_time, support::process::Cluster};
+use super::Slice;
 
 /// The gateways' limit on packets is not what is asked about.
 const ARGUMENTS: [&str; 6] =
@@ -39,6 +41,6 @@ pub async fn run(cluster: &Cluster, pairs: usize, seconds: usize) -> Slice {
 }
 
 fn servers_time(cluster: &Cluster) -> f64 {
-    let processes = cluster.nodes.iter().filter_map(super::support::process::Node::process);
+    let processes = cluster.nodes.iter().filter_map(test_support::process::Node::process);
     processes.map(|process| processor_time(&process.to_string())).sum()
 }

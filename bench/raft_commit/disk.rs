@@ -8,7 +8,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{PAYLOAD_BYTES, Slice, bench::figures};
+use bench_support::figures;
+
+use super::{PAYLOAD_BYTES, Slice};
 
 /// Time between two appends of the one who only looks how long they take.
 const LOOK: Duration = Duration::from_millis(20);

@@ -17,15 +17,13 @@
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-#[path = "../support/mod.rs"]
-mod bench;
 mod disk;
 mod node;
 mod nodes;
 
 use std::process::ExitCode;
 
-use bench::{
+use bench_support::{
     Options, child,
     etcd::{self, Etcd},
     figures::{Figure, median},
@@ -53,7 +51,7 @@ fn main() -> ExitCode {
         node::serve(&role);
         return ExitCode::SUCCESS;
     }
-    bench::run("raft_commit", &["--callers", "--turns", "--seconds"], measure)
+    bench_support::run("raft_commit", &["--callers", "--turns", "--seconds"], measure)
 }
 
 fn measure(options: &Options) -> Vec<Figure> {

@@ -5,6 +5,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bench_support::{
+    child,
+    game_server::{self, live_room},
+    raft_node,
+};
 use futures_util::future::join_all;
 use roomraft::{
     adapter::DistributedAdapter,
@@ -13,18 +18,11 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 
-use super::{
-    PAYLOAD_BYTES,
-    bench::{
-        self, child,
-        game_server::{self, live_room},
-        raft_node,
-    },
-};
+use super::PAYLOAD_BYTES;
 
 /// Serves until the parent is gone.
 pub fn serve(role: &Value) {
-    let runtime = bench::runtime();
+    let runtime = bench_support::runtime();
     let node = runtime.block_on(Node::start(role));
     child::serve(|command| {
         let words: Vec<&str> = command.split(' ').collect();

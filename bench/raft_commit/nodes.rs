@@ -2,12 +2,10 @@
 
 use std::{fmt, time::Duration};
 
+use bench_support::{child::Child, figures, raft_node, share};
 use tempfile::TempDir;
 
-use super::{
-    Slice,
-    bench::{child::Child, figures, raft_node, share},
-};
+use super::Slice;
 
 /// What the callers do.
 #[derive(Debug, Clone, Copy)]

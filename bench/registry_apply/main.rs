@@ -11,16 +11,15 @@
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-#[path = "../support/mod.rs"]
-mod bench;
 mod world;
 
 use std::{process::ExitCode, time::Instant};
 
-use bench::{
+use bench_support::{
     Options, child,
     figures::{self, Figure, median},
 };
+
 use world::World;
 
 /// What is timed: how it is done so many times, and how often a second it was.
@@ -34,7 +33,7 @@ const WORKS: [Work; 4] = [
 ];
 
 fn main() -> ExitCode {
-    bench::run("registry_apply", &["--turns"], measure)
+    bench_support::run("registry_apply", &["--turns"], measure)
 }
 
 fn measure(options: &Options) -> Vec<Figure> {

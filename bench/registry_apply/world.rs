@@ -2,6 +2,7 @@
 
 use std::{hint::black_box, time::Instant};
 
+use bench_support::figures;
 use roomraft::{
     model::{
         Metadata, NewRoom, NewServer, NodeId, PlayerId, RoomId, RoomQuery, RoomState, RoomType, RoomTypeSpec,
@@ -9,8 +10,6 @@ use roomraft::{
     },
     registry::{Command, Operation, Registry, Reply},
 };
-
-use super::bench::figures;
 
 /// So much is done at once, and timed.
 pub const AT_ONCE: usize = 20_000;

@@ -12,11 +12,6 @@
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-#[path = "../support/mod.rs"]
-mod bench;
-#[path = "../../tests/support/ports.rs"]
-mod ports;
-
 use std::{
     collections::BTreeMap,
     io::{BufRead, BufReader, Write},
@@ -25,7 +20,7 @@ use std::{
     time::Duration,
 };
 
-use bench::{
+use bench_support::{
     Options,
     child::{self, Child, processor_time},
     figures::{Figure, count, median},
@@ -93,7 +88,7 @@ fn main() -> ExitCode {
         serve();
         return ExitCode::SUCCESS;
     }
-    bench::run("rooms", &["--rooms", "--turns", "--seconds"], measure)
+    bench_support::run("rooms", &["--rooms", "--turns", "--seconds"], measure)
 }
 
 /// The child: one server until its parent is gone.
@@ -135,7 +130,7 @@ fn measure(options: &Options) -> Vec<Figure> {
         let address = server.ask("address").as_str().expect("an address").to_owned();
         ours.push(play("roomraft", &address, players, seconds, || server.processor_time()));
         drop(server);
-        let port = ports::free_address().port().to_string();
+        let port = test_support::ports::free_address().port().to_string();
         let peer = Node::start("peer.mjs", &[FOLDER, &port]);
         let id = peer.process.id().to_string();
         theirs.push(play("colyseus", &format!("127.0.0.1:{port}"), players, seconds, || processor_time(&id)));

@@ -2,13 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
+use bench_support::{child, joins::server};
 use futures_util::{StreamExt, future::join_all, stream};
 use roomraft::{clock::Clock, prelude::*};
-
-use super::{
-    bench::{self, child},
-    server,
-};
 
 /// How many rooms a server addresses at a time, and how many may be awake on it before it goes on.
 const AT_ONCE: usize = 64;
@@ -46,7 +42,7 @@ pub fn den(number: usize) -> RoomId {
 
 /// Serves until the parent is gone. A command is a word, or `[what, first room, end, data]`.
 pub fn serve(role: &Value) {
-    let runtime = bench::runtime();
+    let runtime = bench_support::runtime();
     let (adapter, raft) = server::backend(role);
     let define = |server: &Server| server.named::<Den>("den").expect("a room type");
     let server = runtime.block_on(server::start(role, Arc::clone(&adapter), define));

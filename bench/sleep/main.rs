@@ -17,24 +17,7 @@
 )]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-#[path = "../support/mod.rs"]
-mod bench;
-#[expect(dead_code, reason = "join_room reports more")]
-#[path = "../join_room/callers.rs"]
-mod callers;
 mod dens;
-#[expect(dead_code, reason = "join_room registers further rooms")]
-#[path = "../join_room/fleet.rs"]
-mod fleet;
-#[path = "../../tests/support/ports.rs"]
-mod ports;
-#[path = "../../tests/support/redis.rs"]
-mod redis_server;
-#[expect(dead_code, reason = "this benchmark has commands of its own")]
-#[path = "../join_room/server.rs"]
-mod server;
-#[path = "../../tests/support/signals.rs"]
-mod signals;
 
 use std::{
     ops::Range,
@@ -43,12 +26,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bench::{
+use bench_support::{
     Options, child,
     figures::{Figure, count, maximum, median},
+    joins::{
+        callers::{Callers, Slice},
+        fleet::{Backend, Fleet},
+    },
 };
-use callers::{Callers, Slice};
-use fleet::{Backend, Fleet};
 use serde_json::{Value, json};
 
 const TURN: Duration = Duration::from_secs(1);
@@ -60,8 +45,8 @@ fn main() -> ExitCode {
         dens::serve(&role);
         return ExitCode::SUCCESS;
     }
-    bench::run("sleep", &["--rooms", "--timers", "--turns"], |options| {
-        let is_there = |backend: &Backend| *backend != Backend::Redis || redis_server::is_installed();
+    bench_support::run("sleep", &["--rooms", "--timers", "--turns"], |options| {
+        let is_there = |backend: &Backend| *backend != Backend::Redis || test_support::redis::is_installed();
         let backends = [Backend::Raft, Backend::Redis].into_iter().filter(is_there);
         backends.filter(|backend| options.wants(&backend.to_string())).flat_map(|it| measure(it, options)).collect()
     })

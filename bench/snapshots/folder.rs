@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::MetadataExt, path::Path};
 
-use super::bench::figures::{Figure, count};
+use bench_support::figures::{Figure, count};
 
 /// What the file system counts in.
 const BLOCK_BYTES: f64 = 512.0;

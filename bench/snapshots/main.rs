@@ -13,14 +13,12 @@
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-#[path = "../support/mod.rs"]
-mod bench;
 mod folder;
 mod node;
 
 use std::{process::ExitCode, time::Instant};
 
-use bench::{
+use bench_support::{
     Options,
     child::{self, Child},
     figures::{Figure, count, maximum, median},
@@ -42,7 +40,7 @@ fn main() -> ExitCode {
         node::serve(&role);
         return ExitCode::SUCCESS;
     }
-    bench::run("snapshots", &["--rounds", "--callers", "--restarts"], measure)
+    bench_support::run("snapshots", &["--rounds", "--callers", "--restarts"], measure)
 }
 
 /// The nodes, and where the data of the last of them are.
@@ -55,7 +53,7 @@ struct Cluster {
 fn measure(options: &Options) -> Vec<Figure> {
     let (rounds, callers) = (options.number("--rounds", 10, 120), options.number("--callers", 16, 16));
     let mut cluster = Cluster::start();
-    cluster.all(|number| json!({ "fill": bench::share(ROOMS, 3, number) }));
+    cluster.all(|number| json!({ "fill": bench_support::share(ROOMS, 3, number) }));
     let before = cluster.sizes();
     let mut figures = Vec::new();
     let (mut rates, mut quiet, mut busy) = (Vec::new(), Vec::new(), Vec::new());

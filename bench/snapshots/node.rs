@@ -8,6 +8,12 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bench_support::{
+    child,
+    figures::percentile,
+    game_server::{self, live_room},
+    raft_node,
+};
 use futures_util::{StreamExt, future::join_all, stream};
 use roomraft::{
     adapter::{Consistency, DistributedAdapter},
@@ -18,15 +24,7 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 
-use super::{
-    STATE_BYTES,
-    bench::{
-        self, child,
-        figures::percentile,
-        game_server::{self, live_room},
-        raft_node,
-    },
-};
+use super::STATE_BYTES;
 
 /// So many snapshots of one node are under way at once.
 const AT_ONCE: usize = 32;
@@ -37,7 +35,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 
 /// Serves until the parent is gone.
 pub fn serve(role: &Value) {
-    let runtime = bench::runtime();
+    let runtime = bench_support::runtime();
     let adapter: Arc<dyn DistributedAdapter> = raft_node::adapter(role);
     runtime.block_on(adapter.connect()).expect("the node joins its cluster");
     let mut owner = None;

@@ -10,9 +10,6 @@
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
 mod plot;
-mod run;
-#[path = "../../tests/support/mod.rs"]
-mod support;
 
 use std::{
     cell::RefCell,
@@ -26,12 +23,11 @@ use std::{
 
 use clap::Parser;
 use futures_util::{FutureExt, future::join_all};
+use test_support::soak::{Backend, Resource, Round, Setting, Soak};
 use tokio::signal::{
     ctrl_c,
     unix::{SignalKind, signal},
 };
-
-use self::run::{Backend, Resource, Round, Setting, Soak};
 
 #[derive(Parser)]
 struct Options {

@@ -1,9 +1,8 @@
 //! Draws the samples as SVG: a column for each backend, a row for each resource, a colour for each setting.
 
-use crate::{
-    Sample,
-    run::{Backend, Resource, Setting},
-};
+use test_support::soak::{Backend, Resource, Setting};
+
+use crate::Sample;
 
 /// The size of a panel's chart, and the space to its left and above it.
 const WIDTH: u64 = 300;

@@ -12,8 +12,6 @@
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-#[path = "../support/mod.rs"]
-mod bench;
 mod replies;
 
 use std::{
@@ -23,7 +21,7 @@ use std::{
     time::Instant,
 };
 
-use bench::figures::{Figure, median};
+use bench_support::figures::{Figure, median};
 use roomraft::{
     game::{hundredths, tenths},
     state::Tape,
@@ -59,7 +57,7 @@ struct Cost {
 }
 
 fn main() -> ExitCode {
-    bench::run("state", &["--turns"], |options| {
+    bench_support::run("state", &["--turns"], |options| {
         let turns = options.number("--turns", 3, 9);
         measure(turns).into_iter().chain([replies::measure(turns)]).collect()
     })

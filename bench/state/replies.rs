@@ -6,14 +6,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bench_support::figures::{Figure, median};
 use roomraft::{
     adapter::MemoryAdapter,
     game::hosted,
     prelude::*,
     room::{Connection, JoinRequest, JoinTarget, Outgoing, SendQueue},
 };
-
-use super::bench::figures::{Figure, median};
 
 const PLAYERS: u32 = 50;
 const REPLIES: usize = 100;

@@ -131,7 +131,7 @@ pub fn answer(command: &mut Command) -> Result<Value, String> {
 
 /// Builds the driver, a package of its own.
 fn driver() -> Result<PathBuf, String> {
-    let package = Path::new(env!("CARGO_MANIFEST_DIR")).join("bench/etcd_driver");
+    let package = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("etcd_driver");
     let built = Command::new(env!("CARGO"))
         .args(["build", "--release", "--quiet", "--locked", "--manifest-path"])
         .arg(package.join("Cargo.toml"))

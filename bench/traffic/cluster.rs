@@ -1,12 +1,13 @@
 //! Three nodes with players in rooms of four, beside three processes of Node and of the least that Rust does.
 
+use bench_support::{Options, figures::Figure};
+use test_support::process::{Cluster, Node};
+
 use super::{
-    bench::{self, Options, figures::Figure},
     least::Least,
     players::{Load, Players, Seating, Way},
     script::Script,
     side::{Side, Turn, take_turns},
-    support::process::{Cluster, Node},
 };
 
 /// More players than by default, all from one address; nothing else differs from the defaults.
@@ -24,7 +25,7 @@ pub fn measure(options: &Options, players: usize) -> Vec<Figure> {
         let rooms = format!("relay=relay,max_players={seats};far=relay,max_players={}", seats + 1);
         let mut cluster = Cluster::new(SERVERS, &[&ARGUMENTS[..], &["--room", &rooms], more].concat());
         cluster.nodes.iter_mut().for_each(|node| node.program.clone_from(program));
-        bench::runtime().block_on(cluster.start());
+        bench_support::runtime().block_on(cluster.start());
         let processes = cluster.nodes.iter().filter_map(Node::process).map(|id| id.to_string()).collect();
         Side::new(name, seat(cluster.gateways(), way), processes, cluster)
     };

@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use bench_support::child::{self, Child};
 use futures_util::{SinkExt, StreamExt};
 use serde_json::{Value, json};
 use tokio::{
@@ -27,8 +28,6 @@ use tokio_tungstenite::{
         },
     },
 };
-
-use super::bench::child::{self, Child};
 
 /// How a call begins; everything else is a message.
 const CALL: &[u8] = b"[0,";

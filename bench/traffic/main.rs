@@ -20,20 +20,16 @@
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-#[path = "../support/mod.rs"]
-mod bench;
 mod cluster;
 mod least;
 mod one_core;
 mod players;
 mod script;
 mod side;
-#[path = "../../tests/support/mod.rs"]
-mod support;
 
 use std::{path::PathBuf, process::ExitCode};
 
-use bench::child;
+use bench_support::child;
 
 fn main() -> ExitCode {
     if let Some(role) = child::role() {
@@ -44,7 +40,7 @@ fn main() -> ExitCode {
         }
         return ExitCode::SUCCESS;
     }
-    bench::run("traffic", &["--players", "--seats", "--turns", "--seconds", "--row"], |options| {
+    bench_support::run("traffic", &["--players", "--seats", "--turns", "--seconds", "--row"], |options| {
         let mut figures = Vec::new();
         if options.wants("bun") {
             figures.extend(one_core::rows(options));

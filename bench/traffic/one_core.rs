@@ -6,15 +6,16 @@ use std::{
     time::Duration,
 };
 
+use bench_support::{
+    Options,
+    figures::{Figure, count, median},
+};
+use test_support::{process::Node, tls::SelfSigned};
+
 use super::{
-    bench::{
-        self, Options,
-        figures::{Figure, count, median},
-    },
     players::{Load, Players, Seating, Way},
     script::Script,
     side::{Side, Turn, take_turns},
-    support::{process::Node, tls::SelfSigned},
 };
 
 /// The p99 beyond which a server is overloaded.
@@ -125,7 +126,7 @@ fn saturate(side: &mut Side, seconds: usize) -> [f64; 6] {
 
 fn start(name: &'static str, server: Server, row: Row) -> Side {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let tls = row.tls.then(SelfSigned::new);
+    let tls = row.tls.then(SelfSigned::generate);
     let certificate = tls.as_ref().map(|tls| tls.der.clone());
     let files: Vec<_> =
         tls.iter().flat_map(|tls| [&tls.file, &tls.key]).map(|file| file.display().to_string()).collect();
@@ -151,7 +152,7 @@ fn start(name: &'static str, server: Server, row: Row) -> Side {
     }
     node.program = program;
     node.start();
-    bench::runtime().block_on(node.ready());
+    bench_support::runtime().block_on(node.ready());
     let process = node.process().expect("it runs").to_string();
     Side::new(name, seat(&node.gateway, &process), vec![process], (node, folder, tls))
 }

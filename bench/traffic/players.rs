@@ -6,6 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bench_support::{
+    child::{self, Child},
+    figures::{count, percentile},
+};
 use futures_util::{
     SinkExt, StreamExt,
     stream::{SplitSink, SplitStream},
@@ -13,20 +17,12 @@ use futures_util::{
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use test_support::{
+    player::{Player, Socket},
+    tls::trust,
+};
 use tokio::{runtime::Builder, task::JoinSet, time::sleep_until};
 use tokio_tungstenite::tungstenite::Message;
-
-use super::{
-    bench::{
-        self,
-        child::{self, Child},
-        figures::{count, percentile},
-    },
-    support::{
-        player::{Player, Socket},
-        tls::trust,
-    },
-};
 
 /// A turn is over once nothing has come for so long.
 const REST: Duration = Duration::from_millis(150);
@@ -129,7 +125,7 @@ pub fn serve(role: &Value) {
     let runtime = if seating.threads == 1 {
         Builder::new_current_thread().enable_all().build().expect("a runtime")
     } else {
-        bench::runtime()
+        bench_support::runtime()
     };
     let mut crowd = runtime.block_on(Crowd::seat(seating));
     child::serve(|order| {

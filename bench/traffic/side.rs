@@ -2,10 +2,9 @@
 
 use std::any::Any;
 
-use super::{
-    bench::{child, figures::median},
-    players::{Heard, Load, Players},
-};
+use bench_support::{child, figures::median};
+
+use super::players::{Heard, Load, Players};
 
 /// Servers with their players, and what came out in each turn.
 pub struct Side {

@@ -12,8 +12,7 @@ use roomraft::{
     },
 };
 use serde_json::{Value, json};
-
-use crate::wait::{DEADLINE, until};
+use test_support::wait::{DEADLINE, until};
 
 type Handle = Arc<dyn DistributedAdapter>;
 
@@ -123,7 +122,7 @@ async fn in_memory_waiting_rooms_get_the_free_places_single_rooms_first() {
 async fn on_raft_waiting_rooms_get_the_free_places_single_rooms_first() {
     let folder = tempfile::tempdir().unwrap();
     let node: Handle =
-        Arc::new(crate::raft::node_with_lease(&folder, "only", crate::ports::free_address(), &[], LEASE));
+        Arc::new(crate::raft::node_with_lease(&folder, "only", test_support::ports::free_address(), &[], LEASE));
     waiting_rooms_get_the_free_places(|| Arc::clone(&node)).await;
     node.disconnect().await.unwrap();
 }
@@ -134,7 +133,7 @@ async fn on_raft_waiting_rooms_get_the_free_places_single_rooms_first() {
 async fn on_redis_waiting_rooms_get_the_free_places_single_rooms_first() {
     use roomraft::redis::{RedisAdapter, RedisOptions};
 
-    let redis = crate::redis_server::RedisServer::start(&[]);
+    let redis = test_support::redis::RedisServer::start(&[]);
     let options = RedisOptions { server_ttl: LEASE, ..RedisOptions::new([redis.url()]) };
     waiting_rooms_get_the_free_places(|| Arc::new(RedisAdapter::new(options.clone()))).await;
 }

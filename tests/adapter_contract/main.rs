@@ -6,21 +6,10 @@
 
 mod full_cluster;
 mod memory;
-#[cfg(any(feature = "raft", feature = "redis"))]
-#[path = "../support/ports.rs"]
-mod ports;
 #[cfg(feature = "raft")]
 mod raft;
 #[cfg(feature = "redis")]
 mod redis;
-#[cfg(feature = "redis")]
-#[path = "../support/redis.rs"]
-mod redis_server;
-#[cfg(feature = "redis")]
-#[path = "../support/signals.rs"]
-mod signals;
-#[path = "../support/wait.rs"]
-mod wait;
 
 use roomraft::contract_tests;
 

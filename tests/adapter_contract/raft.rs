@@ -9,8 +9,7 @@ use roomraft::{
     raft::{RaftAdapter, RaftConfig, RaftOptions},
 };
 use tempfile::TempDir;
-
-use crate::ports::free_address;
+use test_support::ports::free_address;
 
 /// Stretching it takes more CPU time than most cases.
 static SECRET: LazyLock<ClusterSecret> =

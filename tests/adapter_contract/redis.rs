@@ -10,8 +10,7 @@ use roomraft::{
     contract::Backend,
     redis::{RedisAdapter, RedisOptions},
 };
-
-use crate::redis_server::{RedisCluster, RedisServer};
+use test_support::redis::{RedisCluster, RedisServer};
 
 /// Three handles of a registry in one Redis server.
 pub async fn start_one() -> Backend {

@@ -2,12 +2,9 @@
 
 use roomraft::node::Game;
 use serde_json::json;
+use test_support::process::{ARGUMENTS, Cluster};
 
-use crate::{
-    chromium::Browser,
-    in_chromium::server_of,
-    support::process::{ARGUMENTS, Cluster},
-};
+use crate::{chromium::Browser, in_chromium::server_of};
 
 #[expect(dead_code, reason = "an example has a main function")]
 #[path = "../../examples/arena.rs"]

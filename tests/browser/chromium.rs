@@ -11,10 +11,9 @@ use nix::{
     unistd::Pid,
 };
 use serde_json::{Value, json};
+use test_support::wait::{DEADLINE, until};
 use tokio::{net::TcpStream, time::timeout};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async, tungstenite::Message};
-
-use crate::support::wait::{DEADLINE, until};
 
 /// A running browser; dropping it ends all its processes.
 pub(crate) struct Browser {

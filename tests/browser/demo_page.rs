@@ -6,8 +6,9 @@ use std::{
 };
 
 use nix::sys::signal::Signal;
+use test_support::signals::send;
 
-use crate::{chromium::Browser, support::signals::send};
+use crate::chromium::Browser;
 
 /// The demo with its nodes; they end with it.
 struct Demo(Child);

@@ -2,8 +2,9 @@
 
 use nix::sys::signal::Signal;
 use serde_json::json;
+use test_support::process::Node;
 
-use crate::{chromium::Browser, support::process::Node};
+use crate::chromium::Browser;
 
 const JOIN: &str = "
     import('/roomraft.js').then(async ({ Client }) => {

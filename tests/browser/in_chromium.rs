@@ -2,11 +2,9 @@
 
 use nix::sys::signal::Signal;
 use serde_json::json;
+use test_support::{process::Cluster, snapshots::until_saved, wait::until};
 
-use crate::{
-    chromium::{Browser, Page},
-    support::{process::Cluster, snapshots::until_saved, wait::until},
-};
+use crate::chromium::{Browser, Page};
 
 pub(crate) const ARENA: &[&str] = &["--room", "arena=relay,reconnect_grace_ms=60000", "--snapshot-interval-ms", "100"];
 const RACES: &str = include_str!("races.mjs");

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::support::process::Node;
+use test_support::process::Node;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs node"]

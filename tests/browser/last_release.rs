@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 
 use serde_json::json;
+use test_support::{
+    process::{Cluster, Node},
+    releases::Release,
+};
 
 use crate::{
     chromium::Browser,
     in_chromium::{ARENA, join, page_with_client, plays, saved, server_of},
-    support::{
-        process::{Cluster, Node},
-        releases::Release,
-    },
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

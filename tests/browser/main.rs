@@ -16,6 +16,4 @@ mod operators_page;
 mod requests;
 mod shooter;
 mod states;
-#[path = "../support/mod.rs"]
-mod support;
 mod tag;

@@ -2,14 +2,12 @@
 
 use roomraft::node::Game;
 use serde_json::Value;
-
-use crate::{
-    chromium::Browser,
-    support::{
-        process::{ARGUMENTS, Cluster},
-        wait::until,
-    },
+use test_support::{
+    process::{ARGUMENTS, Cluster},
+    wait::until,
 };
+
+use crate::chromium::Browser;
 
 #[expect(dead_code, reason = "an example has a main function")]
 #[path = "../../examples/noughts.rs"]

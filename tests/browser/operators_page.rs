@@ -2,11 +2,9 @@
 
 use roomraft::quic::ClusterSecret;
 use serde_json::json;
+use test_support::{player::Player, process::Cluster};
 
-use crate::{
-    chromium::Browser,
-    support::{player::Player, process::Cluster},
-};
+use crate::chromium::Browser;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]

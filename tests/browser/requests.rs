@@ -1,14 +1,14 @@
 //! A page's requests while their room's server is killed.
 
 use serde_json::json;
+use test_support::{
+    process::{ARGUMENTS, Cluster},
+    shop,
+};
 
 use crate::{
     chromium::Browser,
     in_chromium::{join, page_with_client, server_of},
-    support::{
-        process::{ARGUMENTS, Cluster},
-        shop,
-    },
 };
 
 #[test]

@@ -5,15 +5,15 @@
 
 use roomraft::node::Game;
 use serde_json::{Value, json};
+use test_support::{
+    process::{ARGUMENTS, Cluster},
+    wait::until,
+};
 
 use crate::{
     chromium::{Browser, Page},
     csharp::game,
     in_chromium::server_of,
-    support::{
-        process::{ARGUMENTS, Cluster},
-        wait::until,
-    },
 };
 
 #[expect(dead_code, reason = "an example has a main function")]

@@ -1,6 +1,7 @@
 //! The example `tag` with its own page, and with players in C#.
 
 use roomraft::prelude::*;
+use test_support::process::ARGUMENTS;
 
 use crate::{
     chromium::{Browser, Page},
@@ -9,7 +10,6 @@ use crate::{
         program::{Program, Runtime},
         served_client,
     },
-    support::process::ARGUMENTS,
 };
 
 #[expect(dead_code, reason = "an example has a main function")]

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::support::{command::ended, process::Cluster};
+use test_support::{command::ended, process::Cluster};
 
 /// A script, its exit code, and a part of its standard error. Devices are named by descriptor, so that a bug cannot
 /// replace them.

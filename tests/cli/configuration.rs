@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::support::command::{Ended, ended, roomraft, run};
+use test_support::command::{Ended, ended, roomraft, run};
 
 /// What is asked of every refusal; `words` must be in the line.
 pub(crate) fn assert_refused(told: &str, ended: &Ended, words: &[&str]) {
@@ -195,7 +195,7 @@ fn a_secret_on_the_command_line_goes_over_a_token_in_the_environment() {
 
 #[test]
 fn a_command_without_a_node_says_so_and_fails() {
-    let port = crate::support::ports::free_port();
+    let port = test_support::ports::free_port();
     for command in ["status", "servers", "rooms"] {
         let told = run(&[command, "--ops", &format!("127.0.0.1:{port}")]);
         assert_eq!((told.code, told.stdout.as_str()), (Some(1), ""), "{}", told.stderr);

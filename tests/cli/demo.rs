@@ -12,10 +12,10 @@ use nix::{
     sys::signal::{Signal, kill, killpg},
     unistd::Pid,
 };
-
-use crate::{
-    support::command::{ended, roomraft_through},
-    support::{signals::send, wait::until},
+use test_support::{
+    command::{ended, roomraft_through},
+    signals::send,
+    wait::until,
 };
 
 /// A running demo. If a test fails, it ends the demo together with its nodes.

@@ -10,18 +10,15 @@ use std::{
 use nix::sys::signal::Signal;
 use roomraft::prelude::{Deserialize, Game, Room, RoomContext, RoomError, Serialize, Value, json};
 use tempfile::TempDir;
-
-use crate::{
-    configuration::assert_refused,
-    secrets::started,
-    support::{
-        command::run_in,
-        player::{CallError, Place, Player},
-        ports::free_address,
-        process::{ARGUMENTS, Node},
-        wait::until,
-    },
+use test_support::{
+    command::run_in,
+    player::{CallError, Place, Player},
+    ports::free_address,
+    process::{ARGUMENTS, Node},
+    wait::until,
 };
+
+use crate::{configuration::assert_refused, secrets::started};
 
 /// Which build of the game a process is: `first`, `doubling` or `incompatible`.
 const BUILD: &str = "GAME_BUILD";

@@ -1,8 +1,7 @@
 //! The example that embeds the room manager runs to its end on both of its backends.
 
 use serde_json::json;
-
-use crate::support::redis::RedisServer;
+use test_support::redis::RedisServer;
 
 #[expect(dead_code, reason = "an example has a main function")]
 #[path = "../../examples/embed.rs"]

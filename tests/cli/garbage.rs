@@ -7,11 +7,9 @@ use std::{
 };
 
 use serde_json::Value;
+use test_support::{player::Player, process::Node};
 
-use crate::{
-    memory_node::node,
-    support::{player::Player, process::Node},
-};
+use crate::memory_node::node;
 
 /// Bytes that look random and are the same at every run (xorshift).
 pub(crate) fn noise(seed: u64, length: usize) -> Vec<u8> {

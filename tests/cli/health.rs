@@ -3,8 +3,7 @@
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
-
-use crate::support::{
+use test_support::{
     command::run,
     process::{Cluster, Node},
     redis::RedisServer,

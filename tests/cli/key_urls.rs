@@ -9,13 +9,12 @@ use rcgen::{KeyPair, generate_simple_self_signed};
 use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use serde_json::json;
 use tempfile::TempDir;
+use test_support::{player::Player, process::Node, wait::until};
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
     net::{TcpListener, TcpStream},
 };
 use tokio_rustls::TlsAcceptor;
-
-use crate::support::{player::Player, process::Node, wait::until};
 
 struct Key(&'static str, KeyPair);
 

@@ -5,19 +5,17 @@ use std::process::Stdio;
 use futures_util::{SinkExt, StreamExt};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use test_support::{
+    command::{Ended, ended, roomraft, run},
+    ports::free_port,
+    process::{Cluster, Node},
+    signals::send,
+    wait::until,
+};
 use tokio::net::TcpListener;
 use tokio_tungstenite::{accept_async, tungstenite::Message};
 
-use crate::{
-    memory_node::node,
-    support::command::{Ended, ended, roomraft, run},
-    support::{
-        ports::free_port,
-        process::{Cluster, Node},
-        signals::send,
-        wait::until,
-    },
-};
+use crate::memory_node::node;
 
 /// Runs a load test to its end while others work.
 async fn loadtest(arguments: &[&str]) -> Ended {

@@ -11,8 +11,7 @@ use rcgen::{KeyPair, PKCS_ED25519};
 use roomraft::gateway::{Authenticator, SignedTokens};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-
-use crate::support::{
+use test_support::{
     player::{CallError, Place, Player},
     process::Node,
     wait::until,

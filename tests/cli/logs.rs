@@ -4,16 +4,14 @@ use std::{fs, net::TcpListener};
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
-
-use crate::{
-    secrets::started,
-    support::{
-        command::{ended, roomraft},
-        player::Player,
-        process::{Cluster, Node},
-        wait::until,
-    },
+use test_support::{
+    command::{ended, roomraft},
+    player::Player,
+    process::{Cluster, Node},
+    wait::until,
 };
+
+use crate::secrets::started;
 
 fn parsed(line: &str) -> Value {
     serde_json::from_str(line).unwrap_or_else(|_| panic!("not JSON: {line}"))

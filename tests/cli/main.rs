@@ -1,9 +1,6 @@
 //! The binary as scripts and people use it: real processes, their exit codes, what they print and answer.
 #![expect(clippy::expect_used, reason = "a test fails by a panic")]
 
-#[path = "../support/mod.rs"]
-mod support;
-
 mod backup;
 mod configuration;
 mod demo;

@@ -4,8 +4,7 @@ use std::net::TcpListener;
 
 use nix::sys::signal::Signal;
 use serde_json::json;
-
-use crate::support::{player::Player, ports::free_port, process::Node, wait::until};
+use test_support::{player::Player, ports::free_port, process::Node, wait::until};
 
 /// A started node on the memory adapter that serves players.
 pub(crate) async fn node(folder: &tempfile::TempDir, arguments: &[&str]) -> Node {
@@ -80,7 +79,7 @@ async fn a_signal_stops_it_cleanly_with_players_in_their_rooms() {
         let (mut player, _) = Player::join(&node.gateway, "relay").await.expect("a seat");
         node.signal(signal);
         assert_eq!(node.exit().await.code(), Some(0), "{signal}: {}", node.log());
-        assert!(player.ended(crate::support::wait::DEADLINE).await, "{signal}: the player's connection ends");
+        assert!(player.ended(test_support::wait::DEADLINE).await, "{signal}: the player's connection ends");
     }
 }
 
@@ -123,7 +122,7 @@ async fn a_used_port_is_one_clear_line_and_exit_code_1() {
         let free = format!("127.0.0.1:{}", free_port());
         let other = if flag == "--gateway" { "--ops" } else { "--gateway" };
         let arguments = ["node", "--adapter", "memory", "--server-id", "s1", flag, &address, other, &free];
-        let told = crate::support::command::run_in(folder.path(), &arguments);
+        let told = test_support::command::run_in(folder.path(), &arguments);
         assert_eq!((told.code, told.stdout.as_str()), (Some(1), ""), "{flag}: {}", told.stderr);
         let line = told.stderr.lines().last().unwrap_or_default();
         assert!(line.contains(flag) && line.contains(&address), "{flag}: {line}");

@@ -3,8 +3,7 @@
 use std::process::{Command, Stdio};
 
 use roomraft::{adapter::Consistency, model::RoomRegistration, prelude::*};
-
-use crate::support::{
+use test_support::{
     command::{ended, roomraft},
     player::Player,
     process::{Cluster, Node},

@@ -3,16 +3,18 @@
 use std::process::Output;
 
 use serde_json::{Value, json};
+use test_support::{
+    command::{ended, roomraft},
+    player::Player,
+    process::Node,
+    wait::until,
+};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
 };
 
-use crate::{
-    memory_node::node,
-    support::command::{ended, roomraft},
-    support::{player::Player, process::Node, wait::until},
-};
+use crate::memory_node::node;
 
 /// A node with one player in a room.
 async fn played(folder: &tempfile::TempDir) -> (Node, Player, String) {

@@ -4,16 +4,15 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::{TcpListener, TcpStream},
-};
-
-use crate::support::{
+use test_support::{
     command::{Ended, ended, roomraft},
     player::Player,
     process::Node,
     releases::Release,
+};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, TcpStream},
 };
 
 const TOKEN: &str = "a token of these tests alone";

@@ -5,16 +5,15 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
+use test_support::{ports::free_address, process::Node, redis::RedisServer};
+
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer,
     ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth},
     IsCa, KeyPair, date_time_ymd,
 };
 
-use crate::{
-    secrets::{logged, refusal, started},
-    support::{ports::free_address, process::Node, redis::RedisServer},
-};
+use crate::secrets::{logged, refusal, started};
 
 /// The files `ca`, `cert` and `key`.
 struct Files {

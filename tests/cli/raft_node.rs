@@ -4,16 +4,14 @@ use std::{net::UdpSocket, path::Path};
 
 use nix::sys::signal::Signal;
 use serde_json::json;
-
-use crate::{
-    garbage::{metric, noise},
-    support::{
-        player::Player,
-        ports::free_port,
-        process::{Cluster, Node},
-        wait::until,
-    },
+use test_support::{
+    player::Player,
+    ports::free_port,
+    process::{Cluster, Node},
+    wait::until,
 };
+
+use crate::garbage::{metric, noise};
 
 /// A node on the raft adapter with a secret of its own, not started.
 fn node(folder: &Path, server_id: &str, secret: &str, arguments: &[&str]) -> Node {

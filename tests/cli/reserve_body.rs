@@ -1,11 +1,10 @@
 //! `/roomraft/reserve` reads JSON as other languages write it.
 
+use test_support::process::Cluster;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
 };
-
-use crate::support::process::Cluster;
 
 const KEY: &str = "a-backend-key-for-this-test";
 

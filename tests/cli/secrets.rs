@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use crate::support::{
+use test_support::{
     command::{Ended, run_in},
     process::Node,
     redis::RedisServer,

@@ -12,8 +12,7 @@ use nix::{
     unistd::Pid,
 };
 use tempfile::NamedTempFile;
-
-use crate::support::{ports::free_address, process::Node, wait::until};
+use test_support::{ports::free_address, process::Node, wait::until};
 
 /// A node on the memory backend, started through `env`: the test runner itself may ignore SIGHUP.
 struct Wrapped {

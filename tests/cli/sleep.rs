@@ -4,8 +4,7 @@ use std::{ffi::OsString, fs, time::Duration};
 
 use nix::sys::signal::Signal;
 use roomraft::prelude::*;
-
-use crate::support::{
+use test_support::{
     command::{ended, roomraft},
     player::Player as Client,
     process::{ARGUMENTS, Cluster, Node},

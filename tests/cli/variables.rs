@@ -2,14 +2,15 @@
 
 use std::{fs, path::Path};
 
+use test_support::{
+    command::{ended, roomraft, run_in},
+    process::Node,
+    redis::RedisServer,
+};
+
 use crate::{
     configuration::assert_refused,
     secrets::{logged, refusal, started},
-    support::{
-        command::{ended, roomraft, run_in},
-        process::Node,
-        redis::RedisServer,
-    },
 };
 
 fn node(folder: &Path) -> Node {

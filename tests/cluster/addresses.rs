@@ -2,7 +2,7 @@
 
 use std::net::UdpSocket;
 
-use crate::support::{
+use test_support::{
     ports::free_address,
     process::{Cluster, Node},
     wait::until,

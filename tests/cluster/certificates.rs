@@ -4,9 +4,8 @@ use std::path::Path;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use serde_json::json;
+use test_support::{player::Player, process::Node, tls::trust, wait::until};
 use tokio_tungstenite::Connector;
-
-use crate::support::{player::Player, process::Node, tls::trust, wait::until};
 
 /// An authority with its certificate in a file.
 struct Authority {

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::support::{
+use test_support::{
     player::Player,
     process::{Cluster, Node},
     wait::until,

@@ -1,10 +1,9 @@
 //! What the others do when one node dies.
 
 use nix::sys::signal::Signal;
+use test_support::{player::Player, process::Cluster, wait::until};
 
 use serde_json::{Value, json};
-
-use crate::support::{player::Player, process::Cluster, wait::until};
 
 async fn joins_work_again(cluster: &Cluster) {
     for gateway in cluster.gateways() {

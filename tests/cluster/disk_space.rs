@@ -4,14 +4,13 @@ use std::{fs, path::Path};
 
 use nix::sys::signal::Signal;
 use serde_json::json;
-use tokio::task::JoinSet;
-
-use crate::support::{
+use test_support::{
     player::{Place, Player},
     process::{Cluster, Node},
     releases::Release,
     wait::until,
 };
+use tokio::task::JoinSet;
 
 const MB: u64 = 1_000_000;
 

@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde_json::json;
+use test_support::{
+    player::{Place, Player},
+    process::{Cluster, Node},
+    wait::until,
+};
 use tokio::task::block_in_place;
 
 use crate::{
     one_address::{hear_each_other, plain},
     relay::{comes_back, saved},
-    support::{
-        player::{Place, Player},
-        process::{Cluster, Node},
-        wait::until,
-    },
 };
 
 const ROUND_TRIP: Duration = Duration::from_millis(150);

@@ -3,8 +3,7 @@
 use std::process::Command;
 
 use serde_json::{Value, json};
-
-use crate::support::{
+use test_support::{
     player::Player,
     process::{Cluster, Node},
     wait::until,

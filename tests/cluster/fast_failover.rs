@@ -4,19 +4,18 @@ use std::{net::SocketAddr, time::Duration};
 
 use nix::sys::signal::Signal;
 use socket2::SockRef;
-use tokio::{
-    io::copy_bidirectional,
-    net::{TcpListener, TcpSocket},
-    sync::watch,
-};
-
-use crate::support::{
+use test_support::{
     player::Player,
     ports::free_address,
     process::{Cluster, Node},
     releases::Release,
     wait::until,
     witnesses::{ARGUMENTS, kill_and_play_on, metric, record, until_metric, until_watched},
+};
+use tokio::{
+    io::copy_bidirectional,
+    net::{TcpListener, TcpSocket},
+    sync::watch,
 };
 
 async fn until_logged(node: &Node, text: &str) {

@@ -5,16 +5,14 @@ use std::{collections::BTreeMap, time::Duration};
 use nix::sys::signal::Signal;
 use roomraft::clock::Clock;
 use serde_json::{Value, json};
-
-use crate::{
-    metronome::{self, Deed, Line},
-    support::{
-        player::{Place, Player},
-        process::Cluster,
-        redis::RedisServer,
-        wait::until,
-    },
+use test_support::{
+    player::{Place, Player},
+    process::Cluster,
+    redis::RedisServer,
+    wait::until,
 };
+
+use crate::metronome::{self, Deed, Line};
 
 /// A player in each of so many rooms of one server, with word that its room's state is durable.
 async fn seated(gateway: &str, rooms: usize) -> Vec<(Player, Place)> {

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-
-use crate::support::{
+use test_support::{
     player::Player,
     process::{Cluster, Node},
     wait::until,

@@ -4,15 +4,13 @@ use std::{fs, path::Path, process::Command};
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
-
-use crate::{
-    relay::seated,
-    support::{
-        ports::free_address,
-        process::{Cluster, Node},
-        wait::until,
-    },
+use test_support::{
+    ports::free_address,
+    process::{Cluster, Node},
+    wait::until,
 };
+
+use crate::relay::seated;
 
 const ROOM: [&str; 2] = ["--room", "arena=relay,max_players=2"];
 /// The leader must stay the same on an overloaded machine.

@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-
-use crate::support::{
+use test_support::{
     crowd::{crowd, rooms_of},
     player::{Place, Player},
     process::Cluster,

@@ -30,13 +30,12 @@ use roomraft::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
-
-use crate::support::{
+use test_support::{
     process::{ARGUMENTS, Cluster},
     redis::RedisServer,
 };
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 
 /// One thing that was done.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

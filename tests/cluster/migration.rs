@@ -2,8 +2,7 @@
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
-
-use crate::support::{
+use test_support::{
     player::{Place, Player},
     process::Cluster,
     snapshots::until_saved,

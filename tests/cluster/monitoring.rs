@@ -10,11 +10,11 @@ use std::{
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use test_support::{player::Player, ports::free_address, process::Cluster, wait::until};
 
 use crate::{
     recovery::{command, done},
     relay::seated,
-    support::{player::Player, ports::free_address, process::Cluster, wait::until},
 };
 
 const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/deploy");

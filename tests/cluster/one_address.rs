@@ -4,17 +4,15 @@
 use std::time::Duration;
 
 use serde_json::json;
+use test_support::{
+    balancer::Balancer,
+    player::{Place, Player},
+    process::Cluster,
+    wait::until,
+};
 use tokio::time::timeout;
 
-use crate::{
-    relay::{comes_back, saved},
-    support::{
-        balancer::Balancer,
-        player::{Place, Player},
-        process::Cluster,
-        wait::until,
-    },
-};
+use crate::relay::{comes_back, saved};
 
 pub(crate) async fn plain(address: &str) -> (Player, Place) {
     let player = Player::connect(address).await.expect("connected");

@@ -1,9 +1,8 @@
 //! A node that may open few files: no listener takes those of its disk, and a shortage is called by its name.
 
 use serde_json::json;
+use test_support::{player::Player, process::Cluster, wait::until};
 use tokio::net::TcpStream;
-
-use crate::support::{player::Player, process::Cluster, wait::until};
 
 /// A node whose relay room is saved often, and which soon makes a Raft snapshot. Both need new files.
 fn alone(open_files: u32) -> Cluster {

@@ -3,16 +3,14 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-
-use crate::{
-    relay::{comes_back, saved, seated},
-    support::{
-        network::Network,
-        player::{CallError, Place, Player},
-        process::{Cluster, Node},
-        wait::until,
-    },
+use test_support::{
+    network::Network,
+    player::{CallError, Place, Player},
+    process::{Cluster, Node},
+    wait::until,
 };
+
+use crate::relay::{comes_back, saved, seated};
 
 /// Snapshots often, seats kept for longer than the test takes.
 const ARGUMENTS: [&str; 4] =

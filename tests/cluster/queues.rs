@@ -1,6 +1,6 @@
 //! Matchmaking when the queue's server is killed.
 
-use crate::support::{
+use test_support::{
     process::Cluster,
     queues::{EIGHT_SEATS, a_queue_outlives_its_server},
 };

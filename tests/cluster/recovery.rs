@@ -3,16 +3,14 @@
 use std::{fs, path::Path};
 
 use serde_json::{Value, json};
-
-use crate::{
-    relay::{comes_back, saved, seated},
-    support::{
-        command::{Ended, ended, roomraft},
-        player::{Place, Player},
-        process::{Cluster, Node},
-        wait::until,
-    },
+use test_support::{
+    command::{Ended, ended, roomraft},
+    player::{Place, Player},
+    process::{Cluster, Node},
+    wait::until,
 };
+
+use crate::relay::{comes_back, saved, seated};
 
 const ROOM: [&str; 4] =
     ["--snapshot-interval-ms", "100", "--room", "arena=relay,max_players=2,reconnect_grace_ms=600000"];

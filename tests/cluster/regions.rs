@@ -7,8 +7,7 @@ use roomraft::{
     model::RoomType,
 };
 use serde_json::{Value, json};
-
-use crate::support::{player::Player, process::Cluster, wait::until};
+use test_support::{player::Player, process::Cluster, wait::until};
 
 /// Where the servers `s1`, `s2` and `s3` are: Frankfurt, Tokyo and Ashburn.
 const PLACES: [(&str, &str); 3] = [("europe", "50.11,8.68"), ("asia", "35.68,139.77"), ("america", "39.04,-77.49")];

@@ -1,8 +1,7 @@
 //! Players of the room type `arena`, a relay, and what they find when they come back.
 
 use serde_json::{Value, json};
-
-use crate::support::{
+use test_support::{
     player::{Place, Player},
     process::Node,
     wait::until,

@@ -8,8 +8,7 @@ use std::{
 use futures_util::future::join_all;
 use roomraft::client::{Client, ClientConfig, JoinOptions};
 use serde_json::json;
-
-use crate::support::{
+use test_support::{
     process::{ARGUMENTS, Cluster, Node},
     redis::RedisServer,
     shop,

@@ -1,11 +1,9 @@
 //! What is there again after every process was killed at once.
 
 use serde_json::{Value, json};
+use test_support::{player::Player, process::Cluster, wait::until};
 
-use crate::{
-    relay::{comes_back, saved, seated},
-    support::{player::Player, process::Cluster, wait::until},
-};
+use crate::relay::{comes_back, saved, seated};
 
 fn last_applied(status: &Value) -> u64 {
     status["last_applied"].as_u64().unwrap_or_default()

@@ -6,16 +6,14 @@ use roomraft::{
     model::RoomId,
 };
 use serde_json::json;
+use test_support::{
+    player::Player,
+    process::{Cluster, Node},
+    wait::{DEADLINE, until},
+};
 use tokio::time::timeout;
 
-use crate::{
-    relay::{comes_back, saved, seated},
-    support::{
-        player::Player,
-        process::{Cluster, Node},
-        wait::{DEADLINE, until},
-    },
-};
+use crate::relay::{comes_back, saved, seated};
 
 const ARENA: [&str; 4] = ["--room", "arena=relay,reconnect_grace_ms=60000", "--snapshot-interval-ms", "100"];
 

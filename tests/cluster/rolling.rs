@@ -10,14 +10,13 @@ use roomraft::{
     registry::Format,
 };
 use serde_json::{Value, json};
-use tokio::time::{Instant, interval, timeout};
-use tokio_util::sync::CancellationToken;
-
-use crate::support::{
+use test_support::{
     process::{Cluster, Node},
     releases::Release,
     wait::{DEADLINE, until},
 };
+use tokio::time::{Instant, interval, timeout};
+use tokio_util::sync::CancellationToken;
 
 const PLAYERS: usize = 100;
 const SEATS: usize = 4;

@@ -3,15 +3,13 @@
 use std::fs;
 
 use serde_json::{Value, json};
-
-use crate::{
-    relay::{comes_back, seated},
-    support::{
-        command::run,
-        process::{Cluster, Node},
-        wait::until,
-    },
+use test_support::{
+    command::run,
+    process::{Cluster, Node},
+    wait::until,
 };
+
+use crate::relay::{comes_back, seated};
 
 const OLD: &str = "the secret that has leaked";
 const NEW: &str = "a secret that nobody else knows";

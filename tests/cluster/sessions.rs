@@ -1,15 +1,15 @@
 //! Players whose server died: who comes back, and who does not.
 
 use serde_json::json;
+use test_support::{
+    player::{Place, Player},
+    process::Cluster,
+    wait::until,
+};
 
 use crate::{
     metronome::{self, Deed},
     relay::comes_back,
-    support::{
-        player::{Place, Player},
-        process::Cluster,
-        wait::until,
-    },
 };
 
 /// Players in one room of a server, with data that a snapshot has.

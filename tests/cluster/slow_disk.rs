@@ -3,9 +3,8 @@
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
+use test_support::{player::Player, process::Cluster, wait::until};
 use tokio::time::timeout;
-
-use crate::support::{player::Player, process::Cluster, wait::until};
 
 /// Waits until the others list neither this server nor, if it led, its leadership, and says how long that took.
 async fn is_gone(cluster: &Cluster, dead: &str) {

@@ -1,6 +1,6 @@
 //! `kill -9` of a room's server, with default settings: the room goes on from its standby's copy.
 
-use crate::support::{
+use test_support::{
     process::Cluster,
     releases::Release,
     standby::{ARENA, a_kill_loses_no_copied_move, a_kill_spares_a_new_room},

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use roomraft::prelude::*;
-
-use crate::support::{
+use test_support::{
     player::Player,
     process::{ARGUMENTS, Node},
     wait::until,

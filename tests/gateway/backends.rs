@@ -5,7 +5,7 @@
 pub(crate) fn raft_pair(folder: &std::path::Path) -> [std::sync::Arc<dyn roomraft::adapter::DistributedAdapter>; 2] {
     use roomraft::raft::{RaftAdapter, RaftConfig, RaftOptions};
 
-    use crate::support::{ports::free_address, wait::DEADLINE};
+    use test_support::{ports::free_address, wait::DEADLINE};
 
     let addresses = [free_address(), free_address()];
     [("a", addresses[0]), ("b", addresses[1])].map(|(name, listen)| {
@@ -42,7 +42,7 @@ macro_rules! on_every_backend {
             async fn on_redis() {
                 use roomraft::redis::{RedisAdapter, RedisOptions};
 
-                let redis = crate::support::redis::RedisServer::start(&[]);
+                let redis = test_support::redis::RedisServer::start(&[]);
                 let adapter = || Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])));
                 super::$case([adapter(), adapter()]).await;
             }

@@ -7,12 +7,12 @@ use roomraft::{
     server::Server,
 };
 use serde_json::{Value, json};
+use test_support::player::{Place, Player};
 use tokio_tungstenite::tungstenite::Message;
 
 use super::{
     cluster::{BROKEN, DUEL, RELAY, address, alone, builder, built, run},
     raw::{Raw, code},
-    support::player::{Place, Player},
 };
 
 #[tokio::test]

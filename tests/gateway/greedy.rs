@@ -18,6 +18,7 @@ use roomraft::{
     server::Server,
 };
 use serde_json::{Value, json};
+use test_support::{player::Player, wait::until};
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::{
     Message,
@@ -27,7 +28,6 @@ use tokio_tungstenite::tungstenite::{
 use super::{
     cluster::{RELAY, address, alone, builder, limited, run},
     raw::{Ending, Raw, code},
-    support::{player::Player, wait::until},
 };
 
 /// Lists in lists, so many deep.

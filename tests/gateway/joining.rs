@@ -6,14 +6,12 @@ use roomraft::{
     room::{Player as RoomPlayer, RoomHandle},
 };
 use serde_json::json;
-
-use super::{
-    cluster::{FLEETING, RELAY, address, alone, builder, run},
-    support::{
-        player::Player,
-        wait::{DEADLINE, until},
-    },
+use test_support::{
+    player::Player,
+    wait::{DEADLINE, until},
 };
+
+use super::cluster::{FLEETING, RELAY, address, alone, builder, run};
 
 #[tokio::test]
 async fn a_message_reaches_the_others_in_the_room() {

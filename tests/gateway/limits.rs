@@ -5,12 +5,12 @@ use std::time::Duration;
 use futures_util::SinkExt;
 use roomraft::gateway::GatewayConfig;
 use serde_json::json;
+use test_support::{player::Player, wait::until};
 use tokio_tungstenite::tungstenite::Message;
 
 use super::{
     cluster::{RELAY, address, alone, limited},
     raw::{Ending, Raw, code, fragments},
-    support::{player::Player, wait::until},
 };
 
 #[tokio::test]

@@ -14,14 +14,14 @@ use roomraft::{
     server::Server,
 };
 use serde_json::{Value, json};
+use test_support::{
+    player::{Place, Player},
+    wait::until,
+};
 
 use crate::{
     backends::on_every_backend,
     cluster::{address, builder, relay},
-    support::{
-        player::{Place, Player},
-        wait::until,
-    },
 };
 
 const SNAPSHOT_BYTES_MAX: usize = 1024 * 1024;
@@ -184,7 +184,7 @@ async fn a_login_survives_a_crash_in_the_copy_of_its_room() {
 async fn a_login_is_unknown_after_a_gateway_or_snapshot_from_before_the_last_release_on_redis() {
     use roomraft::redis::{RedisAdapter, RedisOptions};
 
-    use crate::support::{process::Node, redis::RedisServer, releases::Release};
+    use test_support::{process::Node, redis::RedisServer, releases::Release};
 
     let (redis, folder) = (RedisServer::start(&[]), tempfile::tempdir().expect("a folder"));
     let mut old = Node::new(folder.path(), "old")

@@ -36,7 +36,5 @@ mod single_rooms;
 mod sleep;
 mod slow_lines;
 mod strangers;
-#[path = "../support/mod.rs"]
-mod support;
 mod watching;
 mod writing;

@@ -8,12 +8,12 @@ use roomraft::{
     server::Server,
 };
 use serde_json::json;
+use test_support::{player::Player, wait::DEADLINE};
 use tokio::time::timeout;
 
 use super::{
     cluster::{RELAY, address, alone, limited},
     raw::{Raw, code},
-    support::{player::Player, wait::DEADLINE},
 };
 
 async fn connect(server: &Server, config: ClientConfig) -> (Client, Events) {

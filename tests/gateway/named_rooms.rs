@@ -12,13 +12,13 @@ use roomraft::{
     room::RoomOrder,
     server::ServerBuilder,
 };
+use test_support::player::Player as Client;
 
 use crate::{
     backends::on_every_backend,
     cluster::{address, builder, built, relay},
     logins::AnyProfile,
     raw::{Raw, code},
-    support::player::Player as Client,
 };
 
 #[derive(Default, Serialize, Deserialize)]

@@ -9,11 +9,9 @@ use roomraft::{
     server::{Server, ServerBuilder},
 };
 use serde_json::{Value, json};
+use test_support::{player::Player, wait::until};
 
-use super::{
-    cluster::{FLEETING, address, builder, relay, run},
-    support::{player::Player, wait::until},
-};
+use super::cluster::{FLEETING, address, builder, relay, run};
 
 fn public(memory: &MemoryAdapter, name: &str) -> ServerBuilder {
     let (server_id, server_address) = (name.parse().expect("a valid name"), "127.0.0.1".to_owned());

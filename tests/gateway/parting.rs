@@ -11,12 +11,12 @@ use roomraft::{
     server::Server,
 };
 use serde_json::{Value, json};
+use test_support::{player::Player, wait::until};
 use tokio::sync::Semaphore;
 
 use super::{
     cluster::{FLEETING, address, builder, built, relay, relaying},
     raw::Raw,
-    support::{player::Player, wait::until},
 };
 
 /// A room that writes down what happens in it, wherever it runs, and stands still at the message `wait`.

@@ -18,14 +18,14 @@ use roomraft::{
     server::Server,
 };
 use serde_json::{Value, json};
+use test_support::{
+    player::{CallError, Player},
+    queues::Seeker,
+};
 
 use crate::{
     backends::on_every_backend,
     cluster::{address, builder, relay},
-    support::{
-        player::{CallError, Player},
-        queues::Seeker,
-    },
 };
 
 /// How many inputs of each kind are tried at the same time.

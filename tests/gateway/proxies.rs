@@ -8,16 +8,16 @@ use roomraft::{
     server::Server,
 };
 use serde_json::json;
+use test_support::{
+    player::Player,
+    wait::{DEADLINE, until},
+};
 use tokio::{io::AsyncWriteExt, net::TcpStream, sync::mpsc, time::timeout};
 use tokio_tungstenite::{client_async, tungstenite};
 
 use super::{
     cluster::{DUEL, address, builder, limited, run},
     raw::{Raw, code},
-    support::{
-        player::Player,
-        wait::{DEADLINE, until},
-    },
 };
 
 /// A gateway that believes proxies on this machine.

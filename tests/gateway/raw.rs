@@ -3,6 +3,7 @@
 use futures_util::{SinkExt, StreamExt};
 use roomraft::server::Server;
 use serde_json::{Value, json};
+use test_support::wait::DEADLINE;
 use tokio::{net::TcpStream, time::timeout};
 use tokio_tungstenite::{
     MaybeTlsStream, WebSocketStream, connect_async,
@@ -14,8 +15,6 @@ use tokio_tungstenite::{
         },
     },
 };
-
-use super::support::wait::DEADLINE;
 
 /// How a connection ended.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,11 +2,11 @@
 
 use roomraft::{room::RoomHandle, server::Server};
 use serde_json::json;
+use test_support::player::{Place, Player};
 
 use super::{
     cluster::{DUEL, RELAY, address, pair},
     raw::Raw,
-    support::player::{Place, Player},
 };
 
 #[tokio::test]

@@ -10,17 +10,17 @@ use roomraft::{
     server::Server,
 };
 use serde_json::{Value, json};
+use test_support::{
+    network::Network,
+    player::{Place, Player},
+    wait::until,
+};
 use tokio_tungstenite::tungstenite::Message;
 
 use super::{
     cluster::{FLEETING, LEDGER, RELAY, address, builder, relay, relaying, run},
     greedy::in_stuck_room,
     raw::{Ending, Raw},
-    support::{
-        network::Network,
-        player::{Place, Player},
-        wait::until,
-    },
 };
 
 /// A player with nothing but a WebSocket library, in the open room of a type.
@@ -299,7 +299,7 @@ async fn a_relayed_player_may_ask_for_the_seat_that_it_has() {
 /// Servers `a` and `b`, which reach each other's rooms through a network that can be cut, and their addresses there.
 async fn on_a_network() -> ([Server; 2], Network, [String; 2]) {
     let memory = MemoryAdapter::default();
-    let listen = [super::support::ports::free_address(), super::support::ports::free_address()];
+    let listen = [test_support::ports::free_address(), test_support::ports::free_address()];
     let (network, proxies) = Network::start(&listen).await;
     let start = async |name, place: usize| {
         let options = RelayOptions { listen: listen[place], port: Some(proxies[place].port()), ..relay() };

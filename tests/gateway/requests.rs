@@ -9,11 +9,9 @@ use roomraft::{
     server::Server,
 };
 use serde_json::{Value, json};
+use test_support::{shop::Shop, wait::until};
 
-use super::{
-    cluster::{RELAY, address, alone, pair, relaying},
-    support::{shop::Shop, wait::until},
-};
+use super::cluster::{RELAY, address, alone, pair, relaying};
 
 async fn connected(server: &Server) -> Client {
     Client::connect([address(server)], ClientConfig::default()).await.expect("connected").0

@@ -10,11 +10,11 @@ use roomraft::{
     server::Server,
 };
 use serde_json::{Value, json};
+use test_support::{player::Player, wait::until};
 
 use crate::{
     backends::on_every_backend,
     cluster::{RELAY, address, alone, builder, relay, run},
-    support::{player::Player, wait::until},
 };
 
 /// A client's list: the number of players by room id.

@@ -9,11 +9,11 @@ use roomraft::{
     server::Server,
 };
 use serde_json::{Value, json};
+use test_support::wait::until;
 
 use super::{
     cluster::{DUEL, FLEETING, RELAY, builder, built, relay},
     raw::{Raw, code},
-    support::wait::until,
 };
 
 const SCHOOL: &str = "192.0.2.1";

@@ -2,15 +2,15 @@
 
 use roomraft::{adapter::MemoryAdapter, gateway::ConnectionInfo, room::ManagerOptions, server::ServerError};
 use serde_json::json;
+use test_support::{
+    player::Player,
+    wait::{DEADLINE, until},
+};
 use tokio::{sync::mpsc, time::timeout};
 
 use super::{
     cluster::{CLOCKWORK, RELAY, address, alone, builder, pair, run},
     raw::{Ending, Raw},
-    support::{
-        player::Player,
-        wait::{DEADLINE, until},
-    },
 };
 
 #[tokio::test]

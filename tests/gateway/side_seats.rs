@@ -7,11 +7,9 @@ use roomraft::{
     prelude::*,
     server::Server,
 };
+use test_support::player::Player as Client;
 
-use crate::{
-    cluster::{RELAY, address, builder, built, relay},
-    support::player::Player as Client,
-};
+use crate::cluster::{RELAY, address, builder, built, relay};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Lobby {}

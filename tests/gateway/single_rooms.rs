@@ -11,11 +11,11 @@ use roomraft::{
     server::Server,
 };
 use serde_json::json;
+use test_support::{player::Player as Client, wait::until};
 
 use crate::{
     backends::on_every_backend,
     cluster::{RELAY, address, builder, built, relay},
-    support::{player::Player as Client, wait::until},
 };
 
 #[derive(Default, Serialize, Deserialize)]
@@ -114,7 +114,7 @@ async fn it_does_not_expire_on_redis() {
 
     use roomraft::redis::{RedisAdapter, RedisOptions};
 
-    let redis = crate::support::redis::RedisServer::start(&[]);
+    let redis = test_support::redis::RedisServer::start(&[]);
     let mut options = RedisOptions::new([redis.url()]);
     options.snapshots.ttl = Duration::from_millis(1);
     let adapter = Arc::new(RedisAdapter::new(options));

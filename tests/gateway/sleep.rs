@@ -14,13 +14,13 @@ use roomraft::{
     prelude::*,
     room::RoomOrder,
 };
+use test_support::{player::Player as Client, wait::until};
 use tokio::time::sleep;
 
 use crate::{
     backends::on_every_backend,
     cluster::{address, builder, built, relay},
     raw::{Raw, code},
-    support::{player::Player as Client, wait::until},
 };
 
 /// The least time for which a room stays awake.
@@ -165,7 +165,7 @@ on_every_backend!(nothing_is_lost_while_a_room_falls_asleep);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
 async fn rooms_sleep_and_wake_in_several_shards_of_a_redis_cluster() {
-    let redis = crate::support::redis::RedisCluster::start();
+    let redis = test_support::redis::RedisCluster::start();
     let handles = |prefix: &str| {
         let options = || RedisOptions { prefix: prefix.to_owned(), shards: 4, ..RedisOptions::new(redis.urls()) };
         [(); 2].map(|()| Arc::new(RedisAdapter::new(options())) as _)
@@ -361,7 +361,7 @@ async fn a_crowd_of_timers_fires_once_each_although_a_server_dies_and_later_the_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the release before the last"]
 async fn timers_named_rooms_and_sleep_wait_for_a_server_from_before_the_last_release_on_redis() {
-    use crate::support::{process::Node, redis::RedisServer, releases::Release};
+    use test_support::{process::Node, redis::RedisServer, releases::Release};
 
     let (redis, folder) = (RedisServer::start(&[]), tempfile::tempdir().expect("a folder"));
     let mut old = Node::new(folder.path(), "old")

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use roomraft::{gateway::GatewayConfig, server::Server};
 use serde_json::json;
+use test_support::wait::DEADLINE;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     time::{interval, timeout},
@@ -12,7 +13,6 @@ use tokio::{
 use super::{
     cluster::{RELAY, limited},
     raw::Raw,
-    support::wait::DEADLINE,
 };
 
 async fn impatient_server() -> Server {

@@ -3,16 +3,14 @@
 use std::time::Duration;
 
 use roomraft::{gateway::GatewayConfig, server::Server};
+use test_support::{player::Player, wait::DEADLINE};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
     time::timeout,
 };
 
-use super::{
-    cluster::{RELAY, address, alone, limited},
-    support::{player::Player, wait::DEADLINE},
-};
+use super::cluster::{RELAY, address, alone, limited};
 
 #[tokio::test]
 async fn bytes_that_are_no_http_end_their_connection_and_no_other() {

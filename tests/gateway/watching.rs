@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 
 use roomraft::{game::Room, prelude::*};
+use test_support::player::{Place, Player as Client};
 
-use super::{
-    cluster::{address, pair, relaying},
-    support::player::{Place, Player as Client},
-};
+use super::cluster::{address, pair, relaying};
 
 #[derive(Deserialize)]
 enum Input {
@@ -48,7 +46,7 @@ async fn with_derbies<const COUNT: usize>(servers: [Server; COUNT]) -> [Server; 
         server.room::<Derby>("derby").expect("a valid type");
     }
     for server in &servers {
-        super::support::wait::until("the cluster to know the type", async || {
+        test_support::wait::until("the cluster to know the type", async || {
             let known = server.manager().servers().await.map_err(|error| error.to_string())?;
             let all = known.iter().all(|server| server.room_types.keys().any(|name| name.as_str() == "derby"));
             if all { Ok(()) } else { Err("not yet".to_owned()) }

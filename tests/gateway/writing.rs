@@ -16,6 +16,11 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 use socket2::SockRef;
+use test_support::{
+    player::Player,
+    tls::{SelfSigned, trust},
+    wait::until,
+};
 use tokio::{
     runtime::Builder,
     sync::oneshot,
@@ -26,11 +31,6 @@ use tokio_tungstenite::tungstenite::Message;
 use super::{
     cluster::{address, builder, limited},
     raw::Raw,
-    support::{
-        player::Player,
-        tls::{SelfSigned, trust},
-        wait::until,
-    },
 };
 
 /// More than the system keeps for a socket.
@@ -54,7 +54,7 @@ async fn messages_arrive_whole_and_in_order_however_writes_reads_and_pings_alter
 }
 
 async fn alternate() {
-    let certificate = SelfSigned::new();
+    let certificate = SelfSigned::generate();
     let tls = GatewayTls { certificate: certificate.file.clone(), key: certificate.key.clone() };
     for (scheme, tls) in [("ws", None), ("wss", Some(tls))] {
         let config = GatewayConfig { tls, send_queue: 1 << 20, send_queue_bytes: 1 << 30, ..GatewayConfig::default() };

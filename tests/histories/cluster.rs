@@ -14,14 +14,12 @@ use std::{
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
 use tempfile::TempDir;
+use test_support::{network::Network, ports::free_address, signals::send};
 use tokio::{sync::oneshot, time::Instant};
 
 use crate::{
     history::{Answer, Call},
-    network::Network,
-    ports::free_address,
     process::{Order, Registered, SETTINGS, Said, Settings},
-    signals::send,
 };
 
 /// How long each node waits for the outcome of a call: some give up while a leader is elected, others do not.

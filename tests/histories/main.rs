@@ -27,19 +27,11 @@ mod clients;
 mod cluster;
 mod faults;
 mod history;
-#[path = "../support/network.rs"]
-mod network;
 mod objects;
-#[path = "../support/ports.rs"]
-mod ports;
 mod process;
 mod requests;
 mod round;
 mod shrink;
-#[path = "../support/signals.rs"]
-mod signals;
-#[path = "../support/wait.rs"]
-mod wait;
 
 use std::{env, path::PathBuf, time::Duration};
 

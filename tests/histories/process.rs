@@ -13,13 +13,13 @@ use roomraft::{
     server::Server,
 };
 use serde::{Deserialize, Serialize};
+use test_support::wait::until;
 use tokio::io::{AsyncBufReadExt, BufReader, stdin};
 
 use crate::{
     history::{Answer, Call},
     objects::SEATS_MAX,
     requests::answer_to,
-    wait::until,
 };
 
 /// Where the process finds its [`Settings`], as JSON.

@@ -2,6 +2,7 @@
 
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
+use test_support::wait::until;
 use tokio::task::JoinSet;
 
 use crate::{
@@ -12,7 +13,6 @@ use crate::{
     history::{Answer, Call, Object, Request, by_object, write},
     objects::check_object,
     shrink::shrink,
-    wait::until,
 };
 
 const CLIENTS: u64 = 8;

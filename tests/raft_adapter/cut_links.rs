@@ -11,9 +11,8 @@ use roomraft::{
     raft::{RaftAdapter, RaftConfig, RaftOptions},
 };
 use tempfile::TempDir;
+use test_support::{network::Network, ports::free_address, wait::until};
 use tokio::{task::JoinSet, time::Instant};
-
-use crate::{network::Network, ports::free_address, wait::until};
 
 /// Nodes that reach each other through a network that can be cut, each with a server that sends heartbeats.
 pub(crate) struct Servers {

@@ -25,7 +25,7 @@ fn handle(folder: &Path) -> RaftAdapter {
     let secret = ClusterSecret::parse("the secret of a node with a small disk").unwrap();
     let name = ServerId::new("s1").unwrap();
     let mut config = RaftConfig::new(name, folder.to_owned(), ClusterSecurity::Secret(secret));
-    config.listen = crate::ports::free_address();
+    config.listen = test_support::ports::free_address();
     config.lease = Duration::from_mins(2);
     config.snapshots.log_bytes = 64 * 1024;
     RaftAdapter::new(RaftOptions::new(config))

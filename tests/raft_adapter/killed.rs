@@ -14,8 +14,7 @@ use roomraft::{
     quic::{ClusterSecret, ClusterSecurity},
     raft::{RaftAdapter, RaftConfig, RaftOptions, RaftRole},
 };
-
-use crate::ports::free_address;
+use test_support::ports::free_address;
 
 const FOLDER: &str = "ROOMRAFT_TEST_NODE_FOLDER";
 const ADDRESSES: &str = "ROOMRAFT_TEST_NODE_ADDRESSES";

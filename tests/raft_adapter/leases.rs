@@ -7,8 +7,9 @@ use roomraft::{
     adapter::{DistributedAdapter, Lease},
     model::{NewServer, ServerEpoch, ServerId},
 };
+use test_support::wait::until;
 
-use crate::{three_nodes::place, wait::until};
+use crate::three_nodes::place;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_server_is_granted_the_lease_that_the_leader_is_set_to() {

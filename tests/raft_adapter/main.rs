@@ -6,14 +6,6 @@ mod cut_links;
 mod full_disk;
 mod killed;
 mod leases;
-#[path = "../support/network.rs"]
-mod network;
 mod paused;
-#[path = "../support/ports.rs"]
-mod ports;
-#[path = "../support/signals.rs"]
-mod signals;
 mod three_nodes;
 mod time;
-#[path = "../support/wait.rs"]
-mod wait;

@@ -3,13 +3,9 @@
 use std::collections::BTreeSet;
 
 use nix::sys::signal::Signal;
+use test_support::{ports::free_address, signals::send, wait::until};
 
-use crate::{
-    killed::{Process, start_all},
-    ports::free_address,
-    signals::send,
-    wait::until,
-};
+use crate::killed::{Process, start_all};
 
 fn leads(process: &mut Process) -> bool {
     process.order("leads");

@@ -15,8 +15,7 @@ use roomraft::{
 };
 use serde_json::json;
 use tempfile::TempDir;
-
-use crate::{ports::free_address, wait::until};
+use test_support::{ports::free_address, wait::until};
 
 pub(crate) struct Nodes {
     pub(crate) handles: Vec<Arc<RaftAdapter>>,

@@ -9,8 +9,9 @@ use roomraft::{
     quic::{ClusterSecret, ClusterSecurity},
     raft::{RaftAdapter, RaftConfig, RaftOptions, RaftRole, restore_backup},
 };
+use test_support::{ports::free_address, wait::until};
 
-use crate::{ports::free_address, three_nodes::place, wait::until};
+use crate::three_nodes::place;
 
 /// Hands leadership over, and waits until the other node leads.
 async fn lead(handles: &[Arc<RaftAdapter>], next: usize) {

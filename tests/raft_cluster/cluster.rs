@@ -17,8 +17,7 @@ use roomraft::{
     registry::Operation,
 };
 use tempfile::TempDir;
-
-use crate::ports::free_address;
+use test_support::ports::free_address;
 
 /// Far more than anything takes here, even on a loaded machine.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(1);

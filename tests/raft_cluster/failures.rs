@@ -1,11 +1,9 @@
 //! Nodes that go and come back.
 
 use roomraft::raft::internals::{LogId, Snapshot, SnapshotFile, SnapshotMeta, Vote};
+use test_support::ports::free_address;
 
-use crate::{
-    cluster::{DEADLINE, Place, leader_of, places, start_all, stop_all, until, write},
-    ports::free_address,
-};
+use crate::cluster::{DEADLINE, Place, leader_of, places, start_all, stop_all, until, write};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_node_leads_when_the_leader_stops() {

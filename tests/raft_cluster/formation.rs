@@ -1,9 +1,8 @@
 //! How a cluster comes about, grows, and comes back.
 
-use crate::{
-    cluster::{Place, joined, leader_of, places, start_all, stop_all, until, write},
-    ports::free_address,
-};
+use test_support::ports::free_address;
+
+use crate::cluster::{Place, joined, leader_of, places, start_all, stop_all, until, write};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_node_alone_is_a_cluster() {

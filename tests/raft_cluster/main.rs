@@ -6,7 +6,5 @@ mod cluster;
 mod failures;
 mod formation;
 mod members;
-#[path = "../support/ports.rs"]
-mod ports;
 mod refusals;
 mod snapshots;

@@ -2,10 +2,9 @@
 
 use std::net::UdpSocket;
 
-use crate::{
-    cluster::{DEADLINE, Place, joined, places, security, start_all, stop_all, until, write},
-    ports::free_address,
-};
+use test_support::ports::free_address;
+
+use crate::cluster::{DEADLINE, Place, joined, places, security, start_all, stop_all, until, write};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fresh_node_with_another_secret_ends_and_says_why() {

@@ -4,8 +4,6 @@
 mod crash;
 mod first_start;
 mod helpers;
-#[path = "../support/ports.rs"]
-mod ports;
 mod power_cuts;
 mod restart;
 mod space;

@@ -9,8 +9,7 @@ use roomraft::{
     redis::{RedisAdapter, RedisOptions},
 };
 use serde_json::json;
-
-use crate::support::wait::DEADLINE;
+use test_support::wait::DEADLINE;
 
 pub(crate) const TTL: Duration = Duration::from_mins(1);
 

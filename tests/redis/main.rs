@@ -3,9 +3,6 @@
 //! Each test is ignored, since it needs redis-server; `tests/run` installs it and runs them.
 #![allow(clippy::expect_used, clippy::unwrap_used, reason = "a test fails by a panic")]
 
-#[path = "../support/mod.rs"]
-mod support;
-
 mod handles;
 mod nodes;
 mod redis_attributes;

@@ -1,8 +1,7 @@
 //! Nodes on Redis, and what the tests ask of them.
 
 use serde_json::Value;
-
-use crate::support::{
+use test_support::{
     player::{CallError, Player},
     process::{Cluster, Node},
     wait::until,

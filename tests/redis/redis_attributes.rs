@@ -10,11 +10,9 @@ use roomraft::{
     redis::{RedisAdapter, RedisOptions},
 };
 use serde_json::{Value, json};
+use test_support::{redis::RedisServer, wait::until};
 
-use crate::{
-    handles::connected,
-    support::{redis::RedisServer, wait::until},
-};
+use crate::handles::connected;
 
 struct Lobby {
     redis: RedisServer,

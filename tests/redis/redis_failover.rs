@@ -4,15 +4,13 @@ use roomraft::{
     adapter::{DistributedAdapter, EventItem},
     redis::RedisOptions,
 };
+use test_support::{ports::free_port, redis::RedisServer, wait::until};
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::watch,
 };
 
-use crate::{
-    handles::{TTL, assert_delivered, assert_refused, connected, receive, subscribe},
-    support::{ports::free_port, redis::RedisServer, wait::until},
-};
+use crate::handles::{TTL, assert_delivered, assert_refused, connected, receive, subscribe};
 
 fn master_and_replica() -> [RedisServer; 2] {
     let arguments = ["--requirepass", "sesame", "--masterauth", "sesame", "--repl-diskless-sync", "no"];

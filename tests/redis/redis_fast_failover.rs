@@ -9,18 +9,16 @@ use roomraft::{
     redis::RedisOptions,
     room::{DistributedRoomManager, ManagerOptions},
 };
+use test_support::{
+    managers::{saved_room, start_manager},
+    process::Node,
+    redis::{RedisCluster, RedisServer},
+    wait::{DEADLINE, until},
+    witnesses::{ARGUMENTS, kill_and_play_on},
+};
 use tokio::time::timeout;
 
-use crate::{
-    nodes::started,
-    support::{
-        managers::{saved_room, start_manager},
-        process::Node,
-        redis::{RedisCluster, RedisServer},
-        wait::{DEADLINE, until},
-        witnesses::{ARGUMENTS, kill_and_play_on},
-    },
-};
+use crate::nodes::started;
 
 async fn fleet(count: usize, redis: &RedisServer) -> Vec<DistributedRoomManager> {
     let redis = || RedisOptions { server_ttl: Duration::from_mins(10), ..RedisOptions::new([redis.url()]) };

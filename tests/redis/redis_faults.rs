@@ -4,17 +4,15 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use serde_json::json;
-
-use crate::{
-    nodes::{nodes, servers, started, write},
-    support::{
-        player::Player,
-        process::{Cluster, Node},
-        redis::RedisServer,
-        snapshots::until_saved,
-        wait::until,
-    },
+use test_support::{
+    player::Player,
+    process::{Cluster, Node},
+    redis::RedisServer,
+    snapshots::until_saved,
+    wait::until,
 };
+
+use crate::nodes::{nodes, servers, started, write};
 
 /// A short lease, and snapshots soon after a change.
 const TIMES: [&str; 6] = [

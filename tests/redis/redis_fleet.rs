@@ -12,8 +12,7 @@ use roomraft::{
     routing::{Draw, LoadBalancedRouter, Router},
 };
 use serde_json::json;
-
-use crate::support::{
+use test_support::{
     managers::{join, saved_room, start_manager},
     redis::{RedisCluster, RedisServer},
     wait::{DEADLINE, until},

@@ -2,10 +2,9 @@
 
 use std::fs;
 
-use crate::{
-    nodes::started,
-    support::{redis::RedisServer, wait::until},
-};
+use test_support::{redis::RedisServer, wait::until};
+
+use crate::nodes::started;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]

@@ -6,17 +6,15 @@ use std::{
 };
 
 use serde_json::{Value, json};
-
-use crate::{
-    nodes::{TOKEN, servers, started, write},
-    support::{
-        crowd::{crowd, rooms_of},
-        player::{Place, Player},
-        redis::{RedisCluster, RedisServer},
-        snapshots::until_saved,
-        wait::until,
-    },
+use test_support::{
+    crowd::{crowd, rooms_of},
+    player::{Place, Player},
+    redis::{RedisCluster, RedisServer},
+    snapshots::until_saved,
+    wait::until,
 };
+
+use crate::nodes::{TOKEN, servers, started, write};
 
 const PLAYERS: usize = 1_000;
 const SEATS: usize = 4;

@@ -8,8 +8,7 @@ use roomraft::{
     redis::RedisOptions,
     room::{DistributedRoomManager, ManagerOptions},
 };
-
-use crate::support::{
+use test_support::{
     managers::{join, saved_room, start_manager},
     redis::RedisServer,
     wait::until,

@@ -1,12 +1,11 @@
 //! Matchmaking when the queue's server is killed.
 
-use crate::{
-    nodes::started,
-    support::{
-        queues::{EIGHT_SEATS, a_queue_outlives_its_server},
-        redis::RedisServer,
-    },
+use test_support::{
+    queues::{EIGHT_SEATS, a_queue_outlives_its_server},
+    redis::RedisServer,
 };
+
+use crate::nodes::started;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]

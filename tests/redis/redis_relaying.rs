@@ -3,12 +3,10 @@
 use std::time::Duration;
 
 use serde_json::json;
+use test_support::{player::Player, redis::RedisServer, snapshots::until_saved, wait::until};
 use tokio::time::timeout;
 
-use crate::{
-    nodes::{started, write},
-    support::{player::Player, redis::RedisServer, snapshots::until_saved, wait::until},
-};
+use crate::nodes::{started, write};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]

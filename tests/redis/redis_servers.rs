@@ -9,14 +9,12 @@ use roomraft::{
     redis::{RedisAdapter, RedisOptions, RedisTls},
 };
 use serde_json::json;
-
-use crate::{
-    handles::{TTL, authority, event, tls_arguments},
-    support::{
-        redis::{RedisCluster, RedisServer},
-        wait::until,
-    },
+use test_support::{
+    redis::{RedisCluster, RedisServer},
+    wait::until,
 };
+
+use crate::handles::{TTL, authority, event, tls_arguments};
 
 fn handle(urls: &[String]) -> RedisAdapter {
     RedisAdapter::new(RedisOptions { call_max: Duration::from_secs(2), ..RedisOptions::new(urls) })

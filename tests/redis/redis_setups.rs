@@ -6,11 +6,11 @@ use roomraft::{
     adapter::{AdapterError, DistributedAdapter},
     redis::{RedisAdapter, RedisOptions, RedisTls},
 };
+use test_support::{player::Player, ports::free_port, redis::RedisServer, wait::until};
 
 use crate::{
     handles::{TTL, assert_delivered, assert_refused, authority, connected, subscribe, tls_arguments},
     nodes::started,
-    support::{player::Player, ports::free_port, redis::RedisServer, wait::until},
 };
 
 /// Creates the user that the manual describes, applies further rules, and returns its URL.

@@ -15,11 +15,9 @@ use roomraft::{
     room::{DistributedRoomManager, ManagerOptions, RoomConfig, RoomContext, RoomError, RoomHooks},
 };
 use serde_json::{Value, json};
+use test_support::{player::Player, redis::RedisServer, wait::until};
 
-use crate::{
-    nodes::started,
-    support::{player::Player, redis::RedisServer, wait::until},
-};
+use crate::nodes::started;
 
 const LEASE: Duration = Duration::from_secs(30);
 

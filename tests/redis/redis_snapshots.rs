@@ -1,11 +1,9 @@
 //! Snapshots that Redis loses.
 
 use serde_json::json;
+use test_support::{player::Player, redis::RedisServer, wait::until};
 
-use crate::{
-    nodes::{started, write},
-    support::{player::Player, redis::RedisServer, wait::until},
-};
+use crate::nodes::{started, write};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]

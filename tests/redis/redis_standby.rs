@@ -1,13 +1,12 @@
 //! `kill -9` of a room's server: the room goes on from its standby's copy. Only the lease is shorter than by default.
 
-use crate::{
-    nodes::started,
-    support::{
-        process::Cluster,
-        redis::RedisServer,
-        standby::{ARENA, a_kill_loses_no_copied_move, a_kill_spares_a_new_room},
-    },
+use test_support::{
+    process::Cluster,
+    redis::RedisServer,
+    standby::{ARENA, a_kill_loses_no_copied_move, a_kill_spares_a_new_room},
 };
+
+use crate::nodes::started;
 
 async fn fleet(size: usize, redis: &RedisServer) -> Cluster {
     started(size, &[redis.url()], &[&ARENA[..], &["--server-ttl-ms", "2000"]].concat()).await

@@ -7,17 +7,16 @@ use std::{
     sync::Arc,
 };
 
+use test_support::{
+    crowd::crowd,
+    player::Player,
+    redis::{RedisCluster, RedisServer},
+    wait::until,
+};
+
 use parking_lot::Mutex;
 
-use crate::{
-    nodes::started,
-    support::{
-        crowd::crowd,
-        player::Player,
-        redis::{RedisCluster, RedisServer},
-        wait::until,
-    },
-};
+use crate::nodes::started;
 
 const ARENA: [&str; 2] = ["--room", "arena=relay,max_players=4"];
 

@@ -1,18 +1,16 @@
 //! Servers of the last two releases and of this one in the same fleet, and the data that they leave.
 
 use serde_json::{Value, json};
-
-use crate::{
-    nodes::{TOKEN, nodes, write},
-    support::{
-        command::{ended, roomraft},
-        player::{Place, Player},
-        process::{Cluster, Node},
-        redis::{RedisCluster, RedisServer},
-        releases::Release,
-        wait::until,
-    },
+use test_support::{
+    command::{ended, roomraft},
+    player::{Place, Player},
+    process::{Cluster, Node},
+    redis::{RedisCluster, RedisServer},
+    releases::Release,
+    wait::until,
 };
+
+use crate::nodes::{TOKEN, nodes, write};
 
 /// Two nodes, of which the second runs an earlier release.
 fn mixed_fleet(urls: &[String], release: Release) -> Cluster {

@@ -10,13 +10,7 @@ mod both;
 mod index;
 mod lossy;
 mod named;
-#[path = "../support/ports.rs"]
-mod ports;
-#[path = "../support/redis.rs"]
-mod redis_server;
 mod side;
-#[path = "../support/signals.rs"]
-mod signals;
 mod steps;
 mod watched;
 
@@ -24,11 +18,11 @@ use proptest::{
     strategy::Strategy,
     test_runner::{Config, TestCaseError, TestRunner},
 };
+use test_support::redis::RedisServer;
 
 use crate::{
     both::Both,
     lossy::LossyWay,
-    redis_server::RedisServer,
     steps::{Step, sequence, sequence_of_sleep},
 };
 

@@ -11,11 +11,9 @@ use roomraft::{
     redis::{RedisAdapter, RedisOptions},
     registry::Rejection,
 };
+use test_support::redis::RedisServer;
 
-use crate::{
-    redis_server::RedisServer,
-    side::{room_type, server_id, snapshot},
-};
+use crate::side::{room_type, server_id, snapshot};
 
 const CAPACITY: u32 = 100;
 

@@ -15,11 +15,9 @@ use roomraft::{
     },
     redis::{RedisAdapter, RedisOptions},
 };
+use test_support::redis::RedisServer;
 
-use crate::{
-    redis_server::RedisServer,
-    side::{room_type, server_id},
-};
+use crate::side::{room_type, server_id};
 
 /// Commands that read or write something that grows with the number of rooms.
 const SCANS: [&str; 8] = ["keys", "scan", "smembers", "hvals", "hkeys", "hscan", "zscan", "sscan"];

@@ -30,9 +30,6 @@ mod restarts;
 mod sandbox;
 mod saved_output;
 mod sessions;
-#[path = "../support/shop.rs"]
-#[expect(dead_code, unreachable_pub, reason = "other test binaries use the rest")]
-mod shop;
 mod snapshots;
 mod standby;
 mod steps;

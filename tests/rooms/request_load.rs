@@ -7,11 +7,11 @@ use std::{
 
 use futures_util::future::join_all;
 use roomraft::{game::hosted, prelude::*};
+use test_support::shop::{Bank, Shop};
 use tokio::{sync::Semaphore, time::sleep};
 
 use super::{
     flaky::Flaky,
-    shop::{Bank, Shop},
     support::{Guest, backend, bare, eventually, joined, say},
 };
 

@@ -10,11 +10,11 @@ use roomraft::{
     game::{TestCluster, TestRoom, hosted},
     prelude::*,
 };
+use test_support::shop::{Bank, Order, Shop};
 use tokio::{sync::Semaphore, time::sleep};
 
 use super::{
     flaky::Flaky,
-    shop::{Bank, Order, Shop},
     support::{Guest, backend, bare, eventually, joined, record, say},
 };
 

@@ -1,6 +1,16 @@
 //! Running a command of the binary to its end.
 
-use std::process::{Command, Output, Stdio};
+use std::{
+    path::PathBuf,
+    process::{Command, Output, Stdio},
+};
+
+/// The path of the `roomraft` binary that was built with this test or benchmark.
+pub fn binary() -> PathBuf {
+    // Cargo sets the variable. A program that is started by hand is in `deps`, one level below the binary.
+    let beside_deps = || std::env::current_exe().expect("this program").with_file_name("../roomraft");
+    std::env::var_os("CARGO_BIN_EXE_roomraft").map_or_else(beside_deps, PathBuf::from)
+}
 
 /// The built binary, with an environment that says nothing of roomraft.
 pub fn roomraft() -> Command {
@@ -9,7 +19,8 @@ pub fn roomraft() -> Command {
 
 /// The same, started by another program such as `env`.
 pub fn roomraft_through(wrapper: &[&str]) -> Command {
-    let words = [wrapper, &[env!("CARGO_BIN_EXE_roomraft")]].concat();
+    let binary = binary().display().to_string();
+    let words = [wrapper, &[&binary]].concat();
     let mut command = Command::new(words[0]);
     command.args(&words[1..]);
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ROOMRAFT_")) {

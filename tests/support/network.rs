@@ -1,7 +1,6 @@
 //! A network between nodes that can be cut or slow: each node is dialled through a proxy of its own.
 //!
 //! A node sends from the socket that it listens on, so a proxy knows who a datagram comes from.
-#![allow(dead_code, reason = "each test binary uses its own part of this module")]
 
 use std::{
     collections::{BTreeSet, HashMap},

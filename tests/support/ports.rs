@@ -1,6 +1,4 @@
 //! Ports for the nodes of a test.
-#![allow(dead_code, unreachable_pub, reason = "each test binary uses its own part of this module")]
-#![allow(clippy::expect_used, reason = "a test fails by a panic")]
 
 use std::{
     net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket},

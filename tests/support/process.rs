@@ -12,6 +12,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use super::{
+    command::binary,
     network::{FAR_HOST, Network},
     ports::free_address,
     signals::send,
@@ -133,7 +134,7 @@ impl Node {
         let log = File::options().create(true).append(true).open(&self.log).expect("a log file");
         let arguments = self.flags();
         let binary = match self.stand_in {
-            None => self.program.clone().unwrap_or_else(|| env!("CARGO_BIN_EXE_roomraft").into()),
+            None => self.program.clone().unwrap_or_else(binary),
             Some(_) => std::env::current_exe().expect("this test's binary"),
         };
         let mut command = match self.open_files {

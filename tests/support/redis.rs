@@ -1,6 +1,4 @@
 //! Redis servers of a test's own, on free ports; they end with the value that holds them.
-#![allow(dead_code, unreachable_pub, reason = "each test binary uses its own part of this module")]
-#![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by a panic")]
 
 use std::{
     path::Path,

@@ -112,7 +112,6 @@ impl Room for Bank {
 }
 
 /// Runs the game as a node, with the settings in the environment.
-#[cfg(feature = "cli")]
 pub fn serve() {
     Game::from_env().expect("settings").room::<Shop>("shop").single::<Bank>("bank").run().expect("it serves");
 }

@@ -15,7 +15,7 @@ pub struct SelfSigned {
 }
 
 impl SelfSigned {
-    pub fn new() -> Self {
+    pub fn generate() -> Self {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
         let (file, key) = (folder.path().join("certificate.pem"), folder.path().join("key.pem"));

@@ -7,12 +7,10 @@ use std::{fs, path::Path};
 use jsonwebtoken::{EncodingKey, Header, encode, get_current_timestamp};
 use nix::sys::signal::Signal;
 use serde_json::json;
+use test_support::process::{Cluster, Node};
 
 use self::program::{Program, Runtime, entries};
-use crate::{
-    in_chromium::{ARENA, saved},
-    support::process::{Cluster, Node},
-};
+use crate::in_chromium::{ARENA, saved};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 

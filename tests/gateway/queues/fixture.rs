@@ -12,11 +12,9 @@ use roomraft::{
     server::Server,
 };
 use serde_json::{Value, json};
+use test_support::{player::CallError, queues::Seeker, wait::until};
 
-use crate::{
-    cluster::{address, builder},
-    support::{player::CallError, queues::Seeker, wait::until},
-};
+use crate::cluster::{address, builder};
 
 pub(super) type Adapters = [Arc<dyn DistributedAdapter>; 2];
 

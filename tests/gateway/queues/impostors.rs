@@ -8,12 +8,12 @@ use roomraft::{
     prelude::*,
     room::{Connection, GroupRequest, JoinError, JoinRequest, JoinTarget},
 };
+use test_support::player::Player;
 
 use super::fixture::{ARENA, Fixture, memory};
 use crate::{
     cluster::address,
     raw::{Raw, code},
-    support::player::Player,
 };
 
 fn label() -> Value {

@@ -5,17 +5,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use roomraft::matchmaking::{Match, Pool, Queue, SkillMatcher};
 use serde_json::{Value, json};
+use test_support::{
+    player::Player,
+    queues::{Seeker, join_input},
+    wait::until,
+};
 
 use super::fixture::{ARENA, Adapters, Fixture, memory};
-use crate::{
-    backends::on_every_backend,
-    cluster::address,
-    support::{
-        player::Player,
-        queues::{Seeker, join_input},
-        wait::until,
-    },
-};
+use crate::{backends::on_every_backend, cluster::address};
 
 on_every_backend!(a_party_from_two_servers_plays_in_one_team);
 async fn a_party_from_two_servers_plays_in_one_team(adapters: Adapters) {

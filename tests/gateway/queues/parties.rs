@@ -5,9 +5,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use roomraft::matchmaking::Queue;
 use serde_json::{Value, json};
+use test_support::queues::Seeker;
 
 use super::fixture::{ARENA, Adapters, Fixture, memory};
-use crate::{backends::on_every_backend, support::queues::Seeker};
+use crate::backends::on_every_backend;
 
 fn party(size: usize) -> Value {
     json!({ "party": { "code": "friends", "size": size } })

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use roomraft::matchmaking::{Entrant, Queue, SkillMatcher};
 use serde_json::json;
+use test_support::player::CallError;
 
 use super::fixture::{ARENA, Adapters, Fixture, memory};
-use crate::{backends::on_every_backend, cluster::address, support::player::CallError};
+use crate::{backends::on_every_backend, cluster::address};
 
 #[tokio::test]
 async fn the_server_sets_skills_from_the_login() {

@@ -6,16 +6,14 @@ use roomraft::{
     room::{GroupRequest, JoinError},
 };
 use serde_json::json;
+use test_support::{
+    player::CallError,
+    wait::{DEADLINE, until},
+};
 use tokio_tungstenite::tungstenite::Message;
 
 use super::fixture::{Fixture, PICKY, Route};
-use crate::{
-    cluster::{DUEL, RELAY},
-    support::{
-        player::CallError,
-        wait::{DEADLINE, until},
-    },
-};
+use crate::cluster::{DUEL, RELAY};
 
 pub(super) async fn a_seat_is_free_once_leaving_or_switching_is_answered(fixture: &Fixture, route: Route) {
     let (room, mut ada, _ben) = fixture.room_of_two(DUEL, route).await;

@@ -8,12 +8,10 @@ use roomraft::{
     relay::RelayOptions,
 };
 use serde_json::json;
+use test_support::{player::Player, wait::until};
 
 use super::fixture::{Fixture, Route};
-use crate::{
-    cluster::{DUEL, RELAY, address, builder, relay, run},
-    support::{player::Player, wait::until},
-};
+use crate::cluster::{DUEL, RELAY, address, builder, relay, run};
 
 #[tokio::test]
 async fn a_reloaded_page_gets_into_its_full_room_after_that_has_moved() {

@@ -10,11 +10,9 @@ use roomraft::{
     server::Server,
 };
 use serde_json::{Value, json};
+use test_support::player::{CallError, Player};
 
-use crate::{
-    cluster::{address, builder, built, relay},
-    support::player::{CallError, Player},
-};
+use crate::cluster::{address, builder, built, relay};
 
 /// Rooms with three seats that refuse their first 15 players.
 pub(super) const PICKY: &str = "picky";

@@ -68,7 +68,7 @@ async fn all_cases_hold_on_raft() {
 async fn all_cases_hold_on_redis() {
     use roomraft::redis::{RedisAdapter, RedisOptions};
 
-    let redis = super::support::redis::RedisServer::start(&[]);
+    let redis = test_support::redis::RedisServer::start(&[]);
     let adapter = || Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])));
     all_cases([adapter(), adapter()]).await;
 }

@@ -70,7 +70,7 @@ fn cluster(node: &RaftAdapter) -> String {
 /// Records a node on an empty disk.
 pub(crate) fn record(folder: &Path) -> Recording {
     Recording::prepare(folder, None);
-    fs::write(folder.join("address"), crate::ports::free_address().to_string()).expect("written");
+    fs::write(folder.join("address"), test_support::ports::free_address().to_string()).expect("written");
     Recording::run(folder, "power_cuts::node_process", FOLDER);
     Recording::load(folder)
 }

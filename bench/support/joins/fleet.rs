@@ -7,14 +7,12 @@ use std::{
 
 use serde_json::json;
 use tempfile::TempDir;
+use test_support::redis::RedisServer;
 
-use super::{
-    bench::{
-        child::{Child, anonymous, processor_time},
-        figures::count,
-        raft_node, share,
-    },
-    redis_server::RedisServer,
+use crate::{
+    child::{Child, anonymous, processor_time},
+    figures::count,
+    raft_node, share,
 };
 
 /// What keeps the registry.

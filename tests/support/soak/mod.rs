@@ -15,7 +15,7 @@ pub use self::{
     setup::{Backend, Setting},
     usage::{Resource, Usage},
 };
-use crate::support::{process::Cluster, redis::RedisServer};
+use crate::{process::Cluster, redis::RedisServer};
 
 /// How long servers may take to start, to notice a death, or to let go of what players have left behind.
 const PATIENCE: Duration = Duration::from_mins(2);

@@ -3,7 +3,7 @@
 use std::{fs, io, os::unix::fs::MetadataExt, path::Path};
 
 use super::Backend;
-use crate::support::{process::Node, redis::RedisServer};
+use crate::{process::Node, redis::RedisServer};
 
 const MB: u64 = 1_000_000;
 

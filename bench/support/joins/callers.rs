@@ -15,12 +15,12 @@ use tokio_tungstenite::{
 };
 
 use super::{
-    bench::{
-        child::processor_time,
-        figures::{count, percentile},
-    },
     fleet::Fleet,
     server::{ROOM_TYPE, SEATS},
+};
+use crate::{
+    child::processor_time,
+    figures::{count, percentile},
 };
 
 /// So many redirects may follow one another.

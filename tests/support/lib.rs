@@ -1,29 +1,29 @@
-//! What tests with real processes and real players share.
-#![allow(dead_code, reason = "each test binary uses its own part of this module")]
+//! Fixtures for tests and benchmarks: node processes, Redis servers, players and faulty networks.
 #![allow(
     clippy::expect_used,
+    clippy::unwrap_used,
+    clippy::missing_panics_doc,
+    clippy::return_self_not_must_use,
     missing_docs,
     missing_debug_implementations,
-    unreachable_pub,
-    reason = "a test fails by a panic"
+    reason = "unpublished, and reports failures by panicking"
 )]
 
 pub mod balancer;
 pub mod command;
 pub mod crowd;
-#[cfg(feature = "redis")]
 pub mod managers;
 pub mod network;
 pub mod player;
 pub mod ports;
 pub mod process;
 pub mod queues;
-#[cfg(feature = "redis")]
 pub mod redis;
 pub mod releases;
 pub mod shop;
 pub mod signals;
 pub mod snapshots;
+pub mod soak;
 pub mod standby;
 pub mod tls;
 pub mod wait;

@@ -1,6 +1,6 @@
 //! The backends and settings that are tried.
 
-use crate::support::{process::Cluster, redis::RedisServer};
+use crate::{process::Cluster, redis::RedisServer};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Backend {

@@ -16,10 +16,11 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 
-use super::bench::{
-    self, child,
+use crate::{
+    child,
     game_server::Stock,
     raft_node::{self, name},
+    runtime,
 };
 
 /// The type of all rooms, and the name of their queue.
@@ -36,7 +37,7 @@ impl RoomHooks for Arena {}
 
 /// Serves until the parent is gone.
 pub fn serve(role: &Value) {
-    let runtime = bench::runtime();
+    let runtime = runtime();
     let (adapter, node) = backend(role);
     let server = runtime.block_on(start(role, Arc::clone(&adapter), |_| {}));
     let mut stock = None;

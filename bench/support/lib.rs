@@ -1,14 +1,21 @@
-//! What every benchmark shares: its command line, the conditions that it ran under, its lines of output.
-#![allow(dead_code, reason = "each benchmark uses its own part of this module")]
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark prints its figures")]
+//! Shared by the benchmarks: the command line, child processes, machine conditions and output.
+#![allow(
+    clippy::expect_used,
+    clippy::unwrap_used,
+    clippy::missing_panics_doc,
+    clippy::return_self_not_must_use,
+    missing_docs,
+    missing_debug_implementations,
+    reason = "unpublished, and reports failures by panicking"
+)]
 
 pub mod child;
 pub mod conditions;
 pub mod etcd;
 pub mod figures;
 pub mod game_server;
+pub mod joins;
 pub mod meter;
-#[cfg(feature = "raft")]
 pub mod raft_node;
 
 use std::process::ExitCode;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::PATIENCE;
-use crate::support::{player::Player, queues::join_input};
+use crate::{player::Player, queues::join_input};
 
 /// The time between a room's moves.
 const PACE: Duration = Duration::from_millis(500);
