@@ -19,6 +19,7 @@ mod monitoring;
 mod one_address;
 mod open_files;
 mod partition;
+mod purchase;
 mod queues;
 mod recovery;
 mod regions;

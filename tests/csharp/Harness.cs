@@ -1,4 +1,4 @@
-// Runs the tests of one class, or a single one: `tests CLASS[.METHOD] [ARGUMENT...]`. tests/browser/csharp starts it.
+// Runs the tests of one class, or a single one: `tests CLASS[.METHOD] [ARGUMENT...]`. tests/sdk/csharp starts it.
 using System;
 using System.Collections;
 using System.Linq;

@@ -1,4 +1,4 @@
-// Prediction and interpolation. The argument is a file of scenarios, whose lines tests/browser/steps/player.mjs describes.
+// Prediction and interpolation. The argument is a file of scenarios, whose lines tests/sdk/steps/player.mjs describes.
 using System;
 using System.Collections.Generic;
 using System.IO;

@@ -1,6 +1,7 @@
 //! The claims on Redis, on real processes: `roomraft node`s and `redis-server`s that are killed, paused and wiped.
 //!
 //! Each test is ignored, since it needs redis-server; `tests/run` installs it and runs them.
+#![allow(unreachable_pub, reason = "a test program exports nothing")]
 #![allow(clippy::expect_used, clippy::unwrap_used, reason = "a test fails by a panic")]
 
 mod handles;
@@ -22,3 +23,4 @@ mod redis_snapshots;
 mod redis_standby;
 mod redis_traffic;
 mod redis_update;
+mod rules;

@@ -2,12 +2,12 @@
 
 use roomraft::prelude::*;
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, record, say},
     sandbox::{
         Step::{Binary, BreakOwn, Broadcast, Grow, Hide, Lock, Metadata, Put, PutOwn, Remote, Save},
         Table, received,
     },
-    support::{Guest, record, say},
 };
 
 const MIB: usize = 1024 * 1024;

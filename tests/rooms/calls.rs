@@ -6,9 +6,9 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, eventually, probe_type, record, say, seats, serving},
     probe::Script,
-    support::{Guest, backend, eventually, probe_type, record, say, seats, serving},
 };
 
 #[tokio::test]

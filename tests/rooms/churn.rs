@@ -11,9 +11,9 @@ use roomraft::{
 };
 use serde_json::json;
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, eventually, seats, serving},
     probe::Script,
-    support::{Guest, backend, eventually, seats, serving},
 };
 
 const PLAYERS: usize = 24;

@@ -12,10 +12,10 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 use tracing_subscriber::fmt::MakeWriter;
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, define, eventually, probe_type, record, say, seats},
     flaky::Flaky,
     probe::Script,
-    support::{Guest, backend, bare, define, eventually, probe_type, record, say, seats},
 };
 
 const ROOMS: usize = 200;

@@ -3,9 +3,9 @@
 use roomraft::room::RoomConfig;
 use serde_json::{Value, json};
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, define, eventually, joined, probe_type, record, redirected, say, seats, serving},
     probe::Script,
-    support::{Guest, backend, bare, define, eventually, joined, probe_type, record, redirected, say, seats, serving},
 };
 
 #[tokio::test]

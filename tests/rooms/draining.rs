@@ -8,9 +8,9 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, define, eventually, joined, probe_type, record, redirected, say, seats, serving},
     probe::Script,
-    support::{Guest, backend, bare, define, eventually, joined, probe_type, record, redirected, say, seats, serving},
 };
 
 #[tokio::test]
@@ -61,7 +61,7 @@ async fn what_nobody_can_take_is_parked_with_its_snapshot_and_what_has_no_state_
     let backend = backend();
     let script = Script::saving();
     let source = serving(&backend, "s1", seats(4), &script).await;
-    source.define("stateless", seats(4), || super::probe::Probe::new(&Script::default())).expect("a valid type");
+    source.define("stateless", seats(4), || crate::fixtures::probe::Probe::new(&Script::default())).expect("a valid type");
     let narrow = bare(&backend, "s2", |options| options.capacity = 1);
     define(&narrow, seats(4), &script);
     narrow.start().await.expect("connected");

@@ -5,12 +5,12 @@ use std::time::Duration;
 use roomraft::prelude::*;
 use tokio::time::Instant;
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, say},
     sandbox::{
         Step::{Broadcast, CountViews, Dispose, Grow, Panic, Put, PutOwn, Save, Tell},
         Table, received, server,
     },
-    support::{Guest, say},
 };
 
 fn configs() -> [RoomConfig; 5] {

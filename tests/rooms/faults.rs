@@ -9,9 +9,9 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, define, eventually, probe_type, record, say, seats, serving},
     probe::{Probe, Script},
-    support::{Guest, backend, bare, define, eventually, probe_type, record, say, seats, serving},
 };
 
 #[tokio::test]

@@ -14,7 +14,7 @@ use roomraft::{
 use serde_json::{Value, json};
 use tokio::{runtime::Runtime, sync::Semaphore};
 
-use super::support::{bare, eventually, record};
+use crate::fixtures::cluster::{bare, eventually, record};
 
 /// The threads of the rooms, and so the rooms that keep all of them busy.
 const THREADS: usize = 2;

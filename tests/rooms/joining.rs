@@ -10,9 +10,9 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, any_probe, backend, bare, define, eventually, joined, probe_type, redirected, seats, serving},
     probe::Script,
-    support::{Guest, any_probe, backend, bare, define, eventually, joined, probe_type, redirected, seats, serving},
 };
 
 #[tokio::test(flavor = "multi_thread")]

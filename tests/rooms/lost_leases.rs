@@ -9,10 +9,10 @@ use roomraft::{adapter::DistributedAdapter, clock::Clock, room::DistributedRoomM
 use serde_json::json;
 use tokio::sync::Semaphore;
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, define, eventually, say, seats, serving},
     flaky::Flaky,
     probe::Script,
-    support::{Guest, backend, bare, define, eventually, say, seats, serving},
 };
 
 struct Server {

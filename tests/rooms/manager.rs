@@ -8,9 +8,9 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, define, eventually, joined, probe_type, seats, serving},
     probe::{Probe, Script},
-    support::{Guest, backend, bare, define, eventually, joined, probe_type, seats, serving},
 };
 
 #[test]

@@ -15,9 +15,9 @@ use roomraft::{
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, define, eventually, joined, probe_type, record, redirected, say, seats, serving},
     probe::Script,
-    support::{Guest, backend, bare, define, eventually, joined, probe_type, record, redirected, say, seats, serving},
 };
 
 fn id(manager: &DistributedRoomManager) -> ServerId {
@@ -177,7 +177,7 @@ async fn a_player_that_was_coming_in_is_sent_after_the_room_with_its_seat() {
     let to = id(&target);
     let (moved, came) = tokio::join!(source.migrate_room(&session.room_id, &to), async {
         let coming = source.clone();
-        let request = bob.request(super::support::any_probe(), None);
+        let request = bob.request(crate::fixtures::cluster::any_probe(), None);
         let coming = tokio::spawn(async move { coming.join(request).await });
         eventually("its seat is taken", async || {
             record(&backend, &session.room_id).await.is_some_and(|row| row.seat_count == 2)

@@ -14,10 +14,10 @@ use roomraft::{
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, define, eventually, probe_type, record, redirected, say, seats, serving},
     flaky::Flaky,
     probe::Script,
-    support::{Guest, backend, bare, define, eventually, probe_type, record, redirected, say, seats, serving},
 };
 
 /// A backend, and a flaky way to it.

@@ -8,11 +8,11 @@ use roomraft::{
 };
 use serde_json::Value;
 
-use super::{
-    probe::Script,
-    support::{
+use crate::fixtures::{
+    cluster::{
         Guest, any_probe, backend, bare, define, eventually, joined, probe_type, record, redirected, seats, serving,
     },
+    probe::Script,
 };
 
 #[tokio::test]

@@ -2,13 +2,13 @@
 
 use roomraft::{game::TestRoom, prelude::*};
 
-use super::{
+use crate::fixtures::{
+    cluster::Guest,
     sandbox::{
         Sandbox,
         Step::{Broadcast, Put},
         Table, received, server,
     },
-    support::Guest,
 };
 
 #[tokio::test(start_paused = true)]

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-use super::support::{Guest, backend, bare, eventually, joined, say};
+use crate::fixtures::cluster::{Guest, backend, bare, eventually, joined, say};
 
 async fn relaying(backend: &Arc<dyn DistributedAdapter>) -> DistributedRoomManager {
     let manager = bare(backend, "s1", |_| {});

@@ -10,9 +10,9 @@ use roomraft::{game::hosted, prelude::*};
 use test_support::shop::{Bank, Shop};
 use tokio::{sync::Semaphore, time::sleep};
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, eventually, joined, say},
     flaky::Flaky,
-    support::{Guest, backend, bare, eventually, joined, say},
 };
 
 const MINUTE: Duration = Duration::from_mins(1);

@@ -13,9 +13,9 @@ use roomraft::{
 use test_support::shop::{Bank, Order, Shop};
 use tokio::{sync::Semaphore, time::sleep};
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, eventually, joined, record, say},
     flaky::Flaky,
-    support::{Guest, backend, bare, eventually, joined, record, say},
 };
 
 const MINUTE: Duration = Duration::from_mins(1);

@@ -8,10 +8,10 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, define, eventually, joined, probe_type, record, say, seats, serving},
     lab::Lab,
     probe::Script,
-    support::{Guest, backend, bare, define, eventually, joined, probe_type, record, say, seats, serving},
 };
 
 fn graceful() -> RoomConfig {

@@ -9,11 +9,11 @@ use parking_lot::Mutex;
 use roomraft::{game::hosted, prelude::*};
 use tokio::{sync::Semaphore, time::sleep};
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, eventually, joined, record, say},
     flaky::Flaky,
     lab::Lab,
     sandbox::received,
-    support::{Guest, backend, bare, eventually, joined, record, say},
 };
 
 /// The hook that pays a prize, and whether it ends the room.

@@ -5,9 +5,9 @@ use std::time::Duration;
 use roomraft::room::{JoinError, RoomConfig};
 use serde_json::{Value, json};
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, eventually, joined, record, redirected, say, seats, serving},
     probe::Script,
-    support::{Guest, backend, eventually, joined, record, redirected, say, seats, serving},
 };
 
 fn graceful(grace: Duration) -> RoomConfig {

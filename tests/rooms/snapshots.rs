@@ -8,9 +8,9 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, define, eventually, record, say, seats, serving},
     probe::Script,
-    support::{Guest, backend, bare, define, eventually, record, say, seats, serving},
 };
 
 #[tokio::test]

@@ -19,7 +19,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::flaky::Flaky;
+use crate::fixtures::flaky::Flaky;
 
 /// A score at which the room cannot be restored.
 const CURSED: u64 = 13;

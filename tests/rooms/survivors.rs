@@ -9,10 +9,10 @@ use roomraft::{
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, bare, define, eventually, joined, record, redirected, say, seats},
     lab::Lab,
     probe::{Probe, Script},
-    support::{Guest, bare, define, eventually, joined, record, redirected, say, seats},
 };
 
 /// A server that sends heartbeats only when it is told to.

@@ -9,7 +9,7 @@ use roomraft::{
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::support::{Guest, backend, bare, say};
+use crate::fixtures::cluster::{Guest, backend, bare, say};
 
 /// Has 30 ticks a second, and takes this long for a tick and for a message.
 #[derive(Clone)]

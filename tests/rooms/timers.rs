@@ -167,7 +167,7 @@ async fn timers_wait_while_a_server_lacks_them() {
 
 #[tokio::test(start_paused = true)]
 async fn players_are_told_the_time_of_shown_timers_only() {
-    use crate::support::{Guest, joined, say};
+    use crate::fixtures::cluster::{Guest, joined, say};
 
     async fn timers(guest: &mut Guest) -> Value {
         loop {

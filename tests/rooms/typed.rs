@@ -14,9 +14,9 @@ use roomraft::{
 };
 use tokio::sync::{Semaphore, oneshot};
 
-use super::{
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, eventually, record, say},
     flaky::Flaky,
-    support::{Guest, backend, bare, eventually, record, say},
 };
 
 #[derive(Deserialize)]

@@ -8,7 +8,7 @@ use roomraft::{
     prelude::*,
 };
 
-use super::sandbox::{
+use crate::fixtures::sandbox::{
     Input::Run,
     Sandbox,
     Step::{Broadcast, Put},

@@ -1,0 +1,108 @@
+//! Cluster time while one node leads after the other.
+
+use std::{sync::Arc, time::Duration};
+
+use roomraft::{
+    adapter::{Consistency, DistributedAdapter},
+    clock::Clock,
+    model::NewServer,
+    quic::{ClusterSecret, ClusterSecurity},
+    raft::{RaftAdapter, RaftConfig, RaftOptions, RaftRole, restore_backup},
+};
+use test_support::{ports::free_address, wait::until};
+
+use super::three_nodes::place;
+
+/// Hands leadership over, and waits until the other node leads.
+async fn lead(handles: &[Arc<RaftAdapter>], next: usize) {
+    let node = handles[next].node().unwrap();
+    until("the other node leads", async || {
+        if node.status().role == RaftRole::Leader {
+            return Ok(());
+        }
+        for handle in handles {
+            let raft = handle.node().unwrap().raft().clone();
+            raft.trigger().transfer_leader(*node.raft().node_id()).await.map_err(|error| error.to_string())?;
+        }
+        Err(format!("{:?}", node.status()))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lock_is_held_for_its_time_although_a_node_leads_again_that_led_before_a_quiet_time() {
+    let clock = Clock::manual(1_000_000);
+    let nodes = place(|options| options.clock = clock.clone());
+    nodes.connect().await;
+    let handles = &nodes.handles;
+    assert!(handles[0].acquire_lock("first", Duration::from_mins(9)).await.unwrap().is_some());
+    let first = nodes.leader().expect("a write needs a leader");
+    clock.advance(Duration::from_secs(20));
+    let second = (first + 1) % 3;
+    lead(handles, second).await;
+    let held = handles[0].acquire_lock("held", Duration::from_secs(15)).await.unwrap();
+    assert!(held.is_some());
+    clock.advance(Duration::from_secs(1));
+    lead(handles, first).await;
+    clock.advance(Duration::from_secs(13));
+    assert_eq!(handles[0].acquire_lock("held", Duration::from_secs(15)).await.unwrap(), None, "after 14 of 15 seconds");
+    // It does end.
+    until("the end of the lock", async || {
+        clock.advance(Duration::from_secs(1));
+        handles[0].acquire_lock("held", Duration::from_secs(15)).await.unwrap().ok_or("held")
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn everybody_sees_a_lock_although_cluster_time_is_behind_the_clocks() {
+    let clock = Clock::manual(1_000_000);
+    let nodes = place(|options| options.clock = clock.clone());
+    nodes.connect().await;
+    let handles = &nodes.handles;
+    assert!(handles[0].acquire_lock("first", Duration::from_secs(9)).await.unwrap().is_some());
+    let first = nodes.leader().expect("a write needs a leader");
+    // Nothing is written for so long, and the next leader goes on from the last stamp.
+    clock.advance(Duration::from_secs(5));
+    lead(handles, (first + 1) % 3).await;
+    assert!(handles[0].acquire_lock("held", Duration::from_secs(3)).await.unwrap().is_some());
+    for handle in handles {
+        let held = handle.lock_holder("held", Consistency::Linearizable).await.unwrap();
+        assert!(held.is_some_and(|held| held.left > Duration::from_secs(2)), "{held:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn servers_and_backups_have_wall_clock_times_although_the_founders_clock_was_wrong() {
+    const NOW_MS: u64 = 1_800_000_000_000;
+    let security = ClusterSecurity::Secret(ClusterSecret::parse("the secret of these tests' nodes").unwrap());
+    for wrong_ms in [5_000, NOW_MS * 2] {
+        let folder = tempfile::tempdir().unwrap();
+        let start = async |name: &str, wall_ms| {
+            let config = RaftConfig::new("s1".parse().unwrap(), folder.path().join(name), security.clone());
+            let options = RaftOptions::new(RaftConfig { listen: free_address(), ..config });
+            let node = RaftAdapter::new(RaftOptions { clock: Clock::manual(wall_ms), ..options });
+            node.connect().await.unwrap();
+            node
+        };
+        let founder = start("data", wrong_ms).await;
+        founder.acquire_lock("held", Duration::from_mins(1)).await.unwrap().unwrap();
+        founder.disconnect().await.unwrap();
+
+        let node = start("data", NOW_MS).await;
+        node.register_server(NewServer::new("s1".parse().unwrap(), "127.0.0.1", 1)).await.unwrap();
+        assert_eq!(node.servers(Consistency::Local).await.unwrap()[0].last_heartbeat, NOW_MS);
+        let (mut pieces, mut bytes, file) = (node.backup().await.unwrap(), Vec::new(), folder.path().join("backup"));
+        while let Some(piece) = pieces.recv().await {
+            bytes.extend(piece.unwrap());
+        }
+        std::fs::write(&file, bytes).unwrap();
+        assert_eq!(restore_backup(&file, &folder.path().join("restored"), NOW_MS).unwrap().as_of, NOW_MS);
+
+        for node in [node, start("restored", NOW_MS).await] {
+            let held = node.lock_holder("held", Consistency::Linearizable).await.unwrap();
+            assert_eq!(held.unwrap().left, Duration::from_mins(1));
+            node.disconnect().await.unwrap();
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! The Raft backend without rooms or players: its storage, consensus and adapter.
+#![allow(unreachable_pub, reason = "a test program exports nothing")]
+#![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests report failures by panicking")]
+
+mod adapter;
+mod consensus;
+mod storage;

@@ -1,0 +1,88 @@
+//! A node's number and its log belong together from the first moment on, and nobody else reads them.
+
+use std::{fs, os::unix::fs::PermissionsExt, path::Path};
+
+use roomraft::raft::internals::StorageError;
+
+use super::helpers::{copy, files, open, run};
+
+#[tokio::test]
+async fn a_node_killed_in_its_first_run_does_not_start_again_without_its_log() {
+    let (folder, crashed) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
+    let storage = open(folder.path()).await.expect("opened");
+    run(&storage, 0, 3).await;
+    copy(folder.path(), crashed.path());
+    let log = crashed.path().join("log");
+    fs::remove_dir_all(&log).expect("removed");
+    // With its old number and an empty log it could vote a second time in the same term.
+    for attempt in 1..=3 {
+        let error = open(crashed.path()).await.expect_err("the vote is gone");
+        assert!(matches!(&error, StorageError::Damaged { path, .. } if *path == log), "attempt {attempt}: {error}");
+        assert!(error.to_string().contains("the log is gone"), "attempt {attempt}: {error}");
+    }
+    // Without the rest of the folder it is a new node.
+    fs::remove_dir_all(crashed.path()).expect("removed");
+    let new = open(crashed.path()).await.expect("opened").identity();
+    assert_ne!(new.node_id, storage.identity().node_id);
+}
+
+#[tokio::test]
+async fn a_first_start_that_ends_at_any_moment_can_be_repeated() {
+    let (folder, crashed) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
+    let first = open(folder.path()).await.expect("opened").identity();
+    let log = files(&folder.path().join("log")).into_iter().find(|file| file.extension().is_some());
+    let log = log.expect("a log file");
+    let log = log.strip_prefix(folder.path()).expect("below");
+    let whole = fs::read(folder.path().join(log)).expect("read");
+    assert!(!whole.is_empty());
+    let steps: [(&Path, &[u8]); 6] = [
+        (Path::new("lock"), b""),
+        (Path::new("log/LOCK"), b""),
+        (log, b""),
+        (log, &whole),
+        (Path::new("identity.tmp"), b"{"),
+        (Path::new("identity.json"), &fs::read(folder.path().join("identity.json")).expect("read")),
+    ];
+    for reached in 0..=steps.len() {
+        let scratch = crashed.path().join(reached.to_string());
+        fs::create_dir_all(scratch.join("log")).expect("made");
+        for (file, content) in &steps[..reached] {
+            fs::write(scratch.join(file), content).expect("written");
+        }
+        let storage = open(&scratch).await.unwrap_or_else(|error| panic!("after {reached} steps: {error}"));
+        let same = storage.identity().node_id == first.node_id;
+        assert_eq!(same, reached == steps.len(), "after {reached} steps");
+        run(&storage, 0, 3).await;
+        storage.close().await.expect("closed");
+    }
+}
+
+fn mode(path: &Path) -> u32 {
+    fs::metadata(path).expect("there").permissions().mode() & 0o777
+}
+
+#[tokio::test]
+async fn nobody_else_can_read_a_data_folder_new_or_old() {
+    let parent = tempfile::tempdir().expect("a folder");
+    let folder = parent.path().join("data/s1");
+    open(&folder).await.expect("opened").close().await.expect("closed");
+    assert_eq!([mode(&folder), mode(&folder.join("log")), mode(&folder.join("sled"))], [0o700; 3]);
+
+    // An older version left everything open.
+    let everything =
+        || files(&folder).into_iter().chain(["", "log", "sled", "snapshots"].map(|name| folder.join(name)));
+    for path in everything() {
+        let mode = if path.is_dir() { 0o755 } else { 0o644 };
+        fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("changed");
+    }
+    let storage = open(&folder).await.expect("opened");
+    let open_to_others: Vec<_> = everything().filter(|path| path.exists() && mode(path) & 0o077 != 0).collect();
+    let in_closed_folders = ["log", "sled"].map(|name| folder.join(name));
+    assert!(
+        open_to_others
+            .iter()
+            .all(|path| in_closed_folders.iter().any(|closed| path != closed && path.starts_with(closed))),
+        "{open_to_others:?}"
+    );
+    storage.close().await.expect("closed");
+}

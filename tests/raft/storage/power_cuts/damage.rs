@@ -1,0 +1,50 @@
+//! A disk that changes what was written to it: the storage refuses to start, or nothing is missing.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
+
+use super::{
+    cuts::{Moment, go_to, moments, scratch},
+    image::Loss,
+    round::Round,
+};
+use crate::storage::helpers::files;
+
+/// Changes one bit at each of `count` moments, when no power is cut; returns how often the storage refused to start.
+///
+/// # Panics
+/// If something is missing, and the storage starts all the same.
+pub(crate) async fn try_damage(round: &Round, count: usize, chance: &mut StdRng) -> usize {
+    let mut moment = round.begin();
+    let mut refused = 0;
+    for calls in moments(|| round.begin(), count, chance) {
+        go_to(&mut moment, calls);
+        let disk = scratch();
+        Loss::nothing(moment.play().disk()).leave(moment.play().disk(), disk.path());
+        let Some(damaged) = change_one_bit(disk.path(), chance) else { continue };
+        match moment.start_damaged(disk.path()).await {
+            Ok(starts) => refused += usize::from(!starts),
+            Err(problem) => panic!("{problem}\nwith {damaged} in {}", disk.keep().display()),
+        }
+    }
+    refused
+}
+
+/// Changes a bit in one of the files that cannot be rebuilt, and says where.
+fn change_one_bit(disk: &Path, chance: &mut StdRng) -> Option<String> {
+    let is_needed = |file: &PathBuf| {
+        let rebuilt = ["sled", "sled.clean"].iter().any(|name| file.iter().any(|part| part == *name));
+        !rebuilt && fs::metadata(file).is_ok_and(|file| file.len() > 0)
+    };
+    let files: Vec<PathBuf> = files(disk).into_iter().filter(is_needed).collect();
+    let file = files.choose(chance)?;
+    let mut bytes = fs::read(file).expect("read");
+    let (place, bit) = (chance.random_range(0..bytes.len()), chance.random_range(0..8));
+    bytes[place] ^= 1 << bit;
+    fs::write(file, bytes).expect("written");
+    Some(format!("bit {bit} of byte {place} changed in {}", file.display()))
+}

@@ -1,0 +1,87 @@
+//! Opens what a power cut has left, and says what is there.
+
+use std::path::Path;
+
+use openraft::{
+    RaftLogReader,
+    storage::{RaftLogStorage, RaftStateMachine},
+};
+use roomraft::{
+    model::RoomId,
+    raft::internals::{EntryPayload, Storage, StorageError},
+    registry::{Record, Registry},
+};
+
+use super::{
+    plan::{Log, State},
+    writer,
+};
+use crate::storage::helpers;
+
+/// What a folder holds.
+#[derive(Debug, Clone)]
+pub(crate) struct Found {
+    /// Right after it was opened.
+    pub(crate) opened: State,
+    /// After the node has begun.
+    pub(crate) started: State,
+}
+
+/// Opens a folder and reads everything, as a node does that starts and then follows a leader.
+///
+/// # Errors
+/// The storage's refusal.
+///
+/// # Panics
+/// If the entries that are there do not give the registry that they should.
+pub(crate) async fn look(folder: &Path, log_file_bytes: usize) -> Result<Found, StorageError> {
+    let storage = writer::open(folder, log_file_bytes).await?;
+    let opened = state(&storage).await;
+    helpers::start(&storage).await;
+    let started = state(&storage).await;
+    assert_registry(&storage, started.applied).await;
+    let last = started.log.next_index().checked_sub(1);
+    if let Some(last) = last.filter(|last| Some(*last) > started.applied) {
+        writer::commit(&storage, last).await;
+        assert_registry(&storage, Some(last)).await;
+    }
+    Ok(Found { opened, started })
+}
+
+async fn state(storage: &Storage) -> State {
+    let mut log = storage.log();
+    let purged = log.get_log_state().await.expect("read").last_purged_log_id;
+    let purged = purged.map(|log_id| (log_id.leader_id.term, log_id.index));
+    let vote = log.read_vote().await.expect("read").map(|vote| (vote.leader_id.term, vote.committed));
+    let mut entries = std::collections::BTreeMap::new();
+    for found in log.try_get_log_entries(..).await.expect("read") {
+        let (term, index) = (found.log_id.leader_id.term, found.log_id.index);
+        assert_eq!(found, writer::entry(term, index), "the content of entry {index}");
+        entries.insert(index, term);
+    }
+    let snapshot = storage.state_machine().get_current_snapshot().await.expect("read");
+    State {
+        log: Log { vote, purged, entries },
+        applied: storage.registry().last_applied().map(|log_id| log_id.index),
+        snapshot: snapshot.and_then(|snapshot| snapshot.meta.last_log_id).map(|log_id| log_id.index),
+        cluster: storage.identity().cluster_id,
+    }
+}
+
+/// Compares the registry with one to which the same commands were applied without any storage.
+async fn assert_registry(storage: &Storage, applied: Option<u64>) {
+    let mut expected = Registry::default();
+    let mut snapshot = None;
+    for index in 0..applied.map_or(0, |last| last + 1) {
+        if let EntryPayload::Normal(batch) = helpers::entry(index).payload {
+            batch.commands().expect("plain data").iter().for_each(|command| drop(expected.apply(command)));
+        }
+        if index > 2 && index.is_multiple_of(3) {
+            snapshot = Some((index, helpers::room_bytes(index)));
+        }
+    }
+    assert_eq!(helpers::image(storage), expected.records().collect::<Vec<Record>>(), "{applied:?} applied");
+    let room_id = RoomId::new("arena-own").expect("an id");
+    let found = storage.registry().load_snapshot(&room_id).await.expect("readable");
+    assert_eq!(found.map(|(meta, bytes)| (meta.version, bytes)), snapshot, "{applied:?} applied");
+}

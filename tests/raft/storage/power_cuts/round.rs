@@ -1,0 +1,138 @@
+//! One process that works with its storage, and the power cuts that are tried on its recording.
+
+use std::{fs, path::Path};
+
+use openraft::{
+    RaftSnapshotBuilder,
+    storage::{IOFlushed, RaftLogStorage, RaftStateMachine},
+    type_config::TypeConfigExt,
+};
+use rand::{Rng, rngs::StdRng};
+use roomraft::raft::internals::{StorageError, TypeConfig};
+
+use super::{
+    cuts::Moment,
+    look::{Found, look},
+    plan::{State, Step},
+    promises::Promises,
+    recording::{Play, Recording},
+    replay::Effect,
+    writer::{self, DATA, Orders, Report},
+};
+use crate::storage::helpers::copy;
+
+/// A recorded process with its orders.
+#[derive(Debug)]
+pub(crate) struct Round {
+    recording: Recording,
+    orders: Orders,
+    /// What it found when it began.
+    found: Found,
+}
+
+impl Round {
+    /// Draws a plan for a process that begins with what is on the disk `before`, and records it.
+    pub(crate) async fn record(folder: &Path, before: Option<&Path>, chance: &mut StdRng) -> Self {
+        Recording::prepare(folder, before);
+        let log_file_bytes = chance.random_range(1_000..10_000);
+        let mut state = found_in(folder, log_file_bytes).await.started;
+        let steps: Vec<Step> = (0..chance.random_range(5..60)).map(|_| next(&mut state, chance)).collect();
+        for step in &steps {
+            if let Step::InstallSnapshot { term, index } = step {
+                save_snapshot(folder, *term, *index).await;
+            }
+        }
+        Orders { log_file_bytes, steps }.save(folder);
+        Recording::run(folder, "storage::power_cuts::storage_process", writer::FOLDER);
+        Self::load(folder).await
+    }
+
+    /// Reads what was recorded in a folder.
+    pub(crate) async fn load(folder: &Path) -> Self {
+        let orders = Orders::load(folder);
+        let found = found_in(folder, orders.log_file_bytes).await;
+        Self { recording: Recording::load(folder), orders, found }
+    }
+
+    /// The disk and the promises at the begin of the recording.
+    pub(crate) fn begin(&self) -> StorageMoment<'_> {
+        let promises = Promises::new(&self.found.opened, &self.found.started);
+        StorageMoment { orders: &self.orders, play: self.recording.play(), promises }
+    }
+}
+
+fn next(state: &mut State, chance: &mut StdRng) -> Step {
+    let step = state.next_step(chance);
+    state.advance(&step);
+    step
+}
+
+/// What a process finds that begins in the folder of a round.
+async fn found_in(folder: &Path, log_file_bytes: usize) -> Found {
+    let scratch = tempfile::tempdir().expect("a folder");
+    copy(&folder.join("before"), scratch.path());
+    look(&scratch.path().join(DATA), log_file_bytes).await.expect("it was opened before")
+}
+
+/// Saves the snapshot that a leader sends, which covers the entries up to `index`.
+async fn save_snapshot(folder: &Path, term: u64, index: u64) {
+    let scratch = tempfile::tempdir().expect("a folder");
+    let leader = crate::storage::helpers::open(scratch.path()).await.expect("opened");
+    let (callback, durable) = TypeConfig::oneshot();
+    let entries: Vec<_> = (0..=index).map(|index| writer::entry(term, index)).collect();
+    leader.log().append(entries, IOFlushed::signal(callback)).await.expect("appended");
+    durable.await.expect("told").expect("durable");
+    writer::commit(&leader, index).await;
+    let built = leader.state_machine().get_snapshot_builder().await.build_snapshot().await.expect("built");
+    fs::copy(built.snapshot.path(), writer::leaders_snapshot(folder, index)).expect("copied");
+}
+
+/// A moment of the recording.
+pub(crate) struct StorageMoment<'a> {
+    orders: &'a Orders,
+    play: Play<'a>,
+    promises: Promises,
+}
+
+impl StorageMoment<'_> {
+    /// Starts on a disk that has changed what was written; returns whether the storage does start.
+    ///
+    /// # Errors
+    /// If it starts, and something is missing.
+    pub(crate) async fn start_damaged(&self, disk: &Path) -> Result<bool, String> {
+        match self.look(disk).await? {
+            Ok(found) => self.promises.check_damaged(&found.opened).map(|()| true),
+            Err(_) => Ok(false),
+        }
+    }
+
+    /// The outer error is a panic, the inner one the storage's refusal.
+    async fn look(&self, disk: &Path) -> Result<Result<Found, StorageError>, String> {
+        let (data, log_file_bytes) = (disk.join(DATA), self.orders.log_file_bytes);
+        let found = tokio::spawn(async move { look(&data, log_file_bytes).await }).await;
+        found.map_err(|panic| panic.to_string())
+    }
+}
+
+impl Moment for StorageMoment<'_> {
+    fn next_change(&mut self) -> bool {
+        while let Some(effect) = self.play.next() {
+            let Effect::Report(report) = effect else { return true };
+            match serde_json::from_str(&report).expect("a report") {
+                Report::Begin(at) => self.promises.begin(&self.orders.steps[at]),
+                Report::Entries(count) => self.promises.acknowledge_entries(count),
+                Report::End(at) => self.promises.end(&self.orders.steps[at]),
+            }
+        }
+        false
+    }
+
+    fn play(&self) -> &Play<'_> {
+        &self.play
+    }
+
+    async fn start(&self, disk: &Path) -> Result<(), String> {
+        let found = self.look(disk).await?.map_err(|refused| refused.to_string())?;
+        self.promises.check(&found.opened)
+    }
+}

@@ -1,0 +1,70 @@
+//! Redis's index of attributes, read and spoiled behind the back of the handles.
+
+use roomraft::{
+    adapter::{Consistency, DistributedAdapter},
+    model::{RoomQuery, RoomRegistration},
+};
+
+use super::{side::room_type, steps::TYPES};
+
+/// The index of each type's only shard.
+pub struct Index {
+    connection: redis::Connection,
+    prefix: String,
+    /// Whether it has been spoiled in this sequence, and may still wait to be rebuilt.
+    is_spoiled: [bool; TYPES],
+}
+
+impl Index {
+    pub fn new(url: &str, prefix: String) -> Self {
+        let connection = redis::Client::open(url).unwrap().get_connection().unwrap();
+        Self { connection, prefix, is_spoiled: [false; TYPES] }
+    }
+
+    fn script<T: redis::FromRedisValue>(&mut self, number: usize, code: &str) -> T {
+        let base = format!("{}{{{}#0}}:", self.prefix, room_type(number));
+        redis::Script::new(code).key(base).invoke(&mut self.connection).unwrap()
+    }
+
+    /// An earlier release leaves the number of rooms right if it only changes their attributes, but drops the clock's mark.
+    pub fn spoil(&mut self, number: usize, by_earlier_release: bool) {
+        let outdate = "redis.call('ZREMRANGEBYLEX', KEYS[1] .. 'attributes', '-', '(r') \
+                       local clock = tonumber(redis.call('GET', KEYS[1] .. 'clock') or 0) \
+                       redis.call('SET', KEYS[1] .. 'clock', string.format('%.0f', clock + 1))";
+        self.script::<()>(
+            number,
+            if by_earlier_release { outdate } else { "redis.call('DEL', KEYS[1] .. 'attributes')" },
+        );
+        self.is_spoiled[number] = true;
+    }
+
+    /// Joins use the index unless it was spoiled, and it has the entries of the open rooms and no others.
+    pub async fn check(&mut self, handle: &dyn DistributedAdapter) -> Result<(), String> {
+        let online = handle.servers(Consistency::Linearizable).await.unwrap();
+        let open = RoomQuery { has_space: Some(true), not_locked: Some(true), ..RoomQuery::default() };
+        let mut rooms = handle.rooms(&open, Consistency::Linearizable).await.unwrap();
+        rooms.retain(|room| online.iter().any(|server| Some(&server.server_id) == room.server_id.as_ref()));
+        let read = "return { redis.call('GET', KEYS[1] .. 'clock') or '', redis.call('ZCARD', KEYS[1] .. 'attributes'), \
+                    redis.call('ZLEXCOUNT', KEYS[1] .. 'attributes', '[r', '(s') }";
+        for number in 0..TYPES {
+            let of_type: Vec<_> = rooms.iter().filter(|room| room.room_type == room_type(number)).collect();
+            let (clock, entries, listed): (String, usize, usize) = self.script(number, read);
+            let is_used = (clock.is_empty() || clock.starts_with('0')) && listed == of_type.len();
+            let expected: usize = of_type.iter().copied().map(entries_of).sum();
+            let is_right = if is_used { entries == expected } else { self.is_spoiled[number] };
+            if !is_right {
+                return Err(format!("{entries} entries for {listed} rooms at {clock}, not {expected} for {of_type:?}"));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn entries_of(room: &RoomRegistration) -> usize {
+    let terms = match room.metadata.entries().len() {
+        count @ 0..=4 => (1 << count) - 1,
+        count @ 5..=32 => count,
+        _ => 1,
+    };
+    1 + 2 * terms
+}

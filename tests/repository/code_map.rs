@@ -1,0 +1,146 @@
+//! The code map on the crate's front page is true: each folder is in it and uses only what is in the rows below.
+//! Within a folder, no files import each other.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::{Path, PathBuf},
+};
+
+use proc_macro2::{Ident, TokenStream, TokenTree};
+
+const FRONT_PAGE: &str = include_str!("../../src/lib.rs");
+
+/// The names in each row of the map, from the top.
+fn rows() -> Vec<Vec<&'static str>> {
+    let map =
+        FRONT_PAGE.split("# Code map").nth(1).and_then(|rest| rest.split("```").nth(1)).expect("a map in a fence");
+    let names = |line: &'static str| line.trim_start_matches("//!").split_once('|').map(|(names, _)| names);
+    map.lines().filter_map(names).map(|names| names.split_whitespace().collect()).collect()
+}
+
+fn source_files(folder: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
+    let files = entries.flat_map(|path| if path.is_dir() { source_files(&path) } else { vec![path] });
+    files.filter(|path| path.extension().is_some_and(|extension| extension == "rs")).collect()
+}
+
+/// A module as its path from the crate's root.
+type Module = Vec<String>;
+
+/// Every file of the crate, by its module.
+fn modules() -> BTreeMap<Module, PathBuf> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let module = |file: &Path| {
+        let inside = file.strip_prefix(&root).expect("a file of the crate").with_extension("");
+        let names = inside.iter().map(|name| name.to_string_lossy().into_owned());
+        names.filter(|name| name != "mod" && name != "lib").collect()
+    };
+    source_files(&root).into_iter().map(|file| (module(&file), file)).collect()
+}
+
+/// The paths behind `crate::` and `super::` in a file's imports, code and macros, each from the crate's root.
+fn used_paths(module: &[String], file: &Path, with_tests: bool) -> Vec<Module> {
+    let mut used = Vec::new();
+    let tokens = fs::read_to_string(file).expect("readable").parse().expect("it compiles");
+    find_paths(tokens, module, with_tests, &mut used);
+    used
+}
+
+fn find_paths(tokens: TokenStream, module: &[String], with_tests: bool, used: &mut Vec<Module>) {
+    let tokens: Vec<TokenTree> = tokens.into_iter().collect();
+    let word = |place: Option<usize>| place.map(|place| tokens[place].to_string()).unwrap_or_default();
+    for (place, token) in tokens.iter().enumerate() {
+        match token {
+            TokenTree::Group(body) if word(place.checked_sub(2)) == "mod" => {
+                let name = word(place.checked_sub(1));
+                if with_tests || name != "tests" {
+                    find_paths(body.stream(), &[module, &[name]].concat(), with_tests, used);
+                }
+            }
+            TokenTree::Group(group) => find_paths(group.stream(), module, with_tests, used),
+            TokenTree::Ident(name) if name == "crate" => read_path(&tokens[place + 1..], Vec::new(), used),
+            TokenTree::Ident(name) if name == "super" => {
+                read_path(&tokens[place + 1..], module[..module.len().saturating_sub(1)].to_vec(), used);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Reads what follows a part of a path: `::name…`, `::{a::…, b}`, or nothing.
+fn read_path(rest: &[TokenTree], path: Module, used: &mut Vec<Module>) {
+    let is = |token: &TokenTree, mark| matches!(token, TokenTree::Punct(found) if found.as_char() == mark);
+    let longer = |name: &Ident| [&path[..], &[name.to_string()]].concat();
+    match rest {
+        [colon, _, TokenTree::Ident(name), rest @ ..] if is(colon, ':') => read_path(rest, longer(name), used),
+        [colon, _, TokenTree::Group(list), ..] if is(colon, ':') => {
+            for item in list.stream().into_iter().collect::<Vec<_>>().split(|token| is(token, ',')) {
+                if let [TokenTree::Ident(name), rest @ ..] = item {
+                    read_path(rest, longer(name), used);
+                }
+            }
+        }
+        _ => used.push(path),
+    }
+}
+
+#[test]
+fn every_folder_uses_only_what_is_below_it_in_the_code_map() {
+    let rows = rows();
+    let row_of = |name: &str| rows.iter().position(|row| row.contains(&name));
+    let mut wrong = Vec::new();
+    for (module, file) in modules() {
+        let Some(top) = module.first().filter(|_| module != ["adapter", "former_paths"]) else { continue };
+        let Some(own) = row_of(top) else {
+            wrong.push(format!("`{top}` is not in the code map of src/lib.rs: add it to the row where it belongs"));
+            continue;
+        };
+        for used in used_paths(&module, &file, true).iter().filter_map(|path| path.first()) {
+            if used != top && row_of(used).is_some_and(|row| row <= own) {
+                wrong.push(format!(
+                    "{} uses `{used}`, which is not below `{top}` in the code map of src/lib.rs: move what it needs \
+                     to `{top}` or below, or have the caller pass it in",
+                    file.display()
+                ));
+            }
+        }
+    }
+    wrong.sort();
+    wrong.dedup();
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn the_map_names_nothing_that_does_not_exist() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    for name in rows().into_iter().flatten() {
+        let exists = root.join(name).is_dir() || root.join(format!("{name}.rs")).is_file();
+        assert!(exists, "the code map names `{name}`, which is neither a folder nor a file of src");
+    }
+}
+
+/// A file may use the modules that contain it, and what they export: the methods of one type may be in several files.
+#[test]
+fn no_file_imports_one_that_leads_back_to_it() {
+    let modules = modules();
+    let file_of = |path: &Module| (0..=path.len()).rev().find_map(|length| modules.get_key_value(&path[..length]));
+    let mut imports: BTreeMap<&Module, BTreeSet<&Module>> = BTreeMap::new();
+    for (module, file) in modules.iter().filter(|(module, _)| *module != &["adapter", "former_paths"]) {
+        let paths = used_paths(module, file, false);
+        let used = paths.iter().filter_map(file_of).map(|(used, _)| used);
+        imports.insert(module, used.filter(|used| !module.starts_with(used) && !used.starts_with(module)).collect());
+    }
+    // What remains after removing those that import nothing, and those that nothing imports, is part of a cycle.
+    loop {
+        let before = imports.clone();
+        imports.retain(|module, used| {
+            used.iter().any(|used| before.contains_key(used)) && before.values().any(|others| others.contains(module))
+        });
+        if imports.len() == before.len() {
+            break;
+        }
+    }
+    let names: Vec<String> = imports.keys().map(|module| module.join("::")).collect();
+    assert!(names.is_empty(), "these files import each other; move what they share into one of them: {names:#?}");
+}

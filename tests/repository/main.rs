@@ -1,0 +1,6 @@
+//! The repository's own files: the code map, the manual and the SDK packages.
+#![expect(clippy::expect_used, reason = "tests report failures by panicking")]
+
+mod code_map;
+mod manual;
+mod sdk_packages;
