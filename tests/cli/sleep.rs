@@ -34,7 +34,7 @@ impl Room for Diary {
 }
 
 #[test]
-#[ignore = "a process that other tests start: it serves until it is killed"]
+#[ignore = "a child process of other tests"]
 fn serve() {
     let Ok(arguments) = std::env::var(ARGUMENTS) else { return };
     let words: Vec<OsString> = ["game"].into_iter().chain(arguments.lines()).map(Into::into).collect();

@@ -237,7 +237,7 @@ fn arguments() -> Option<BTreeMap<String, String>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a process that other tests start: it serves until it is killed"]
+#[ignore = "a child process of other tests"]
 async fn serve() {
     let Some(arguments) = arguments() else { return };
     tracing_subscriber::fmt().with_writer(io::stderr).init();

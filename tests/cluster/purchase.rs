@@ -62,7 +62,7 @@ impl RoomHooks for Shop {
 
 /// A shop's process, until it is killed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a process of the other test, which starts it"]
+#[ignore = "a child process of other tests"]
 async fn serve() {
     let orders = env::var(ORDERS).expect("started by the other test");
     let [name, folder, listen, port, peers, secret] =

@@ -16,7 +16,7 @@ use test_support::{
 };
 
 #[test]
-#[ignore = "a process that other tests start: it serves until it is killed"]
+#[ignore = "a child process of other tests"]
 fn serve() {
     if std::env::var_os(ARGUMENTS).is_some() {
         shop::serve();

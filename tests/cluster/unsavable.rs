@@ -29,7 +29,7 @@ impl Room for Maze {
 }
 
 #[test]
-#[ignore = "a process that other tests start: it serves until it is killed"]
+#[ignore = "a child process of other tests"]
 fn serve() {
     if std::env::var_os(ARGUMENTS).is_some() {
         Game::from_env().expect("valid settings").room::<Maze>("maze").run().expect("the game serves");

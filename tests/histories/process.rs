@@ -77,7 +77,7 @@ pub struct Registered {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a process of the other tests, which start it"]
+#[ignore = "a child process of other tests"]
 async fn node_process() {
     let settings: Settings = serde_json::from_str(&env::var(SETTINGS).expect("started by another test")).unwrap();
     let options = options(settings);

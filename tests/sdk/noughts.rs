@@ -14,7 +14,7 @@ use crate::chromium::Browser;
 mod game;
 
 #[test]
-#[ignore = "a process that other tests start: it serves until it is killed"]
+#[ignore = "a child process of other tests"]
 fn serve() {
     if std::env::var_os(ARGUMENTS).is_some() {
         game::with_room_and_page(Game::from_env().expect("valid settings")).run().expect("the game serves");

@@ -19,7 +19,7 @@ mod example;
 const TEXT: &str = "document.body.innerText";
 
 #[test]
-#[ignore = "a process that other tests start: it serves until it is killed"]
+#[ignore = "a child process of other tests"]
 fn serve() {
     if std::env::var_os(ARGUMENTS).is_some() {
         let game = example::with_rooms_and_page(Game::from_env().expect("valid settings"));

@@ -31,10 +31,11 @@ fn handle(folder: &Path) -> RaftAdapter {
     RaftAdapter::new(RaftOptions::new(config))
 }
 
-/// Not a test of its own: the process whose disk is full at some time. It ends as the binary does.
+/// The process whose disk is full at some time. It ends as the binary does.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "a child process of other tests"]
 async fn writer_process() {
-    let Ok(folder) = std::env::var(FOLDER) else { return };
+    let folder = std::env::var(FOLDER).expect("set by the parent test");
     let handle = handle(Path::new(&folder));
     if let Err(error) = handle.connect().await {
         println!("ended {error}");
@@ -95,7 +96,7 @@ fn start(folder: &Path, blocks: u64) -> Child {
     Command::new("sh")
         .args(["-c", &limited])
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", "adapter::full_disk::writer_process", "--nocapture"])
+        .args(["--ignored", "--exact", "adapter::full_disk::writer_process", "--nocapture"])
         .env(FOLDER, folder)
         .stdout(Stdio::piped())
         .spawn()

@@ -21,10 +21,11 @@ const ADDRESSES: &str = "ROOMRAFT_TEST_NODE_ADDRESSES";
 const NUMBER: &str = "ROOMRAFT_TEST_NODE_NUMBER";
 const HELD: Duration = Duration::from_mins(30);
 
-/// Not a test of its own: the process that is killed. It does what the lines on its standard input say.
+/// The process that is killed. It does what the lines on its standard input say.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "a child process of other tests"]
 async fn node_process() {
-    let Ok(number) = std::env::var(NUMBER) else { return };
+    let number = std::env::var(NUMBER).expect("set by the parent test");
     let handle = RaftAdapter::new(options(number.parse().unwrap()));
     handle.connect().await.unwrap();
     handle.servers(Consistency::Linearizable).await.unwrap();
@@ -93,7 +94,7 @@ pub(crate) struct Process {
 impl Process {
     fn start(folder: &Path, addresses: &str, number: usize) -> Self {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "adapter::killed::node_process", "--nocapture"])
+            .args(["--ignored", "--exact", "adapter::killed::node_process", "--nocapture"])
             .env(FOLDER, folder)
             .env(ADDRESSES, addresses)
             .env(NUMBER, number.to_string())

@@ -12,10 +12,11 @@ use super::helpers::{commit, copy, entry, image, log_id, open, run, start};
 
 const FOLDER: &str = "ROOMRAFT_TEST_CRASH_FOLDER";
 
-/// Not a test of its own: the process that is killed. It writes and tells what it has acknowledged.
+/// The process that is killed. It writes and tells what it has acknowledged.
 #[tokio::test]
+#[ignore = "a child process of other tests"]
 async fn writer_process() {
-    let Ok(folder) = std::env::var(FOLDER) else { return };
+    let folder = std::env::var(FOLDER).expect("set by the parent test");
     let storage = open(Path::new(&folder)).await.expect("opened");
     start(&storage).await;
     let mut log = storage.log();
@@ -40,7 +41,7 @@ async fn writer_process() {
 /// Runs the writer until it has acknowledged `count` entries, and kills it; gives the last acknowledged.
 fn run_and_kill(folder: &Path, count: usize) -> u64 {
     let mut child = Command::new(std::env::current_exe().expect("this program"))
-        .args(["--exact", "storage::crash::writer_process", "--nocapture"])
+        .args(["--ignored", "--exact", "storage::crash::writer_process", "--nocapture"])
         .env(FOLDER, folder)
         .stdout(Stdio::piped())
         .spawn()

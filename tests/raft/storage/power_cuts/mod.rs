@@ -32,20 +32,20 @@ use self::{
     round::Round,
 };
 
-/// Not a test of its own: the process that is recorded.
+/// The process that is recorded.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "a child process of other tests"]
 async fn storage_process() {
-    if let Ok(folder) = std::env::var(writer::FOLDER) {
-        writer::follow(Path::new(&folder)).await;
-    }
+    let folder = std::env::var(writer::FOLDER).expect("set by the parent test");
+    writer::follow(Path::new(&folder)).await;
 }
 
-/// Not a test of its own: the node that is recorded.
+/// The node that is recorded.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "a child process of other tests"]
 async fn node_process() {
-    if let Ok(folder) = std::env::var(node::FOLDER) {
-        node::run(Path::new(&folder)).await;
-    }
+    let folder = std::env::var(node::FOLDER).expect("set by the parent test");
+    node::run(Path::new(&folder)).await;
 }
 
 /// A number from a variable, or the one that suits a short round.

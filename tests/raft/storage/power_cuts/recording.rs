@@ -42,7 +42,7 @@ impl Recording {
     pub(crate) fn run(folder: &Path, process: &str, variable: &str) {
         let program = std::env::current_exe().expect("this program");
         let mut command = calls::recorded(&program, &folder.join("calls"));
-        let ended = command.args(["--exact", process, "--nocapture"]).env(variable, folder).output();
+        let ended = command.args(["--ignored", "--exact", process, "--nocapture"]).env(variable, folder).output();
         let ended = ended.expect("strace is installed");
         assert!(ended.status.success(), "{process} in {}: {ended:?}", folder.display());
     }
