@@ -26,9 +26,8 @@ use bench_support::{
     Options, child,
     etcd::Etcd,
     figures::{self, Figure, maximum, median},
+    raft_node::RaftCluster,
 };
-
-use nodes::Nodes;
 
 /// How long both clusters are left alone before a kill.
 const REST: Duration = Duration::from_secs(1);
@@ -59,10 +58,10 @@ fn main() -> ExitCode {
 }
 
 fn measure(options: &Options) -> Vec<Figure> {
-    let (mut nodes, mut etcd) = (Nodes::start(), Etcd::start());
+    let (mut cluster, mut etcd) = (RaftCluster::start(3), Etcd::start());
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for turn in 1..=options.number("--kills", 5, 20) {
-        let outage = nodes.lose_leader(REST);
+        let outage = nodes::lose_leader(&mut cluster, REST);
         let beside = etcd.as_mut().map(|etcd| puts::lose_leader(etcd, REST));
         let peer = beside.map(|peer| format!(", etcd {:.0} ms", peer.first)).unwrap_or_default();
         eprintln!("kill {turn}: a write is accepted after {:.0} ms{peer}", outage.first);

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bench_support::{child, raft_node};
+use bench_support::raft_node;
 use roomraft::{adapter::DistributedAdapter, raft::RaftAdapter};
 use serde_json::{Value, json};
 use tokio::{
@@ -20,19 +20,11 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Serves until the parent is gone.
 pub fn serve(role: &Value) {
-    let runtime = bench_support::runtime();
-    let adapter = raft_node::adapter(role);
-    runtime.block_on(adapter.connect()).expect("the node joins its cluster");
     let own = raft_node::name("server", role);
-    child::serve(|command| {
-        if command == "write" {
-            let began = Instant::now();
-            let accepted = runtime.block_on(async { timeout(PATIENCE, until_accepted(&adapter, &own)).await });
-            accepted.expect("a write is accepted");
-            return json!(began.elapsed().as_secs_f64() * 1000.0);
-        }
-        let status = adapter.status().expect("it is connected");
-        json!({ "leader": status.leader, "applied": status.last_applied, "quorum": status.quorum })
+    raft_node::serve(role, async |adapter, _| {
+        let began = Instant::now();
+        timeout(PATIENCE, until_accepted(&adapter, &own)).await.expect("a write is accepted");
+        json!(began.elapsed().as_secs_f64() * 1000.0)
     });
 }
 

@@ -29,10 +29,9 @@ mod redis_reads;
 use std::process::ExitCode;
 
 use bench_support::{
-    Options,
-    child::{self, Child},
+    Options, child,
     figures::{Figure, median},
-    raft_node,
+    raft_node::RaftCluster,
 };
 use callers::Slice;
 use redis_reads::RedisReads;
@@ -59,13 +58,9 @@ fn main() -> ExitCode {
 fn measure(options: &Options) -> Vec<Figure> {
     let (turns, seconds) = (options.number("--turns", 3, 7), options.number("--seconds", 1, 2));
     let rooms = options.number("--rooms", 10_000, 10_000);
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let mut nodes: Vec<Child> = raft_node::roles(3, folder.path()).iter().map(Child::start).collect();
-    for node in &mut nodes {
-        node.ask("ready");
-    }
-    let record = nodes[0].ask(json!({ "fill": rooms }));
-    nodes[2].ask(json!({ "until": rooms }));
+    let mut cluster = RaftCluster::start(3);
+    let record = cluster.nodes[0].ask(json!({ "fill": rooms }));
+    cluster.nodes[2].ask(json!({ "until": rooms }));
     let mut redis = RedisReads::start(&record);
     let mut figures = Vec::new();
     for callers in [1, 64] {
@@ -74,7 +69,7 @@ fn measure(options: &Options) -> Vec<Figure> {
             // The first turn warms up and is not counted.
             for turn in 0..=turns {
                 let slices = (
-                    nodes[2].ask(json!({ "read": read, "callers": callers, "seconds": seconds })),
+                    cluster.nodes[2].ask(json!({ "read": read, "callers": callers, "seconds": seconds })),
                     redis.as_mut().map(|redis| redis.run(command, callers, seconds)),
                 );
                 if turn > 0 {

@@ -3,7 +3,6 @@
 use std::{hint::black_box, sync::Arc, time::Duration};
 
 use bench_support::{
-    child,
     game_server::{self, live_room},
     raft_node,
 };
@@ -23,22 +22,17 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// Serves until the parent is gone.
 pub fn serve(role: &Value) {
-    let runtime = bench_support::runtime();
-    let adapter = raft_node::adapter(role);
-    runtime.block_on(adapter.connect()).expect("the node joins its cluster");
-    let node = Node { adapter, room_type: RoomType::new("arena").expect("a name"), role: role.clone() };
     let mut rooms: Arc<[RoomId]> = Arc::default();
-    child::serve(|command| {
-        let order: Value = serde_json::from_str(command).unwrap_or_default();
+    raft_node::serve(role, async |adapter, order| {
+        let node = Node { adapter, room_type: RoomType::new("arena").expect("a name"), role: role.clone() };
         let number = |key: &str| order[key].as_u64().unwrap_or_default();
         if let Some(read) = order["read"].as_str() {
-            let read = node.run(read, &rooms, number("callers"), number("seconds"));
-            return json!(runtime.block_on(read));
+            return json!(node.run(read, &rooms, number("callers"), number("seconds")).await);
         }
         if order["fill"].is_u64() {
-            return runtime.block_on(node.fill(number("fill")));
+            return node.fill(number("fill")).await;
         }
-        rooms = runtime.block_on(node.until(number("until"))).into();
+        rooms = node.until(number("until")).await.into();
         json!(rooms.len())
     });
 }

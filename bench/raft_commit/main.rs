@@ -27,8 +27,9 @@ use bench_support::{
     Options, child,
     etcd::{self, Etcd},
     figures::{Figure, median},
+    raft_node::RaftCluster,
 };
-use nodes::{Nodes, Work};
+use nodes::Work;
 use serde::Deserialize;
 
 /// The bytes of a payload.
@@ -56,7 +57,7 @@ fn main() -> ExitCode {
 
 fn measure(options: &Options) -> Vec<Figure> {
     let (turns, seconds) = (options.number("--turns", 3, 7), options.number("--seconds", 1, 3));
-    let (mut three, mut one, etcd) = (Nodes::start(3), Nodes::start(1), Etcd::start());
+    let (mut three, mut one, etcd) = (RaftCluster::start(3), RaftCluster::start(1), Etcd::start());
     let mut figures = Vec::new();
     let only = options.number("--callers", 0, 0);
     for callers in [1, 16, 64, 256].into_iter().filter(|callers| only == 0 || only == *callers) {
@@ -64,10 +65,10 @@ fn measure(options: &Options) -> Vec<Figure> {
         // The first turn warms up and is not counted.
         for turn in 0..=turns {
             let slices = [
-                (&mut locks, Some(three.run(Work::Locks, callers, seconds))),
+                (&mut locks, Some(nodes::run(&mut three, Work::Locks, callers, seconds))),
                 (&mut puts, etcd.as_ref().map(|etcd| put(etcd, callers, seconds))),
-                (&mut rooms, Some(three.run(Work::Registrations, callers, seconds))),
-                (&mut alone, Some(one.run(Work::Locks, callers, seconds))),
+                (&mut rooms, Some(nodes::run(&mut three, Work::Registrations, callers, seconds))),
+                (&mut alone, Some(nodes::run(&mut one, Work::Locks, callers, seconds))),
                 (&mut appends, Some(disk::run(seconds))),
             ];
             for (all, slice) in slices {
@@ -82,7 +83,7 @@ fn measure(options: &Options) -> Vec<Figure> {
     let trip = disk::round_trip_ms();
     let (mut ours, mut bound) = (Vec::new(), Vec::new());
     for _ in 0..turns {
-        let (slice, flush) = disk::beside(|| three.run(Work::Locks, 1, seconds));
+        let (slice, flush) = disk::beside(|| nodes::run(&mut three, Work::Locks, 1, seconds));
         ours.push(slice.p50_ms);
         bound.push(flush + 2.0 * trip);
     }

@@ -6,7 +6,6 @@ use std::{
 };
 
 use bench_support::{
-    child,
     game_server::{self, live_room},
     raft_node,
 };
@@ -22,13 +21,14 @@ use super::PAYLOAD_BYTES;
 
 /// Serves until the parent is gone.
 pub fn serve(role: &Value) {
-    let runtime = bench_support::runtime();
-    let node = runtime.block_on(Node::start(role));
-    child::serve(|command| {
-        let words: Vec<&str> = command.split(' ').collect();
-        let [work, callers, seconds] = words[..] else { return json!("ready") };
-        let (callers, seconds) = (callers.parse().expect("a number"), seconds.parse().expect("a number"));
-        json!(runtime.block_on(node.run(work, callers, Duration::from_secs(seconds))))
+    let mut registered = None;
+    raft_node::serve(role, async |adapter, command| {
+        let node = match &registered {
+            Some(node) => node,
+            None => registered.insert(Node::register(adapter, role).await),
+        };
+        let (work, callers, seconds): (String, _, _) = serde_json::from_value(command).expect("a command");
+        json!(node.run(&work, callers, Duration::from_secs(seconds)).await)
     });
 }
 
@@ -41,9 +41,7 @@ struct Node {
 }
 
 impl Node {
-    async fn start(role: &Value) -> Self {
-        let adapter = raft_node::adapter(role);
-        adapter.connect().await.expect("the node joins its cluster");
+    async fn register(adapter: Arc<RaftAdapter>, role: &Value) -> Self {
         let room_type = RoomType::new("arena").expect("a name");
         let shared: Arc<dyn DistributedAdapter> = Arc::clone(&adapter) as _;
         let server = game_server::online(shared, raft_node::name("server", role), room_type.clone(), 4).await;

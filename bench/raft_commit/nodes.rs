@@ -2,8 +2,8 @@
 
 use std::{fmt, time::Duration};
 
-use bench_support::{child::Child, figures, raft_node, share};
-use tempfile::TempDir;
+use bench_support::{child::Child, figures, raft_node::RaftCluster, share};
+use serde_json::json;
 
 use super::Slice;
 
@@ -25,38 +25,15 @@ impl fmt::Display for Work {
     }
 }
 
-/// A cluster.
-pub struct Nodes {
-    nodes: Vec<Child>,
-    _folder: TempDir,
-}
-
-impl Nodes {
-    /// Starts so many nodes and waits until they are a cluster.
-    pub fn start(count: usize) -> Self {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let mut nodes: Vec<Child> = raft_node::roles(count, folder.path()).iter().map(Child::start).collect();
-        for node in &mut nodes {
-            node.ask("ready");
-        }
-        Self { nodes, _folder: folder }
-    }
-
-    /// Has so many callers, spread over the nodes, work for so long.
-    pub fn run(&mut self, work: Work, callers: usize, seconds: usize) -> Slice {
-        let count = self.nodes.len();
-        let processor_time = |nodes: &[Child]| nodes.iter().map(Child::processor_time).sum::<f64>();
-        let before = processor_time(&self.nodes);
-        for (number, node) in self.nodes.iter_mut().enumerate() {
-            node.order(format!("{work} {} {seconds}", share(callers, count, number)));
-        }
-        let mut times: Vec<u64> = Vec::new();
-        for node in &mut self.nodes {
-            times.extend(serde_json::from_value::<Vec<u64>>(node.answer()).expect("times in microseconds"));
-        }
-        let processor_us = (processor_time(&self.nodes) - before) * 1e6 / figures::count(times.len().max(1));
-        Slice { processor_us, ..slice(times, seconds) }
-    }
+/// Has so many callers, spread over the nodes, work for so long.
+pub fn run(cluster: &mut RaftCluster, work: Work, callers: usize, seconds: usize) -> Slice {
+    let count = cluster.nodes.len();
+    let processor_time = |nodes: &[Child]| nodes.iter().map(Child::processor_time).sum::<f64>();
+    let before = processor_time(&cluster.nodes);
+    let answers = cluster.ask_all(|number| json!([work.to_string(), share(callers, count, number), seconds]));
+    let times = serde_json::from_value::<Vec<Vec<u64>>>(answers.into()).expect("times in microseconds").concat();
+    let processor_us = (processor_time(&cluster.nodes) - before) * 1e6 / figures::count(times.len().max(1));
+    Slice { processor_us, ..slice(times, seconds) }
 }
 
 /// Rates and percentiles of times in microseconds.

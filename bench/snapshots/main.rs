@@ -22,7 +22,7 @@ use bench_support::{
     Options,
     child::{self, Child},
     figures::{Figure, count, maximum, median},
-    raft_node,
+    raft_node::RaftCluster,
 };
 use folder::Sizes;
 use serde_json::{Value, json};
@@ -43,18 +43,12 @@ fn main() -> ExitCode {
     bench_support::run("snapshots", &["--rounds", "--callers", "--restarts"], measure)
 }
 
-/// The nodes, and where the data of the last of them are.
-struct Cluster {
-    roles: Vec<Value>,
-    nodes: Vec<Child>,
-    folder: tempfile::TempDir,
-}
-
 fn measure(options: &Options) -> Vec<Figure> {
     let (rounds, callers) = (options.number("--rounds", 10, 120), options.number("--callers", 16, 16));
-    let mut cluster = Cluster::start();
-    cluster.all(|number| json!({ "fill": bench_support::share(ROOMS, 3, number) }));
-    let before = cluster.sizes();
+    let mut cluster = RaftCluster::start(3);
+    let directory = cluster.data_directory(2);
+    cluster.ask_all(|number| json!({ "fill": bench_support::share(ROOMS, 3, number) }));
+    let before = Sizes::of(&directory);
     let mut figures = Vec::new();
     let (mut rates, mut quiet, mut busy) = (Vec::new(), Vec::new(), Vec::new());
     for round in 1..=rounds {
@@ -68,7 +62,7 @@ fn measure(options: &Options) -> Vec<Figure> {
         rates.push(count(ROOMS * STATE_BYTES) / MEBIBYTE / began.elapsed().as_secs_f64());
         busy.extend(answers.into_iter().take(1));
         if round == 1 {
-            let after = cluster.sizes();
+            let after = Sizes::of(&directory);
             figures.push(Figure::alone(
                 "growth of the log, a byte of state".to_owned(),
                 (after.log - before.log) / count(ROOMS * STATE_BYTES),
@@ -85,19 +79,19 @@ fn measure(options: &Options) -> Vec<Figure> {
         let case = format!("a seat while all rooms are saved, beside none, {name}");
         figures.push(Figure { case, ours: of(&busy), peer: Some(of(&quiet)), unit: "ms" });
     }
-    cluster.sizes().report(&mut figures, &format!("after {rounds} rounds"));
+    Sizes::of(&directory).report(&mut figures, &format!("after {rounds} rounds"));
     restarts(&mut cluster, rounds, options.number("--restarts", 2, 5), &mut figures);
-    cluster.sizes().report(&mut figures, "after the restarts");
+    Sizes::of(&directory).report(&mut figures, "after the restarts");
     figures
 }
 
 /// Starts the last node again and again, by turns after an orderly stop and after a kill.
-fn restarts(cluster: &mut Cluster, version: usize, times: usize, figures: &mut Vec<Figure>) {
+fn restarts(cluster: &mut RaftCluster, version: usize, times: usize, figures: &mut Vec<Figure>) {
     let (mut clean, mut killed) = (Vec::new(), Vec::new());
     for _ in 0..times {
         cluster.nodes[2].ask(json!("stop"));
-        clean.push(cluster.restart_last(version));
-        killed.push(cluster.restart_last(version));
+        clean.push(restart_last(cluster, version));
+        killed.push(restart_last(cluster, version));
     }
     figures.push(Figure::alone(
         "from its start until a node is back, after an orderly stop".to_owned(),
@@ -107,38 +101,11 @@ fn restarts(cluster: &mut Cluster, version: usize, times: usize, figures: &mut V
     figures.push(Figure::alone("from its start until a node is back, after kill -9".to_owned(), median(&killed), "s"));
 }
 
-impl Cluster {
-    fn start() -> Self {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let roles = raft_node::roles(3, folder.path());
-        let nodes = roles.iter().map(Child::start).collect();
-        let mut cluster = Self { roles, nodes, folder };
-        cluster.all(|_| json!("ready"));
-        cluster
-    }
-
-    /// Gives each node an order of its own, and waits until all have done theirs.
-    fn all(&mut self, order: impl Fn(usize) -> Value) {
-        for (number, node) in self.nodes.iter_mut().enumerate() {
-            node.order(order(number));
-        }
-        for node in &mut self.nodes {
-            node.answer();
-        }
-    }
-
-    /// What the folder of the last node holds.
-    fn sizes(&self) -> Sizes {
-        Sizes::of(&self.folder.path().join(raft_node::name("server", &self.roles[2])))
-    }
-
-    /// Ends the last node at once and starts it again; gives the seconds until it has the state of a version.
-    fn restart_last(&mut self, version: usize) -> f64 {
-        drop(self.nodes.pop());
-        let began = Instant::now();
-        let mut node = Child::start(&self.roles[2]);
-        node.ask(json!({ "has": version }));
-        self.nodes.push(node);
-        began.elapsed().as_secs_f64()
-    }
+/// Kills the last node and starts it again. Returns the seconds until it has the snapshots of `version`.
+fn restart_last(cluster: &mut RaftCluster, version: usize) -> f64 {
+    cluster.nodes[2].kill();
+    let began = Instant::now();
+    cluster.restart(2);
+    cluster.nodes[2].ask(json!({ "has": version }));
+    began.elapsed().as_secs_f64()
 }

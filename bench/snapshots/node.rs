@@ -9,7 +9,6 @@ use std::{
 };
 
 use bench_support::{
-    child,
     figures::percentile,
     game_server::{self, live_room},
     raft_node,
@@ -35,25 +34,20 @@ const PAUSE: Duration = Duration::from_millis(5);
 
 /// Serves until the parent is gone.
 pub fn serve(role: &Value) {
-    let runtime = bench_support::runtime();
-    let adapter: Arc<dyn DistributedAdapter> = raft_node::adapter(role);
-    runtime.block_on(adapter.connect()).expect("the node joins its cluster");
     let mut owner = None;
-    child::serve(|command| {
-        let order: Value = serde_json::from_str(command).expect("the parent writes JSON");
+    raft_node::serve(role, async |adapter, order| {
         if let Some(rooms) = order["fill"].as_u64() {
-            let name = raft_node::name("server", role);
-            owner = Some(runtime.block_on(Owner::start(Arc::clone(&adapter), name, rooms)));
+            owner = Some(Owner::start(adapter, raft_node::name("server", role), rooms).await);
             return json!(rooms);
         }
         if let Some(version) = order["has"].as_u64() {
-            runtime.block_on(has(&*adapter, version));
+            has(&*adapter, version).await;
         }
         if order == "stop" {
-            runtime.block_on(adapter.disconnect()).expect("the node stops");
+            adapter.disconnect().await.expect("the node stops");
         }
         match &owner {
-            Some(owner) => runtime.block_on(owner.work(&order)),
+            Some(owner) => owner.work(&order).await,
             None => json!("done"),
         }
     });

@@ -1,13 +1,79 @@
 //! A Raft node in a child process: what its parent tells it, and what it makes of that.
 
-use std::{net::UdpSocket, path::Path, sync::Arc};
+use std::{
+    net::UdpSocket,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use roomraft::{
+    adapter::DistributedAdapter,
     model::ServerId,
     quic::{ClusterSecret, ClusterSecurity},
     raft::{RaftAdapter, RaftConfig, RaftOptions},
 };
 use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::child::{self, Child};
+
+/// A Raft cluster whose nodes are child processes that call [`serve`].
+pub struct RaftCluster {
+    pub nodes: Vec<Child>,
+    roles: Vec<Value>,
+    folder: TempDir,
+}
+
+impl RaftCluster {
+    /// Returns once all nodes have joined.
+    pub fn start(count: usize) -> Self {
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        let roles = roles(count, folder.path());
+        let mut cluster = Self { nodes: roles.iter().map(Child::start).collect(), roles, folder };
+        cluster.statuses();
+        cluster
+    }
+
+    /// Sends each node its command, so that they work concurrently, and returns the answers.
+    pub fn ask_all(&mut self, command: impl Fn(usize) -> Value) -> Vec<Value> {
+        for (number, node) in self.nodes.iter_mut().enumerate() {
+            node.order(command(number));
+        }
+        self.nodes.iter_mut().map(Child::answer).collect()
+    }
+
+    /// Each node's `leader`, `applied` index and `quorum` flag.
+    pub fn statuses(&mut self) -> Vec<Value> {
+        self.ask_all(|_| json!("status"))
+    }
+
+    /// Starts a node that was killed.
+    pub fn restart(&mut self, number: usize) {
+        self.nodes[number] = Child::start(&self.roles[number]);
+    }
+
+    pub fn name(&self, number: usize) -> String {
+        name("server", &self.roles[number])
+    }
+
+    pub fn data_directory(&self, number: usize) -> PathBuf {
+        self.folder.path().join(self.name(number))
+    }
+}
+
+/// Runs a node of a [`RaftCluster`] until the parent exits. `answer` handles the benchmark's own commands.
+pub fn serve(role: &Value, mut answer: impl AsyncFnMut(Arc<RaftAdapter>, Value) -> Value) {
+    let (runtime, adapter) = (crate::runtime(), adapter(role));
+    runtime.block_on(adapter.connect()).expect("the node joins its cluster");
+    child::serve(|line| {
+        let command: Value = serde_json::from_str(line).expect("the parent writes JSON");
+        if command != "status" {
+            return runtime.block_on(answer(Arc::clone(&adapter), command));
+        }
+        let status = adapter.status().expect("the node is connected");
+        json!({ "leader": status.leader, "applied": status.last_applied, "quorum": status.quorum })
+    });
+}
 
 /// What so many nodes of one cluster are told, on free ports and with their data in a folder.
 pub fn roles(count: usize, folder: &Path) -> Vec<Value> {
