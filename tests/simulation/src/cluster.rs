@@ -77,6 +77,15 @@ pub(crate) fn run(seed: u64, game: Option<Game>, round_trip_ms: u64, chosen: imp
     cluster.outcome(faults)
 }
 
+/// Plays a game on three nodes, which fail one after the other.
+pub(crate) fn run_outages(seed: u64, game: Game, outage: plan::Outage) -> Outcome {
+    let faults: Vec<_> = plan::each_node(outage, 3).into_iter().enumerate().collect();
+    let mut cluster = Cluster::with_game(seed, 3, 0, Some(game));
+    cluster.session = Some(Session::new(game, seed, &cluster, &faults));
+    cluster.run(&faults);
+    cluster.outcome(faults)
+}
+
 /// A folder in memory, if there is one: the nodes sync nothing in earnest.
 fn folder() -> std::io::Result<tempfile::TempDir> {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir())

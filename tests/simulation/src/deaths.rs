@@ -40,16 +40,23 @@ pub(crate) enum Scenario {
     FalseAlarms,
     /// A firewall cuts a server off and imitates its end.
     Imitation,
+    /// Without fast failover, the leader of five voters is killed while a follower has a slow disk.
+    SlowFollower,
 }
 
 pub(crate) fn run(seed: u64, scenario: Scenario) -> Outcome {
     let nodes = match scenario {
-        Scenario::FiveVoters => 5,
+        Scenario::FiveVoters | Scenario::SlowFollower => 5,
         Scenario::LearnerWitness => 8,
         _ => 3,
     };
     let mut cluster = Cluster::new(seed, nodes, 6);
-    witnesses::watch(&cluster, usize::from(matches!(scenario, Scenario::NoSign))..nodes);
+    let unwatched = match scenario {
+        Scenario::NoSign => 1,
+        Scenario::SlowFollower => nodes,
+        _ => 0,
+    };
+    witnesses::watch(&cluster, unwatched..nodes);
     let checked = settle(&mut cluster).and_then(|()| match scenario {
         Scenario::ThreeNodes => (0..3).try_for_each(|node| kill(&mut cluster, node, FAST_MS)),
         Scenario::FiveVoters => (0..2).try_for_each(|_| kill_leader(&mut cluster, FAST_MS)),
@@ -59,6 +66,7 @@ pub(crate) fn run(seed: u64, scenario: Scenario) -> Outcome {
         Scenario::NoSign => no_sign(&mut cluster),
         Scenario::FalseAlarms => false_alarms(&mut cluster),
         Scenario::Imitation => imitation(&mut cluster),
+        Scenario::SlowFollower => slow_follower(&mut cluster),
     });
     if let Err(problem) = checked {
         cluster.world.fail(&problem);
@@ -170,6 +178,27 @@ fn imitation(cluster: &mut Cluster) -> Checked {
     switch(cluster, false);
     settle(cluster)?;
     await_witnesses(cluster, node)
+}
+
+/// A node learns of a new leader only once its vote is on disk. Its server must keep its lease until then.
+fn slow_follower(cluster: &mut Cluster) -> Checked {
+    let leader = leader(cluster)?;
+    let slow = (leader + 1) % cluster.nodes.len();
+    let server = cluster.nodes[slow].server().cloned().ok_or("the follower does not run")?;
+    let registration = server.manager.server_epoch();
+    let faults = [Kind::SlowDisk { node: slow, sync_ms: 2 * LEASE_MS }, Kind::Crash { node: leader, power: false }];
+    for fault in &faults {
+        fault.switch(true, &mut cluster.nodes);
+    }
+    wait_for(cluster, "the takeover", LEASE_MS, |cluster| is_taken_over(cluster, leader))?;
+    pass(cluster, 1_000);
+    let known = server.adapter.status().and_then(|status| status.leader);
+    expect(known.is_none_or(|known| known == format!("s{leader}")), "the slow disk did not hide the new leader")?;
+    for fault in &faults {
+        fault.switch(false, &mut cluster.nodes);
+    }
+    settle(cluster)?;
+    expect(server.manager.server_epoch() == registration, "the server with the slow disk lost its registration")
 }
 
 fn kill_leader(cluster: &mut Cluster, limit_ms: u64) -> Checked {

@@ -85,6 +85,9 @@ struct Run {
     /// Plays the random faults with this game instead of halls and locks.
     #[arg(long, conflicts_with_all = ["layout", "death", "bad_links", "redials"])]
     game: Option<games::Game>,
+    /// Plays the game with this fault on each node in turn, instead of random faults.
+    #[arg(long, requires = "game", conflicts_with_all = ["only", "round_trip_ms"])]
+    each_node: Option<plan::Outage>,
     /// Plays this wide-area layout instead of random faults.
     #[arg(long, conflicts_with = "only")]
     layout: Option<layouts::Layout>,
@@ -116,7 +119,7 @@ fn main() -> ExitCode {
 
 /// Plays one seed on a new thread, which has taken no randomness yet.
 fn run(options: Run) -> bool {
-    let Run { seed, only, game, layout, death, bad_links, redials, round_trip_ms, log } = options;
+    let Run { seed, only, game, each_node, layout, death, bad_links, redials, round_trip_ms, log } = options;
     if let Some(level) = log {
         log::show(level);
     }
@@ -134,6 +137,7 @@ fn run(options: Run) -> bool {
             (_, Some(scenario), ..) => deaths::run(seed, scenario),
             (.., Some(seconds), _) => deaths::run_bad_links(seed, seconds),
             (.., Some(cuts)) => redials::run(seed, round_trip_ms, cuts),
+            _ if let Some((game, outage)) = game.zip(each_node) => cluster::run_outages(seed, game, outage),
             _ => cluster::run(seed, game, round_trip_ms, |number| {
                 only.as_ref().is_none_or(|only| only.contains(&number))
             }),

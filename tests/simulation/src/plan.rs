@@ -86,6 +86,25 @@ pub(crate) fn draw(dice: &mut StdRng, nodes: usize) -> Vec<Fault> {
     faults
 }
 
+/// A fault that a scripted run applies to each node in turn.
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+pub(crate) enum Outage {
+    Kill,
+    Pause,
+}
+
+/// One outage for each node. Each outlasts a lease, so every room fails over, wherever it was placed.
+pub(crate) fn each_node(outage: Outage, nodes: usize) -> Vec<Fault> {
+    let fault = |(node, from_ms)| {
+        let kind = match outage {
+            Outage::Kill => Kind::Crash { node, power: false },
+            Outage::Pause => Kind::Pause { node },
+        };
+        Fault { from_ms, to_ms: from_ms + 3_000, kind }
+    };
+    (0..nodes).zip((BEGIN_MS..).step_by(5_000)).map(fault).collect()
+}
+
 fn one(dice: &mut StdRng, kind: usize, nodes: usize) -> Kind {
     let node = dice.random_range(0..nodes);
     let other = (node + dice.random_range(1..nodes)) % nodes;

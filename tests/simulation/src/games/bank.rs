@@ -221,6 +221,7 @@ impl Customer {
         let (to, _) = affected().next().filter(|_| affected().all(|(room, _)| room != from.as_str()))?;
         let to = to.to_owned();
         outages.remove(index);
+        println!("  a large payment to {to} at {now_ms} ms");
         Some((to, LARGE_COINS))
     }
 }

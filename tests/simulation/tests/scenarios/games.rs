@@ -2,12 +2,12 @@
 
 use crate::simulate;
 
-/// With these seeds, new transfers overtake hundreds of older ones that wait for a room whose server was paused (2) or
-/// killed (11).
+/// In a large payment, new transfers overtake hundreds of older ones that wait for a room whose server has failed.
 #[test]
 fn a_bank_handles_each_request_once_and_keeps_its_sum() {
-    for seed in ["2", "11"] {
-        simulate(&["run", seed, "--game", "bank"]);
+    for outage in ["pause", "kill"] {
+        let report = simulate(&["run", "1", "--game", "bank", "--each-node", outage]);
+        assert!(report.contains("a large payment"), "no transfers waited for a failed server: {report}");
     }
 }
 
@@ -17,10 +17,10 @@ fn a_room_that_ends_itself_pays_once_and_only_after_its_save() {
     simulate(&["play", "--from", "11", "--seeds", "1", "--jobs", "1", "--game", "chests"]);
 }
 
-/// With this seed, the queue changes its server while players wait.
+/// Every node is killed once, so the queue changes its server.
 #[test]
 fn a_queue_matches_everybody_splits_no_party_and_gives_nobody_two_seats() {
-    simulate(&["run", "4", "--game", "queue"]);
+    simulate(&["run", "1", "--game", "queue", "--each-node", "kill"]);
 }
 
 #[test]

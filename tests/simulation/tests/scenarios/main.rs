@@ -6,7 +6,10 @@ mod seeds;
 
 use std::process::Command;
 
-fn simulate(arguments: &[&str]) {
-    let played = Command::new(env!("CARGO_BIN_EXE_simulation")).args(arguments).status().expect("it was built");
-    assert!(played.success(), "a rule was broken with {arguments:?}: see above");
+/// Returns the report of a run that broke no rule.
+fn simulate(arguments: &[&str]) -> String {
+    let played = Command::new(env!("CARGO_BIN_EXE_simulation")).args(arguments).output().expect("it was built");
+    let [report, errors] = [&played.stdout, &played.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    assert!(played.status.success(), "a rule was broken with {arguments:?}: {report}{errors}");
+    report.into_owned()
 }

@@ -5,10 +5,6 @@ use crate::simulate;
 /// For each of four tests. Enough to notice what breaks often; many more are played by `tests/simulation/run`.
 const SEEDS: &str = "2";
 
-/// Seeds that have found faults which the first ones do not show:
-/// a server on a slow disk was taken for dead after a change of leader (13).
-const FOUND: [&str; 1] = ["13"];
-
 #[test]
 fn whatever_fails_with_seeds_1_and_2_no_rule_is_broken() {
     play_seeds_from("1");
@@ -30,10 +26,8 @@ fn whatever_fails_with_seeds_7_and_8_no_rule_is_broken() {
 }
 
 #[test]
-fn what_was_found_does_not_come_back() {
-    for seed in FOUND {
-        simulate(&["run", seed]);
-    }
+fn a_slow_disk_costs_no_lease_in_an_election() {
+    simulate(&["run", "1", "--death", "slow-follower"]);
 }
 
 #[test]
