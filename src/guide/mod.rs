@@ -1,8 +1,8 @@
 //! The manual: one page for each topic.
 //!
-//! - **Write a game:** [`first_game`], [`development`], [`rooms`], [`timers`], [`steps`], [`requests`], [`single_rooms`], [`named_rooms`], [`sleep`], [`room_lists`], [`matchmaking`], [`logins`], [`testing`]
+//! - **Write a game:** [`first_game`], [`development`], [`lifecycle`], [`rooms`], [`timers`], [`steps`], [`requests`], [`single_rooms`], [`named_rooms`], [`sleep`], [`room_lists`], [`matchmaking`], [`logins`], [`testing`]
 //! - **Connect players:** [`browser`], [`csharp`], [`protocol`](crate::protocol)
-//! - **Use the library:** [`embedding`], [`own_adapter`]
+//! - **Use the library:** [`embedding`], [`esengine`], [`own_adapter`]
 //! - **Plan a cluster:** [`guarantees`], [`fast_failover`], [`backends`], [`sizing`], [`routing`], [`limits`]
 //! - **Set it up:** [`settings`], [`deployment`], [`certificates`], [`redis_setup`]
 //! - **Run it:** [`operation`], [`monitoring`], [`emergencies`], [`upgrades`]
@@ -27,7 +27,7 @@ macro_rules! pages {
 }
 
 pages! {
-    architecture backends browser certificates csharp deployment development embedding emergencies fast_failover
-    first_game guarantees limits logins matchmaking monitoring named_rooms operation own_adapter redis_setup requests
-    room_lists rooms routing settings single_rooms sizing sleep steps testing timers upgrades
+    architecture backends browser certificates csharp deployment development embedding emergencies esengine
+    fast_failover first_game guarantees lifecycle limits logins matchmaking monitoring named_rooms operation own_adapter
+    redis_setup requests room_lists rooms routing settings single_rooms sizing sleep steps testing timers upgrades
 }
