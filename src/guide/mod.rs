@@ -4,7 +4,7 @@
 //! - **Connect players:** [`browser`], [`csharp`], [`protocol`](crate::protocol)
 //! - **Use the library:** [`embedding`], [`esengine`], [`own_adapter`]
 //! - **Plan a cluster:** [`guarantees`], [`fast_failover`], [`backends`], [`sizing`], [`routing`], [`limits`]
-//! - **Set it up:** [`settings`], [`deployment`], [`certificates`], [`redis_setup`]
+//! - **Set it up:** [`settings`], [`deployment`], [`certificates`], [`redis_setup`], [`production`]
 //! - **Run it:** [`operation`], [`monitoring`], [`emergencies`], [`upgrades`]
 //! - **Read the source:** [`architecture`]
 //!
@@ -29,5 +29,6 @@ macro_rules! pages {
 pages! {
     architecture backends browser certificates csharp deployment development embedding emergencies esengine
     fast_failover first_game guarantees lifecycle limits logins matchmaking monitoring named_rooms operation own_adapter
-    redis_setup requests room_lists rooms routing settings single_rooms sizing sleep steps testing timers upgrades
+    production redis_setup requests room_lists rooms routing settings single_rooms sizing sleep steps testing timers
+    upgrades
 }
