@@ -1,23 +1,23 @@
-//! Three servers that are a cluster, in one process for the sake of the example: a room of one's own
-//! on any of them, a player led to it from another, and one server lost.
+//! A Raft cluster of three embedded servers, here in one process. A player's server crashes, and the room continues
+//! from its standby's copy.
 //!
 //! ```text
 //! $ cargo run --example three_nodes
-//! the cluster stands: north leads
-//! Ada is in counter-… at south
-//! Ben asked west and was sent on to 127.0.0.1:…
-//! Ben adds 2, Ada sees 2
-//! west is gone; Cyd still finds a seat through north: counter-…
+//! Ada plays in counter-… on north
+//! north crashes at a count of 20
+//! Ada is back on another server, at a count of 19
 //! ```
 
-use std::{net::UdpSocket, path::Path, sync::Arc};
+use std::{net::UdpSocket, path::Path, sync::Arc, time::Duration};
 
 use roomraft::{
-    client::{Client, ClientConfig, Event, Events, JoinOptions, Joined},
+    client::{Client, ClientConfig, Event, Events, JoinOptions},
     prelude::*,
+    relay::RelayOptions,
 };
+use tokio::runtime::Runtime;
 
-type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
+type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 #[derive(Deserialize)]
 enum Input {
@@ -40,80 +40,78 @@ impl Room for Counter {
     }
 }
 
-/// One server and its node of the cluster; in real use each is a process on a machine of its own.
-async fn server(
-    name: &str,
-    data: &Path,
-    listen: &str,
-    peers: &[String],
-    secret: &str,
-) -> Outcome<(Server, Arc<RaftAdapter>)> {
-    let security = ClusterSecurity::Secret(ClusterSecret::parse(secret)?);
-    let mut node = RaftConfig::new(ServerId::new(name)?, data.join(name), security);
-    node.listen = listen.parse()?;
-    node.peers = peers.to_vec();
-    let adapter = Arc::new(RaftAdapter::new(RaftOptions::new(node)));
-    let distributed = ManagerOptions { server_id: name.parse()?, ..ManagerOptions::default() };
+/// Starts one server with its Raft node. In production, each is a process on its own machine.
+async fn server(raft: RaftConfig) -> Outcome<Server> {
     let server = Server::builder()
         .bind_address([127, 0, 0, 1].into())
         .port(0)
-        .adapter(Arc::clone(&adapter) as Arc<dyn DistributedAdapter>)
-        .distributed(distributed)
+        // Clients learn the servers' public addresses, and reconnect there.
+        .distributed(ManagerOptions::new(raft.server_id.as_str(), "127.0.0.1", 0)?)
+        // Without a relay there is no standby, and a crash loses up to 30 s of play.
+        .relay(RelayOptions::new("127.0.0.1:0".parse()?, raft.security.clone()))
+        .adapter(Arc::new(RaftAdapter::new(RaftOptions::new(raft))))
         .build()
         .await?;
     server.room::<Counter>("counter")?;
     server.start().await?;
-    Ok((server, adapter))
+    Ok(server)
 }
 
-async fn join(server: &Server) -> Outcome<(Client, Events, Joined)> {
-    let (client, events) = Client::connect([server.address().to_string()], ClientConfig::default()).await?;
-    let joined = client.join(JoinOptions::room_type(RoomType::new("counter")?)).await?;
-    Ok((client, events, joined))
+/// The settings of three Raft nodes on free ports.
+fn configs(data: &Path) -> Outcome<[RaftConfig; 3]> {
+    let security = ClusterSecurity::Secret(ClusterSecret::parse(&ClusterSecret::generate())?);
+    let sockets = [UdpSocket::bind("127.0.0.1:0")?, UdpSocket::bind("127.0.0.1:0")?, UdpSocket::bind("127.0.0.1:0")?];
+    let peers = sockets.iter().map(|socket| Ok(socket.local_addr()?.to_string())).collect::<Outcome<Vec<_>>>()?;
+    let config = |name: &str, index: usize| -> Outcome<RaftConfig> {
+        let mut raft = RaftConfig::new(ServerId::new(name)?, data.join(name), security.clone());
+        (raft.listen, raft.peers) = (peers[index].parse()?, peers.clone());
+        Ok(raft)
+    };
+    Ok([config("north", 0)?, config("south", 1)?, config("west", 2)?])
 }
 
-/// The first event that `wanted` has something to say about.
-async fn first<T>(events: &mut Events, wanted: impl Fn(Event) -> Option<T>) -> Option<T> {
+/// The count in the next state that the room sends.
+async fn next_count(events: &mut Events) -> Outcome<u64> {
     loop {
-        if let Some(found) = wanted(events.next().await?) {
-            return Some(found);
+        if let Event::Message { data, .. } = events.next().await.ok_or("the client has closed")?
+            && let Some(count) = data["count"].as_u64()
+        {
+            return Ok(count);
         }
     }
 }
 
+/// Returns the count after the crash.
+pub(crate) async fn run() -> Outcome<u64> {
+    let data = tempfile::tempdir()?;
+    let [north, south, west] = configs(data.path())?;
+    // North gets a runtime of its own, so that all of its tasks can be ended at once.
+    let north_runtime = Runtime::new()?;
+    // A new cluster forms once all of its nodes run, so they start together.
+    let north = north_runtime.spawn(server(north));
+    let (north, south, west) = tokio::try_join!(async { north.await? }, server(south), server(west))?;
+
+    let (ada, mut events) = Client::connect([north.address().to_string()], ClientConfig::default()).await?;
+    let joined = ada.join(JoinOptions::room_type(RoomType::new("counter")?)).await?;
+    println!("Ada plays in {} on north", joined.room_id);
+    while next_count(&mut events).await? < 20 {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        ada.send("add", json!(1)).await?;
+    }
+
+    println!("north crashes at a count of 20");
+    north_runtime.shutdown_background();
+    north.manager().adapter().disconnect().await?;
+    let count = next_count(&mut events).await?;
+    println!("Ada is back on another server, at a count of {count}");
+
+    // Stopping a server needs a majority, so the Raft nodes stop last.
+    tokio::try_join!(south.stop(false), west.stop(false))?;
+    tokio::try_join!(south.manager().adapter().disconnect(), west.manager().adapter().disconnect())?;
+    Ok(count)
+}
+
 #[tokio::main]
 async fn main() -> Outcome<()> {
-    let data = tempfile::tempdir()?;
-    let secret = ClusterSecret::generate();
-    let sockets = [UdpSocket::bind("127.0.0.1:0")?, UdpSocket::bind("127.0.0.1:0")?, UdpSocket::bind("127.0.0.1:0")?];
-    let peers = sockets.iter().map(|socket| Ok(socket.local_addr()?.to_string())).collect::<Outcome<Vec<_>>>()?;
-    drop(sockets);
-    // A cluster stands once all of its first nodes are there, so they start together.
-    let start = |name, place: usize| server(name, data.path(), &peers[place], &peers, &secret);
-    let (north, south, west) = tokio::try_join!(start("north", 0), start("south", 1), start("west", 2))?;
-    let leader = north.1.status().and_then(|status| status.leader).unwrap_or_default();
-    println!("the cluster stands: {leader} leads");
-
-    let (_ada, mut ada_hears, joined) = join(&south.0).await?;
-    println!("Ada is in {} at south", joined.room_id);
-    let (ben, mut ben_hears, _) = join(&west.0).await?;
-    let address = |event| if let Event::Redirected { address } = event { Some(address) } else { None };
-    println!("Ben asked west and was sent on to {}", first(&mut ben_hears, address).await.unwrap_or_default());
-    ben.send("add", json!(2)).await?;
-    // What players see of the room changes with it.
-    let count = |event| match event {
-        Event::Message { data, .. } => data["count"].as_u64().filter(|count| *count > 0),
-        _ => None,
-    };
-    println!("Ben adds 2, Ada sees {}", first(&mut ada_hears, count).await.unwrap_or_default());
-
-    // Two of three are a majority: the others go on. What a majority has is never lost.
-    west.0.stop(true).await?;
-    west.1.disconnect().await?;
-    let (_cyd, _, joined) = join(&north.0).await?;
-    println!("west is gone; Cyd still finds a seat through north: {}", joined.room_id);
-    // While both nodes are there they are a majority that the servers can say goodbye to.
-    tokio::try_join!(north.0.stop(true), south.0.stop(true))?;
-    tokio::try_join!(north.1.disconnect(), south.1.disconnect())?;
-    Ok(())
+    run().await.map(drop)
 }

@@ -32,3 +32,7 @@ pages! {
     production redis_setup requests room_lists rooms routing settings single_rooms sizing sleep steps testing timers
     upgrades
 }
+
+#[cfg(doctest)]
+#[doc = include_str!("../../README.md")]
+mod readme {}

@@ -23,4 +23,6 @@ mod reserve_body;
 mod secrets;
 mod signals;
 mod sleep;
+mod snippets;
+mod three_nodes;
 mod variables;

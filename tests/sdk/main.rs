@@ -8,6 +8,7 @@ mod chromium;
 mod csharp;
 mod demo_page;
 mod dev;
+mod first_game;
 mod in_chromium;
 mod in_node;
 mod last_release;

@@ -13,6 +13,7 @@ pub mod balancer;
 pub mod command;
 pub mod crowd;
 pub mod managers;
+pub mod manual;
 pub mod network;
 pub mod player;
 pub mod ports;

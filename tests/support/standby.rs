@@ -80,7 +80,7 @@ async fn set(player: &mut Player, key: &str, value: &Value) {
     while player.heard("$state").await.expect("an acknowledged write")[key] != *value {}
 }
 
-async fn standby_bytes(node: &Node) -> Result<usize, String> {
+pub async fn standby_bytes(node: &Node) -> Result<usize, String> {
     let metrics = node.http("/metrics").await?;
     let mut lines = metrics.as_str().unwrap_or_default().lines();
     Ok(lines.find_map(|line| line.strip_prefix("roomraft_standby_bytes ")?.parse().ok()).unwrap_or(0))

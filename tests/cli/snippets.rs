@@ -1,0 +1,133 @@
+//! The documented commands start clusters that keep the README's promises about a crash.
+
+use std::{
+    fmt::Write,
+    os::unix::process::CommandExt,
+    path::{Path, PathBuf},
+    process::{Child, Command},
+};
+
+use nix::{
+    sys::signal::{Signal, kill, killpg},
+    unistd::Pid,
+};
+use roomraft::client::{Client, ClientConfig, Event, Events, JoinOptions};
+use serde_json::json;
+use test_support::{
+    command::binary,
+    manual::snippet,
+    ports::free_port,
+    process::Node,
+    redis::RedisServer,
+    standby::standby_bytes,
+    wait::{DEADLINE, until},
+};
+
+#[tokio::test]
+async fn the_readme_nodes_survive_a_kill() {
+    survives_a_kill(&snippet("README.md", "Nodes with peers", "sh"), 0).await;
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn the_readme_redis_servers_survive_a_kill() {
+    let redis = RedisServer::start(&[]);
+    survives_a_kill(&with_redis_port(&snippet("README.md", "Redis", "sh"), "6379", redis.port), 0).await;
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn the_manual_redis_servers_survive_a_kill() {
+    let script = snippet("src/guide/backends.md", "Running on Redis", "sh");
+    survives_a_kill(&with_redis_port(&script, "6380", free_port()), 1).await;
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn redis_servers_without_a_secret_warn_of_no_standby() {
+    let (redis, folder) = (RedisServer::start(&[]), tempfile::tempdir().expect("a folder"));
+    let mut nodes = ["s1", "s2"].map(|name| Node::new(folder.path(), name).with(&["--redis-url", &redis.url()]));
+    let warns = |node: &Node| node.log().contains("this server has no standby");
+    nodes[0].start();
+    nodes[0].ready().await;
+    assert!(!warns(&nodes[0]), "a single server cannot have a standby");
+    nodes[1].start();
+    until("a warning from both", async || nodes.iter().all(warns).then_some(()).ok_or_else(|| nodes[0].log())).await;
+}
+
+/// Runs a script that starts three nodes, numbered from `first`. A player knows only the address of the one that is killed.
+async fn survives_a_kill(script: &str, first: usize) {
+    let folder = tempfile::tempdir().expect("a folder");
+    // These only provide addresses and HTTP calls: the script starts the processes.
+    let numbered: Vec<_> = (0..first + 3).map(|n| Node::new(folder.path(), &format!("s{n}"))).collect();
+    let (_shell, nodes) = (Shell::run(&with_ports(script, &numbered), folder.path()), &numbered[first..]);
+    for node in nodes {
+        node.ready().await;
+    }
+    let (client, mut events) =
+        Client::connect([nodes[0].gateway.clone()], ClientConfig::default()).await.expect("a node");
+    let joined = client.join(JoinOptions::room_type("relay".parse().expect("a type"))).await.expect("a seat");
+    assert_eq!(nodes[0].runs(&joined.room_id.as_str().replace('#', "%23")).await, Ok(true));
+    let drawing = "x".repeat(10_000);
+    client.send("$set", json!({ "key": "drawing", "value": drawing })).await.expect("a connection");
+    until("the drawing on a standby", async || {
+        let bytes = standby_bytes(&nodes[1]).await?.max(standby_bytes(&nodes[2]).await?);
+        if bytes > drawing.len() { Ok(()) } else { Err(format!("{bytes} bytes")) }
+    })
+    .await;
+
+    let jobs = std::fs::read_to_string(folder.path().join("jobs")).expect("the process ids");
+    let victim = jobs.lines().nth_back(2).and_then(|id| id.parse().ok()).expect("three nodes");
+    kill(Pid::from_raw(victim), Signal::SIGKILL).expect("the node runs");
+    receive(&mut events, |event| matches!(event, Event::Reconnected)).await;
+    receive(&mut events, |event| matches!(event, Event::Message { data, .. } if data["drawing"] == drawing)).await;
+}
+
+async fn receive(events: &mut Events, is_wanted: impl Fn(&Event) -> bool) {
+    let search = async { while !is_wanted(&events.next().await.expect("the client is open")) {} };
+    tokio::time::timeout(DEADLINE, search).await.expect("the player is back in its room");
+}
+
+fn with_redis_port(script: &str, documented: &str, port: u16) -> String {
+    assert!(script.contains(documented), "the script would use a Redis that is not this test's");
+    format!("redis_port={port}\n{}", script.replace(documented, "$redis_port"))
+}
+
+/// Replaces documented ports, such as `:740$n` and `:7401`, by elements of shell arrays with the nodes' ports.
+fn with_ports(script: &str, nodes: &[Node]) -> String {
+    let (mut arrays, mut script) = (String::new(), script.to_owned());
+    for (n, node) in nodes.iter().enumerate() {
+        let relay = free_port().to_string();
+        for (stem, address) in [(740, &node.listen), (741, &relay), (300, &node.gateway), (940, &node.ops)] {
+            writeln!(arrays, "p{stem}[{n}]={}", address.trim_start_matches("127.0.0.1:")).expect("a string");
+            for index in ["$n", &n.to_string()] {
+                script = script.replace(&format!(":{stem}{index}"), &format!(":${{p{stem}[{index}]}}"));
+            }
+        }
+    }
+    arrays + &script
+}
+
+/// A shell and its background jobs, whose process ids it writes to the file `jobs`. All are killed on drop.
+struct Shell(Child, PathBuf);
+
+impl Shell {
+    fn run(script: &str, folder: &Path) -> Self {
+        let script = format!(
+            "PATH=$(dirname \"$0\"):$PATH\nunset ${{!ROOMRAFT_*}}\nexec >output 2>&1\n{script}jobs -p > jobs\nwait"
+        );
+        let shell =
+            Command::new("bash").args(["-ec", &script]).arg(binary()).current_dir(folder).process_group(0).spawn();
+        Self(shell.expect("bash starts"), folder.join("output"))
+    }
+}
+
+impl Drop for Shell {
+    fn drop(&mut self) {
+        let _ = killpg(Pid::from_raw(self.0.id().cast_signed()), Signal::SIGKILL);
+        let _ = self.0.wait();
+        if std::thread::panicking() {
+            eprintln!("{}", std::fs::read_to_string(&self.1).unwrap_or_default());
+        }
+    }
+}
