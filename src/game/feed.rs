@@ -1,8 +1,8 @@
-//! Who is shown what of a room's state.
+//! Sends each player its view of a room's state.
 //!
-//! A player on a new connection gets the whole state, and from then on what all others get: the changes. So whoever comes
-//! makes nobody else's messages larger. If a player gets both the shared state and its own, `$both` announces that, and its
-//! client applies them together.
+//! A new connection receives the full state once, and then the same patches as all others. A join therefore does not
+//! enlarge other players' messages. If a player receives both a shared and a private update, `$both` precedes them, so
+//! that the client applies them together.
 
 use std::collections::BTreeMap;
 
@@ -20,15 +20,15 @@ use crate::{
     state::{NullFields, Tape},
 };
 
-/// The work to look up one viewer, counted in nodes of a tape.
+/// The cost of looking up one viewer, in tape nodes.
 const VIEWER_WEIGHT: usize = 25;
 
-/// What has been shown of a room, and to whom.
+/// Tracks the state that was last sent to each connection.
 #[derive(Debug, Default)]
 pub(super) struct Feed {
     shared: Shown,
     viewers: BTreeMap<ConnectionId, Viewer>,
-    /// In place of the own view of all who have never had one. It shows null.
+    /// A null view, shared by all viewers that have never had a private view.
     nothing: Shown,
     /// Counts the calls of `show`.
     round: u64,
@@ -36,34 +36,34 @@ pub(super) struct Feed {
     deadlines: Vec<Option<u64>>,
 }
 
-/// A value as it was shown last.
+/// The last sent version of a view.
 #[derive(Debug, Default)]
 struct Shown {
     last: Tape,
-    /// The one before, whose memory the next one takes.
+    /// The previous version. The next write reuses this buffer.
     before: Tape,
 }
 
-/// A player's connection that has the state.
+/// A connection that has received the state.
 #[derive(Debug)]
 struct Viewer {
     /// A player who leaves and joins again gets another seat, perhaps on the same connection.
     seat_id: SeatId,
     connects: u64,
     reads_compact: bool,
-    /// What only this player sees.
+    /// The player's private view.
     own: Option<Box<Shown>>,
-    /// The last one in which it was there.
+    /// The last round in which this connection was in the audience.
     round: u64,
 }
 
 type OwnMessage = (Connection, Outgoing);
 
 impl Feed {
-    /// Shows everybody what is new to them. `anew`: everything.
+    /// Sends each viewer the changes since its last update, or the full state if `anew` is set.
     pub(super) fn show<R: Room>(&mut self, room: &R, ctx: &RoomContext, anew: bool) -> Result<(), RoomError> {
         self.shared.take(|| room.view(), ctx, "the state")?;
-        // Clients take a whole state for a fresh start, and forget what only they see.
+        // Clients discard their private view when they receive a full state, so resend everything.
         if anew || self.shared.last.replaces(&self.shared.before) {
             self.viewers.clear();
         }
@@ -78,7 +78,7 @@ impl Feed {
         }
         for (connections, form) in known.groups(false).into_iter().chain(new.groups(true)) {
             if let Err(error) = self.send_shared(ctx, &connections, form, &own_messages) {
-                // They get the whole state once it fits.
+                // Treat these viewers as new, so that they receive the full state once it fits the size limit.
                 for connection in &connections {
                     self.viewers.remove(&connection.id());
                 }
@@ -91,7 +91,7 @@ impl Feed {
         outcome
     }
 
-    /// Finds out what [`show`](Self::show) would send to those for whom messages wait.
+    /// Checks whether [`show`](Self::show) would send an update to connections that have queued messages.
     pub(super) fn check<R: Room>(&mut self, room: &R, ctx: &RoomContext) -> StateCheck {
         let has_changed = self.shared.differs_from(|| room.view()) || self.deadlines != deadlines(R::SHOWN_TIMERS, ctx);
         let mut check = StateCheck { has_changed, has_new_viewers: false, weight: self.shared.last.weight() };
@@ -112,7 +112,7 @@ impl Feed {
         check
     }
 
-    /// Returns who has the last state, and who has not.
+    /// Returns the connections that have the previous state, and the new ones.
     fn update_viewers(&mut self, audience: &[Connected]) -> (Receivers, Receivers) {
         self.round += 1;
         let (mut known, mut new, round) = (Receivers::default(), Receivers::default(), self.round);
@@ -132,7 +132,8 @@ impl Feed {
         (known, new)
     }
 
-    /// Tells new viewers the time that is left, and the others if a timer has changed. The state of that moment follows.
+    /// Sends the timers' remaining times to new viewers, and to all viewers if a timer changed. The matching state is
+    /// sent afterwards.
     fn show_timers(
         &mut self,
         names: &[&str],
@@ -153,7 +154,7 @@ impl Feed {
         ctx.send_state(&to, &Outgoing::message(TIMERS, left.collect::<Value>()))
     }
 
-    /// The message with what is new to this player alone.
+    /// Updates a player's private view, and returns the message to send if the view changed.
     fn take_own<R: Room>(
         &mut self,
         room: &R,
@@ -190,7 +191,7 @@ impl Feed {
 
     fn send_own(&mut self, ctx: &RoomContext, to: Connection, message: &Outgoing) -> Result<(), RoomError> {
         let Some(Viewer { own: Some(own), .. }) = self.viewers.get_mut(&to.id()) else { return Ok(()) };
-        // The next patch starts from what the player has.
+        // If the send fails, diff the next patch against the version that the player still has.
         ctx.send_state(&[to], message).inspect_err(|_| std::mem::swap(&mut own.last, &mut own.before))
     }
 }
@@ -213,7 +214,7 @@ impl Viewer {
 
 impl Shown {
     fn take<V: Serialize>(&mut self, view: impl Fn() -> V, ctx: &RoomContext, name: &str) -> Result<(), RoomError> {
-        // What cannot be written is not shown: the players still have the last one.
+        // Write to the spare tape, so that `last` still matches the clients if serialization fails.
         self.before.write_view(&view).map_err(|error| RoomError::Game(saved::with_field(&view(), &error)))?;
         std::mem::swap(&mut self.last, &mut self.before);
         if self.last.has_unsafe_integer() {
@@ -227,7 +228,7 @@ impl Shown {
         self.before.write_view(view).is_err() || !self.before.is_same(&self.last)
     }
 
-    /// The whole value, or what has changed; `None` if nothing has.
+    /// Encodes the full value or a patch. Returns `None` if the patch would be empty.
     fn message(&self, form: Form, message_type: &str) -> Option<Outgoing> {
         let Self { last, before } = self;
         let own = message_type == OWN;
@@ -248,7 +249,7 @@ struct Form {
     whole: bool,
 }
 
-/// Who gets a message, by the form that they read.
+/// The recipients of a message, grouped by encoding.
 #[derive(Default)]
 struct Receivers {
     compact: Vec<Connection>,

@@ -1,11 +1,11 @@
-//! Where things were in the last ticks, to judge a shot by what the shooter saw.
+//! Position history for lag compensation: checks a shot against the positions that the shooter saw.
 
 use std::collections::{BTreeMap, VecDeque};
 
 /// The positions of the last `TICKS` ticks, in `N` dimensions. See [rewind](crate::guide::steps#rewind).
 ///
-/// `TICKS` bounds how far a client can rewind, whatever it claims. Keep it in a field with `#[serde(skip)]`: after a restore
-/// it starts again.
+/// `TICKS` limits how far back a client can rewind. Keep the history in a field with `#[serde(skip)]`; it is empty
+/// after a restore.
 ///
 /// ```
 /// let mut history = roomraft::game::History::<&str, 15>::default();
@@ -32,15 +32,16 @@ impl<K: Ord, const TICKS: u64, const N: usize> History<K, TICKS, N> {
         self.frames.push_back((tick, positions.into_iter().collect()));
     }
 
-    /// Removes something from the past, when it dies or is teleported. It then cannot be hit where it was.
+    /// Removes an entity from all recorded ticks. Call this when the entity dies or teleports, so that it cannot be hit
+    /// at its old position.
     pub fn forget(&mut self, key: &K) {
         for (_, positions) in &mut self.frames {
             positions.remove(key);
         }
     }
 
-    /// What existed at this tick and where, interpolated as clients do. A tick outside of the history counts as its nearest
-    /// end.
+    /// Returns the entities and their positions at `tick`, interpolated as on clients. `tick` is clamped to the
+    /// recorded range.
     #[expect(clippy::cast_precision_loss, reason = "ticks stay below 2^53")]
     pub fn at(&self, tick: f64) -> impl Iterator<Item = (&K, [f64; N])> {
         let index = self.frames.iter().rposition(|(then, _)| *then as f64 <= tick);
@@ -65,11 +66,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_claim_rewinds_beyond_the_bound(
+        fn rewind_is_clamped_to_recorded_ticks(
             gaps in prop::collection::vec(1..4_u32, 1..40),
             claim in prop_oneof![-10.0..130.0_f64, prop::num::f64::ANY],
         ) {
-            // The position is the tick.
+            // Use the tick number as the position.
             let (mut history, mut now) = (History::<(), 8, 1>::default(), 0);
             let mut ticks = Vec::new();
             for gap in gaps {
@@ -85,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn things_exist_from_their_first_tick_until_the_first_without_them_or_until_they_are_forgotten() {
+    fn rewind_omits_absent_and_forgotten_entities() {
         let mut history = History::<_, 8, 1>::default();
         assert_eq!(history.at(1.0).count(), 0);
         history.record(1, [("gone", [1.0]), ("dead", [1.0])]);

@@ -1,4 +1,4 @@
-//! Runs a game's room by the hooks that a room's task calls.
+//! Adapts a game's `Room` to the `RoomHooks` that the room task calls.
 
 use std::any::Any;
 
@@ -17,8 +17,9 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// A new room of a game, for a [manager](crate::room::DistributedRoomManager::define):
-/// `manager.define("arena", Arena::CONFIG, hosted::<Arena>)`. A [`Server`](crate::server::Server::room) does this by itself.
+/// The room factory to pass to a [manager](crate::room::DistributedRoomManager::define):
+/// `manager.define("arena", Arena::CONFIG, hosted::<Arena>)`. A [`Server`](crate::server::Server::room) does this
+/// automatically.
 pub fn hosted<R: Room>() -> impl RoomHooks {
     Hosted::<R>::default()
 }
@@ -31,7 +32,7 @@ pub(crate) enum RoomKind {
     Named,
 }
 
-/// Defines a type of rooms, or a single room.
+/// Defines a room type or a single room.
 pub(crate) fn define<R: Room>(
     manager: &DistributedRoomManager,
     name: &str,
@@ -48,7 +49,7 @@ pub(crate) fn define<R: Room>(
     Ok(())
 }
 
-/// A game's room, and what its players have been shown of it.
+/// A game's room, with the state that was last sent to its players.
 #[derive(Debug, Default)]
 pub(super) struct Hosted<R> {
     pub(super) room: R,
@@ -56,7 +57,7 @@ pub(super) struct Hosted<R> {
 }
 
 impl<R: Room> Hosted<R> {
-    /// Hands a player's message to the room, or tells the player what is wrong with it.
+    /// Passes an input to `on_input`. Sends parse and hook errors back to the player.
     pub(super) fn take_input(&mut self, ctx: &mut RoomContext, player: &Player, input: Result<R::Input, RoomError>) {
         if let Err(error) = input.and_then(|input| self.room.on_input(ctx, player, input)) {
             player.send(ERROR, &json!({ "message": error.to_string() }));
@@ -150,7 +151,7 @@ impl<R: Room> RoomHooks for Hosted<R> {
     }
 
     async fn on_error(&mut self, ctx: &mut RoomContext, error: &RoomError) {
-        log_limited!(warn, room = %ctx.id(), %error, "something has failed in a room");
+        log_limited!(warn, room = %ctx.id(), %error, "a room operation failed");
         self.room.on_error(ctx, error);
     }
 

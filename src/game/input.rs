@@ -1,10 +1,10 @@
-//! Reads a player's message as a value of the room's `Input`.
+//! Deserializes a player's message into the room's `Input`.
 //!
-//! The message's type is the name of the enum's variant: `moveTo` or `MoveTo`, as it is written there or with a small first
-//! letter. Types that serde reads from a map get one with `type` and `data`.
+//! The message type selects the enum variant: both `MoveTo` and `moveTo` match the variant `MoveTo`. Types that
+//! deserialize from a map receive one with the keys `type` and `data`.
 //!
-//! Numbers beyond the range of `f32` are refused: serde would make infinity of them, which could spread through the room's
-//! state until that cannot be saved any more.
+//! Numbers outside the range of `f32` are rejected. Serde would convert them to infinity, which could spread through
+//! the room's state and cannot be saved as JSON.
 
 use serde::{
     Deserializer,
@@ -22,7 +22,7 @@ use crate::{
 };
 
 impl RoomRequest {
-    /// Reads it like a player's input: as an enum whose variants are the types of requests.
+    /// Deserializes the request like a player's input, into an enum with one variant per request type.
     ///
     /// # Errors
     /// [`RoomError::Malformed`] names the unknown type or the wrong field.
@@ -31,7 +31,7 @@ impl RoomRequest {
     }
 }
 
-/// Reads a message. The error says what is wrong with it, for whoever has sent it.
+/// Deserializes a message. The error text is meant for the sender.
 pub(super) fn read<T: DeserializeOwned>(message_type: &str, mut data: Value) -> Result<T, RoomError> {
     let read = if is_in_range(&data) {
         T::deserialize(Said { message_type, data: &data, known: &[] }).or_else(|_| {
@@ -61,7 +61,7 @@ pub(super) fn is_in_range(data: &Value) -> bool {
 struct Said<'a> {
     message_type: &'a str,
     data: &'a Value,
-    /// The variants, if it is to be one of an enum.
+    /// The variant names, if the target type is an enum.
     known: &'static [&'static str],
 }
 
@@ -84,7 +84,7 @@ impl<'de> Deserializer<'de> for Said<'de> {
         visitor.visit_enum(Said { message_type, data: self.data, known: variants })
     }
 
-    /// For rooms to which players say nothing.
+    /// Rejects every message if the room's `Input` is `()`.
     fn deserialize_unit<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
         Err(Error::custom("this room takes no messages"))
     }
@@ -126,13 +126,13 @@ fn as_type(variant: &str) -> String {
     }
 }
 
-/// What is in a message.
+/// The `data` of a message.
 struct Content<'a>(&'a Value);
 
 impl<'de> VariantAccess<'de> for Content<'de> {
     type Error = Error;
 
-    /// Whatever comes with it is ignored.
+    /// Ignores the message's data.
     fn unit_variant(self) -> Result<(), Error> {
         Ok(())
     }
@@ -165,7 +165,7 @@ mod tests {
         Pass,
     }
 
-    /// The same the long way, as serde has it for JSON.
+    /// An input enum that uses serde's own adjacent tagging.
     #[derive(Debug, PartialEq, Deserialize)]
     #[serde(tag = "type", content = "data", rename_all = "camelCase")]
     enum Tagged {
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn the_type_of_a_message_is_the_variant() {
+    fn message_type_selects_the_variant() {
         let read = |message_type, data| read::<Input>(message_type, data).map_err(|error| error.to_string());
         assert_eq!(read("moveTo", json!({ "x": 1, "y": 2 })), Ok(Input::MoveTo { x: 1, y: 2 }));
         assert_eq!(read("MoveTo", json!({ "x": 1, "y": 2 })), Ok(Input::MoveTo { x: 1, y: 2 }));
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn input_is_read_as_engines_write_it() {
+    fn accepts_loosely_typed_json_from_game_engines() {
         #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
         #[serde(default)]
         struct Unit {
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said() {
+    fn parse_errors_name_the_cause() {
         let problem = |message_type, data| read::<Input>(message_type, data).unwrap_err().to_string();
         assert!(problem("moveTo", json!({ "x": 1, "y": [3.5e38] })).contains("too large"));
         assert!(!problem("moveTo", json!({ "x": 1, "y": [3e38] })).contains("too large"));

@@ -1,15 +1,15 @@
-//! The room that a game author writes: a struct that serde can write, an enum of what players may say, and plain hooks.
+//! The API for game authors. A room consists of a serializable struct, an enum of player inputs, and synchronous hooks.
 //!
 //! ```
 //! use roomraft::prelude::*;
 //!
-//! /// What players may say: `{"type": "add", "data": 2}`.
+//! /// The messages that players can send: `{"type": "add", "data": 2}`.
 //! #[derive(Deserialize)]
 //! enum Input {
 //!     Add(i64),
 //! }
 //!
-//! /// The room is its state: it is saved as it is, and players see it as it is.
+//! /// The room's state. This struct is saved, and sent to players.
 //! #[derive(Default, Serialize, Deserialize)]
 //! struct Counter {
 //!     count: i64,
@@ -34,11 +34,12 @@
 //!
 //! The guide covers [state, saving, databases and versions](crate::guide::rooms), and [tests](crate::guide::testing).
 //!
-//! This module only translates: the [hooks below](crate::room::RoomHooks) do the work, and rooms of both kinds can be mixed.
+//! This module is a thin layer over the [low-level hooks](crate::room::RoomHooks). A server can run rooms of both
+//! kinds.
 //!
 //! | to understand | read |
 //! |---|---|
-//! | who is shown what | `feed` |
+//! | how state is sent to players | `feed` |
 //! | how a message becomes an `Input` | `input` |
 //! | versions of a saved state | `saved`, `saved_check` |
 //! | rooms with a fixed step; rewind; visibility | `stepping`, `history`, `sight` |

@@ -8,138 +8,143 @@ use crate::{
     room::{Player, RequestError, RoomConfig, RoomContext, RoomError, RoomRequest, SaveConfig, Step},
 };
 
-/// A game's room, which is its own state. Every hook has a default.
+/// A game's room. The implementing type holds the room's state. Every hook has a default.
 ///
-/// The hooks of one room never run at the same time, and what they send arrives after the state that they have changed. They
-/// must not wait: see [`RoomContext::wait_for`].
+/// The hooks of one room never run concurrently. Players receive a hook's state changes before its messages. Hooks must
+/// not block: see [`RoomContext::wait_for`].
 ///
-/// A hook that panics harms no other room, and its own goes on from its last saved state: its players stay, and it has
-/// forgotten at most what happened since the last snapshot. After the fourth panic within ten minutes the room is kept for a
-/// newer release of the game, and its players are let go. It waits 2 s before it starts again for the second time, and 10 s
-/// before the third.
+/// A panic in a hook does not affect other rooms. The room restarts from its last saved state and keeps its players; it
+/// loses at most the changes since the last snapshot. The second restart is delayed by 2 s, the third by 10 s. After
+/// the fourth panic within ten minutes, the players are removed and the room is kept for a newer release of the game.
 #[expect(unused_variables, reason = "the defaults use none of their arguments, whose names are the documentation")]
 pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
-    /// What players may say: an enum whose variants are the types of messages. `{"type": "moveTo", "data": {"x": 1}}` is
-    /// `MoveTo { x: 1 }`.
+    /// The messages that players can send: an enum with one variant per message type.
+    /// `{"type": "moveTo", "data": {"x": 1}}` becomes `MoveTo { x: 1 }`.
     type Input: DeserializeOwned;
 
-    /// Seats, ticks and times.
+    /// The room's settings, such as player limit, tick rate and timeouts.
     const CONFIG: RoomConfig = RoomConfig::new();
 
-    /// How often it is copied to its standby and saved, and when it sleeps.
+    /// How often the room is saved and copied to its standby, and when it sleeps.
     const SAVING: SaveConfig = SaveConfig::new();
 
-    /// Whether a login keeps its seat here while it joins other rooms by other connections, and keeps those seats when it
-    /// joins here, as in a lobby or a chat. Otherwise it loses the older seat, but only if one server has both rooms.
+    /// Whether a logged-in user can hold a seat here and, on other connections, seats in other rooms, as for a lobby or
+    /// a chat. If false, the user loses the older seat, but only if both rooms are on the same server.
     const BESIDE_OTHER_SEATS: bool = false;
 
-    /// The names of the [timers](crate::guide::timers) whose time is shown to all players. Their clients count it down.
+    /// The names of the [timers](crate::guide::timers) whose remaining time is sent to all players. Clients count down
+    /// locally.
     const SHOWN_TIMERS: &'static [&'static str] = &[];
 
-    /// Whether the room runs with a fixed [step](crate::guide::steps), so that clients can predict and interpolate. It needs
-    /// a `tick_rate`. Inputs go to [`on_step`](Self::on_step), and `on_tick` always gets the same `dt`.
+    /// Whether the room runs with a fixed [step](crate::guide::steps), so that clients can predict and interpolate.
+    /// Requires a `tick_rate`. Inputs go to [`on_step`](Self::on_step), and `on_tick` always gets the same `dt`.
     const STEPS: bool = false;
 
     /// Whether [`view_for`](Self::view_for) is also called for each spectator, with its id.
     const VIEW_FOR_SPECTATORS: bool = false;
 
-    /// Decides whether a player may create the [named room](crate::guide::named_rooms) with this key, before anything is
-    /// stored. An error refuses the player, who gets its text. Rooms and programs are not checked.
+    /// Decides whether a player may create the [named room](crate::guide::named_rooms) with this key. Called before
+    /// anything is stored. An error rejects the player, who receives the error text. Not called when another room or a
+    /// program creates the room.
     fn check_create(key: &str, player_id: &PlayerId, login: &Login) -> Result<(), RoomError> {
         Ok(())
     }
 
-    /// The room was created; `options` come from the call that created it. Not called for a restored room. An error removes
-    /// the room again, and the players who wait for it are told.
+    /// Called when the room is created, but not when it is restored. `options` come from the call that created it. An
+    /// error removes the room and is reported to the waiting players.
     fn on_create(&mut self, ctx: &mut RoomContext, options: Value) -> Result<(), RoomError> {
         Ok(())
     }
 
-    /// Decides whether a player may join, before `on_join` changes anything. An error refuses the player, who gets its
-    /// text. `ctx` already counts the player.
+    /// Decides whether a player may join, before `on_join` changes anything. An error rejects the player, who receives
+    /// the error text. `ctx` already includes the player.
     fn check_join(&self, ctx: &RoomContext, player: &Player) -> Result<(), RoomError> {
         Ok(())
     }
 
-    /// A player has joined. An error refuses the player, who gets its text, and drops the messages that the hook has sent.
-    /// Its other changes stay and `on_leave` is not called, so prefer [`check_join`](Self::check_join).
+    /// Called when a player joins. An error rejects the player, who receives the error text, and discards the messages
+    /// that the hook sent. State changes are not undone and `on_leave` is not called, so prefer to reject in
+    /// [`check_join`](Self::check_join).
     fn on_join(&mut self, ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
         Ok(())
     }
 
-    /// A player has left for good: by itself, by a kick, or by not coming back in time. Called once for each player.
+    /// Called once when a player leaves, is kicked, or fails to reconnect in time.
     fn on_leave(&mut self, ctx: &mut RoomContext, player: &Player, reason: &str) {}
 
-    /// A player's connection ended; its seat is kept for the grace period.
+    /// Called when a player's connection closes. The seat is kept for the grace period.
     fn on_disconnect(&mut self, ctx: &mut RoomContext, player: &Player) {}
 
-    /// A player has come back within its grace period.
+    /// Called when a player reconnects within the grace period.
     fn on_reconnect(&mut self, ctx: &mut RoomContext, player: &Player) {}
 
-    /// A player says something. An error is answered to it, as `$error {message}`.
+    /// Handles a player's message. An error is sent to the player as `$error {message}`.
     fn on_input(&mut self, ctx: &mut RoomContext, player: &Player, input: Self::Input) -> Result<(), RoomError> {
         Ok(())
     }
 
-    /// A player makes a [request](crate::guide::requests), and gets the answer or the error's text. It is called once, however
-    /// often the client repeats the request. Default: [`on_input`](Self::on_input), and the answer is null.
+    /// Handles a player's [request](crate::guide::requests). The player receives the returned value or the error text.
+    /// Called once per request, even if the client retries. The default calls [`on_input`](Self::on_input) and returns
+    /// null.
     fn on_request(&mut self, ctx: &mut RoomContext, player: &Player, input: Self::Input) -> Result<Value, RoomError> {
         self.on_input(ctx, player, input).map(|()| Value::Null)
     }
 
-    /// The same for a request of another room or a program; players cannot reach this hook. [`RoomRequest::read`] gives it a
-    /// type. Default: it is refused.
+    /// Handles a request from another room or a program; players cannot reach this hook. Deserialize the request with
+    /// [`RoomRequest::read`]. The default rejects it.
     fn on_remote_request(&mut self, ctx: &mut RoomContext, request: RoomRequest) -> Result<Value, RoomError> {
         Err(format!("room {} takes no requests of rooms or programs: it has no `on_remote_request`", ctx.id()).into())
     }
 
-    /// The outcome of a [`RoomContext::request`] whose closure is gone, because the room was restored in the meantime.
-    /// Default: an error goes to [`on_error`](Self::on_error).
+    /// Receives the result of a [`RoomContext::request`] whose callback was lost because the room was restored. The
+    /// default passes errors to [`on_error`](Self::on_error).
     fn on_restored_answer(&mut self, ctx: &mut RoomContext, request: RoomRequest, answer: Result<Value, RequestError>) {
         if let Err(error) = answer {
             self.on_error(ctx, &error.into());
         }
     }
 
-    /// In a room with [`STEPS`](Self::STEPS): a player's next input, before `on_tick`. A tick has one for each player, none
-    /// if it is late, and several to catch up. An error is answered as `$error {message}`, and the input counts as applied.
+    /// Applies a player's next input in a room with [`STEPS`](Self::STEPS), before `on_tick`. A tick normally applies
+    /// one input per player: none if the input is late, and several to catch up. An error is sent to the player as
+    /// `$error {message}`, and the input counts as applied.
     fn on_step(&mut self, ctx: &mut RoomContext, player: &Player, step: Step) -> Result<(), RoomError> {
         Ok(())
     }
 
-    /// Called `tick_rate` times a second; `dt` is the time since the last call, in seconds. Ticks that could not run in time
-    /// are left out. Time in which the room stands still, for example since its server is cut off, does not count.
+    /// Called `tick_rate` times a second. `dt` is the time since the last call, in seconds. Missed ticks are skipped.
+    /// `dt` excludes time in which the room was paused, for example during a network partition.
     fn on_tick(&mut self, ctx: &mut RoomContext, dt: f32) {}
 
-    /// A [timer](crate::guide::timers) has fired, with the name and data that it was set with.
+    /// Called when a [timer](crate::guide::timers) fires, with the timer's name and data.
     fn on_timer(&mut self, ctx: &mut RoomContext, name: &str, data: Value) {}
 
-    /// A message from another room, sent with [`RoomContext::send_to_room`], or from a program.
+    /// Handles a message from a program, or one that another room sent with [`RoomContext::send_to_room`].
     fn on_remote_message(&mut self, ctx: &mut RoomContext, message_type: &str, data: Value) {}
 
-    /// The room was restored from its saved state, after sleep, a move, a panic or the loss of its server. Here fields are built
-    /// again that serde skips. Its players are in `ctx`, but not connected yet. An error parks the room, with its state.
+    /// Called when the room is restored from its saved state after sleep, a migration, a panic or a failover. Rebuild
+    /// `#[serde(skip)]` fields here. The players are in `ctx`, but not connected yet. An error parks the room and keeps
+    /// its state.
     fn on_restore(&mut self, ctx: &mut RoomContext) -> Result<(), RoomError> {
         Ok(())
     }
 
-    /// The room ends for good.
+    /// Called when the room ends permanently.
     fn on_dispose(&mut self, ctx: &mut RoomContext) {}
 
-    /// Something has failed that nobody waits for, such as a save, or has exceeded a [limit](crate::guide::rooms#limits).
-    /// It is in the log already.
+    /// Called when a background operation such as a save fails, or a [limit](crate::guide::rooms#limits) is exceeded.
+    /// The error has already been logged.
     fn on_error(&mut self, ctx: &mut RoomContext, error: &RoomError) {}
 
-    /// What all players see. Default: the whole room.
+    /// Returns the state that all players see. Default: the whole room.
     fn view(&self) -> impl Serialize {
         self
     }
 
-    /// What one player sees besides, such as its hand of cards. Default: nothing.
+    /// Returns additional state that only this player sees, such as a hand of cards. Default: nothing.
     fn view_for(&self, player: &PlayerId) -> impl Serialize {}
 
-    /// Changes a state that an older version of this room has saved, before it is read. Default: it can be read as it is, for
-    /// example since new fields have `#[serde(default)]`.
+    /// Converts a state saved by an older version of this room, before it is deserialized. The default returns it
+    /// unchanged, which is enough if new fields have `#[serde(default)]`.
     fn upgrade(version: u32, state: Value) -> Result<Value, RoomError> {
         Ok(state)
     }

@@ -1,4 +1,4 @@
-//! A room's saved state, with the versions that say who can read it.
+//! The versioned format of a room's saved state.
 
 use std::fmt::Display;
 
@@ -12,33 +12,35 @@ use crate::{
     state::Tape,
 };
 
-/// What a snapshot has of a room.
+/// The `state` field of a room's snapshot.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Saved<'a, S> {
-    /// The version of the program that has written it.
+    /// The `state_version` of the room that wrote this state.
     state_version: u32,
-    /// The oldest version that can read it; with timers `u32::MAX`, so that releases which would drop them refuse it.
+    /// The oldest version that can read this state. `u32::MAX` if there are timers, so that releases without timer
+    /// support reject the state instead of dropping them.
     readable_by: u32,
-    /// What it would be without them.
+    /// The real value of `readable_by` if there are timers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     readable_with_timers_by: Option<u32>,
     state: S,
-    /// Releases without requests ignore the field. It is read by [`take_requests`].
+    /// Read by [`take_requests`]. Releases without request support ignore this field.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     requests: Option<&'a Requests>,
     /// Read by [`take_timers`].
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     timers: Option<&'a SavedTimers>,
-    /// Releases without steps ignore the field. It is read by [`take_steps`].
+    /// Read by [`take_steps`]. Releases without step support ignore this field.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     steps: Option<&'a Steps>,
-    /// Why a hook has disposed of the room: its server may die before the registry has removed it. Read by [`take_disposal`].
+    /// The reason passed to `dispose`. Saved because the server may crash before the registry removes the room. Read by
+    /// [`take_disposal`].
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     disposal: Option<&'a String>,
 }
 
-/// What is saved beside the room's own fields.
+/// The parts of the context that are saved with the room's own fields.
 #[derive(Clone, Copy, Default)]
 struct Pending<'a> {
     requests: Option<&'a Requests>,
@@ -59,19 +61,19 @@ impl Pending<'_> {
 #[derive(Debug)]
 pub(super) struct Restorable {
     pub(super) value: Value,
-    /// Names the numbers that JSON cannot hold, and what is saved in their place.
+    /// Set if the state has a NaN or an infinity. Names the field and the value saved instead.
     pub(super) warning: Option<String>,
 }
 
-/// The state as it is saved.
+/// Serializes the room, and checks that the result deserializes.
 ///
 /// # Errors
-/// If the state could not be read again: the room would be lost with its server, or stand still at the next release.
+/// Fails if the state does not round-trip. Such a room could not be restored after a failover or an upgrade.
 pub(super) fn saved<R: Room>(room: &R) -> Result<Restorable, RoomError> {
     restorable(room, Pending::default())
 }
 
-/// The same with the room's requests and timers.
+/// Like `saved`, but includes the room's pending requests and timers.
 pub(super) fn with_pending<R: Room>(room: &R, ctx: &RoomContext) -> Result<Restorable, RoomError> {
     Pending::of(ctx, |pending| restorable(room, pending))
 }
@@ -80,7 +82,7 @@ fn restorable<R: Room>(room: &R, pending: Pending<'_>) -> Result<Restorable, Roo
     let mut value = serde_json::to_value(versioned(room, pending)).map_err(|error| unwritable(room, &error))?;
     let state = &mut value["state"];
     let non_finite = non_finite(room);
-    // They are null now, which an `Option` or the game's own deserializer may accept.
+    // Non-finite numbers were written as null, which an `Option` or a custom deserializer may accept.
     if R::deserialize(&*state).is_ok() {
         return Ok(Restorable { value, warning: describe(&non_finite, "such numbers are saved as null") });
     }
@@ -96,7 +98,7 @@ fn restorable<R: Room>(room: &R, pending: Pending<'_>) -> Result<Restorable, Roo
     Ok(Restorable { value, warning: describe(&non_finite, "NaN is saved as 0, and infinity as the largest f64") })
 }
 
-/// Appends the JSON text of the saved state. It is much quicker than [`saved`], since it does not read the state again.
+/// Appends the saved state as JSON text. Much faster than [`saved`], because it skips the round-trip check.
 pub(super) fn write_with_pending<R: Room>(room: &R, ctx: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
     Pending::of(ctx, |pending| write(room, pending, bytes))
 }
@@ -134,7 +136,7 @@ fn unwritable(room: &impl Serialize, error: &serde_json::Error) -> RoomError {
     invalid(format!("the state cannot be written as JSON ({:?})", with_field(room, error)))
 }
 
-/// Why a value cannot be written as JSON, with the path of the field in front.
+/// Formats a serialization error, prefixed with the path of the failing field.
 pub(super) fn with_field(value: &impl Serialize, error: &impl Display) -> String {
     match serde_path_to_error::serialize(value, serde_json::value::Serializer) {
         Err(located) if located.path().iter().next().is_some() => format!("{}: {error}", located.path()),
@@ -164,7 +166,7 @@ pub(super) fn take_disposal(saved: &mut Value) -> Option<String> {
     serde_json::from_value(saved.as_object_mut()?.remove("disposal")?).ok()
 }
 
-/// The room of a saved state.
+/// Deserializes a room from its saved state, upgrading older versions.
 pub(super) fn restored<R: Room>(saved: Value) -> Result<R, RoomError> {
     let Saved { state_version, readable_by, readable_with_timers_by, mut state, .. } =
         serde_json::from_value::<Saved<Value>>(saved)?;
@@ -226,15 +228,15 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_could_not_be_read_again_is_not_saved() {
+    fn save_fails_if_state_cannot_be_deserialized() {
         assert!(saved(&Race { best: 9.5, leader: None, laps: vec![9.5] }).is_ok());
         let refused = saved(&Race { best: 9.5, leader: None, laps: Vec::new() }).unwrap_err().to_string();
         assert!(refused.contains("`laps`") && refused.contains("serde(default)"), "{refused}");
     }
 
     #[test]
-    fn a_copy_has_exactly_the_saved_state() {
-        // The shortest text of the second one gives another number if it is read as an `f64` first.
+    fn standby_copy_equals_the_saved_state() {
+        // The shortest decimal form of the second value yields a different number when parsed via `f64`.
         for best in [0.1, 7.038_531e-26, f32::INFINITY, f32::NAN] {
             let (race, mut copy) = (Race { best, leader: None, laps: vec![9.5] }, Vec::new());
             write(&race, Pending::default(), &mut copy).unwrap();
@@ -243,13 +245,13 @@ mod tests {
     }
 
     #[test]
-    fn a_state_is_read_by_the_versions_that_can() {
+    fn restore_checks_version_compatibility() {
         let first = json!({ "stateVersion": 1, "readableBy": 1, "state": { "points": 7 } });
         assert_eq!(restored::<Second>(first).unwrap(), Second { score: 7 }, "upgraded");
         let third = saved(&Third { score: 5 }).unwrap().value;
-        assert_eq!(restored::<Second>(third.clone()).unwrap(), Second { score: 5 }, "the release was taken back");
+        assert_eq!(restored::<Second>(third.clone()).unwrap(), Second { score: 5 }, "after a rollback");
         let refused = restored::<First>(third).unwrap_err().to_string();
         assert!(refused.contains("version 3") && refused.contains("readable_by(1)"), "{refused}");
-        assert!(restored::<First>(saved(&Second::default()).unwrap().value).is_err(), "nobody said that it can");
+        assert!(restored::<First>(saved(&Second::default()).unwrap().value).is_err(), "no `readable_by`");
     }
 }

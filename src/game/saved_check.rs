@@ -1,4 +1,4 @@
-//! Checks at a server's start that this release of the game can read what an earlier one has saved.
+//! Checks at startup that this release of the game can read rooms saved by an earlier one.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -11,7 +11,7 @@ use crate::{
     room::RoomError,
 };
 
-/// Among how many of the oldest rooms a saved one is searched.
+/// How many of the oldest rooms are searched for a snapshot.
 const ROOMS_MAX: usize = 32;
 
 /// The check of one room type.
@@ -26,7 +26,7 @@ impl SavedCheck {
         Self { name: name.to_owned(), read: |state| saved::restored::<R>(state).map(drop) }
     }
 
-    /// Logs an error if the oldest saved room cannot be read. The server starts anyway: it may be needed for a majority.
+    /// Logs an error if the oldest saved room cannot be read. The server starts anyway: a quorum may depend on it.
     pub(crate) async fn run(&self, adapter: &dyn DistributedAdapter) {
         let room_type = self.name.as_str();
         let snapshot = match self.oldest_snapshot(adapter).await {

@@ -1,13 +1,13 @@
-//! Who is near enough to see what.
+//! Distance-based visibility.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::model::PlayerId;
 
-/// What each player sees, by distance on a plane. See [visibility](crate::guide::steps#visibility).
+/// Tracks which entities each player sees, by distance on a plane. See [visibility](crate::guide::steps#visibility).
 ///
-/// A thing comes into sight within a range, and leaves it only beyond a margin more, so it does not flicker at the edge. Keep
-/// this in a field with `#[serde(skip)]`, and update it in `on_restore` too.
+/// An entity becomes visible within `range` and stays visible up to `range + margin`, so it does not flicker at the
+/// edge. Keep this in a field with `#[serde(skip)]`, and update it in `on_restore` too.
 ///
 /// ```
 /// # use roomraft::{game::Sight, prelude::*};
@@ -27,7 +27,8 @@ impl<K> Default for Sight<K> {
 }
 
 impl<K: Ord + Clone> Sight<K> {
-    /// Takes the positions of all players and things. With a grid, each player is compared only with the things around it.
+    /// Recomputes visibility from the positions of all players and entities. Uses a grid, so each player is compared
+    /// only with nearby entities.
     pub fn update<'a>(
         &mut self,
         range: f64,
@@ -38,7 +39,7 @@ impl<K: Ord + Clone> Sight<K> {
         K: 'a,
     {
         let far = range + margin.max(0.0);
-        #[expect(clippy::cast_possible_truncation, reason = "it saturates, and the distance decides")]
+        #[expect(clippy::cast_possible_truncation, reason = "the cast saturates; distances are checked below")]
         let cell = |at: [f64; 2]| at.map(|along| i64::from((along / far).floor() as i32));
         let mut grid = BTreeMap::<_, Vec<_>>::new();
         for (key, at) in things {
@@ -56,12 +57,12 @@ impl<K: Ord + Clone> Sight<K> {
         }
     }
 
-    /// What a player sees, in order. Nothing for one that the last update did not have.
+    /// Returns the entities that a player sees, in key order. Empty if the player was not in the last update.
     pub fn seen_by(&self, player: &PlayerId) -> impl Iterator<Item = &K> + use<'_, K> {
         self.seen.get(player).into_iter().flatten()
     }
 
-    /// Whether a player sees this thing.
+    /// Whether a player sees this entity.
     pub fn sees(&self, player: &PlayerId, key: &K) -> bool {
         self.seen.get(player).is_some_and(|seen| seen.contains(key))
     }
@@ -75,7 +76,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_grid_finds_what_is_in_range_and_keeps_it_within_the_margin(
+        fn visibility_follows_range_and_margin(
             ticks in prop::collection::vec(prop::array::uniform16(prop::array::uniform2(-200.0..200.0_f64)), 1..8),
         ) {
             let (mut sight, ada) = (Sight::default(), PlayerId::new("ada").unwrap());

@@ -1,4 +1,4 @@
-//! Runs a room with [`Room::STEPS`]: takes its inputs, applies them at each tick, and tells players how far it is.
+//! Runs a room with [`Room::STEPS`]: queues inputs, applies them at each tick, and reports progress to players.
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -34,7 +34,8 @@ pub(super) fn check_config(ctx: &RoomContext) -> Result<(), RoomError> {
 
 pub(super) fn restore(ctx: &mut RoomContext, mut steps: Box<Steps>) {
     if ctx.is_after_panic {
-        // One of the lost inputs may be the cause. The clock counts faster than any client.
+        // Drop all earlier inputs, since one may have caused the panic. The wall clock in milliseconds is larger than
+        // any client's input number.
         for player in ctx.players() {
             steps.skip_to(player.id(), ctx.clock().wall_ms());
         }
@@ -51,7 +52,7 @@ pub(super) fn receive(ctx: &mut RoomContext, player: &Player, data: Value) {
     }
 }
 
-/// `dt` is the time that has really passed.
+/// Runs one fixed step. `dt` is the real elapsed time.
 pub(super) fn tick<R: Room>(room: &mut R, ctx: &mut RoomContext, dt: f32) {
     let rate = ctx.tick_rate();
     for (id, step) in ctx.steps.get_or_insert_default().advance(dt, rate) {
@@ -62,11 +63,11 @@ pub(super) fn tick<R: Room>(room: &mut R, ctx: &mut RoomContext, dt: f32) {
         }
     }
     ctx.acting_player = None;
-    #[expect(clippy::cast_precision_loss, reason = "it is at most 1,000")]
+    #[expect(clippy::cast_precision_loss, reason = "the tick rate is at most 1,000")]
     room.on_tick(ctx, 1.0 / rate as f32);
 }
 
-/// Follows each state, also one without changes.
+/// Sends `$tick` after each state update, even if the state has not changed.
 pub(super) fn show_tick(ctx: &mut RoomContext) -> Result<(), RoomError> {
     let (rate, now_ms) = (ctx.tick_rate(), millis(ctx.clock().boot()));
     for member in ctx.audience() {

@@ -1,4 +1,4 @@
-//! A cluster of servers in one process, for tests of what happens to a game's rooms when servers fail.
+//! An in-process cluster, for testing how a game's rooms behave when servers fail.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -19,13 +19,13 @@ use crate::{
 /// How long a server counts as alive after its last heartbeat, as in a real cluster.
 const LEASE: Duration = Duration::from_millis(1200);
 const HEARTBEAT: Duration = Duration::from_millis(200);
-/// Rooms save often, so that the state at a failure is as new as one thinks.
+/// A short snapshot interval, so that a failover restores recent state.
 const SNAPSHOTS: Duration = Duration::from_millis(100);
 
-/// Servers of one cluster, without sockets. Leases, moves and failovers are the real ones.
+/// An in-process cluster without sockets. Leases, migrations and failovers use the production code.
 ///
-/// Use it in a test with `#[tokio::test(start_paused = true)]`, which has one thread: then time passes only while everybody waits, and a failover
-/// takes some milliseconds. Whatever cannot happen in a cluster fails the test.
+/// Use it with `#[tokio::test(start_paused = true)]`, which runs on one thread. Time then advances only while all tasks
+/// are idle, and a failover takes a few milliseconds. An operation that is impossible in a real cluster fails the test.
 ///
 /// ```
 /// # use roomraft::{game::TestCluster, prelude::*};
@@ -69,12 +69,12 @@ pub(in crate::game) type Servers = Arc<Mutex<Vec<Server>>>;
 pub(in crate::game) struct Server {
     pub(in crate::game) manager: DistributedRoomManager,
     handle: Arc<MemoryAdapter>,
-    /// Cancelled when the server is dead: its players' connections have ended.
+    /// Cancelled when the server dies, which disconnects its players.
     pub(super) dead: CancellationToken,
 }
 
 impl TestCluster {
-    /// Starts so many servers, all of which run this type of rooms. For several types, see [`TestGame`].
+    /// Starts `servers` servers that all run this room type. For several types, see [`TestGame`].
     ///
     /// # Panics
     /// If the type's name or the room's `CONFIG` is not valid.
@@ -83,7 +83,7 @@ impl TestCluster {
     }
 
     pub(in crate::game) async fn of(game: TestGame, servers: usize) -> Self {
-        // A thread beside this one would not follow its clock.
+        // Other threads would not follow this runtime's paused clock.
         do_everything_here();
         let clock = Clock::runtime();
         let options = MemoryOptions {
@@ -118,59 +118,59 @@ impl TestCluster {
         Server { manager, handle, dead: CancellationToken::new() }
     }
 
-    /// A player joins a room of the first type, through the first server that lives.
+    /// Joins a player to a room of the first declared type, through the first live server.
     ///
     /// # Panics
-    /// If it does not get in.
+    /// If the join fails.
     pub async fn join(&self, name: &str) -> TestPlayer {
         self.join_type(name, &self.game.first, Value::Null).await
     }
 
-    /// A player with its data joins any room of a type, or a single room.
+    /// Joins a player with the given data to any room of a type, or to a single room.
     ///
     /// # Panics
-    /// If it does not get in.
+    /// If the join fails.
     pub async fn join_type(&self, name: &str, room_type: &str, data: Value) -> TestPlayer {
-        let Ok(room_type) = RoomType::new(room_type) else { panic!("{room_type:?} is no valid room type") };
+        let Ok(room_type) = RoomType::new(room_type) else { panic!("{room_type:?} is not a valid room type") };
         let target = JoinTarget::Type { room_type, options: Value::Null, metadata: Metadata::default() };
         TestPlayer::join(Arc::clone(&self.servers), name, target, data).await
     }
 
-    /// A player with its data joins this room, such as the [one](TestPlayer::room_id) that another player is in.
+    /// Joins a player with the given data to a specific room, such as [another player's](TestPlayer::room_id).
     ///
     /// # Panics
-    /// If it does not get in.
+    /// If the join fails.
     pub async fn join_room(&self, name: &str, room_id: &RoomId, data: Value) -> TestPlayer {
         TestPlayer::join(Arc::clone(&self.servers), name, JoinTarget::Room(room_id.clone()), data).await
     }
 
-    /// A server dies at once, like a process by `kill -9`. The others notice when its lease is over.
+    /// Kills a server, like `kill -9`. The other servers notice when its lease expires.
     pub async fn kill(&mut self, server: usize) {
         let server = self.at(server);
         server.dead.cancel();
         self.cut_off(&server).await;
     }
 
-    /// A server loses the others for some time, but not its players.
+    /// Partitions a server from the cluster for `time`. The server's players stay connected.
     ///
     /// # Panics
-    /// If it cannot come back.
+    /// If the server cannot reconnect afterwards.
     pub async fn cut(&mut self, server: usize, time: Duration) {
         self.cut_for(self.at(server), time).await;
     }
 
-    /// A server stands still for some time, like a process that is stopped or a machine that sleeps: its rooms do nothing.
-    /// Then it goes on as if nothing had happened; after more than a second the others have its rooms by then.
+    /// Freezes a server and its rooms for `time`, like a stopped process or a suspended machine, and then resumes it.
+    /// If the pause is longer than about a second, other servers take over the rooms.
     ///
     /// # Panics
-    /// If it cannot come back.
+    /// If the server cannot reconnect afterwards.
     pub async fn pause(&mut self, server: usize, time: Duration) {
         let server = self.at(server);
         server.manager.hold(true);
         self.cut_for(server, time).await;
     }
 
-    /// A server is updated: its rooms move to the others, then it starts again with this version of the first type.
+    /// Upgrades a server: drains it, then restarts it with `R` as the first declared room type.
     ///
     /// # Panics
     /// If the room's `CONFIG` is not valid.
@@ -179,7 +179,7 @@ impl TestCluster {
         self.deploy_game(place, &game).await;
     }
 
-    /// The same with other versions of any types.
+    /// Like [`deploy`](Self::deploy), but restarts the server with all room types of `game`.
     ///
     /// # Panics
     /// If a room's `CONFIG` is not valid.
@@ -194,7 +194,7 @@ impl TestCluster {
         }
     }
 
-    /// The manager of a server's rooms, for everything else.
+    /// Returns a server's room manager, for operations that the test kit does not cover.
     ///
     /// # Panics
     /// If there is no such server.

@@ -1,4 +1,4 @@
-//! What the servers of a test's cluster run.
+//! The room types and shared values of a test cluster.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
@@ -27,29 +27,30 @@ impl TestGame {
         Self::default()
     }
 
-    /// Adds a type of rooms, or replaces the one of this name.
+    /// Adds a room type, replacing any with the same name.
     pub fn room<R: Room>(self, room_type: &str) -> Self {
         self.with(room_type, |manager, name| define::<R>(manager, name, RoomKind::Ordinary))
     }
 
-    /// Adds a [single room](crate::guide::single_rooms), or replaces the one of this name.
+    /// Adds a [single room](crate::guide::single_rooms), replacing any with the same name.
     pub fn single<R: Room>(self, name: &str) -> Self {
         self.with(name, |manager, name| define::<R>(manager, name, RoomKind::Single))
     }
 
-    /// Adds a type of [named rooms](crate::guide::named_rooms), or replaces the one of this name. Players get in with
+    /// Adds a type of [named rooms](crate::guide::named_rooms), replacing any with the same name. Players join with
     /// [`TestCluster::join_room`].
     pub fn named<R: Room>(self, room_type: &str) -> Self {
         self.with(room_type, |manager, name| define::<R>(manager, name, RoomKind::Named))
     }
 
-    /// Gives the rooms of each server a clone of this value: see [`RoomContext::shared`](crate::room::RoomContext::shared).
+    /// Shares a clone of this value with the rooms of each server: see
+    /// [`RoomContext::shared`](crate::room::RoomContext::shared).
     pub fn share<T: Clone + Send + Sync + 'static>(mut self, value: T) -> Self {
         self.shared.push(Arc::new(move |manager| manager.share(value.clone())));
         self
     }
 
-    /// Starts so many servers.
+    /// Starts a cluster of `servers` servers.
     ///
     /// # Panics
     /// If a name or a room's `CONFIG` is not valid.

@@ -1,4 +1,4 @@
-//! A player of a test's cluster.
+//! A player in a test cluster.
 
 use std::{fmt, time::Duration};
 
@@ -24,11 +24,12 @@ use crate::{
 const PATIENCE: Duration = Duration::from_mins(1);
 const RETRY: Duration = Duration::from_millis(50);
 
-/// A player of a [`TestCluster`](crate::game::TestCluster). Like a real client it comes back to its room when that has moved or has lost its server.
+/// A player in a [`TestCluster`](crate::game::TestCluster). Like a real client, it reconnects after a migration or a
+/// failover.
 pub struct TestPlayer {
     servers: Servers,
     joined: JoinedRoom,
-    /// Where its room is.
+    /// The index of the server that runs the player's room.
     server: usize,
     connection: Connection,
     seen: Seen,
@@ -36,9 +37,9 @@ pub struct TestPlayer {
 }
 
 impl TestPlayer {
-    /// Joins through the first server that lives, and follows redirects.
+    /// Joins through the first live server, and follows redirects.
     pub(in crate::game) async fn join(servers: Servers, name: &str, mut target: JoinTarget, data: Value) -> Self {
-        let Ok(id) = PlayerId::new(name) else { panic!("{name:?} is no valid player id") };
+        let Ok(id) = PlayerId::new(name) else { panic!("{name:?} is not a valid player id") };
         let (connection, queue) = Connection::new(1 << 20);
         connection.set_login(KeptLogin::Anonymous);
         let all = servers.lock().clone();
@@ -55,35 +56,35 @@ impl TestPlayer {
                     place = all.iter().position(|server| Some(&server.manager.options().server_id) == owner);
                     (target, reservation) = (JoinTarget::Room(redirect.room_id), redirect.reservation);
                 }
-                Err(error) => panic!("{id} does not get in: {error}"),
+                Err(error) => panic!("{id} failed to join: {error}"),
             }
         }
     }
 
-    /// Its id.
+    /// The player's id.
     pub fn id(&self) -> &PlayerId {
         &self.joined.player_id
     }
 
-    /// The id of its room.
+    /// The id of the player's room.
     pub fn room_id(&self) -> &RoomId {
         &self.joined.room_id
     }
 
-    /// The server that runs its room, as far as it knows.
+    /// The index of the server on which the player last joined or reconnected.
     pub fn server(&self) -> usize {
         self.server
     }
 
-    /// Says something to its room.
+    /// Sends a message to the room.
     ///
     /// # Panics
-    /// If the content is no JSON, or no server has the room for a minute.
+    /// If `data` cannot be serialized as JSON, or no server runs the room for a minute.
     pub async fn say(&mut self, message_type: &str, data: impl Serialize) {
-        let Ok(data) = serde_json::to_value(data) else { panic!("the content of {message_type} is no JSON") };
+        let Ok(data) = serde_json::to_value(data) else { panic!("the data of {message_type} is not JSON") };
         loop {
             self.seen.read();
-            // A server without a lease takes messages, and does nothing with them.
+            // A server without a lease would accept the message but not process it.
             let server = self.present().filter(|server| server.manager.is_serving() && !server.dead.is_cancelled());
             if !self.seen.has_moved
                 && let Some(server) = server
@@ -95,7 +96,7 @@ impl TestPlayer {
         }
     }
 
-    /// Makes a [request](crate::guide::requests), and repeats it whenever the player has to come back to its room.
+    /// Sends a [request](crate::guide::requests), and resends it after each reconnect.
     ///
     /// # Errors
     /// The room's refusal, or [`RequestError::TimedOut`] after a minute.
@@ -125,10 +126,10 @@ impl TestPlayer {
         outcome.await.unwrap_or_else(|_| Err(RequestError::TimedOut(format!("no answer within {PATIENCE:?}"))))
     }
 
-    /// Waits until the room's state, as this player sees it, is as wanted, and gives it.
+    /// Waits until the state that this player sees satisfies `wanted`, and returns that state.
     ///
     /// # Panics
-    /// If that does not come to pass within a minute.
+    /// If that does not happen within a minute.
     pub async fn sees(&mut self, wanted: impl Fn(&Value) -> bool) -> Value {
         let outcome = timeout(PATIENCE, async {
             while !wanted(&self.seen.shown.state) {
@@ -136,14 +137,14 @@ impl TestPlayer {
             }
         });
         let in_time = outcome.await.is_ok();
-        assert!(in_time, "{} has never seen what was wanted, only {}", self.id(), self.seen.shown.state);
+        assert!(in_time, "{} timed out waiting for a state; last state: {}", self.id(), self.seen.shown.state);
         self.seen.shown.state.clone()
     }
 
-    /// Waits for a message of this type, and gives its content; others before it are left out.
+    /// Waits for a message of this type and returns its data. Discards earlier messages.
     ///
     /// # Panics
-    /// If none comes within a minute.
+    /// If no such message arrives within a minute.
     pub async fn hears(&mut self, message_type: &str) -> Value {
         let outcome = timeout(PATIENCE, async {
             loop {
@@ -157,11 +158,11 @@ impl TestPlayer {
                 self.listen().await;
             }
         });
-        let Ok(data) = outcome.await else { panic!("{} has never heard {message_type:?}", self.id()) };
+        let Ok(data) = outcome.await else { panic!("{} never received {message_type:?}", self.id()) };
         data
     }
 
-    /// Takes in the next message, or comes back to a room that is elsewhere.
+    /// Processes the next message, or reconnects if the room has moved or the server has died.
     async fn listen(&mut self) {
         if self.seen.has_moved {
             return self.come_back().await;
@@ -181,7 +182,7 @@ impl TestPlayer {
         self.servers.lock().get(self.server).cloned()
     }
 
-    /// Asks one living server after the other for its seat.
+    /// Tries each live server in turn until one accepts the session token.
     async fn come_back(&mut self) {
         let outcome = timeout(PATIENCE, async {
             loop {

@@ -1,4 +1,4 @@
-//! Requests in a [`TestRoom`]: those that the test makes, and those that the room makes.
+//! Requests to and from a [`TestRoom`].
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::{
 
 type Answer = Result<Value, RequestError>;
 
-/// What is on its way to and from a test's room.
+/// The in-flight requests and answers of a test room.
 #[derive(Debug, Default)]
 pub(in crate::game) struct TestRequests {
     last_id: u64,
@@ -28,7 +28,7 @@ pub(in crate::game) struct TestRequests {
 }
 
 impl TestRequests {
-    /// Takes a request or answer of the room; ignores other effects.
+    /// Records a request or an answer from the room. Ignores other effects.
     pub(in crate::game) fn add(&mut self, effect: Effect, now: Duration) {
         match effect {
             Effect::Answer(answer) => self.answers.push((answer.address.ticket, read_outcome(answer.outcome))),
@@ -40,17 +40,18 @@ impl TestRequests {
         }
     }
 
-    /// What the test keeps when the room restarts: the room's requests come from its saved state.
+    /// Returns the state to keep across a restart. Open requests are dropped, because the room restores them itself.
     pub(super) fn restarted(&mut self) -> Self {
         Self { open: Vec::new(), ..std::mem::take(self) }
     }
 }
 
 impl<R: Room> TestRoom<R> {
-    /// A player makes a request.
+    /// Sends a request from a player, and returns the answer.
     ///
     /// # Errors
-    /// The room's refusal. [`RequestError::TimedOut`] if it has not answered yet: see [`late_answers`](Self::late_answers).
+    /// The room's refusal, or [`RequestError::TimedOut`] if the room has not answered yet: see
+    /// [`late_answers`](Self::late_answers).
     pub fn request(&mut self, player: &PlayerId, input: R::Input) -> Result<Value, RequestError> {
         let (player, id) = (self.player(player), self.next_id());
         let message = json!({ "id": id, "type": "" });
@@ -60,7 +61,7 @@ impl<R: Room> TestRoom<R> {
         self.take_answer(id)
     }
 
-    /// A program makes a request, as another room would.
+    /// Sends a request as a program or another room would, and returns the answer.
     ///
     /// # Errors
     /// As [`request`](Self::request).
@@ -77,8 +78,8 @@ impl<R: Room> TestRoom<R> {
         self.take_answer(id)
     }
 
-    /// The answers that the room has [given later](crate::room::RoomContext::answer_later) since the last call, in the order
-    /// of their requests.
+    /// Returns the [deferred answers](crate::room::RoomContext::answer_later) that the room has sent since the last
+    /// call, in request order.
     pub fn late_answers(&mut self) -> Vec<Result<Value, RequestError>> {
         self.collect_responses();
         self.requests.answers.sort_by_key(|(id, _)| *id);
@@ -104,7 +105,7 @@ impl<R: Room> TestRoom<R> {
 
     pub(super) fn time_out_requests(&mut self) {
         let now = self.context().clock().boot();
-        // Not those that the room makes in response: they may have no time either.
+        // Bound the loop: a callback may make new requests that also time out immediately.
         for _ in 0..self.requests.open.len() {
             let Some(index) = self.requests.open.iter().position(|(_, deadline)| *deadline <= now) else { return };
             self.close(index, Err(RequestError::TimedOut("the test has not answered it".to_owned())));

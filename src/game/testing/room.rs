@@ -1,4 +1,4 @@
-//! A room on its own, for tests of its rules: no server, no time.
+//! Runs one room without a server or a real clock, for testing game rules.
 
 use std::{
     collections::BTreeMap,
@@ -28,8 +28,8 @@ pub(super) const START_MS: u64 = 1_000_000;
 
 /// A room and its players without a server, whose time passes only in [`advance`](Self::advance).
 ///
-/// It is the room: `room.score` is the room's field. Hooks are called as a server calls them, messages and the shown state
-/// take the same way. Whatever cannot happen to a room on a server fails the test.
+/// Dereferences to the game's room, so `room.score` reads the room's field. Hooks, messages and state updates work as
+/// on a server. An operation that is impossible on a server fails the test.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -70,12 +70,12 @@ pub struct TestRoom<R: Room> {
     clock: Clock,
     shared: Arc<SharedValues>,
     pub(in crate::game) players: BTreeMap<PlayerId, Seen>,
-    /// For joins, by name.
+    /// The logins for future joins, by player name.
     logins: BTreeMap<String, Login>,
     pub(in crate::game) requests: TestRequests,
     work: Vec<HookWork>,
     since_tick: Duration,
-    /// The clock counts whole milliseconds.
+    /// The sub-millisecond remainder of the elapsed time, which the clock cannot represent.
     ahead_of_clock: Duration,
     ended: Option<String>,
     warnings: Warnings,
@@ -112,7 +112,7 @@ impl<R: Room> TestRoom<R> {
         Self::create_with(Some(key), Value::Null, None)
     }
 
-    /// A new room that a [queue](crate::guide::matchmaking) has made for these teams. Let them in with
+    /// Creates a room as a [queue](crate::guide::matchmaking) would for these teams. Add the players with
     /// [`try_join_team`](Self::try_join_team).
     ///
     /// # Panics
@@ -152,30 +152,30 @@ impl<R: Room> TestRoom<R> {
         }
     }
 
-    /// Lets each [warning](Self::warnings) fail the test, such as that of a state which a server could not save.
+    /// Makes every [warning](Self::warnings) fail the test, for example when a server could not save the state.
     ///
     /// # Panics
-    /// If there is one already.
+    /// If the room already has a warning.
     #[must_use]
     pub fn strict(mut self) -> Self {
         self.warnings.make_strict();
         self
     }
 
-    /// Gives the room a value, as [`share`](crate::room::DistributedRoomManager::share) does.
+    /// Shares a value with the room, like [`share`](crate::room::DistributedRoomManager::share) on a server.
     pub fn share<T: Send + Sync + 'static>(&mut self, value: T) {
         self.shared.insert(value);
     }
 
-    /// Sets the [login](Player::login) with which the player of this name joins from now on. By default it is anonymous.
+    /// Sets the [login](Player::login) for this player's future joins. Default: anonymous.
     pub fn set_login(&mut self, name: &str, login: Login) {
         self.logins.insert(name.to_owned(), login);
     }
 
-    /// A player joins.
+    /// Joins a player to the room.
     ///
     /// # Panics
-    /// If the room refuses it: see [`try_join`](Self::try_join).
+    /// If the room rejects the player: see [`try_join`](Self::try_join).
     pub fn join(&mut self, name: &str) -> PlayerId {
         match self.try_join(name, Value::Null) {
             Ok(id) => id,
@@ -183,24 +183,25 @@ impl<R: Room> TestRoom<R> {
         }
     }
 
-    /// A player joins with its data, if the room lets it in.
+    /// Tries to join a player with the given data.
     ///
     /// # Errors
-    /// Why not: no free seat, a lock, or the error of `check_join` or `on_join`.
+    /// Fails if the room is full or locked, or if `check_join` or `on_join` returns an error.
     ///
     /// # Panics
-    /// If the name is no valid player id, or that player is in the room already.
+    /// If the name is not a valid player id, or the player is already in the room.
     pub fn try_join(&mut self, name: &str, data: Value) -> Result<PlayerId, RoomError> {
         self.enter(name, data, None)
     }
 
-    /// The same for a player to whom a [queue](crate::guide::matchmaking) has given this team.
+    /// Like [`try_join`](Self::try_join), for a player that a [queue](crate::guide::matchmaking) has assigned to
+    /// `team`.
     pub fn try_join_team(&mut self, name: &str, data: Value, team: usize) -> Result<PlayerId, RoomError> {
         self.enter(name, data, Some(team))
     }
 
     fn enter(&mut self, name: &str, data: Value, team: Option<usize>) -> Result<PlayerId, RoomError> {
-        let Ok(id) = PlayerId::new(name) else { panic!("{name:?} is no valid player id") };
+        let Ok(id) = PlayerId::new(name) else { panic!("{name:?} is not a valid player id") };
         assert!(self.stage.context.player(&id).is_none(), "{name} is in the room already");
         if self.stage.context.is_full() {
             return Err("the room is full".into());
@@ -230,26 +231,26 @@ impl<R: Room> TestRoom<R> {
         joined.map(|()| id)
     }
 
-    /// A player says something. If `on_input` gives an error, the player [hears](Self::heard) it as `$error`.
+    /// Sends an input from a player. If `on_input` returns an error, the player [receives](Self::heard) it as `$error`.
     pub fn say(&mut self, player: &PlayerId, input: R::Input) {
         let player = self.player(player);
         self.call(|hosted, ctx| hosted.take_input(ctx, &player, Ok(input)));
     }
 
-    /// A player leaves for good.
+    /// Makes a player leave the room.
     pub fn leave(&mut self, player: &PlayerId) {
         self.remove(player, "left");
         self.settle_and_check();
     }
 
-    /// A player's connection ends. Its seat is kept: it does not fall free by itself here.
+    /// Disconnects a player. The seat is kept, and never expires in a test room.
     pub fn disconnect(&mut self, player: &PlayerId) {
         let player = self.player(player);
         player.disconnect();
         self.report(|hosted, ctx| now(hosted.on_player_disconnected(ctx, &player)));
     }
 
-    /// A player comes back.
+    /// Reconnects a player.
     pub fn reconnect(&mut self, id: &PlayerId) {
         let player = self.player(id);
         let queue = connect(&player);
@@ -257,7 +258,7 @@ impl<R: Room> TestRoom<R> {
         self.report(|hosted, ctx| now(hosted.on_player_reconnected(ctx, &player)));
     }
 
-    /// Time passes, with all its ticks and timers.
+    /// Advances the clock, running all ticks and timers that become due.
     pub fn advance(&mut self, time: Duration) {
         let (mut left, period) = (time, Duration::from_secs(1).checked_div(R::CONFIG.tick_rate));
         while self.ended.is_none() {
@@ -287,7 +288,7 @@ impl<R: Room> TestRoom<R> {
         self.since_tick += time;
     }
 
-    /// The room moves to another server: it is saved and restored, and its players come back.
+    /// Simulates a migration: saves and restores the room, then reconnects its players.
     ///
     /// # Panics
     /// If the state cannot be saved or restored.
@@ -308,7 +309,7 @@ impl<R: Room> TestRoom<R> {
         *self = next;
     }
 
-    /// Restores a saved state, and brings its players back.
+    /// Restores a saved state and reconnects the players.
     pub(in crate::game) fn restore(&mut self, saved: Value, players: Vec<PlayerSnapshot>, logins: &SavedLogins) {
         for PlayerSnapshot { id, seat_id, data } in players {
             let (player, queue) = self.stage.enter(id.clone(), data, seat_id.team());
@@ -325,7 +326,7 @@ impl<R: Room> TestRoom<R> {
         }
     }
 
-    /// The messages that a player got since the last call, by type and content, without the room's state.
+    /// Returns the type and data of each message that a player has received since the last call, except state updates.
     pub fn heard(&mut self, player: &PlayerId) -> Vec<(String, Value)> {
         self.collect_responses();
         let Some(seen) = self.players.get_mut(player) else { return Vec::new() };
@@ -333,26 +334,26 @@ impl<R: Room> TestRoom<R> {
         std::mem::take(&mut seen.heard)
     }
 
-    /// The same for binary messages.
+    /// Returns the binary messages that a player has received since the last call.
     pub fn heard_binary(&mut self, player: &PlayerId) -> Vec<Vec<u8>> {
         let Some(seen) = self.players.get_mut(player) else { return Vec::new() };
         seen.read();
         std::mem::take(&mut seen.binary)
     }
 
-    /// The room's state as a player sees it; null for one who is not in the room.
+    /// Returns the room's state as a player sees it, or null if the player is not in the room.
     pub fn sees(&mut self, player: &PlayerId) -> &Value {
         self.seen(player, |seen| &seen.shown.state)
     }
 
-    /// What this player alone sees: [`view_for`](Room::view_for).
+    /// Returns the player's private view, from [`view_for`](Room::view_for).
     pub fn sees_alone(&mut self, player: &PlayerId) -> &Value {
         self.seen(player, |seen| &seen.shown.own)
     }
 
-    /// What would go wrong on a server or in a browser: a refused join that changed the state, an integer that JavaScript
-    /// rounds, a NaN, a state that cannot be saved, an exceeded limit. Each is also printed to standard error, and fails
-    /// a [`strict`](Self::strict) test.
+    /// Returns the problems that would occur on a server or in a browser: a rejected join that changed the state, an
+    /// integer that JavaScript rounds, a NaN, a state that cannot be saved, an exceeded limit. Each warning is also
+    /// printed to standard error, and fails a [`strict`](Self::strict) test.
     pub fn warnings(&self) -> &[String] {
         &self.warnings.texts
     }
@@ -362,7 +363,7 @@ impl<R: Room> TestRoom<R> {
         self.ended.as_deref()
     }
 
-    /// What the room's hooks get: its players, its attributes, whether it is locked.
+    /// The context that hooks receive, with the room's players, metadata and lock state.
     pub fn context(&self) -> &RoomContext {
         &self.stage.context
     }
@@ -381,7 +382,7 @@ impl<R: Room> TestRoom<R> {
         }
     }
 
-    /// Calls a hook, then does what it has asked for.
+    /// Calls a hook, then applies its effects.
     pub(super) fn call<T>(&mut self, hook: impl FnOnce(&mut Hosted<R>, &mut RoomContext) -> T) -> T {
         assert_eq!(self.ended, None, "the room has ended");
         let outcome = hook(&mut self.hosted, &mut self.stage.context);
@@ -389,7 +390,7 @@ impl<R: Room> TestRoom<R> {
         outcome
     }
 
-    /// The same for hooks that give no errors of the game.
+    /// Like `call`, but asserts that the hook succeeds.
     pub(in crate::game) fn report(
         &mut self,
         hook: impl FnOnce(&mut Hosted<R>, &mut RoomContext) -> Result<(), RoomError>,
@@ -398,7 +399,7 @@ impl<R: Room> TestRoom<R> {
         assert!(outcome.is_ok(), "a hook has failed: {outcome:?}");
     }
 
-    /// What a refused join should leave as it is.
+    /// The state that a rejected join should not change.
     fn fingerprint(&self) -> (Option<Value>, bool, Metadata) {
         (serde_json::to_value(&self.hosted.room).ok(), self.context().is_locked(), self.context().metadata())
     }
@@ -436,7 +437,7 @@ impl<R: Room> TestRoom<R> {
                         self.hosted.room.on_error(&mut self.stage.context, &error);
                     }
                 }
-                // The room itself knows its changes already, and there is no other room to send anything to.
+                // The context already reflects updates, and a test has no other room to send to.
                 Effect::Update(_) | Effect::SendToRoom(_) | Effect::SaveAgain => {}
             }
         }
@@ -471,7 +472,7 @@ impl<R: Room> TestRoom<R> {
         self.ended = Some(reason);
     }
 
-    /// Goes on with work that hooks have handed over; whether some of it is done.
+    /// Polls the futures that hooks have started. Returns whether any completed.
     fn do_work(&mut self) -> bool {
         let waker = noop_waker();
         let mut is_done = false;
@@ -488,7 +489,7 @@ impl<R: Room> TestRoom<R> {
         is_done
     }
 
-    /// Tells a player that it is out of the room.
+    /// Sends `$left` to a player.
     fn tell(&self, id: &PlayerId, reason: &str) {
         if let Some(player) = self.stage.context.player(id) {
             player.send_outgoing(&left_message(player.room_id(), reason, false));
@@ -510,7 +511,7 @@ impl<R: Room> TestRoom<R> {
     }
 }
 
-/// The outcome of a hook, none of which waits in a game's room.
+/// Polls a hook's future once and returns the result. The hooks of a `Room` are synchronous.
 fn now<T>(hook: impl Future<Output = T>) -> T {
     match hook.now_or_never() {
         Some(outcome) => outcome,

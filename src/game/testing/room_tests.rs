@@ -12,7 +12,7 @@ enum Word {
     End,
 }
 
-/// Notes who leaves it, and when it ends.
+/// A room that records calls of `on_leave` and `on_dispose`.
 #[derive(Default, Serialize, Deserialize)]
 struct Club {
     said: Vec<String>,
@@ -47,7 +47,7 @@ fn left(reason: &str) -> (String, Value) {
 }
 
 #[test]
-fn who_is_removed_hears_why_and_may_join_again() {
+fn kicked_player_gets_reason_and_can_rejoin() {
     let mut club = TestRoom::<Club>::new();
     let ada = club.join("ada");
     assert_ne!(club.sees(&ada), &Value::Null);
@@ -60,18 +60,18 @@ fn who_is_removed_hears_why_and_may_join_again() {
 }
 
 #[test]
-fn all_players_leave_before_a_room_is_over() {
+fn all_players_leave_before_on_dispose() {
     let mut club = TestRoom::<Club>::new();
     let (ada, bob) = (club.join("ada"), club.join("bob"));
     club.say(&ada, Word::End);
     assert_eq!(club.said, ["last orders", "ada left: it is late", "bob left: it is late", "over"]);
-    assert_eq!(club.sees(&bob)["said"], json!(["last orders"]), "how it has ended");
+    assert_eq!(club.sees(&bob)["said"], json!(["last orders"]), "the final state");
     assert_eq!(club.heard(&bob), [left("it is late")]);
     assert_eq!(club.ended(), Some("it is late"));
 }
 
 #[test]
-fn a_room_that_starts_again_stays_closed_and_keeps_its_time() {
+fn restart_preserves_lock_and_clock() {
     let mut club = TestRoom::<Club>::new();
     club.advance(Duration::from_secs(5));
     club.stage.context.lock();
@@ -82,7 +82,7 @@ fn a_room_that_starts_again_stays_closed_and_keeps_its_time() {
 }
 
 #[test]
-fn a_player_keeps_its_team_when_the_room_starts_again() {
+fn restart_preserves_player_teams() {
     let mut club = TestRoom::<Club>::new();
     club.try_join_team("ada", Value::Null, 3).unwrap();
     club.join("bob");

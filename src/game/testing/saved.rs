@@ -1,4 +1,4 @@
-//! Saved states in a [`TestRoom`]: to check that a new release of a game reads those of earlier ones.
+//! Saves and restores a [`TestRoom`], to check that a new release of a game can read older saved states.
 
 use std::{fmt::Display, sync::Arc};
 
@@ -13,19 +13,20 @@ use crate::{
 };
 
 impl<R: Room> TestRoom<R> {
-    /// A room that is restored as on a server, with `upgrade` and `on_restore`. `json` is a [`Value`] or JSON text:
+    /// Restores a room as a server would, calling `upgrade` and `on_restore`. `json` is a [`Value`] or JSON text, in
+    /// one of these forms:
     ///
-    /// - what [`saved`](Self::saved) has returned;
-    /// - a whole snapshot, from the operators' route `/admin/state`. Its players are back in the room, with unknown
+    /// - the result of [`saved`](Self::saved);
+    /// - a whole snapshot, from the ops route `/admin/state`. The snapshot's players are reconnected, with unknown
     ///   logins;
-    /// - only the room's fields, which count as the present `state_version`.
+    /// - only the room's fields, which are assumed to have the current `state_version`.
     ///
     /// # Panics
-    /// If it cannot be restored. The message names the field.
+    /// If the state cannot be restored. The message names the field.
     pub fn from_saved(json: impl Display) -> Self {
         let json = lenient::parse(json.to_string().as_bytes());
         let json = json.unwrap_or_else(|error| panic!("the saved state is not JSON: {error}"));
-        // Its timers go on from when it was taken.
+        // Start the clock at the snapshot's timestamp, so that timers keep their remaining time.
         let start_ms = json["timestamp"].as_u64().filter(|_| json["state"]["timers"].is_array()).unwrap_or(START_MS);
         let (state, players) = match serde_json::from_value::<RoomSnapshot>(json.clone()) {
             Ok(snapshot) => (snapshot.state, snapshot.players),

@@ -1,4 +1,4 @@
-//! What a player of a test has seen and heard.
+//! Records the state and messages that a test player receives.
 
 use serde_json::Value;
 
@@ -10,14 +10,13 @@ use crate::{
     room::{LEFT_MESSAGE, Outgoing, SendQueue},
 };
 
-/// What one player has been sent.
 pub(in crate::game) struct Seen {
     pub(super) queue: SendQueue,
-    /// Messages by type and content, without the room's state.
+    /// The type and data of each received message, except state updates.
     pub(super) heard: Vec<(String, Value)>,
     pub(super) binary: Vec<Vec<u8>>,
     pub(in crate::game) shown: ShownState,
-    /// Whether the player was told that its room goes on elsewhere.
+    /// Whether the player was told to reconnect.
     pub(super) has_moved: bool,
 }
 
@@ -27,14 +26,14 @@ impl Seen {
         Self { queue, heard, binary, shown: ShownState::default(), has_moved: false }
     }
 
-    /// Takes in what has come.
+    /// Processes all queued messages.
     pub(in crate::game) fn read(&mut self) {
         while let Ok(message) = self.queue.try_recv() {
             self.take(message);
         }
     }
 
-    /// Nothing is shown to one who has left; what it has heard stays.
+    /// Clears the player's view of the state, but keeps the received messages.
     pub(super) fn leave(&mut self) {
         self.read();
         self.shown = ShownState::default();

@@ -11,8 +11,8 @@ use crate::{
 };
 
 impl<R: Room> TestRoom<R> {
-    /// A player sends its next [step](crate::guide::steps). It is applied when [time passes](Self::advance). `seen` is the
-    /// tick that the player's screen showed.
+    /// Sends a player's next [step](crate::guide::steps), which is applied when [time advances](Self::advance). `seen`
+    /// is the tick that the player's screen showed.
     ///
     /// # Panics
     /// If the room has no `STEPS`, or the input cannot be written as JSON.
@@ -23,8 +23,9 @@ impl<R: Room> TestRoom<R> {
         self.call(|_, ctx| stepping::receive(ctx, &player, json!([number, input, seen])));
     }
 
-    /// Plays one input a tick, and returns what the player saw at first and after each. Write it to a file: `checkSteps` in
-    /// JavaScript and `Prediction.Check` in C# [compare the client's step with it](crate::guide::steps#test-that-both-steps-agree).
+    /// Applies one input per tick, and returns the player's view before the first input and after each one. Write the
+    /// trace to a file: `checkSteps` in JavaScript and `Prediction.Check` in C# use it to
+    /// [check the client's step function](crate::guide::steps#test-that-both-steps-agree).
     ///
     /// # Panics
     /// As [`step`](Self::step).

@@ -1,4 +1,4 @@
-//! The warnings of a [`TestRoom`](crate::game::TestRoom): what passes a test, but goes wrong on a server or in a browser.
+//! The warnings of a [`TestRoom`](crate::game::TestRoom): problems that would only show on a server or in a browser.
 
 use std::{collections::BTreeSet, io::Write as _};
 
@@ -19,7 +19,7 @@ pub(in crate::game) struct Warnings {
 }
 
 impl Warnings {
-    /// From now on a warning fails the test, and so do those that there are.
+    /// Makes existing and future warnings fail the test.
     pub(super) fn make_strict(&mut self) {
         assert!(self.texts.is_empty(), "a strict TestRoom has warnings: {}", self.texts.join("; "));
         self.is_strict = true;
@@ -55,7 +55,7 @@ impl Warnings {
 }
 
 fn exceeded_limit(state: &Value) -> Option<String> {
-    // The snapshot adds one level.
+    // A snapshot nests the state one level deeper.
     let text = format!("[{state}]");
     let (bytes, limit) = (text.len(), SnapshotTerms::default().bytes_max);
     if bytes > limit {
