@@ -1,4 +1,4 @@
-//! Events of the cluster, as subscribers get them.
+//! The cluster events that subscribers receive.
 
 use std::fmt;
 
@@ -7,16 +7,16 @@ use serde_json::{Value, json};
 
 use super::{PlayerId, RoomId, ServerId};
 
-/// The position of a registry event in the order that is the same on all servers.
+/// The position of a registry event in the total order that all servers share.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Revision {
-    /// The index of the command that caused it; commands are counted from 1.
+    /// The index of the command that caused the event, starting at 1.
     pub index: u64,
-    /// Its position among that command's events, from 0.
+    /// The position among that command's events, starting at 0.
     pub ordinal: u32,
 }
 
-/// The kind of an event; on the wire its name, such as `room:created`.
+/// The kind of an event. Serialized as a name such as `room:created`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum EventKind {
@@ -64,7 +64,7 @@ const NAMES: [(EventKind, &str); 12] = [
 ];
 
 impl EventKind {
-    /// Its name on the wire.
+    /// The name on the wire.
     pub fn name(&self) -> &str {
         match self {
             Self::Custom(name) => name,
@@ -72,7 +72,7 @@ impl EventKind {
         }
     }
 
-    /// The kind with this name; an unknown name gives [`EventKind::Custom`].
+    /// Parses a name. Returns [`EventKind::Custom`] if the name is unknown.
     pub fn from_name(name: &str) -> Self {
         let known = NAMES.iter().find(|(_, known)| *known == name);
         known.map_or_else(|| Self::Custom(name.to_owned()), |(kind, _)| kind.clone())
@@ -98,20 +98,20 @@ impl<'de> Deserialize<'de> for EventKind {
 }
 
 /// The payload of an event. Most payloads of the registry are typed, so that no JSON is built unless a
-/// subscriber needs it; [`DistributedEvent::to_json`] gives the JSON form.
+/// subscriber needs it; [`DistributedEvent::to_json`] returns the JSON form.
 #[derive(Debug, Clone, PartialEq)]
 pub enum EventPayload {
-    /// Nothing.
+    /// No payload.
     None,
     /// Why a server went offline or a room was disposed of.
     Reason(String),
     /// A message for a room.
     Message {
-        /// Its type.
+        /// The message type.
         message_type: String,
-        /// Its content.
+        /// The message data.
         data: Value,
-        /// The player that sent it or is to get it, if it concerns only one.
+        /// The sending or receiving player, if the message concerns only one.
         player_id: Option<PlayerId>,
     },
     /// A room got a new owner.
@@ -127,20 +127,20 @@ pub enum EventPayload {
     Json(Value),
 }
 
-/// One event.
+/// A cluster event.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DistributedEvent {
-    /// Its kind.
+    /// The kind of event.
     pub kind: EventKind,
-    /// The server that it concerns or that published it; `None` for a room without an owner.
+    /// The server that published the event or is its subject; `None` for a room without an owner.
     pub server_id: Option<ServerId>,
-    /// The room that it concerns.
+    /// The room that the event is about.
     pub room_id: Option<RoomId>,
-    /// Its payload, which depends on the kind.
+    /// The payload, which depends on the kind.
     pub payload: EventPayload,
-    /// When, in milliseconds: cluster time for registry events, the publisher's wall clock for others.
+    /// The time in milliseconds: cluster time for registry events, the publisher's wall clock for others.
     pub timestamp: u64,
-    /// Its position in the shared order; `None` for events that do not come from the registry.
+    /// The position in the cluster-wide order; `None` for events that do not come from the registry.
     pub revision: Option<Revision>,
 }
 
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_survives_its_json_form() {
+    fn events_round_trip_through_json() {
         let player = PlayerId::new("p").expect("a name");
         let server = ServerId::new("b").expect("a name");
         let message = |player_id| EventPayload::Message { message_type: "hi".to_owned(), data: json!([1]), player_id };
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_an_event_is_refused() {
+    fn from_json_rejects_malformed_events() {
         let no_text = json!({ "type": "room:message", "serverId": "a", "payload": { "data": 1 }, "timestamp": 1 });
         for bad in [json!(null), json!({ "type": "room:locked" }), no_text] {
             assert!(DistributedEvent::from_json(&bad).is_err(), "{bad}");
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_is_found_by_its_name() {
+    fn event_kinds_round_trip_through_names() {
         for (kind, name) in &NAMES {
             assert_eq!(EventKind::from_name(name), *kind);
             assert_eq!(kind.name(), *name);

@@ -1,10 +1,10 @@
-//! Types for ids. A text id is checked when it is made, so every value of these types is valid.
+//! Id types. String ids are validated on construction, so every value of these types is valid.
 
 use std::{fmt, str::FromStr, sync::Arc};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Why a text is not a valid id.
+/// Why a string is not a valid id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what} {problem}")]
 pub struct InvalidId {
@@ -18,7 +18,7 @@ impl InvalidId {
     }
 }
 
-/// The longest id in bytes.
+/// Maximum length of an id, in bytes.
 const ID_BYTES_MAX: usize = 128;
 
 fn check(what: &'static str, text: &str) -> Result<(), InvalidId> {
@@ -111,7 +111,7 @@ text_id!(
     ServerId, "server id"
 );
 text_id!(
-    /// The name of a room, unique in the cluster: the registry makes it or checks it.
+    /// The name of a room, unique in the cluster. The registry generates it, or checks that it is unused.
     RoomId, "room id"
 );
 text_id!(
@@ -123,13 +123,14 @@ text_id!(
     PlayerId, "player id"
 );
 
-/// Ends the type under which private rooms are registered. Players cannot ask for it, and find such a room only by its id.
+/// Type suffix of private rooms. Players cannot request such a type, so they can join these rooms only by id.
 const PRIVATE: &str = "$private";
-/// Ends the type of a single room. It is private too, so that no release lists the room or joins it by type.
+/// Type suffix of single rooms. Includes the private suffix, so that no release lists these rooms or joins them by
+/// type.
 const SINGLE: &str = "$single$private";
-/// Ends the type of named rooms. Each of them is a single room.
+/// Type suffix of named rooms, which are also single rooms.
 pub(super) const NAMED: &str = "$named$single$private";
-/// Begins the id of the single room in which a queue runs.
+/// Id prefix of the single room that runs a queue.
 const QUEUE: &str = "$queue:";
 
 impl RoomId {
@@ -143,8 +144,9 @@ impl RoomId {
         self.0.starts_with(QUEUE)
     }
 
-    /// The types that may have led to this id, if a registry has made it: `arena-17`, or on Redis, with a shard of the
-    /// type, `arena__0-hk3j` or `arena#0-hk3j`. None for a private room, whose code has capital letters.
+    /// Returns the room types from which a registry could have generated this id. Generated ids look like `arena-17`,
+    /// or on Redis, with a shard number, `arena__0-hk3j` or `arena#0-hk3j`. Empty for a private room, whose code has
+    /// capital letters.
     pub(crate) fn possible_types(&self) -> impl Iterator<Item = RoomType> {
         let name =
             self.as_str().rsplit_once('-').filter(|(_, number)| !number.contains(|c: char| c.is_ascii_uppercase()));
@@ -162,7 +164,7 @@ impl RoomType {
         Self::new(format!("{self}{PRIVATE}")).ok()
     }
 
-    /// Whether private rooms are registered under it.
+    /// Whether this is the type of a private room.
     pub(crate) fn is_private(&self) -> bool {
         self.0.ends_with(PRIVATE)
     }
@@ -172,12 +174,12 @@ impl RoomType {
         Self::new(format!("{name}{SINGLE}")).ok()
     }
 
-    /// Whether a single room is registered under it.
+    /// Whether this is the type of a single room.
     pub(crate) fn is_single(&self) -> bool {
         self.0.ends_with(SINGLE)
     }
 
-    /// Whether named rooms are registered under it.
+    /// Whether this is the type of a named room.
     pub(crate) fn is_named(&self) -> bool {
         self.0.ends_with(NAMED)
     }
@@ -187,7 +189,7 @@ impl RoomType {
         RoomId(Arc::clone(&self.0))
     }
 
-    /// The type that the game has defined.
+    /// The type as the game defined it, without internal suffixes.
     pub(crate) fn defined(&self) -> Self {
         let name = [NAMED, SINGLE, PRIVATE].into_iter().find_map(|suffix| self.0.strip_suffix(suffix));
         name.map_or_else(|| self.clone(), |name| Self(Arc::from(name)))
@@ -210,10 +212,11 @@ macro_rules! number_id {
 }
 
 number_id!(
-    /// The number given with a registration or an ownership: the index of the command that granted it; on Redis a
-    /// separate counter.
+    /// A fencing token for a server registration or a room ownership. The value is the index of the command that
+    /// granted it, or a separate counter on Redis.
     ///
-    /// It only grows. Every later write of that server or owner carries it, and a write with an older one is fenced.
+    /// Epochs only increase. Every write by a server or owner carries its epoch, and writes with an older epoch are
+    /// rejected.
     Epoch
 );
 number_id!(
@@ -288,15 +291,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_refuses_what_would_break_logs_and_keys() {
+    fn ids_reject_bad_lengths_and_characters() {
         for bad in ["", "a\nb", "{a}", &"x".repeat(129)] {
-            assert!(RoomId::new(bad).is_err(), "{bad:?} was taken");
+            assert!(RoomId::new(bad).is_err(), "{bad:?} was accepted");
         }
         assert!(RoomId::new("arena-1").is_ok());
     }
 
     #[test]
-    fn a_seat_id_survives_its_text_form() {
+    fn seat_id_round_trips_through_text() {
         let id = SeatId(0x1f);
         assert_eq!(id.to_string().parse::<SeatId>(), Ok(id));
         assert!("+0000000000000000000000000000001".parse::<SeatId>().is_err());

@@ -1,4 +1,5 @@
-//! For fields that are part of a record's JSON form, but not of its bytes on disk and between nodes.
+//! Serde helpers for fields that appear in a record's JSON, but not in the binary encoding used on disk and between
+//! nodes.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -1,4 +1,4 @@
-//! Who a player has logged in as.
+//! A player's login, and how it is saved with a room.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -9,24 +9,25 @@ use super::{PlayerId, SeatId};
 
 use crate::util::gather::Gather;
 
-/// The most bytes of logins in one snapshot or copy: a large lobby is written often, and claims can be long.
+/// Size limit of all logins in one snapshot or copy, in bytes. A large lobby is saved often, and JWT claims can be
+/// long.
 const SAVED_BYTES_MAX: usize = 256 * 1024;
-/// The JSON of one saved login has at most this many bytes besides its id and profile.
+/// Upper bound of the JSON size of one saved login in bytes, excluding the id and profile.
 const ENTRY_BYTES: usize = 72;
 
-/// What a room knows of a player's [login](crate::guide::logins).
+/// A player's [login](crate::guide::logins) status, as the room sees it.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Login {
-    /// The player has logged in. With its user's profile: for a JWT, the claims.
+    /// The player is logged in. Holds the user's profile; for a JWT, the claims.
     User(Value),
-    /// It has joined without a login.
+    /// The player joined without logging in.
     Anonymous,
-    /// It may have logged in or not, as after a gateway or snapshot of an older release.
+    /// The status is unknown, for example because the gateway or the snapshot is from an older release.
     Unknown,
 }
 
-/// A login as it is kept and sent between servers.
+/// The form of a login that is stored and sent between servers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum KeptLogin {
@@ -45,7 +46,8 @@ impl KeptLogin {
         Self::User { id: id.clone(), profile: profile.to_string().into() }
     }
 
-    /// What a connection's login says about a player: with a session token, it may hold the seat of another user.
+    /// Returns `Unknown` if this login belongs to a different player. That can happen when a connection uses another
+    /// user's session token.
     pub(crate) fn of_player(self, player_id: &PlayerId) -> Self {
         if matches!(&self, Self::User { id, .. } if id != player_id) { Self::Unknown } else { self }
     }
@@ -58,16 +60,16 @@ impl KeptLogin {
         }
     }
 
-    /// An upper bound of its size in saved JSON.
+    /// An upper bound of the login's size in saved JSON.
     fn saved_bytes(&self) -> usize {
         let Self::User { id, profile } = self else { return ENTRY_BYTES };
-        // Neither text has control characters, so nothing else is escaped.
+        // Neither string has control characters, so only quotes and backslashes are escaped.
         let escaped = |text: &str| text.len() + text.matches(['"', '\\']).count();
         ENTRY_BYTES + escaped(id.as_str()) + escaped(profile)
     }
 }
 
-/// The logins that are saved with a room, by seat. The others are unknown after a restore.
+/// The logins that are saved with a room, by seat. Seats without an entry have an unknown login after a restore.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct SavedLogins(BTreeMap<SeatId, KeptLogin>);
 
@@ -76,7 +78,7 @@ impl SavedLogins {
         Self(logins.into_iter().gather()).within(SAVED_BYTES_MAX)
     }
 
-    /// Those that fit into so many bytes of JSON.
+    /// Keeps only the logins that fit into `bytes` bytes of JSON.
     pub(crate) fn within(mut self, mut bytes: usize) -> Self {
         self.0.retain(|_, login| {
             let rest = bytes.checked_sub(login.saved_bytes()).filter(|_| *login != KeptLogin::Unknown);

@@ -1,23 +1,23 @@
-//! How a room and its seats show that a queue has made them.
+//! Marks the rooms and seats that a matchmaking queue has created.
 //!
-//! A seat's id is in every record, snapshot and copy, and no client can choose it. So it carries the player's team:
-//! 32 bits of a mark, 8 of the team, 32 that the members of a party share, and 56 random ones.
+//! The player's team is encoded in the seat id, because every record, snapshot and copy has that id and clients cannot
+//! choose it. The layout is a 32-bit marker, an 8-bit team, a 32-bit party id and 56 random bits.
 
 use super::{Metadata, SeatId};
 
-/// The key in a room's metadata that says which queue has made it, and for whom.
+/// The room metadata key that records which queue created the room, and for which players.
 pub(crate) const MATCH_LABEL: &str = "$match";
 
 /// `redis/scripts/join.lua` has the same number.
 const MARK: u128 = 0x7ea3_5ea7;
 
 impl Metadata {
-    /// The queue that has made the room with this metadata.
+    /// The name of the queue that created the room, if any.
     pub(crate) fn queue(&self) -> Option<&str> {
         self.value(MATCH_LABEL)?["queue"].as_str()
     }
 
-    /// The same with another label of a match, or without one.
+    /// Returns a copy with the match label replaced, or removed if `label` is `None`.
     pub(crate) fn with_match_label(&self, label: Option<serde_json::Value>) -> Self {
         self.with(MATCH_LABEL, label)
     }
@@ -30,12 +30,12 @@ impl SeatId {
         Self(u128::from(party.unwrap_or(0)) << 56 | rand::random::<u128>() >> 72).with_team(team)
     }
 
-    /// Makes a number below 2⁸⁸ a seat in a match.
+    /// Adds the match marker and the team to an id below 2⁸⁸.
     pub(crate) fn with_team(self, team: usize) -> Self {
         Self(MARK << 96 | (team as u128 & 0xff) << 88 | self.0)
     }
 
-    /// `None` unless it is a seat in a match.
+    /// Returns the team, or `None` if the seat is not part of a match.
     pub(crate) fn team(self) -> Option<usize> {
         (self.0 >> 96 == MARK).then(|| usize::from(self.0.to_be_bytes()[4]))
     }

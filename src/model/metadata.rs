@@ -27,11 +27,11 @@ impl Metadata {
     }
 
     fn of(entries: BTreeMap<String, Value>) -> Self {
-        // Without attributes there is only one way to be, so that equal ones are equal.
+        // Always store an empty map as `None`, so that the derived `PartialEq` is correct.
         Self((!entries.is_empty()).then(|| Arc::new(entries)))
     }
 
-    /// The same with one attribute set, or with `None` removed.
+    /// Returns a copy with one attribute set, or removed if `value` is `None`.
     pub(crate) fn with(&self, key: &str, value: Option<Value>) -> Self {
         let mut entries = self.entries().clone();
         _ = match value {
@@ -41,14 +41,14 @@ impl Metadata {
         Self::of(entries)
     }
 
-    /// The same with those of `other`, which replace its own.
+    /// Returns a copy with the attributes of `other` added. `other` wins on conflicts.
     pub(crate) fn merged(&self, other: &Self) -> Self {
         let mut entries = self.entries().clone();
         entries.extend(other.entries().clone());
         Self::of(entries)
     }
 
-    /// One attribute.
+    /// Returns the value of an attribute.
     pub fn value(&self, key: &str) -> Option<&Value> {
         self.entries().get(key)
     }
@@ -63,7 +63,7 @@ impl Metadata {
         wanted.entries().iter().all(|(key, value)| self.value(key).is_some_and(|own| is_equivalent(own, value)))
     }
 
-    /// The rule of older registry formats, in which `3` and `3.0` differ.
+    /// Like `contains_all`, but `3` and `3.0` differ, as in older registry formats.
     pub(crate) fn contains_all_verbatim(&self, wanted: &Self) -> bool {
         wanted.entries().iter().all(|(key, value)| self.value(key) == Some(value))
     }
@@ -105,9 +105,9 @@ mod tests {
     use super::*;
     use crate::codec;
 
-    /// Else a node that has read it from its disk would find other rooms than the others.
+    /// Otherwise a node that loaded the metadata from disk would match different rooms than its peers.
     #[test]
-    fn numbers_stay_as_they_are_however_often_they_are_read() {
+    fn floats_round_trip_through_the_codec() {
         let metadata: Metadata = [("x", 1.711_120_617_162_978e41), ("y", 0.1), ("z", f64::MAX)].into_iter().collect();
         let again = codec::decode::<Metadata>(&codec::encode(&metadata).expect("plain data")).expect("its own form");
         assert_eq!(again, metadata);

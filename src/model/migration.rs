@@ -4,15 +4,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{RoomEpoch, ServerId};
 
-/// How far a migration is.
+/// The stage of a migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MigrationStage {
     /// The owner has frozen and saved the room and offers it. It still owns the room.
     Offered,
-    /// The other server owns the room now and is restoring it.
+    /// The target server now owns the room and is restoring it.
     Claimed,
-    /// The other server could not restore the room and offers it back.
+    /// The target server could not restore the room and offers it back.
     Returned,
 }
 
@@ -21,11 +21,11 @@ pub enum MigrationStage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RoomMigration {
-    /// The server that gives the room up.
+    /// The source server.
     pub from: ServerId,
-    /// The server that is to get it.
+    /// The target server.
     pub to: ServerId,
-    /// How far it is.
+    /// The current stage.
     pub stage: MigrationStage,
     /// The version of the snapshot from which the room is restored.
     pub version: u64,
@@ -50,10 +50,10 @@ impl RoomMigration {
 pub struct RoomOffer {
     /// The room, with the owner's epoch.
     pub room: RoomEpoch,
-    /// Which server may claim it: one that is online, serves its type and has capacity left; or the one
-    /// from which the owner claimed it, as long as the owner has not declared it live.
+    /// The server that may claim the room. It must be online, serve the room type and have free capacity. Until the
+    /// owner declares the room live, the previous owner is also a valid target.
     pub target: ServerId,
-    /// The version of its last snapshot, which contains everything that the owner has acknowledged.
+    /// The version of the room's last snapshot, which contains everything that the owner has acknowledged.
     pub version: u64,
     /// How long the offer is valid, in milliseconds; 1 to 600,000.
     pub ttl_ms: u64,

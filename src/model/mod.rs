@@ -1,9 +1,8 @@
 //! The records that all parts of roomraft share: servers, rooms, seats,
 //! snapshots, events and queries.
 //!
-//! Plain data with its parsing and its JSON form; field names are camelCase in
-//! JSON. It has no rules: those are in [`registry`](crate::registry) and
-//! [`routing`](crate::routing).
+//! This module has only plain data, parsing and serialization. JSON field names are camelCase. The logic is in
+//! [`registry`](crate::registry) and [`routing`](crate::routing).
 
 mod event;
 mod ids;

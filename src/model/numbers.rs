@@ -5,7 +5,8 @@ use serde_json::Value;
 /// JavaScript's `Number.MAX_SAFE_INTEGER`. A larger float may be a rounded integer.
 pub(crate) const SAFE_INTEGER_MAX: u64 = (1 << 53) - 1;
 
-/// The integer that a number stands for, however it is written; `None` outside the range in which floats are exact.
+/// Converts a number such as `3` or `3.0` to an integer. Returns `None` for fractions, and outside the range in which
+/// floats are exact.
 #[expect(clippy::cast_possible_truncation, clippy::cast_precision_loss, reason = "the numbers are whole and in range")]
 pub(crate) fn safe_integer(value: &Value) -> Option<i64> {
     let number = value.as_f64()?;

@@ -1,4 +1,4 @@
-//! Geographic places of servers and players.
+//! Geographic locations of servers and players.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -7,7 +7,7 @@ use super::Metadata;
 
 /// The mean radius of the Earth in kilometres (IUGG).
 const EARTH_RADIUS_KM: f64 = 6371.009;
-/// The longest name of a region, in bytes.
+/// Maximum length of a region name, in bytes.
 pub const REGION_BYTES_MAX: usize = 64;
 
 /// A point on the Earth, in degrees.
@@ -46,9 +46,9 @@ impl Coordinates {
         if is_there { Ok(Self { latitude, longitude }) } else { Err(InvalidPlace::Coordinates { latitude, longitude }) }
     }
 
-    /// The length of the great circle to another point, in kilometres: the haversine formula, on a
-    /// sphere (R. W. Sinnott, "Virtues of the Haversine", Sky and Telescope 68, 1984). At most half a per
-    /// cent wrong, since the Earth is not a perfect sphere.
+    /// Returns the great-circle distance to another point, in kilometres. Uses the haversine formula (R. W. Sinnott,
+    /// "Virtues of the Haversine", Sky and Telescope 68, 1984). The error is at most 0.5 %, since the Earth is not a
+    /// perfect sphere.
     pub fn distance_km(self, other: Self) -> f64 {
         let (here, there) = (self.latitude.to_radians(), other.latitude.to_radians());
         let half_sine = |degrees: f64| (degrees.to_radians() / 2.0).sin().powi(2);
@@ -64,7 +64,7 @@ impl Coordinates {
 pub struct Place {
     /// The name of a region, such as `eu-west`; each deployment defines its own.
     pub region: Option<String>,
-    /// A point.
+    /// The latitude and longitude.
     pub coordinates: Option<Coordinates>,
 }
 
@@ -80,7 +80,7 @@ impl Place {
         Ok(Self { region, coordinates })
     }
 
-    /// Whether nothing is known.
+    /// Whether neither a region nor coordinates are set.
     pub fn is_unknown(&self) -> bool {
         *self == Self::default()
     }
@@ -147,7 +147,7 @@ mod tests {
     use super::{Coordinates, InvalidPlace, Metadata, Place};
 
     #[test]
-    fn distances_are_those_of_the_map() {
+    fn distance_matches_known_values() {
         let tokyo = Coordinates::new(35.68, 139.77).expect("a place");
         let frankfurt = Coordinates::new(50.11, 8.68).expect("a place");
         let distance = tokyo.distance_km(frankfurt);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_is_read_from_json_and_from_attributes() {
+    fn place_parses_from_json_and_metadata() {
         let place: Place =
             serde_json::from_value(json!({ "region": "eu", "latitude": 50, "longitude": 8.5 })).expect("a place");
         assert_eq!(Place::of(&place.written_to(&Metadata::default())), place);
@@ -171,7 +171,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_distance_is_a_distance(a in -90.0..=90.0, b in -180.0..=180.0, c in -90.0..=90.0, d in -180.0..=180.0) {
+        fn distance_is_symmetric_and_bounded(a in -90.0..=90.0, b in -180.0..=180.0, c in -90.0..=90.0, d in -180.0..=180.0) {
             let (here, there) = (Coordinates::new(a, b).expect("a place"), Coordinates::new(c, d).expect("a place"));
             let distance = here.distance_km(there);
             prop_assert!((0.0..=20_016.0).contains(&distance), "{}", distance);

@@ -1,7 +1,7 @@
-//! Requests from outside, checked so that they name nothing that only servers may name.
+//! Rejects external requests that use names reserved for servers.
 //!
-//! The registry marks private and single rooms in their type, a queue's room in its id, and a match in its metadata. Whoever
-//! could write these marks would have the rights that go with them.
+//! The registry marks private and single rooms in the room type, queue rooms in the room id, and matches in the
+//! metadata. A client that could forge these markers would gain the corresponding access.
 
 use std::ops::Deref;
 
@@ -11,12 +11,12 @@ use super::{MATCH_LABEL, Metadata, RoomId, RoomType};
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Public<T>(T);
 
-/// What has room types, room ids or rooms' metadata in it.
+/// A value that contains room types, room ids or room metadata.
 pub(crate) trait Names {
     fn check_names(&self) -> Result<(), InternalName>;
 }
 
-/// To a client, internal types and rooms do not exist.
+/// A request used an internal name. The messages report internal types and rooms as nonexistent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum InternalName {
     #[error("room type {0} is not served by any server")]
@@ -47,7 +47,7 @@ impl<T> Deref for Public<T> {
 
 impl Names for RoomType {
     fn check_names(&self) -> Result<(), InternalName> {
-        // A single room can be named as a type.
+        // Clients can pass a single room's id as a type, so check for queue ids too.
         if self.is_private() || self.as_room_id().is_queue() { Err(InternalName::Type(self.clone())) } else { Ok(()) }
     }
 }

@@ -14,13 +14,13 @@ pub struct RoomQuery {
     pub server_id: Option<ServerId>,
     /// `true`: rooms with a free seat; `false`: full rooms.
     pub has_space: Option<bool>,
-    /// `true`: rooms that take new players; `false`: locked rooms.
+    /// `true`: unlocked rooms; `false`: locked rooms.
     pub not_locked: Option<bool>,
-    /// `true`: private rooms, and those that sleep; `false`: the others, which players may see in lists.
+    /// `true`: private or sleeping rooms; `false`: rooms that players may list.
     pub is_private: Option<bool>,
     /// Rooms that have all these attributes, with equal values.
     pub metadata: Metadata,
-    /// The most rooms to return; all if not set.
+    /// Maximum number of rooms to return; unlimited if not set.
     pub limit: Option<usize>,
     /// How many rooms to skip first; 0 if not set.
     pub offset: Option<usize>,

@@ -10,14 +10,14 @@ use super::{Epoch, Metadata, RoomId, RoomMigration, RoomType, RoomTypeSpec, Serv
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RoomState {
-    /// Its owner runs `on_create`. Seats can be taken already; their players wait.
+    /// The owner is running `on_create`. Players can already take seats, but wait until it finishes.
     Creating,
-    /// Its owner runs it.
+    /// The room is running on its owner.
     Live,
-    /// Its owner is gone; it waits until another server claims it.
+    /// The owner is gone. The room waits for another server to claim it.
     Orphaned,
-    /// It has a snapshot and no owner. Players who look for an open room do not get it; a server claims it on demand.
-    /// See also [`RoomRegistration::is_asleep`].
+    /// The room has a snapshot and no owner. Searches for an open room skip it; a server claims it on demand. See also
+    /// [`RoomRegistration::is_asleep`].
     Parked,
 }
 
@@ -25,41 +25,42 @@ pub enum RoomState {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RoomRegistration {
-    /// Its unique name.
+    /// The room's unique id.
     pub room_id: RoomId,
-    /// Its type.
+    /// The room type.
     pub room_type: RoomType,
-    /// Its owner; none while it is orphaned or parked.
+    /// The owner; `None` while the room is orphaned or parked.
     pub server_id: Option<ServerId>,
-    /// Its owner's `address:port`; empty without an owner.
+    /// The owner's `address:port`; empty without an owner.
     pub server_address: String,
-    /// Players in it: joined and away.
+    /// The number of players, joined or away.
     pub player_count: u32,
-    /// The number of its seats.
+    /// The total number of seats.
     pub max_players: u32,
-    /// Whether it takes new players.
+    /// Whether the room is closed to new players.
     pub is_locked: bool,
     /// Free-form attributes.
     pub metadata: Metadata,
-    /// When it was registered, in milliseconds of cluster time.
+    /// When the room was registered, in milliseconds of cluster time.
     pub created_at: u64,
-    /// When it last changed, in milliseconds of cluster time.
+    /// When the record last changed, in milliseconds of cluster time.
     pub updated_at: u64,
-    /// The epoch of its present ownership.
+    /// The current ownership epoch.
     pub epoch: Epoch,
-    /// Its state.
+    /// The lifecycle state.
     pub state: RoomState,
     /// Seats taken: held, joined and away. The room is full when they reach `max_players`.
     pub seat_count: u32,
-    /// The version of its last snapshot.
+    /// The version of the latest snapshot.
     pub snapshot_version: Option<u64>,
-    /// What its `on_create` gets, as JSON text; empty once the room is created. Internal while it sleeps.
+    /// The options for `on_create`, as JSON text; empty once the room is created. Holds internal data while the room
+    /// sleeps.
     #[serde(default)]
     pub options: String,
-    /// Its migration to another server, while one is running.
+    /// The migration in progress, if any.
     #[serde(default)]
     pub migration: Option<RoomMigration>,
-    /// Why it could not be restored; none once it runs. Part of the JSON form only.
+    /// Failed restore attempts; `None` once the room runs. Serialized only in JSON.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "super::json_only")]
     pub failure: Option<RoomFailure>,
 }
@@ -68,19 +69,19 @@ pub struct RoomRegistration {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RoomFailure {
-    /// How many servers have claimed it since it last ran.
+    /// How many servers have claimed the room since it last ran.
     pub attempts: u32,
-    /// Why the last one could not restore it, for people; empty if that server ended before it could tell.
+    /// The human-readable error of the last attempt; empty if that server died before reporting one.
     pub reason: String,
-    /// The newest [`release`](crate::room::ManagerOptions::release) that has tried.
+    /// The newest [`release`](crate::room::ManagerOptions::release) that has attempted a restore.
     pub release: u64,
-    /// The registrations of the servers that have tried.
+    /// The registration epochs of the servers that have attempted a restore.
     pub tried: Vec<Epoch>,
 }
 
 impl RoomFailure {
-    /// Whether a server has said why it could not restore the room. Every claim of a room without an owner counts as an
-    /// attempt, so attempts alone do not tell.
+    /// Whether a server has reported a restore error. `attempts` alone does not imply a failure, because it counts
+    /// every claim of an ownerless room.
     pub(crate) fn has_reason(&self) -> bool {
         !self.reason.is_empty()
     }
@@ -116,7 +117,7 @@ impl RoomRegistration {
         self.seat_count < self.max_players
     }
 
-    /// The room with its present epoch.
+    /// The room's id and current epoch.
     pub fn room_epoch(&self) -> RoomEpoch {
         RoomEpoch { room_id: self.room_id.clone(), epoch: self.epoch }
     }
@@ -134,7 +135,8 @@ impl RoomRegistration {
     }
 }
 
-/// A room with the epoch of one ownership. Its owner's writes carry it, so that those of an older owner are fenced.
+/// A room id with an ownership epoch. The owner sends it with each write, so that writes from earlier owners are
+/// rejected.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RoomEpoch {
     /// The room.
@@ -143,23 +145,23 @@ pub struct RoomEpoch {
     pub epoch: Epoch,
 }
 
-/// What a server sends to register a room.
+/// A request to register a room.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct NewRoom {
-    /// A name that the server chose, or `None` for one that the registry makes from the type.
+    /// The room id, or `None` to let the registry generate one from the type.
     pub room_id: Option<RoomId>,
-    /// Its type.
+    /// The room type.
     pub room_type: RoomType,
-    /// Its seats, grace time and attributes.
+    /// The player limit, reconnect grace period and metadata.
     pub spec: RoomTypeSpec,
     /// [`RoomState::Creating`] until `on_create` has run, or [`RoomState::Live`] at once.
     pub state: RoomState,
-    /// What `on_create` gets, as JSON text of 16 KiB at most; kept while the room is creating.
+    /// The options for `on_create`, as JSON text of at most 16 KiB. Stored until the room is created.
     pub options: String,
 }
 
 impl NewRoom {
-    /// A room that the registry names and whose `on_create` has yet to run, without options.
+    /// A room in the `Creating` state, with a generated id and no options.
     pub fn new(room_type: RoomType, spec: RoomTypeSpec) -> Self {
         Self { room_id: None, room_type, spec, state: RoomState::Creating, options: String::new() }
     }
@@ -168,12 +170,12 @@ impl NewRoom {
 /// A change to a room by its owner; `None` leaves the field as it is.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RoomUpdate {
-    /// Whether it takes new players.
+    /// Whether the room is closed to new players.
     pub is_locked: Option<bool>,
-    /// Replaces all its attributes.
+    /// Replaces all of the room's attributes.
     pub metadata: Option<Metadata>,
-    /// The number of its seats; not below the seats taken.
+    /// The total number of seats. Must be at least the number of seats taken.
     pub max_players: Option<u32>,
-    /// [`RoomState::Live`] once created or restored; [`RoomState::Parked`] to give up a room that has a snapshot.
+    /// [`RoomState::Live`] once created or restored; [`RoomState::Parked`] to release a room that has a snapshot.
     pub state: Option<RoomState>,
 }

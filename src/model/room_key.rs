@@ -1,28 +1,28 @@
-//! The ids of named rooms. An id has its room's type and key, and each key has exactly one id.
+//! The ids of named rooms. An id encodes the room's type and key, and each key maps to exactly one id.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use icu_normalizer::ComposingNormalizerBorrowed;
 
 use super::{InvalidId, RoomId, RoomType, ids::NAMED};
 
-/// The longest type and key. With the longest encoding they fill an id.
+/// Maximum lengths of the type and the key, chosen so that the longest encoding just fits in an id.
 const TYPE_BYTES_MAX: usize = 30;
 const KEY_BYTES_MAX: usize = 72;
-/// Begins a key that is encoded.
+/// The prefix of a base64-encoded key.
 const ENCODED: char = '~';
 
 impl RoomId {
     /// The id of the [named room](crate::guide::named_rooms) of a type with this key. Keys that are equal in Unicode's
     /// normal form C give the same id.
     ///
-    /// A key of ASCII letters, digits and dashes stays readable, as in `guild:red-foxes`. Any other one is encoded, so the
-    /// id is safe in links and logs.
+    /// A key of ASCII letters, digits and dashes stays readable, as in `guild:red-foxes`. Other keys are encoded, so
+    /// the id is safe in URLs and logs.
     ///
     /// # Errors
     /// [`InvalidId`] if the key is empty, has control characters or more than 72 bytes, or the type has more than 30.
     pub fn named(room_type: &str, key: &str) -> Result<Self, InvalidId> {
         RoomType::of_named(room_type)?;
-        // Normalisation shrinks no text to less than a quarter.
+        // Truncating first is safe: normalisation shrinks a string to a quarter at most, so a long key still fails.
         let start = &key[..key.floor_char_boundary(8 * KEY_BYTES_MAX)];
         let key = ComposingNormalizerBorrowed::new_nfc().normalize(start);
         if key.is_empty() || key.len() > KEY_BYTES_MAX || key.contains(char::is_control) {
@@ -35,7 +35,7 @@ impl RoomId {
         Self::new(format!("{room_type}:{ENCODED}{}", URL_SAFE_NO_PAD.encode(key.as_bytes())))
     }
 
-    /// The registered type and the key, if [`named`](Self::named) gives this id.
+    /// The inverse of [`named`](Self::named): returns the registered type and the key, or `None` for any other id.
     pub(crate) fn type_and_key(&self) -> Option<(RoomType, String)> {
         let (name, key) = self.as_str().rsplit_once(':')?;
         let key = match key.strip_prefix(ENCODED) {
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_spelling_of_a_key_is_no_second_room() {
+    fn equivalent_keys_map_to_one_room_id() {
         assert_eq!(RoomId::named("guild", "Fu\u{308}chse"), RoomId::named("guild", "F\u{fc}chse"));
         let encoded = |key: &str| format!("guild:~{}", URL_SAFE_NO_PAD.encode(key));
         for id in [encoded("Fu\u{308}chse"), encoded("red"), "guild:F\u{fc}chse".to_owned(), "guild:".to_owned()] {
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_type_and_key_fit() {
+    fn longest_type_and_key_fit_in_an_id() {
         let (name, key) = ("t".repeat(TYPE_BYTES_MAX), "\u{72d0}".repeat(KEY_BYTES_MAX / 3));
         assert!(RoomId::named(&name, &key).is_ok());
         assert!(RoomId::named(&name, &format!("{key}a")).is_err());
@@ -79,7 +79,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn an_id_is_safe_in_links_and_gives_its_key_back(key in r"\PC{1,6}") {
+        fn id_is_url_safe_and_decodes_to_its_key(key in r"\PC{1,6}") {
             let id = RoomId::named("guild", &key).unwrap();
             assert!(id.as_str().bytes().all(|byte| byte.is_ascii_alphanumeric() || b":~-_".contains(&byte)), "{id}");
             let (room_type, found) = id.type_and_key().unwrap();

@@ -8,18 +8,18 @@ use super::ServerRegistration;
 
 use crate::util::gather::Gather;
 
-/// The most servers for which one player may send times.
+/// Maximum number of round-trip times that one player may send.
 pub const ROUND_TRIPS_MAX: usize = 64;
 /// The longest round trip that is accepted, in milliseconds.
 pub const ROUND_TRIP_MS_MAX: f64 = 60_000.0;
 
-/// The longest id or address of a server, in bytes.
+/// Maximum length of a server id or address, in bytes.
 const NAME_BYTES_MAX: usize = 300;
 
 /// Measured round trips by server id or address, in milliseconds.
 ///
-/// At most [`ROUND_TRIPS_MAX`], each from 0 to [`ROUND_TRIP_MS_MAX`]. Players may send false values: these
-/// only change the order of servers that the player could get anyway.
+/// Holds at most [`ROUND_TRIPS_MAX`] entries, each from 0 to [`ROUND_TRIP_MS_MAX`]. False values from a player are
+/// harmless: they only reorder the servers that the player could be sent to anyway.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "BTreeMap<String, f64>", into = "BTreeMap<String, f64>")]
 pub struct RoundTrips(BTreeMap<String, f64>);
@@ -39,7 +39,7 @@ pub enum InvalidRoundTrips {
 }
 
 impl RoundTrips {
-    /// Whether there are none.
+    /// Whether there are no measurements.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -107,8 +107,8 @@ fn is_name(name: &str) -> bool {
     (1..=NAME_BYTES_MAX).contains(&name.len())
 }
 
-/// An address without its scheme and its trailing slash, so that each server has only one name. Every server that reads
-/// round trips applies this again, so a second call must change nothing.
+/// Strips the scheme and trailing slashes, so that each server has only one name. Must be idempotent, because every
+/// server that parses round trips applies it again.
 pub(crate) fn bare(mut address: &str) -> &str {
     while let Some(rest) = address.strip_prefix("ws://").or_else(|| address.strip_prefix("wss://")) {
         address = rest;
@@ -123,13 +123,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn round_trips_are_read_from_json_and_named_without_schemes() {
+    fn parsing_strips_schemes_from_addresses() {
         let trips: RoundTrips = serde_json::from_value(json!({ "wss://game:3000/": 12, "s2": 3.5 })).expect("times");
         assert_eq!(json!(trips), json!({ "game:3000": 12.0, "s2": 3.5 }));
     }
 
     #[test]
-    fn what_cannot_be_is_refused_with_the_way_out() {
+    fn rejects_invalid_names_times_and_counts() {
         let many: BTreeMap<String, f64> = (0..=ROUND_TRIPS_MAX).map(|n| (n.to_string(), 1.0)).collect();
         let cases = [json!(many), json!({ "s1": -1 }), json!({ "s1": 1e9 }), json!({ "": 1 }), json!({ "s1": "slow" })];
         for wrong in cases {
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn of_too_many_measurements_the_quickest_are_kept() {
+    fn collect_keeps_only_the_shortest_times() {
         let measured = (0..100_u64).map(|n| (format!("ws://s{n}:1/"), Duration::from_millis(100 - n)));
         let trips: RoundTrips = measured.collect();
         assert_eq!(trips.entries().len(), ROUND_TRIPS_MAX);
@@ -149,7 +149,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn what_was_accepted_is_read_again_unchanged(name in "(wss?://|/|a){0,5}") {
+        fn address_normalization_is_idempotent(name in "(wss?://|/|a){0,5}") {
             if let Ok(trips) = serde_json::from_value::<RoundTrips>(json!({ name: 1 })) {
                 assert_eq!(serde_json::from_value(json!(trips)).ok(), Some(trips));
             }
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_median_is_not_moved_by_one_hiccup() {
+    fn median_ignores_a_single_outlier() {
         let samples = [5, 900, 7].map(Duration::from_millis).to_vec();
         assert_eq!(RoundTrips::median(samples), Some(Duration::from_millis(7)));
         assert_eq!(RoundTrips::median(Vec::new()), None);

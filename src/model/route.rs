@@ -1,17 +1,18 @@
-//! To which server and room a player should connect: the request and its result.
+//! Routing requests and results, which select a server and a room for a player.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Place, PlayerId, RoomId, RoomQuery, RoomType, RoundTrips, ServerId};
 
-/// Which server a player prefers for its room. It goes from `JoinRoom` to the router as it is.
+/// A player's server preferences, passed unchanged from `JoinRoom` to the router.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Preferences {
     /// A server to prefer for a new room.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub preferred_server_id: Option<ServerId>,
-    /// Where the player is: `{region?, latitude?, longitude?}`. Used by [`Strategy::Geo`](crate::routing::Strategy::Geo).
+    /// The player's location: `{region?, latitude?, longitude?}`. Used by
+    /// [`Strategy::Geo`](crate::routing::Strategy::Geo).
     #[serde(skip_serializing_if = "Place::is_unknown")]
     pub place: Place,
     /// The round trips that the player measured. Used by [`Strategy::Latency`](crate::routing::Strategy::Latency).
@@ -40,13 +41,14 @@ pub struct RoutingRequest {
 }
 
 impl RoutingRequest {
-    /// A player who takes any room on any server.
+    /// A request for any room on any server.
     pub fn new(player_id: PlayerId) -> Self {
         Self { player_id, room_type: None, room_id: None, query: None, preferences: Preferences::default() }
     }
 }
 
-/// To which server and room a player should connect. It may soon be outdated: only a reserved seat is guaranteed.
+/// The server and room that a player should connect to. The result can become stale: only a reserved seat is
+/// guaranteed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "lowercase", rename_all_fields = "camelCase")]
 pub enum RoutingResult {
@@ -62,11 +64,11 @@ pub enum RoutingResult {
         /// The room, if it exists already.
         room_id: Option<RoomId>,
     },
-    /// No room is open; one would be made on this server.
+    /// No room is open; a join would create one on this server.
     Create,
-    /// No room is open and none can be made.
+    /// No room is open and none can be created.
     Unavailable {
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
     },
 }

@@ -8,7 +8,7 @@ use super::{Metadata, PlayerId, RoomEpoch, RoomId, RoomRegistration, RoomType, S
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TokenHash(pub [u8; 32]);
 
-/// Whether the player of a seat is there.
+/// The state of a seat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SeatState {
     /// Kept for a redirected player until the deadline.
@@ -22,21 +22,21 @@ pub enum SeatState {
 /// One seat of one room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seat {
-    /// Its id, the `reservation`.
+    /// The seat's id, which clients know as the `reservation`.
     pub seat_id: SeatId,
-    /// The player that has it.
+    /// The player that holds the seat.
     pub player_id: PlayerId,
     /// Hash of the session token, once joined.
     pub token: Option<TokenHash>,
-    /// Whether the player is there.
+    /// Whether the seat is held, joined or away.
     pub state: SeatState,
     /// When a held or away seat becomes free, in milliseconds of cluster time; 0 for a joined one.
     pub deadline_ms: u64,
-    /// [`SeatRequest::address_hash`], by which a player who lost the reservation finds the seat again; 0 = unknown.
+    /// The [`SeatRequest::address_hash`], used to find the seat of a player who has lost the reservation; 0 = unknown.
     pub address_hash: u64,
 }
 
-/// The room in which a seat is wanted.
+/// Selects the room for a seat request.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum SeatTarget {
     /// Exactly this room.
@@ -47,14 +47,14 @@ pub enum SeatTarget {
         room_type: RoomType,
         /// Only rooms with these attributes; a new room gets them.
         metadata: Metadata,
-        /// Servers for a new room, best first, 8 at most: the first that is online, has
-        /// capacity left and serves the type gets it. Empty: no new room.
+        /// Up to 8 servers for a new room, best first. The room is created on the first that is online, has free
+        /// capacity and serves the type. If the list is empty, no room is created.
         candidates: Vec<ServerId>,
-        /// What a new room's `on_create` gets, as JSON text of 16 KiB at most.
+        /// The options for a new room's `on_create`, as JSON text of at most 16 KiB.
         options: String,
     },
-    /// The nearest room of a type: an open room, else a new one, in each tier of servers in turn; if
-    /// no tier has either, an open room anywhere.
+    /// The nearest room of a type. For each tier of servers in turn, tries an open room and then a new one. Falls back
+    /// to an open room on any server.
     Nearest {
         /// The room type.
         room_type: RoomType,
@@ -64,7 +64,7 @@ pub enum SeatTarget {
         /// open rooms of the caller come first, then the oldest open room, then a new room on the first
         /// server that is online, has capacity left and serves the type.
         tiers: Vec<Vec<ServerId>>,
-        /// What a new room's `on_create` gets, as JSON text of 16 KiB at most.
+        /// The options for a new room's `on_create`, as JSON text of at most 16 KiB.
         options: String,
     },
 }
@@ -74,11 +74,12 @@ pub enum SeatTarget {
 pub struct SeatRequest {
     /// The id that the seat will have; a repeated request with the same id gets the same seat.
     pub seat_id: SeatId,
-    /// The player that wants it.
+    /// The requesting player.
     pub player_id: PlayerId,
     /// The room.
     pub target: SeatTarget,
-    /// The server that the player is connected to. A seat in one of its rooms is joined at once, any other is held.
+    /// The server that the player is connected to. The seat starts as joined if this server owns the room, and as held
+    /// otherwise.
     pub caller: ServerEpoch,
     /// Hash of the session token that the player gets if the seat is joined at once.
     pub token: TokenHash,
@@ -94,20 +95,20 @@ pub struct SeatRequest {
 pub struct SeatGrant {
     /// The seat.
     pub seat: Seat,
-    /// Its room; the counts include this seat.
+    /// The seat's room. The counts include this seat.
     pub room: RoomRegistration,
-    /// Whether this request made the room: its owner must now run `on_create`.
+    /// Whether this request created the room. If so, the owner must now run `on_create`.
     pub created: bool,
 }
 
-/// An owner's report that a player has taken its seat, or has come back to it.
+/// An owner's report that a player has joined or reconnected.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SeatConfirmation {
     /// The room, with the owner's epoch.
     pub room: RoomEpoch,
     /// The seat.
     pub seat_id: SeatId,
-    /// Hash of the session token. A held seat gets it; for an away or joined seat it must be the seat's own.
+    /// Hash of the session token. Stored if the seat is held; must match the stored hash if the seat is away or joined.
     pub token: TokenHash,
 }
 
@@ -125,7 +126,7 @@ pub struct SeatRelease {
 /// A claim of one room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoomClaim {
-    /// The server that claims it.
+    /// The claiming server.
     pub claimant: ServerEpoch,
     /// The room, with the epoch that the claimant last saw. The claim is refused if the epoch has changed.
     pub room: RoomEpoch,
@@ -134,10 +135,10 @@ pub struct RoomClaim {
 /// A claim of orphaned and parked rooms.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OrphanClaim {
-    /// The server that claims them.
+    /// The claiming server.
     pub claimant: ServerEpoch,
-    /// Of which types.
+    /// The room types to claim.
     pub room_types: Vec<RoomType>,
-    /// How many at most. One claim never gets more than 256: after that many, claim again.
+    /// Maximum number of rooms to claim, capped at 256. Claim again to get more.
     pub limit: u32,
 }

@@ -6,15 +6,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{Epoch, Metadata, NodeId, RoomType, ServerId};
 
-/// Whether a server takes rooms and players.
+/// Whether a server accepts rooms and players.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ServerStatus {
-    /// It holds its lease and takes new rooms.
+    /// The server holds its lease and accepts new rooms.
     Online,
-    /// It still runs its rooms and gets no new ones.
+    /// The server still runs its rooms, but accepts no new ones.
     Draining,
-    /// Its lease ended; its rooms were orphaned.
+    /// The server's lease has ended, and its rooms were orphaned.
     Offline,
 }
 
@@ -22,7 +22,7 @@ pub enum ServerStatus {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RoomTypeSpec {
-    /// Seats of a new room; at least 1.
+    /// The number of seats in a new room; at least 1.
     pub max_players: u32,
     /// How long a seat is kept for a player whose connection ended, in milliseconds; 0 = not at all.
     pub reconnect_grace_ms: u64,
@@ -30,35 +30,35 @@ pub struct RoomTypeSpec {
     pub metadata: Metadata,
 }
 
-/// What a server sends to register.
+/// A request to register a server.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NewServer {
-    /// Its unique name.
+    /// The server's unique id.
     pub server_id: ServerId,
     /// The host that players are redirected to; a `ws://` or `wss://` prefix is kept.
     pub address: String,
     /// The port that players are redirected to.
     pub port: u16,
-    /// The most rooms that it runs.
+    /// Maximum number of rooms on the server.
     pub capacity: u32,
     /// Free-form attributes.
     pub metadata: Metadata,
-    /// The room types that it serves.
+    /// The room types that the server can run.
     pub room_types: BTreeMap<RoomType, RoomTypeSpec>,
-    /// The node in which it runs; 0 = unknown. Adapters fill it in.
+    /// The server's node; 0 = unknown. Adapters fill it in.
     pub node_id: NodeId,
 }
 
 impl Default for RoomTypeSpec {
-    /// 16 seats, kept for nobody, no attributes.
+    /// 16 seats, no reconnect grace period, no attributes.
     fn default() -> Self {
         Self { max_players: 16, reconnect_grace_ms: 0, metadata: Metadata::default() }
     }
 }
 
 impl NewServer {
-    /// A server that players reach at `address:port`: 100 rooms, no attributes, no room types.
+    /// A server that players reach at `address:port`, with a capacity of 100 rooms, no attributes and no room types.
     pub fn new(server_id: ServerId, address: impl Into<String>, port: u16) -> Self {
         Self {
             server_id,
@@ -81,32 +81,32 @@ impl NewServer {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ServerRegistration {
-    /// Its unique name.
+    /// The server's unique id.
     pub server_id: ServerId,
     /// The host that players are redirected to.
     pub address: String,
     /// The port that players are redirected to.
     pub port: u16,
-    /// Rooms that it owns.
+    /// The number of rooms that the server owns.
     pub room_count: u32,
-    /// Players in its rooms: joined and away.
+    /// The number of players in the server's rooms, joined or away.
     pub player_count: u32,
-    /// The most rooms that it runs.
+    /// Maximum number of rooms on the server.
     pub capacity: u32,
-    /// Whether it takes rooms and players.
+    /// Whether the server accepts rooms and players.
     pub status: ServerStatus,
-    /// When its last heartbeat was seen, in milliseconds since 1970.
+    /// The time of the last heartbeat, in milliseconds since 1970.
     pub last_heartbeat: u64,
     /// Free-form attributes.
     #[serde(default)]
     pub metadata: Metadata,
     /// The epoch of this registration.
     pub epoch: Epoch,
-    /// Seats taken in its rooms: held, joined and away.
+    /// The number of seats taken in the server's rooms: held, joined and away.
     pub seat_count: u32,
-    /// The room types that it serves.
+    /// The room types that the server can run.
     pub room_types: BTreeMap<RoomType, RoomTypeSpec>,
-    /// The node in which it runs; 0 = unknown.
+    /// The server's node; 0 = unknown.
     pub node_id: NodeId,
 }
 
@@ -135,13 +135,14 @@ impl ServerRegistration {
         format!("{}:{}", self.address, self.port)
     }
 
-    /// The server with its present epoch.
+    /// The server's id and current epoch.
     pub fn server_epoch(&self) -> ServerEpoch {
         ServerEpoch { server_id: self.server_id.clone(), epoch: self.epoch }
     }
 }
 
-/// A server with the epoch of one registration. Its writes carry it, so that those of an older one are fenced.
+/// A server id with a registration epoch. The server sends it with each write, so that writes from earlier
+/// registrations are rejected.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ServerEpoch {
     /// The server.
@@ -155,10 +156,10 @@ pub struct ServerEpoch {
 pub struct ServerUpdate {
     /// [`ServerStatus::Online`] or [`ServerStatus::Draining`]; only the registry sets offline.
     pub status: Option<ServerStatus>,
-    /// The most rooms that it runs.
+    /// Maximum number of rooms on the server.
     pub capacity: Option<u32>,
-    /// Replaces all its attributes.
+    /// Replaces all of the server's attributes.
     pub metadata: Option<Metadata>,
-    /// Replaces all room types that it serves.
+    /// Replaces all room types that the server can run.
     pub room_types: Option<BTreeMap<RoomType, RoomTypeSpec>>,
 }

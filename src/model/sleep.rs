@@ -1,34 +1,35 @@
-//! What the registry knows of a room that sleeps.
+//! How the registry represents a sleeping room.
 //!
-//! Such a room is parked, has no seats, and has a note in its record's `options`, which are empty once a room has lived. The
-//! note stays until the room is live again. The public records and commands cannot get new fields.
+//! A sleeping room is parked and has no seats. Because the public records and commands cannot gain fields, a sleep note
+//! is stored in the record's `options`, which is unused after creation. The note stays until the room is live again.
 
 use serde_json::json;
 
 use super::{Metadata, RoomRegistration, RoomState, RoomUpdate};
 
-/// Begins the note, which therefore is no JSON, unlike the options of a player. Also the attribute that carries it in an update.
+/// The prefix of a sleep note. It is not valid JSON, so a player's options cannot imitate it. Also the metadata key
+/// that carries the note in an update.
 const ASLEEP: &str = "$asleep";
-/// The longest time in a note: the sum of two is still exact in Lua.
+/// Upper limit of the times in a note, so that the sum of two is exact in Lua.
 const TIME_MAX: u64 = 1 << 51;
 
-/// When the sleep of a room ends by itself.
+/// When a sleeping room wakes or expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sleep {
-    /// When its first timer is due, in milliseconds since 1970.
+    /// When the room's first timer is due, in milliseconds since 1970.
     pub(crate) wakes_at: Option<u64>,
-    /// After how many milliseconds it is deleted.
+    /// How long the room sleeps before it is deleted, in milliseconds.
     pub(crate) ttl_ms: Option<u64>,
 }
 
 impl Sleep {
-    /// `None`: it has no timer, or does not expire.
+    /// `wakes_at` is `None` if the room has no timer. `ttl_ms` is `None` if the room never expires.
     pub fn new(wakes_at: Option<u64>, ttl_ms: Option<u64>) -> Self {
         let limited = |ms: u64| ms.clamp(1, TIME_MAX);
         Self { wakes_at: wakes_at.map(limited), ttl_ms: ttl_ms.map(limited) }
     }
 
-    /// `$asleep WAKES_AT TTL`, with 0 for never. `rooms.lua` reads it too.
+    /// Formats the note as `$asleep WAKES_AT TTL`, with 0 for never. `rooms.lua` parses this format too.
     pub(crate) fn note(self) -> String {
         format!("{ASLEEP} {} {}", self.wakes_at.unwrap_or(0), self.ttl_ms.unwrap_or(0))
     }
@@ -53,25 +54,26 @@ impl Sleep {
 }
 
 impl RoomRegistration {
-    /// Whether it [sleeps](crate::guide::named_rooms#sleep). Its state is [`RoomState::Parked`] then.
+    /// Whether the room is [asleep](crate::guide::named_rooms#sleep). A sleeping room's state is [`RoomState::Parked`].
     pub fn is_asleep(&self) -> bool {
         self.sleep().is_some()
     }
 
     pub(crate) fn sleep(&self) -> Option<Sleep> {
-        // Each claim counts as a failed attempt until the room is live: a room that is parked before that needs a server.
+        // A claim sets `failure` until the room is live. A parked room with `failure` set has therefore failed to wake,
+        // and still needs a server.
         let is_untouched = self.state == RoomState::Parked && self.failure.is_none();
         is_untouched.then(|| Sleep::of_note(&self.options))?
     }
 
-    /// Whether its owner has woken it, and has not made it live yet.
+    /// Whether a server has claimed this sleeping room and is still restoring it.
     pub(crate) fn is_waking(&self) -> bool {
         let is_first_claim =
             self.failure.as_ref().is_some_and(|failure| failure.attempts == 1 && !failure.has_reason());
         self.state == RoomState::Live && is_first_claim && self.has_sleep_note()
     }
 
-    /// Whether it has not run since it fell asleep. Servers may have tried to restore it.
+    /// Whether the room has not run since it fell asleep, even if servers have tried to restore it.
     pub(crate) fn has_sleep_note(&self) -> bool {
         self.state != RoomState::Creating && self.options.starts_with(ASLEEP)
     }

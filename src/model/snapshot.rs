@@ -11,11 +11,11 @@ use super::{PlayerId, RoomId, RoomType, SeatId};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PlayerSnapshot {
-    /// Its id.
+    /// The player's id.
     pub id: PlayerId,
-    /// Its seat, so that a restored room knows whom to expect.
+    /// The player's seat, so that a restored room knows which players may reconnect.
     pub seat_id: SeatId,
-    /// Its data.
+    /// The player's data.
     pub data: Value,
 }
 
@@ -25,24 +25,24 @@ pub struct PlayerSnapshot {
 pub struct RoomSnapshot {
     /// The room.
     pub room_id: RoomId,
-    /// Its type.
+    /// The room type.
     pub room_type: RoomType,
     /// For a [`game::Room`](crate::game::Room), `{"stateVersion": …, "readableBy": …, "state": …}` with the room under
     /// `state`. For other rooms, the value of [`RoomHooks::save`](crate::room::RoomHooks::save).
     pub state: Value,
-    /// Its players and their data.
+    /// The players and their data.
     pub players: Vec<PlayerSnapshot>,
-    /// Whether it has ever had a player. One that has not waits for the first, wherever it is restored.
+    /// Whether a player has ever joined. If not, the restored room keeps waiting for its first player.
     #[serde(default)]
     pub was_joined: bool,
-    /// Grows by one at each save of the room, also under a new owner; an older or equal one is refused.
+    /// Incremented at each save, even across owners. A snapshot is rejected unless it is newer than the stored one.
     pub version: u64,
-    /// When it was taken, in milliseconds since 1970; for people, never compared.
+    /// When the snapshot was taken, in milliseconds since 1970. Informational; never used for ordering.
     pub timestamp: u64,
 }
 
 impl RoomSnapshot {
-    /// How long it is kept while its room is parked, given the backend's setting. Zero is for ever.
+    /// How long the snapshot of a parked room is kept, given the backend's setting. Zero means forever.
     pub(crate) fn ttl(&self, configured: Duration) -> Duration {
         if self.room_type.is_single() { Duration::ZERO } else { configured }
     }
