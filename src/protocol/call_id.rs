@@ -1,18 +1,18 @@
-//! Which call an answer belongs to, and what the answer says beside its content.
+//! The data needed to build the response to a call.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{ErrorCode, Packet};
 
-/// A call that is to be answered.
+/// A call that awaits a response.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CallId {
     /// Chosen by the client.
     pub(crate) id: Value,
-    /// Fields of the call's input that this server does not know. The answer names them: most are spelled wrongly.
+    /// Input fields that this server does not know. The response lists them, since most are typos.
     pub(crate) unknown_fields: Vec<String>,
-    /// Whether a refusal is to have its reason. Only the player's gateway sends errors.
+    /// Whether the client requested refusal reasons. Not serialized, because only the player's gateway sends errors.
     #[serde(skip)]
     pub(crate) wants_reason: bool,
 }

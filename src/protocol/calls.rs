@@ -38,13 +38,13 @@ pub struct JoinRoomInput {
     /// The room with this id; the type is then ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub room_id: Option<RoomId>,
-    /// Whether the player only wants to watch.
+    /// Whether to join as a spectator.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub watch: bool,
-    /// Whether to make a new room that others find only by its id.
+    /// Whether to create a new room that others can join only by id.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub private: bool,
-    /// What a new room's `on_create` gets.
+    /// The options for a new room's `on_create`.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub options: Value,
     /// The player's data in the room.
@@ -60,7 +60,7 @@ pub struct JoinRoomInput {
     /// their held seat goes to the next player from the same network address.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reservations: bool,
-    /// Whether the client reads the compact form of a room's state. Others get it as JSON.
+    /// Whether the client supports the compact state encoding. If not, the state is sent as JSON.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compact_state: bool,
     /// Which server the player prefers: `preferredServerId`, `place`, `roundTrips`.
@@ -86,19 +86,19 @@ pub enum JoinRoomOutput {
         redirect: String,
         /// The room.
         room_id: RoomId,
-        /// The seat that is held there, for `JoinRoom`; none if the session token must be used.
+        /// The seat held on that server, to pass to `JoinRoom`; `None` if the session token must be used.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reservation: Option<SeatId>,
     },
-    /// The player has its seat.
+    /// The player has joined the room.
     Joined {
         /// The room.
         room_id: RoomId,
         /// The player.
         player_id: PlayerId,
-        /// For `ReconnectRoom`; empty for a player who only watches.
+        /// The token for `ReconnectRoom`; empty for a spectator.
         session_token: String,
-        /// Whether the room is on another server, and this one carries the packets there and back.
+        /// Whether this server relays the player's packets to a room on another server.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         relayed: bool,
         /// Whether the room's state follows, in a `$state` or in the compact form.
@@ -120,14 +120,14 @@ pub struct LeaveRoomOutput {
 pub struct ReconnectRoomInput {
     /// The player's session token.
     pub session_token: String,
-    /// The address of a redirect at which no server answered. If the room still belongs to that server,
-    /// the asked server waits a while for a failover before it sends the same redirect again.
+    /// A redirect address that the client could not reach. If that server still owns the room, the server handling this
+    /// call waits briefly for a failover before repeating the redirect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unreachable: Option<String>,
     /// Whether the client follows redirects, as in `JoinRoom`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reservations: bool,
-    /// Whether the client reads the compact form of a room's state, as in `JoinRoom`.
+    /// Whether the client supports the compact state encoding, as in `JoinRoom`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compact_state: bool,
 }
@@ -147,7 +147,7 @@ pub struct ListRoomsInput {
     pub room_type: Option<RoomType>,
     /// `true`: rooms with a free seat; `false`: full rooms.
     pub has_space: Option<bool>,
-    /// `true`: rooms that take new players; `false`: locked rooms.
+    /// `true`: unlocked rooms; `false`: locked rooms.
     pub not_locked: Option<bool>,
     /// Rooms with all these attributes.
     pub metadata: Metadata,
@@ -160,7 +160,7 @@ pub struct ListRoomsInput {
 impl From<ListRoomsInput> for RoomQuery {
     fn from(input: ListRoomsInput) -> Self {
         let ListRoomsInput { room_type, has_space, not_locked, metadata, limit, offset } = input;
-        // Private rooms are in no list.
+        // Private rooms are never listed.
         let is_private = Some(false);
         Self { room_type, server_id: None, has_space, not_locked, is_private, metadata, limit, offset }
     }
@@ -177,7 +177,7 @@ pub struct ListRoomsOutput {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GetRoomInfoInput {
-    /// Which room.
+    /// The room to describe.
     pub room_id: RoomId,
 }
 
@@ -187,17 +187,17 @@ pub struct GetRoomInfoInput {
 pub struct RoomInfo {
     /// The room.
     pub room_id: RoomId,
-    /// Its type.
+    /// The room type.
     pub room_type: RoomType,
-    /// Players in it: joined and away.
+    /// The number of players, joined or away.
     pub player_count: u32,
-    /// The number of its seats.
+    /// The total number of seats.
     pub max_players: u32,
-    /// Whether it is closed to new players.
+    /// Whether the room is closed to new players.
     pub locked: bool,
-    /// Its attributes.
+    /// The room's attributes.
     pub metadata: Metadata,
-    /// Its players; only in the response to `GetRoomInfo`.
+    /// The players; only in the response to `GetRoomInfo`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub players: Option<Vec<PlayerInfo>>,
 }
@@ -219,7 +219,7 @@ impl From<RoomRegistration> for RoomInfo {
 /// One player as others see it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlayerInfo {
-    /// Its id.
+    /// The player's id.
     pub id: PlayerId,
 }
 
@@ -252,10 +252,10 @@ pub struct AuthenticateOutput {
 /// The content of a `RoomMessage`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RoomMessage {
-    /// Its type.
+    /// The message type.
     #[serde(rename = "type")]
     pub message_type: String,
-    /// Its content.
+    /// The message data.
     #[serde(default)]
     pub data: Value,
 }
@@ -270,10 +270,10 @@ pub struct RedirectMessage {
     pub room_type: RoomType,
     /// The room.
     pub room_id: RoomId,
-    /// For `JoinRoom`.
+    /// The reservation to pass to `JoinRoom`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reservation: Option<SeatId>,
-    /// For `ReconnectRoom`.
+    /// The token to pass to `ReconnectRoom`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_token: Option<String>,
 }
@@ -294,7 +294,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn outputs_have_the_names_of_the_wire() {
+    fn join_output_uses_wire_field_names() {
         let room_id = RoomId::new("arena-1").expect("a name");
         let joined = JoinRoomOutput::Joined {
             room_id: room_id.clone(),
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrongly_typed_field_is_an_error_that_names_it() {
+    fn inputs_reject_mistyped_or_missing_fields() {
         let wrong = serde_json::from_value::<JoinRoomInput>(json!({ "roomType": 5 })).expect_err("a number");
         assert!(wrong.to_string().contains("string"), "{wrong}");
         assert!(serde_json::from_value::<GetRoomInfoInput>(json!({})).is_err());

@@ -1,4 +1,4 @@
-//! The error codes that clients get, and the reasons of a refusal.
+//! The error codes and refusal reasons sent to clients.
 
 use std::{convert::Infallible, fmt, str::FromStr};
 
@@ -20,7 +20,8 @@ pub enum ErrorCode {
     Timeout,
     /// The connection ended before the answer.
     ConnectionClosed,
-    /// No quorum, draining, no capacity, or an owner that is not yet replaced: try again, or another server.
+    /// There is no quorum or capacity, the server is draining, or a failover is pending. Retry later or on another
+    /// server.
     Unavailable,
     /// Too many packets in too short a time.
     RateLimited,
@@ -28,12 +29,12 @@ pub enum ErrorCode {
     Other(String),
 }
 
-/// What the code `NOT_FOUND` stands for.
+/// The specific reason for a `NOT_FOUND` error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum RefusalReason {
-    /// The room has no free seat, or takes no more spectators.
+    /// The room has no free seat, or has reached its spectator limit.
     Full,
     /// The room is locked.
     Locked,
@@ -53,7 +54,7 @@ const NAMES: [(ErrorCode, &str); 8] = [
 ];
 
 impl ErrorCode {
-    /// Its name on the wire.
+    /// The name on the wire.
     pub fn name(&self) -> &str {
         match self {
             Self::Other(name) => name,

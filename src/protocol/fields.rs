@@ -1,4 +1,4 @@
-//! The names of the fields in the inputs of calls.
+//! Normalizes and checks the field names of call inputs.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,7 @@ use crate::model::RoomId;
 /// The field of `JoinRoom` that names a room together with `roomType`.
 pub(crate) const ROOM_KEY: &str = "roomKey";
 
-/// The fields of each call's input, as its type in [`calls`](super::calls) has them.
+/// The input fields of each call. Must match the types in [`calls`](super::calls).
 const KNOWN: [(&str, &[&str]); 8] = [
     (
         call::JOIN_ROOM,
@@ -36,15 +36,15 @@ const KNOWN: [(&str, &[&str]); 8] = [
     (call::FIND_MATCH, &["queue", "skill", "region", "roundTrips", "attributes", "party", "resume", "formerRooms"]),
     (call::AUTHENTICATE, &["token"]),
 ];
-/// How many unknown fields are named, and how much of each name.
+/// Limits on the number of unknown fields reported, and on the length of each name.
 const NAMED_MAX: usize = 8;
 const NAME_CHARS_MAX: usize = 64;
 
-/// Gives each field the name that the call's type has for it: `JoinRoom` and the lists take `type` and `roomType`, and
-/// `JoinRoom` takes `metadata` beside `query` too. Returns the names of fields that are unknown.
+/// Renames field aliases to their canonical names, and returns the names of unknown fields. `JoinRoom` and the list
+/// calls accept both `type` and `roomType`. `JoinRoom` also accepts `metadata` outside of `query`.
 pub(crate) fn settle_names(call_name: &str, input: &mut Value) -> Vec<String> {
     let Some(fields) = input.as_object_mut() else { return Vec::new() };
-    // Serializers that write every field must not hide a value under its other name.
+    // Some serializers write every field. Drop empty ones, so that they do not shadow an alias that has a value.
     let is_unset =
         |value: &Value| is_empty(value) || value.as_object().is_some_and(|inner| inner.values().all(is_empty));
     fields.retain(|name, value| match name.as_str() {
@@ -75,7 +75,7 @@ pub(crate) fn settle_names(call_name: &str, input: &mut Value) -> Vec<String> {
     unknown.take(NAMED_MAX).map(|name| name.chars().take(NAME_CHARS_MAX).collect()).collect()
 }
 
-/// Replaces the type of a join by the id of its named room, so that no client needs to know how that is made.
+/// Replaces a join's room type and key with the id of the named room, so that clients need not know the id format.
 pub(crate) fn settle_key(key: Option<Value>, input: &mut Value) -> Result<(), String> {
     let Some((key, fields)) = key.filter(|key| !key.is_null()).zip(input.as_object_mut()) else { return Ok(()) };
     let room_type = fields.remove("roomType").unwrap_or_default();
@@ -101,7 +101,7 @@ mod tests {
         protocol::{AuthenticateInput, GetRoomInfoInput, JoinQuery, JoinRoomInput, ListRoomsInput, ReconnectRoomInput},
     };
 
-    /// What a call's type writes, if every field has a value.
+    /// Asserts that `KNOWN` lists exactly the fields of a fully populated input.
     fn check(call_name: &str, full: &impl Serialize) {
         let full = json!(full);
         let written: BTreeSet<&str> = full.as_object().unwrap().keys().map(String::as_str).collect();
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn the_names_are_those_of_the_types() {
+    fn known_fields_match_the_input_types() {
         let preferences = Preferences {
             preferred_server_id: Some("s1".parse().unwrap()),
             place: Place { region: Some("eu".to_owned()), ..Place::default() },
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn both_names_of_the_same_thing_are_taken_and_others_are_reported() {
+    fn accepts_aliases_and_reports_unknown_fields() {
         let settled = |call_name: &str, mut input: Value| {
             let unknown = settle_names(call_name, &mut input);
             (input, unknown)
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_cannot_have_much_said_to_it() {
+    fn unknown_field_report_is_size_limited() {
         let mut input = Value::Object((0..1000).map(|n| (format!("{n:0>999}"), json!(1))).collect());
         let unknown = settle_names(call::JOIN_ROOM, &mut input);
         assert_eq!(unknown.iter().map(String::len).sum::<usize>(), NAMED_MAX * NAME_CHARS_MAX);

@@ -13,7 +13,7 @@ pub(crate) struct FindMatchInput {
     pub(crate) round_trips: Option<RoundTrips>,
     pub(crate) attributes: Option<Metadata>,
     pub(crate) party: Option<PartyInput>,
-    /// From an earlier `$waiting`.
+    /// The resume token from an earlier `$waiting`.
     pub(crate) resume: Option<String>,
     /// The matches that the client has been in, the newest last.
     pub(crate) former_rooms: Option<Vec<RoomId>>,

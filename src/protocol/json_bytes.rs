@@ -11,7 +11,7 @@ pub(crate) fn json_bytes(value: &impl Serialize) -> serde_json::Result<usize> {
     Ok(counter.0)
 }
 
-/// Counts what is written.
+/// A writer that only counts bytes.
 #[derive(Default)]
 struct Counter(usize);
 

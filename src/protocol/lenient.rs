@@ -1,6 +1,6 @@
-//! Reads JSON as game engines and scripting languages write it.
+//! Parses the loosely typed JSON that game engines and scripting languages produce.
 //!
-//! Input is repaired only after strict parsing has failed, so well-formed input costs nothing extra and is never changed.
+//! Input is repaired only if strict parsing fails, so well-formed input costs nothing extra and is never changed.
 
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
@@ -74,7 +74,7 @@ pub(crate) fn read_with<T>(
         let field = field_name(&path);
         let is_repeated = last_field.as_ref() == Some(&field);
         let is_empty = locate(value, &path).is_some_and(|found| is_empty(found));
-        // After a futile swap of `[]` and `{}`, the first error is the one about what was sent.
+        // If swapping `[]` and `{}` did not help, keep the first error: it describes the original input.
         if !(is_repeated && is_empty) {
             problem = if field.is_empty() { error.inner().to_string() } else { format!("{field}: {}", error.inner()) };
         }
@@ -107,8 +107,8 @@ fn locate<'v>(value: &'v mut Value, path: &[&Segment]) -> Option<&'v mut Value> 
     })
 }
 
-/// Swaps `[]` and `{}` at the path, or removes the field if it is `null` or `was_swapped`. Later members of an array are
-/// repaired with it. Returns whether anything changed.
+/// Swaps `[]` and `{}` at the path, or removes the field if it is `null` or `was_swapped`. Applies the same repair to
+/// later array elements. Returns whether anything changed.
 fn repair_empty(value: &mut Value, path: &[&Segment], was_swapped: bool) -> bool {
     match (path, value) {
         ([], value) if !was_swapped && is_empty(value) && !value.is_null() => {

@@ -1,4 +1,4 @@
-//! What one message may cost a server.
+//! Size and nesting limits for players' messages.
 //!
 //! Parsed JSON can take a hundred times the memory of its text, and a value that is nested too deep cannot be read back
 //! once it is stored inside others. So the text is checked before it is parsed.
@@ -11,16 +11,16 @@ use super::{
     readable::{Shape, is_reserved},
 };
 
-/// How deep the lists and objects of a message may be nested. JSON readers stop at 128 levels, and snapshots and
-/// messages to other players nest some levels deeper what a player has sent.
+/// Maximum nesting depth of a message. JSON parsers stop at 128 levels, and snapshots and outgoing messages wrap a
+/// player's data in a few more levels.
 const DEPTH_MAX: usize = 64;
-/// The most values in a message: every member of a list or an object is one.
+/// Maximum number of values in a message, counting every member of a list or an object.
 const VALUES_MAX: usize = 20_000;
 
-/// Checks a text from a player before it is parsed.
+/// Checks a player's message before it is parsed.
 ///
 /// # Errors
-/// What is wrong with it, for the player.
+/// Returns an error message for the player.
 pub(crate) fn check_message(text: &[u8]) -> Result<Shape, String> {
     let shape = Shape::of(text);
     let Shape { depth, values } = shape;
@@ -39,10 +39,10 @@ pub(crate) fn check_message(text: &[u8]) -> Result<Shape, String> {
     Ok(shape)
 }
 
-/// Checks a part of a message that the server keeps for long.
+/// Checks the size of a message field that the server stores long-term.
 ///
 /// # Errors
-/// What is too large, and how large it may be.
+/// Returns an error message that names the field and the limit.
 pub(crate) fn check_kept(what: &str, value: &impl Serialize, bytes_max: usize) -> Result<(), String> {
     let bytes = json_bytes(value);
     let bytes = bytes.map_err(|error| format!("{what} cannot be written as JSON ({error}): send plain values"))?;
@@ -52,7 +52,7 @@ pub(crate) fn check_kept(what: &str, value: &impl Serialize, bytes_max: usize) -
     Ok(())
 }
 
-/// How many values a value holds, itself included.
+/// Counts the JSON values in `value`, including itself.
 pub(crate) fn values(value: &Value) -> usize {
     1 + match value {
         Value::Array(members) => members.iter().map(values).sum(),
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_json_reader_takes_for_its_own_is_refused_however_it_is_written() {
+    fn rejects_serde_json_private_keys_even_if_escaped() {
         let refused = [
             r#"{"$serde_json::private::RawValue":"[[]]"}"#,
             r#"{"a":1,"$serde_json::private::RawValue":"["}"#,
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_large_is_named_with_the_limit() {
+    fn size_error_names_the_field_and_the_limit() {
         let told = check_kept("playerData", &json!("x".repeat(99)), 100).expect_err("101 bytes");
         assert!(told.contains("playerData") && told.contains("101") && told.contains("100"), "{told}");
         assert_eq!(check_kept("playerData", &json!("x".repeat(98)), 100), Ok(()));
@@ -96,7 +96,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_value_is_overlooked(text in r#"[\[\]{}0-9",a\\:]*"#) {
+        fn shape_never_undercounts_values(text in r#"[\[\]{}0-9",a\\:]*"#) {
             if let Ok(value) = serde_json::from_str::<Value>(&text) {
                 prop_assert!(Shape::of(text.as_bytes()).values >= values(&value));
             }

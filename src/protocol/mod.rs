@@ -53,15 +53,16 @@ pub use request::RequestError;
 pub(crate) use request::{RequestMessage, read_answer, read_response};
 pub(crate) use shown_state::{ShownState, StateUpdate, Taken};
 
-/// The largest message in bytes, either way, unless configured otherwise.
+/// The default message size limit in both directions, in bytes.
 pub const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 
-/// The field of `JoinRoom` and `ReconnectRoom` that asks for `$addresses`. Their input types cannot get another field.
+/// The field of `JoinRoom` and `ReconnectRoom` that requests `$addresses`. Separate from their public input structs,
+/// which cannot gain fields.
 #[cfg(any(feature = "gateway", feature = "client"))]
 pub(crate) const WANTS_ADDRESSES: &str = "addresses";
 
-/// The field of a request that asks for the reason of a refusal. A client of an older release may expect exactly four
-/// elements in an error packet.
+/// The request field that opts in to refusal reasons. Older clients may expect exactly four elements in an error
+/// packet.
 #[cfg(any(feature = "gateway", feature = "client"))]
 pub(crate) const WANTS_REASONS: &str = "reasons";
 
@@ -71,10 +72,11 @@ pub mod message {
     pub const ROOM_MESSAGE: &str = "RoomMessage";
     /// Tells the player that its room is on another server.
     pub const REDIRECT: &str = "$redirect";
-    /// A sign of life that promises nothing: each second while the server reads nothing from a player who has sent too much,
-    /// and instead of a heartbeat's answer while it is open whether the player's room gets what was read.
+    /// A keepalive that acknowledges nothing. Sent every second while the server pauses reading from a player who has
+    /// sent too much. Also sent instead of a heartbeat reply while delivery of earlier messages to the room is
+    /// unconfirmed.
     pub const BUSY: &str = "$busy";
-    /// Announces the server's message size limit, and that it reads the short packet of a step: `{messageBytes, steps}`.
+    /// Announces the server's message size limit and its support for short step packets: `{messageBytes, steps}`.
     #[cfg(any(feature = "gateway", feature = "client"))]
     pub(crate) const LIMITS: &str = "$limits";
     /// Announces the public addresses of a few other servers: `{addresses}`.
@@ -83,38 +85,38 @@ pub mod message {
     /// A watched list of rooms, or its changes.
     #[cfg(feature = "gateway")]
     pub(crate) const ROOMS: &str = "$rooms";
-    /// Tells a player who is back that its room continues from a copy or snapshot: `{epoch}`.
+    /// Notifies a reconnected player that the room was restored from a copy or snapshot: `{epoch}`.
     pub(crate) const RESTORED: &str = "$restored";
-    /// Tells a player that its room stops with everything saved, so that the next `$restored` undoes nothing.
+    /// Notifies a player that the room is stopping with all state saved, so the next `$restored` is not a rollback.
     pub(crate) const SAVED: &str = "$saved";
-    /// Tells a player which of its messages its room may or may not have handled, since the room's server was lost:
-    /// `{messages: [{type, data}]}`. Nobody sends them again.
+    /// Lists the player's messages that the room may or may not have handled before its server was lost:
+    /// `{messages: [{type, data}]}`. These messages are not resent.
     pub const UNCERTAIN: &str = "$uncertain";
     /// Tells a player in a queue how long it has waited: `{waitedMs, expectedMs?, players?, resume?}`.
     pub const WAITING: &str = "$waiting";
-    /// Gives a player in a queue its seat: `{roomId, reservation, team}`.
+    /// Notifies a queued player of its seat in a match: `{roomId, reservation, team}`.
     pub const MATCH: &str = "$match";
     /// Tells a player that it has left the queue without a match: `{code, message, reason}`.
     pub const UNMATCHED: &str = "$unmatched";
-    /// Type of the room message with the state that all players see, or with what has changed of it.
+    /// Type of the room message with the shared state, in full or as a patch.
     pub const STATE: &str = "$state";
-    /// The same for what only this player sees.
+    /// Type of the room message with the player's private state, in full or as a patch.
     pub const OWN: &str = "$own";
-    /// Announces that the next `$state` is followed by the `$own` of the same moment.
+    /// Announces that the next `$state` is followed by an `$own` from the same update.
     pub(crate) const BOTH: &str = "$both";
-    /// The milliseconds that the room's shown timers have left, by name. It replaces the one before.
+    /// The remaining milliseconds of the room's shown timers, by name. Replaces the previous `$timers`.
     pub(crate) const TIMERS: &str = "$timers";
     /// Type of a player's room message with a numbered input: `[number, input?, seen?, repeated?]`.
     pub(crate) const STEP: &str = "$step";
-    /// Follows each state of a room with steps: `[tick, rate, applied?, waiting?, heldMs?]`.
+    /// Sent after each state update of a fixed-step room: `[tick, rate, applied?, waiting?, heldMs?]`.
     pub(crate) const TICK: &str = "$tick";
-    /// Type of the room message to a player that was removed from its room without having asked for it:
-    /// `{roomId, reason, canReconnect}`.
+    /// Type of the room message that notifies a player of its removal from the room: `{roomId, reason, canReconnect}`.
     pub const LEFT: &str = "$left";
     /// Type of a player's room message that the room answers: `{client, id, oldest, type, data}`.
     pub(crate) const REQUEST: &str = "$request";
-    /// Type of the room message with that answer: `{client, id, data}` or `{client, id, error: {code, message}}`.
+    /// Type of the room message that answers a `$request`: `{client, id, data}` or
+    /// `{client, id, error: {code, message}}`.
     pub(crate) const RESPONSE: &str = "$response";
-    /// Type of the room message that tells a player what was wrong with its own message: `{message}`.
+    /// Type of the room message that reports an error in a player's message: `{message}`.
     pub const ERROR: &str = "$error";
 }

@@ -1,4 +1,4 @@
-//! Where the inputs of calls name room types, rooms and their metadata.
+//! Checks call inputs for internal room types, room ids and metadata keys.
 
 use super::{FindMatchInput, GetRoomInfoInput, JoinRoomInput, ListRoomsInput};
 use crate::model::{InternalName, Names};
@@ -25,7 +25,7 @@ impl Names for GetRoomInfoInput {
 
 impl Names for FindMatchInput {
     fn check_names(&self) -> Result<(), InternalName> {
-        // They become the metadata of the match.
+        // The attributes become the metadata of the match's room.
         self.attributes.check_names()
     }
 }

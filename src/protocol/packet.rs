@@ -22,7 +22,7 @@ pub enum Packet {
         id: Value,
         /// The name of the call.
         name: String,
-        /// Its input.
+        /// The call's input.
         input: Value,
     },
     /// `[1, id, output]`: a call's answer.
@@ -36,35 +36,35 @@ pub enum Packet {
     Error {
         /// The id of the call.
         id: Value,
-        /// What kind of failure.
+        /// The error code.
         code: ErrorCode,
-        /// The error, for people.
+        /// A human-readable description.
         message: String,
     },
     /// `[3, name, data]`: a message that gets no answer.
     Message {
-        /// Its name.
+        /// The message name.
         name: String,
-        /// Its content.
+        /// The message data.
         data: Value,
     },
     /// `[9]`: shows that the connection works; the server sends it back.
     Heartbeat,
 }
 
-/// Text that is not a packet.
+/// The error returned for a malformed packet.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[error("not a packet: {problem}")]
 pub struct PacketError {
     /// The id of the call, if it can be read.
     pub id: Option<Value>,
-    /// What is wrong.
+    /// A description of the problem.
     pub problem: String,
 }
 
 impl Packet {
-    /// Reads one packet. The text may be anything: it is checked here. A byte order mark and trailing zero bytes are
-    /// ignored, and an unpaired surrogate is read as U+FFFD.
+    /// Parses and validates one packet from untrusted input. A byte order mark and trailing zero bytes are ignored, and
+    /// an unpaired surrogate is read as U+FFFD.
     ///
     /// # Errors
     /// [`PacketError`], with the id of the call if it can be read.
@@ -99,7 +99,7 @@ impl Packet {
         }
     }
 
-    /// Its text.
+    /// Encodes the packet as JSON text.
     pub fn encode(&self) -> String {
         match self {
             Self::Request { id, name, input } => json!([REQUEST, id, name, input]),
@@ -112,26 +112,26 @@ impl Packet {
     }
 }
 
-/// The text of an error packet whose fifth element has the reason.
+/// Encodes an error packet with the refusal reason as its fifth element.
 #[cfg(feature = "gateway")]
 pub(crate) fn encode_refusal(id: &Value, code: &ErrorCode, message: &str, reason: RefusalReason) -> String {
     json!([ERROR, id, code.name(), message, { "reason": reason }]).to_string()
 }
 
-/// The reason in the text of an error packet.
+/// Extracts the refusal reason from an encoded error packet.
 #[cfg(feature = "client")]
 pub(crate) fn refusal_reason(text: &str) -> Option<RefusalReason> {
     let mut packet: Value = serde_json::from_str(text).ok()?;
     serde_json::from_value(packet.get_mut(4)?.get_mut("reason")?.take()).ok()
 }
 
-/// The id of a request, from a text that cannot or must not be parsed as a whole.
+/// Extracts a request's id without parsing the rest of the packet, which may be malformed or over a limit.
 pub(crate) fn call_id(text: &[u8]) -> Option<Value> {
     let rest = after_kind(text, REQUEST)?.trim_ascii_start().strip_prefix(b",")?;
     leading_scalar(rest).map(|(id, _)| id)
 }
 
-/// Whether such a text begins like a message.
+/// Whether `text` starts like a message packet. Does not parse the rest.
 #[cfg(feature = "gateway")]
 pub(crate) fn is_message(text: &[u8]) -> bool {
     after_kind(text, MESSAGE).is_some()
@@ -142,7 +142,7 @@ fn after_kind(text: &[u8], expected: i64) -> Option<&[u8]> {
     (safe_integer(&kind) == Some(expected)).then_some(rest)
 }
 
-/// The number or string that a text begins with, and the rest.
+/// Parses a leading number or string, and returns it with the remaining bytes.
 fn leading_scalar(text: &[u8]) -> Option<(Value, &[u8])> {
     if !matches!(text.trim_ascii_start().first()?, b'"' | b'-' | b'0'..=b'9') {
         return None;
@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_row_of_the_table_has_its_text() {
+    fn packets_encode_as_documented() {
         let request = Packet::Request { id: json!(7), name: "JoinRoom".to_owned(), input: json!({ "roomType": "a" }) };
         assert_eq!(request.encode(), r#"[0,7,"JoinRoom",{"roomType":"a"}]"#);
         let error = Packet::Error { id: json!(7), code: ErrorCode::RateLimited, message: "slower".to_owned() };
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_packet_says_so_and_keeps_the_call() {
+    fn decode_error_keeps_a_readable_call_id() {
         for text in ["", "{}", "[", "[3]", "[3,4]", "[0,null,\"x\"]", "[9999999999999999999999]"] {
             assert_eq!(Packet::decode(text.as_bytes()).expect_err(text).id, None);
         }
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn the_id_of_a_call_is_found_without_its_input() {
+    fn call_id_is_found_in_truncated_packets() {
         let id = |text: &str| call_id(text.as_bytes());
         assert_eq!(id(r#"[0,7,"JoinRoom",[[[["#), Some(json!(7)));
         assert_eq!(id(r#" [ 0 , "a b" , "JoinRoom""#), Some(json!("a b")));
@@ -233,12 +233,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_packet_survives_its_text(packet in packet()) {
+        fn packets_round_trip_through_json(packet in packet()) {
             prop_assert_eq!(Packet::decode(packet.encode().as_bytes()), Ok(packet));
         }
 
         #[test]
-        fn any_bytes_at_all_are_a_packet_or_an_error(bytes: Vec<u8>, text in r#"[\[\]{}0-9",a-z:]*"#) {
+        fn decode_never_panics_on_arbitrary_bytes(bytes: Vec<u8>, text in r#"[\[\]{}0-9",a-z:]*"#) {
             let _ = Packet::decode(&bytes);
             let _ = Packet::decode(text.as_bytes());
         }

@@ -1,15 +1,15 @@
-//! Whether a JSON text can be read again from wherever it is kept. Not everything can that `serde_json` writes.
+//! Checks that JSON can be parsed again after it is stored. `serde_json` can write values that it cannot read.
 
-/// How deep a JSON text may be nested that is to be read again.
+/// Maximum nesting depth that `serde_json` can parse.
 const READABLE_DEPTH_MAX: usize = 127;
-/// Where an object has such a key, `serde_json` takes the object for a text or a number of its own, if any crate in the program
-/// has turned on its features `raw_value` or `arbitrary_precision`, as axum does. What is read then is not what was written,
-/// it may be nested deeper than any limit, or be unreadable.
+/// Keys that make `serde_json` parse an object as a raw value or a number. This happens if any crate in the program
+/// enables `raw_value` or `arbitrary_precision`, as axum does. The parsed value then differs from the written one: it
+/// may exceed any depth limit, or fail to parse.
 const RESERVED_KEYS: [&str; 2] = ["\"$serde_json::private::RawValue\":", "\"$serde_json::private::Number\":"];
-/// How they begin, after the `$`.
+/// The common prefix of the reserved keys, after the `$`.
 const RESERVED: &[u8] = b"serde_json::private::";
 
-/// What a JSON text holds, without having parsed it.
+/// The nesting depth and value count of JSON text, measured without parsing it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Shape {
     pub(crate) depth: usize,
@@ -17,7 +17,7 @@ pub(crate) struct Shape {
 }
 
 impl Shape {
-    /// The shape of a text; for text that is no JSON, at least that of the part that a parser would read.
+    /// Measures `text`. For invalid JSON, the result covers at least the part that a parser would read.
     pub(crate) fn of(text: &[u8]) -> Self {
         let (mut depth, mut shape) = (0_usize, Self { depth: 0, values: 1 });
         let mut bytes = text.iter();
@@ -46,16 +46,16 @@ impl Shape {
     }
 }
 
-/// Checks whether a JSON text can be read again, from wherever it is kept.
+/// Checks that JSON text can be parsed again after it is stored.
 ///
 /// # Errors
-/// Why not, for whoever has made the values.
+/// Returns an error message if the text is nested too deeply or has a reserved key.
 pub(crate) fn check_readable(text: &[u8]) -> Result<(), String> {
     let depth = Shape::of(text).depth;
     if depth > READABLE_DEPTH_MAX {
         return Err(format!("it is nested {depth} levels deep, at most {READABLE_DEPTH_MAX} can be read again"));
     }
-    // In texts of `serde_json` itself nothing but a key looks like this.
+    // In the output of `serde_json`, this pattern can only match a key.
     let has_key = |key: &str| text.windows(key.len()).any(|part| part == key.as_bytes());
     if is_reserved_in(text) && RESERVED_KEYS.into_iter().any(has_key) {
         return Err("it has a key that begins with `$serde_json::private::`, so it cannot be read again".to_owned());
@@ -63,8 +63,8 @@ pub(crate) fn check_readable(text: &[u8]) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether a text from outside has the start of [`RESERVED_KEYS`] anywhere, in a key or in a value: games make keys of what
-/// players say.
+/// Whether untrusted text contains the prefix of [`RESERVED_KEYS`]. Values count too, because games may use player
+/// input as keys.
 #[cfg(feature = "gateway")]
 pub(crate) fn is_reserved(text: &[u8]) -> bool {
     if text.contains(&b'\\') { is_reserved_in(&unescaped(text)) } else { is_reserved_in(text) }
@@ -74,7 +74,7 @@ fn is_reserved_in(text: &[u8]) -> bool {
     text.split(|byte| *byte == b'$').skip(1).any(|rest| rest.starts_with(RESERVED))
 }
 
-/// The text with plain letters in place of their escapes.
+/// Decodes `\u00XX` escapes, and removes the backslash from other escapes.
 #[cfg(feature = "gateway")]
 fn unescaped(text: &[u8]) -> Vec<u8> {
     let mut plain = Vec::with_capacity(text.len());
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shape_counts_levels_and_members_but_nothing_in_texts() {
+    fn shape_counts_depth_and_values_outside_strings() {
         let shape = |text: &str| Shape::of(text.as_bytes());
         assert_eq!(shape("7"), Shape { depth: 0, values: 1 });
         assert_eq!(shape(r#"[1,{"a":[2,3]}]"#), Shape { depth: 3, values: 6 });
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn only_keys_are_reserved() {
+    fn reserved_names_are_rejected_only_as_keys() {
         let name = "$serde_json::private::RawValue";
         for (value, is_readable) in
             [(json!({ name: 1 }), false), (json!({ "$": { name: 1 } }), false), (json!({ "name": name }), true)]
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_readable_is_read() {
+    fn depth_limit_matches_serde_json() {
         let nested = |levels: usize| format!("{}{}", "[".repeat(levels), "]".repeat(levels));
         for (levels, is_readable) in [(READABLE_DEPTH_MAX, true), (READABLE_DEPTH_MAX + 1, false)] {
             assert_eq!(check_readable(nested(levels).as_bytes()).is_ok(), is_readable);

@@ -6,7 +6,7 @@ use serde_json::Value;
 /// The content of a `$request`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct RequestMessage {
-    /// Tells the ids of one client from those of an earlier one on the same seat.
+    /// Distinguishes this client's request ids from those of an earlier client on the same seat.
     #[serde(default)]
     pub(crate) client: String,
     pub(crate) id: u64,
@@ -19,31 +19,31 @@ pub(crate) struct RequestMessage {
     pub(crate) data: Value,
 }
 
-/// Why a [request](crate::guide::requests) has no answer. Each variant says whether the room has handled it.
+/// Why a [request](crate::guide::requests) failed. Each variant documents whether the room handled the request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(tag = "code", content = "message")]
 #[non_exhaustive]
 pub enum RequestError {
-    /// The room has refused it, with this text: its hook returned an error, or the type or data did not fit.
+    /// The room rejected the request with this message: the hook returned an error, or the type or data was invalid.
     #[error("{0}")]
     #[serde(rename = "REFUSED")]
     Refused(String),
-    /// No answer came in time, or none can come any more. The room may or may not have handled it.
+    /// No answer arrived in time, or none can arrive any more. The room may or may not have handled the request.
     #[error("the request may or may not have been handled: {0}")]
     #[serde(rename = "TIMEOUT")]
     TimedOut(String),
-    /// The room has not handled it, and never will.
+    /// The room has not handled the request, and never will.
     #[error("the request was not handled: {0}")]
     #[serde(rename = "INVALID_REQUEST")]
     NotHandled(String),
-    /// The room has handled it, but its answer is too large or does not have the expected type.
+    /// The room handled the request, but the answer is too large or does not have the expected type.
     #[error("the request was handled, but its answer cannot be read: {0}")]
     #[serde(rename = "BAD_ANSWER")]
     BadAnswer(String),
 }
 
 impl RequestError {
-    /// The error of a request that is given up.
+    /// The error for a request that is abandoned without an answer.
     pub(crate) fn unanswered(may_have_arrived: bool, cause: String) -> Self {
         if may_have_arrived { Self::TimedOut(cause) } else { Self::NotHandled(cause) }
     }
@@ -54,11 +54,11 @@ pub(crate) fn read_answer<T: DeserializeOwned>(answer: Value) -> Result<T, Reque
     serde_path_to_error::deserialize(answer).map_err(|error| RequestError::BadAnswer(error.to_string()))
 }
 
-/// The outcome in the content of a `$response`.
+/// Extracts the result from the data of a `$response`.
 pub(crate) fn read_response(mut response: Value) -> Result<Value, RequestError> {
     let mut field = |name| response.get_mut(name).map(Value::take);
     match field("error") {
-        // A later server may have more codes.
+        // A newer server may send error codes that this release does not know.
         Some(error) => {
             Err(RequestError::deserialize(&error).unwrap_or_else(|_| RequestError::TimedOut(error.to_string())))
         }

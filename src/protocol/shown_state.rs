@@ -1,28 +1,28 @@
-//! A room's state as one player sees it, put together from what the server sends: whole at first, then what changes.
+//! Rebuilds a player's view of a room's state from the full states and patches that the server sends.
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::message::{BOTH, OWN, RESTORED, STATE};
 
-/// What a room has shown to one player.
+/// One player's view of a room's state.
 #[derive(Debug, Default)]
 pub(crate) struct ShownState {
-    /// What all see.
+    /// The shared state.
     pub(crate) state: Value,
-    /// What only this player sees.
+    /// The player's private state.
     pub(crate) own: Value,
     is_pair_announced: bool,
-    /// What all see, while the player's own state of the same moment is on its way.
+    /// A shared update that is buffered until the matching private update arrives.
     held: Option<(Value, StateUpdate)>,
 }
 
-/// What has become of a room's message.
+/// The result of processing a room message.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Taken {
     /// The types of the state messages that were applied just now.
     Applied(Vec<&'static str>),
-    /// It is not about the state; this is its data.
+    /// The data of a message that is not a state update.
     Other(Value),
 }
 
@@ -39,7 +39,7 @@ pub(crate) enum StateUpdate {
 }
 
 impl StateUpdate {
-    /// Reads the fields beside the `data` of a `RoomMessage`.
+    /// Reads the kind of update from the `whole`, `patch` and `nulls` fields of a `RoomMessage`.
     pub(crate) fn of(message: &Value) -> Self {
         if message["whole"] == true {
             Self::Whole
@@ -53,17 +53,17 @@ impl StateUpdate {
 }
 
 impl ShownState {
-    /// Takes note of a message of the server itself.
+    /// Handles the server's `$both` and `$restored` notices.
     pub(crate) fn observe(&mut self, name: &str) {
         match name {
             BOTH => self.is_pair_announced = true,
-            // The rest of a pair will not come. A whole state follows instead.
+            // Discard a half-received pair of updates. A full state follows.
             RESTORED => (self.is_pair_announced, self.held) = (false, None),
             _ => {}
         }
     }
 
-    /// Takes a room's message. The two states of one moment are applied together.
+    /// Processes a room message. Paired shared and private updates are applied together.
     pub(crate) fn take_in(&mut self, message_type: &str, data: Value, update: StateUpdate) -> Taken {
         let Some(message_type) = [STATE, OWN].into_iter().find(|known| *known == message_type) else {
             return Taken::Other(data);
@@ -95,14 +95,14 @@ impl ShownState {
             StateUpdate::Whole => {
                 *shown = data;
                 if message_type == STATE {
-                    // It is said anew right after this, unless there is nothing any more.
+                    // The server resends the private state next, if there is any.
                     self.own = Value::Null;
                 }
             }
         }
     }
 
-    /// The whole of what a message of this type was about.
+    /// Returns the full private state for `$own`, and the full shared state otherwise.
     #[cfg(feature = "client")]
     pub(crate) fn whole(&self, message_type: &str) -> &Value {
         if message_type == OWN { &self.own } else { &self.state }
@@ -116,7 +116,7 @@ fn set_null(value: &mut Value, mut path: Vec<String>) {
     }
 }
 
-/// Applies a merge patch (RFC 7396), or only its fields as they are.
+/// Applies a merge patch (RFC 7396). Without `is_deep`, top-level fields are replaced instead of merged.
 fn merge(value: &mut Value, patch: Value, is_deep: bool) {
     let Value::Object(patch) = patch else { return *value = patch };
     if !value.is_object() {
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_are_merged_and_a_whole_state_replaces_all() {
+    fn patches_merge_and_full_state_resets_the_view() {
         let mut shown = ShownState::default();
         assert_eq!(shown.take_in("hello", json!(1), StateUpdate::Fields), Taken::Other(json!(1)));
         for (message_type, data, is_whole) in [
