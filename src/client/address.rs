@@ -1,8 +1,8 @@
-//! Makes WebSocket URLs of server addresses such as `host:port`.
+//! Converts server addresses such as `host:port` to WebSocket URLs.
 
 use super::ClientError;
 
-/// The URL of `host:port`, `ws://…` or `wss://…`; `secure`: without a scheme it is `wss://`, else `ws://`.
+/// Converts `host:port`, `ws://…` or `wss://…` to a URL. The default scheme is `wss://` if `secure`, else `ws://`.
 pub(crate) fn url(address: &str, secure: bool) -> Result<String, ClientError> {
     let address = address.trim();
     let invalid = |problem: &str| ClientError::InvalidAddress {
@@ -24,12 +24,12 @@ pub(crate) fn url(address: &str, secure: bool) -> Result<String, ClientError> {
     Ok(if host.contains('/') { format!("{scheme}://{rest}") } else { format!("{scheme}://{host}/{query}") })
 }
 
-/// An address for errors, logs and other servers: its query may hold a login token.
+/// Strips the query, which may hold a login token that must not reach errors, logs or other servers.
 pub(super) fn without_query(address: &str) -> &str {
     address.split_once('?').map_or(address, |(public, _)| public)
 }
 
-/// Whether two addresses have the same host, port and path, with a scheme and a query or without.
+/// Whether two addresses have the same host, port and path. Ignores the scheme and the query.
 pub(super) fn is_same_server(one: &str, other: &str) -> bool {
     fn server(address: &str) -> &str {
         let address = without_query(address);
@@ -38,7 +38,7 @@ pub(super) fn is_same_server(one: &str, other: &str) -> bool {
     server(one) == server(other)
 }
 
-/// Whether a URL of [`url`] is encrypted.
+/// Whether a URL returned by [`url`] uses TLS.
 pub(crate) fn is_secure(url: &str) -> bool {
     url.starts_with("wss://")
 }
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_without_a_scheme_gets_the_one_in_use() {
+    fn url_adds_the_default_scheme_if_missing() {
         assert_eq!(url("game:3000", false).as_deref(), Ok("ws://game:3000/"));
         assert_eq!(url("game:3000", true).as_deref(), Ok("wss://game:3000/"));
         assert_eq!(url("game?token=x", false).as_deref(), Ok("ws://game/?token=x"));
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused_with_the_way_out() {
+    fn invalid_address_error_shows_expected_format() {
         for text in ["", "http://game", "ws://", "a b", "ws:///x"] {
             let error = url(text, false).expect_err(text).to_string();
             assert!(error.contains("host:port"), "{error}");

@@ -9,9 +9,10 @@ use super::{
 
 /// How many addresses from redirects the client remembers.
 const REDIRECT_ADDRESSES_MAX: usize = 64;
-/// The newest announcement, and a few from earlier ones: it may have been made while a server was restarting.
+/// How many announced addresses are kept. Leaves room for a few older ones, because the latest announcement may omit a
+/// server that was restarting.
 const LEARNED_MAX: usize = 5;
-/// How long an address that has failed is tried after all others.
+/// How long a failed address stays at the end of the connection order.
 const FAILURE_KEPT: Duration = Duration::from_mins(1);
 
 #[derive(Debug)]
@@ -19,11 +20,11 @@ pub(super) struct AddressBook {
     /// Whether addresses without a scheme are encrypted.
     is_secure: bool,
     given: Vec<String>,
-    /// The URL in use, or last used, then those that were given, then those from redirects.
+    /// The most recently used URL, then the configured URLs, then URLs from redirects.
     used: Vec<String>,
-    /// Those that servers have announced, newest first.
+    /// URLs announced by servers, newest first.
     learned: Vec<String>,
-    /// With the time of the failure, oldest first.
+    /// Failed URLs with the time of failure, oldest first.
     failed: Vec<(String, Duration)>,
 }
 
@@ -43,12 +44,12 @@ impl AddressBook {
         address::url(address, self.is_secure)
     }
 
-    /// The given addresses, and those that the client has connected to.
+    /// The configured addresses, and those that the client has connected to.
     pub(super) fn used(&self) -> &[String] {
         &self.used
     }
 
-    /// All URLs in the order to try them: the last used, given, learned, from redirects; those that have failed come last.
+    /// Returns all URLs in connection order: last used, configured, announced, from redirects. Failed URLs come last.
     pub(super) fn ordered(&self, now: Duration) -> Vec<String> {
         let all = self.used.iter().take(1).chain(&self.given).chain(&self.learned).chain(&self.used);
         let mut urls = distinct(all.cloned());
@@ -56,12 +57,13 @@ impl AddressBook {
         urls
     }
 
-    /// Whether its server may well be gone: it has failed lately, or the client has only been told of it.
+    /// Whether the server may be down: the URL has failed recently, or comes from an announcement.
     pub(super) fn is_doubtful(&self, url: &str, now: Duration) -> bool {
         self.failure_rank(url, now).is_some() || self.learned.iter().any(|learned| learned == url)
     }
 
-    /// Takes the addresses that the server in use announces. They get the query, which may hold the login.
+    /// Adds the addresses that the current server announces. Appends the client's query string, which may hold the
+    /// login.
     pub(super) fn learn<'a>(&mut self, addresses: impl IntoIterator<Item = &'a str>) {
         let Some(from) = self.used.first() else { return };
         let is_secure = address::is_secure(from);
@@ -74,7 +76,7 @@ impl AddressBook {
         let urls = addresses
             .into_iter()
             .filter_map(|address| address::url(&[address, query.unwrap_or_default()].concat(), is_secure).ok())
-            // Session and login tokens must not leave an encrypted connection for a plain one.
+            // Never downgrade from TLS: that would expose session and login tokens.
             .filter(|url| address::is_secure(url) || !(is_secure || self.is_secure))
             .filter(|url| !self.given.iter().any(|given| is_same_server(given, url)));
         self.learned = distinct(urls.take(LEARNED_MAX).chain(self.learned.iter().cloned()));
@@ -92,14 +94,14 @@ impl AddressBook {
         self.failed.push((url, now));
     }
 
-    /// The connection in use has ended, perhaps with its server.
+    /// Marks the current address as failed after a lost connection, since the server may be down.
     pub(super) fn on_lost(&mut self, now: Duration) {
         if let Some(url) = self.used.first() {
             self.on_failed(url.clone(), now);
         }
     }
 
-    /// The later its server has failed, the higher.
+    /// A sort key that is higher for more recent failures; `None` if the server has not failed recently.
     fn failure_rank(&self, url: &str, now: Duration) -> Option<usize> {
         self.failed.iter().rposition(|(failed, at)| is_same_server(failed, url) && now < *at + FAILURE_KEPT)
     }
@@ -139,10 +141,10 @@ mod tests {
     }
 
     #[test]
-    fn a_learned_address_gets_the_scheme_and_the_login_and_is_never_less_secure() {
+    fn learned_addresses_inherit_tls_and_login_token() {
         let mut book = book(&["wss://a/game?token=secret"]);
         book.learn(["ws://plain:1", "not valid", "b:3000"]);
-        // A redirect has no login.
+        // A redirect URL has no login token.
         book.on_connected("wss://c/".to_owned());
         book.learn(["d"]);
         assert_eq!(book.learned, ["wss://d/?token=secret", "wss://b:3000/?token=secret"]);

@@ -12,31 +12,31 @@ use crate::{
 /// The limits of one client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientConfig {
-    /// How long one attempt to connect may take. Default 3 s. On a network that is slower to all addresses, it grows to
-    /// at most four times as much.
+    /// Timeout of one connection attempt. Default 3 s. If all addresses are slower than this, the timeout grows to at
+    /// most four times this value.
     pub connect_timeout: Duration,
     /// How long one call may take, retries included. Default 10 s.
     pub call_timeout: Duration,
     /// How long connecting and joining may take in total: every address, redirect and pause. Default 20 s.
     pub join_deadline: Duration,
-    /// How long the client tries to take a lost seat again; more than the room's grace is useless. Default 60 s.
+    /// How long the client tries to reconnect. A value above the room's grace period does not help. Default 60 s.
     pub reconnect_deadline: Duration,
-    /// How many redirects may follow one another. Default 8; 0 follows none.
+    /// Maximum number of consecutive redirects. Default 8; 0 follows none.
     pub hops_max: u32,
-    /// The first pause after every known address failed. It doubles with each round, up to a quarter
+    /// The initial backoff after every known address has failed. The backoff doubles with each round, up to a quarter
     /// of the time since the connection was lost. Default 100 ms.
     pub backoff_min: Duration,
-    /// The longest such pause. Default 2 s, and never under `backoff_min`.
+    /// The maximum backoff. Default 2 s, and never less than `backoff_min`.
     pub backoff_max: Duration,
-    /// How long a server may send nothing, not even an answer to a ping, before it counts as lost. Default 15 s.
+    /// Idle timeout: the connection counts as lost if nothing arrives for this long, not even a pong. Default 15 s.
     pub silence_max: Duration,
     /// The maximum number of unread events; with more, the client stops reading its socket. Default 1024, at least 1.
     pub event_capacity: usize,
-    /// The largest message that the client sends, in bytes; it reads twice as much, since rooms put words around what others
-    /// have said. Default 1 MiB.
+    /// Size limit of outgoing messages, in bytes. Incoming messages may be twice as large, because rooms wrap the
+    /// messages that they forward. Default 1 MiB.
     pub message_bytes_max: usize,
-    /// How long the client may measure the round trips to all known servers before each join of a room
-    /// type. Servers that route by latency use them. Default none: nothing is measured.
+    /// Time limit for measuring round trips to all known servers before each join by room type. Servers use the results
+    /// for latency routing. Default `None`: nothing is measured.
     pub measure_limit: Option<Duration>,
 }
 
@@ -70,12 +70,12 @@ impl JoinOptions {
         Self { input: JoinRoomInput { room_type: Some(room_type), reservations: true, ..JoinRoomInput::default() } }
     }
 
-    /// The room with this id. A named room, whose id [`RoomId::named`] gives, is created if there is none.
+    /// The room with this id. A named room (see [`RoomId::named`]) is created if it does not exist.
     pub fn room_id(room_id: RoomId) -> Self {
         Self { input: JoinRoomInput { room_id: Some(room_id), reservations: true, ..JoinRoomInput::default() } }
     }
 
-    /// What a new room's `on_create` gets. Default null.
+    /// Sets the options for a new room's `on_create`. Default null.
     #[must_use]
     pub fn options(mut self, options: Value) -> Self {
         self.input.options = options;
@@ -96,15 +96,15 @@ impl JoinOptions {
         self
     }
 
-    /// Round trips to servers, if the game has measured them itself. Default: what the client measures,
-    /// if [`ClientConfig::measure_limit`] is set.
+    /// Sets round-trip times that the game has measured itself. By default the client measures them if
+    /// [`ClientConfig::measure_limit`] is set.
     #[must_use]
     pub fn round_trips(mut self, round_trips: RoundTrips) -> Self {
         self.input.preferences.round_trips = round_trips;
         self
     }
 
-    /// Where the player is, for servers that route by place. Default unknown: the place of its server counts.
+    /// Sets the player's location, for geographic routing. Default: the location of the player's server.
     #[must_use]
     pub fn place(mut self, place: Place) -> Self {
         self.input.preferences.place = place;

@@ -5,16 +5,17 @@ use std::time::Duration;
 /// The timeout grows to at most four times the configured one.
 const DOUBLINGS_MAX: usize = 2;
 
-/// With two handshake times, the timeout for a server that may well be gone. Not every network refuses such a connection.
+/// The base timeout for a server that may be down; twice the last handshake time is added. Some networks silently drop
+/// connections to a dead server instead of refusing them.
 const SHORT: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Default)]
 pub(super) struct ConnectTimeout {
     /// How long the last successful attempt took.
     last_success: Duration,
-    /// The attempts that have timed out since then.
+    /// The number of timeouts since the last success.
     timeouts: usize,
-    /// The URLs that have had the short timeout on the way to the present goal.
+    /// The URLs already tried with the short timeout during the current connect, join or reconnect.
     hurried: Vec<String>,
 }
 
@@ -25,7 +26,8 @@ impl ConnectTimeout {
         (self.last_success * 2).clamp(doubled(self.timeouts / addresses.max(1)), doubled(DOUBLINGS_MAX))
     }
 
-    /// A timeout that lets the client go on to other addresses soon. Each URL gets it once: its network may just be slow.
+    /// Returns a short timeout, so that the client soon tries other addresses. Returns `None` the second time for a
+    /// URL, since its network may just be slow.
     pub(super) fn short(&mut self, url: &str) -> Option<Duration> {
         if self.hurried.iter().any(|hurried| hurried == url) {
             return None;

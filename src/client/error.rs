@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use crate::protocol::{ErrorCode, RefusalReason, WANTS_ADDRESSES, WANTS_REASONS};
 
-/// `Refused` cannot get another field, so its message ends in the reason.
+/// Message suffixes that encode the reason, because the public `Refused` variant cannot gain a field.
 const REASONS: [(RefusalReason, &str); 3] = [
     (RefusalReason::Full, " (reason: full)"),
     (RefusalReason::Locked, " (reason: locked)"),
     (RefusalReason::Unknown, " (reason: unknown)"),
 ];
 
-/// Why a call of the client failed. Each message says what to do.
+/// The error of a client call. Each message suggests a remedy.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClientError {
@@ -21,15 +21,15 @@ pub enum ClientError {
     /// An address is not valid.
     #[error("`{address}` is no server address ({problem}): use `host:port`, `ws://…` or `wss://…`")]
     InvalidAddress {
-        /// What was given.
+        /// The invalid address.
         address: String,
-        /// What is wrong with it.
+        /// Why the address is invalid.
         problem: String,
     },
     /// The server answered with an error, and another attempt would not help.
     #[error("the server refused with {code}: {message}")]
     Refused {
-        /// What kind of error.
+        /// The error code.
         code: ErrorCode,
         /// The server's message.
         message: String,
@@ -39,7 +39,7 @@ pub enum ClientError {
         "redirected more than {hops_max} times in a row: the servers disagree about where the room is, so try again in a few seconds"
     )]
     TooManyRedirects {
-        /// How many were allowed.
+        /// The redirect limit.
         hops_max: u32,
     },
     /// No server at a known address accepted the player in time.
@@ -49,7 +49,7 @@ pub enum ClientError {
     DeadlinePassed {
         /// How long the client tried.
         after: Duration,
-        /// The last problem.
+        /// The error of the last attempt.
         problem: String,
     },
     /// One call got no answer in time; whether it took effect is unknown.
@@ -57,7 +57,7 @@ pub enum ClientError {
         "`{call}` got no answer within {after:?}, and may have taken effect; ask again, and make sure that events are being read"
     )]
     TimedOut {
-        /// Which call.
+        /// The name of the call.
         call: &'static str,
         /// How long the client waited.
         after: Duration,
@@ -67,10 +67,10 @@ pub enum ClientError {
         "the connection ended before the answer, and the call may have taken effect; the client reconnects, so ask again"
     )]
     ConnectionLost,
-    /// A join while the player is in a room.
+    /// `join` was called while the player is in a room.
     #[error("the player is in a room already: call `leave` first, or use another client")]
     AlreadyInRoom,
-    /// A message for a room while the player is in none.
+    /// A room message was sent while the player is not in a room.
     #[error("the player is in no room: call `join` first")]
     NotInRoom,
     /// A message over the size limit, in either direction.
@@ -78,7 +78,7 @@ pub enum ClientError {
         "the message has {bytes} bytes, at most {limit} are allowed: send less, split it, or raise `message_bytes_max`"
     )]
     TooLarge {
-        /// Its size.
+        /// The message size, in bytes.
         bytes: usize,
         /// The limit of `ClientConfig::message_bytes_max`, or the server's if that is lower.
         limit: usize,
@@ -86,12 +86,12 @@ pub enum ClientError {
     /// An answer that does not follow the protocol.
     #[error("the answer to `{call}` is not understood ({problem}): the server speaks another version of the protocol")]
     BadAnswer {
-        /// Which call.
+        /// The name of the call.
         call: &'static str,
-        /// What is wrong.
+        /// The parse error.
         problem: String,
     },
-    /// The client has ended; the last event said why.
+    /// The client is closed. The last event has the reason.
     #[error("this client is closed, its last event says why: make a new one with `Client::connect`")]
     Closed,
 }
@@ -106,7 +106,7 @@ impl ClientError {
 
 /// The message of [`ClientError::Refused`].
 pub(crate) fn refusal_text(message: &str, reason: Option<RefusalReason>) -> String {
-    // Older servers add this to each refusal. It is not the game's mistake.
+    // Older servers report the client's own opt-in fields as unknown. Hide that, since the game did not set them.
     let message = message.trim_end_matches(&format!("; unknown fields: {WANTS_ADDRESSES}, {WANTS_REASONS}"));
     let ending = REASONS.iter().find(|(known, _)| Some(*known) == reason).map_or("", |(_, ending)| ending);
     format!("{message}{ending}")

@@ -1,4 +1,4 @@
-//! What a client reports without a call: messages, and changes of the connection.
+//! Client events: room messages and connection changes.
 
 use std::{
     pin::Pin,
@@ -12,17 +12,17 @@ use tokio::sync::mpsc;
 
 use super::ClientError;
 
-/// Something that happened without a call.
+/// A message from the room, or a change of the connection.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Event {
-    /// A message from the room. The state that a room shows its players comes as `$state`, what only this player sees as
-    /// `$own`: always whole, also where the room has only sent what has changed. To use both of one moment, see
-    /// [`Events::own`]. `$error` also reports limits that have cost messages.
+    /// A message from the room. `$state` carries the shared state and `$own` the player's private state. Both are
+    /// always complete, even if the room sent a patch. To read a consistent pair, see [`Events::own`]. `$error` also
+    /// reports messages lost because a limit was exceeded.
     Message {
-        /// Its type.
+        /// The message type.
         message_type: String,
-        /// Its content.
+        /// The message data.
         data: Value,
     },
     /// Raw bytes from the room.
@@ -36,22 +36,22 @@ pub enum Event {
     Disconnected,
     /// The client is connected again, and has its seat again if it had one.
     Reconnected,
-    /// The room has lost its server and continues from a copy or snapshot: what happened since then is undone, and the
-    /// next `$state` may be older than the last. It does not come after a reconnect to the same room, nor after a room
-    /// has moved or was stopped in order. A relayed player gets it without [`Disconnected`](Self::Disconnected).
+    /// The room lost its server and was restored from a copy or snapshot. Later changes are lost, so the next `$state`
+    /// may be older than the previous one. Not emitted after a plain reconnect, a migration or a graceful stop. A
+    /// relayed player receives this event without [`Disconnected`](Self::Disconnected).
     RolledBack,
     /// The client has ended; no event follows.
     Closed {
-        /// Why.
+        /// Why the client closed.
         reason: ClientError,
     },
 }
 
-/// An event on its way to the game.
+/// An entry in the event queue.
 #[derive(Debug)]
 pub(crate) struct Queued {
     pub(super) event: Event,
-    /// The player's own state from this event on.
+    /// The player's private state as of this event.
     pub(super) own: Option<Value>,
 }
 
@@ -73,8 +73,8 @@ impl Events {
         Some(self.hand_out(queued))
     }
 
-    /// What only this player sees; null if there is nothing. Right after a `$state` event it is of the same moment as that
-    /// state, although its own event `$own` is still to come.
+    /// Returns the player's private state, or null if there is none. After a `$state` event, this already matches that
+    /// state, even though the `$own` event has not been read yet.
     pub fn own(&self) -> &Value {
         &self.own
     }

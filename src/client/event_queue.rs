@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 
 use super::{Event, event::Queued};
 
-/// The sender of [`super::Events`]. A push never blocks; [`is_clear`](Self::is_clear) says if the reader keeps up.
+/// The sending half of [`super::Events`]. A push never blocks; check [`is_clear`](Self::is_clear) for backpressure.
 #[derive(Debug)]
 pub(crate) struct EventQueue {
     sender: mpsc::Sender<Queued>,
@@ -24,7 +24,7 @@ impl EventQueue {
         self.add(Queued { event, own: None });
     }
 
-    /// The same for a state, with the player's own state of that moment.
+    /// Adds a state event, with the player's matching private state.
     pub(crate) fn push_state(&mut self, event: Event, own: Value) {
         self.add(Queued { event, own: Some(own) });
     }
@@ -44,7 +44,7 @@ impl EventQueue {
         self.pending.is_empty()
     }
 
-    /// Waits until the channel has taken all events. Safe to cancel.
+    /// Waits until all pending events are in the channel. Cancel safe.
     pub(crate) async fn flush(&mut self) {
         while !self.pending.is_empty() {
             let Ok(permit) = self.sender.reserve().await else { return self.pending.clear() };

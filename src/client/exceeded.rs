@@ -1,4 +1,4 @@
-//! The limits that end a connection, and how the game learns of them.
+//! The limits that close a connection, and how they are reported to the game.
 
 use serde_json::json;
 

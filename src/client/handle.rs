@@ -32,7 +32,7 @@ use crate::{
     util::task::spawn,
 };
 
-/// The maximum number of waiting requests to the session's task; with more, callers wait.
+/// Capacity of the channel to the session task. Callers wait when it is full.
 const REQUESTS_WAITING_MAX: usize = 64;
 
 /// One response to `ListRooms`.
@@ -48,7 +48,8 @@ struct Page {
 pub struct Client {
     requests: mpsc::Sender<Request>,
     config: Arc<ClientConfig>,
-    /// Open requests to the room read it, and `leave` writes it. The lock alone would keep `Client` from being `UnwindSafe`.
+    /// Pending room requests hold the read lock, and `leave` takes the write lock. The wrapper keeps `Client`
+    /// `UnwindSafe`.
     seat: Arc<AssertUnwindSafe<RwLock<()>>>,
     timers: Arc<AssertUnwindSafe<watch::Receiver<Deadlines>>>,
     _alive: Arc<DropGuard>,
@@ -57,9 +58,8 @@ pub struct Client {
 impl Client {
     /// Connects to the first of `addresses` that can be reached, each `host:port`, `ws://…` or `wss://…`.
     ///
-    /// If the first address is encrypted, those without a scheme are too, also in redirects.
-    /// The events must be read: with too many unread, the client reads nothing more from its server.
-    /// If the game does not need them, it may drop them.
+    /// If the first address uses TLS, so do all addresses without a scheme, including redirects. Read the returned
+    /// events or drop the stream: the client stops reading from the server when too many events are unread.
     ///
     /// # Errors
     /// [`ClientError::NoAddresses`], [`ClientError::InvalidAddress`]; [`ClientError::DeadlinePassed`]
@@ -83,10 +83,10 @@ impl Client {
         ))
     }
 
-    /// Takes a seat. Follows redirects, and tries other servers while one is unavailable.
+    /// Joins a room. Follows redirects, and tries other servers if one is unavailable.
     ///
     /// Dropping the future does not undo the join. If the connection is lost during a join, the seat
-    /// stays taken until the room's grace is over.
+    /// stays taken until the room's grace period ends.
     ///
     /// # Errors
     /// [`ClientError::AlreadyInRoom`]; [`ClientError::Refused`] if there is no such room or type,
@@ -105,12 +105,12 @@ impl Client {
         within(patience, call::JOIN_ROOM, joined).await
     }
 
-    /// Measures the round trips to all servers that the client knows: from its addresses and from redirects.
-    /// It measures all at the same time, each on a separate connection that ends with this call. Servers that
-    /// do not answer within `limit` are left out.
+    /// Measures round-trip times to all servers known from the configured addresses and from redirects. The
+    /// measurements run concurrently, each on a temporary connection. Servers that do not respond within `limit` are
+    /// omitted.
     ///
-    /// The result names servers by the client's addresses. An entry counts only if the server is registered
-    /// with the same address for players.
+    /// The result is keyed by the addresses that the client uses. Routing ignores an entry unless it matches a server's
+    /// registered player address.
     ///
     /// # Errors
     /// [`ClientError::Closed`].
@@ -120,12 +120,12 @@ impl Client {
         Ok(measure::round_trips(urls?, &self.config, limit).await)
     }
 
-    /// Gives the seat up; the connection stays open. Without a seat it does nothing. It first waits until open
-    /// [requests](Self::request) are answered or have timed out, and new ones fail meanwhile.
+    /// Leaves the room, if any, and keeps the connection open. First waits until pending [requests](Self::request) are
+    /// answered or time out. New requests fail during that wait.
     ///
     /// # Errors
     /// [`ClientError::ConnectionLost`] or [`ClientError::TimedOut`]: the client does not take the
-    /// seat again, but the seat may stay taken until the room's grace is over.
+    /// seat again, but the seat may stay taken until the room's grace period ends.
     pub async fn leave(&self) -> Result<(), ClientError> {
         let _alone = self.seat.write().await;
         self.call(call::LEAVE_ROOM, json!({}), false).await.map(|_: LeaveRoomOutput| ())
@@ -143,13 +143,16 @@ impl Client {
         within(self.config.call_timeout, message::ROOM_MESSAGE, sent).await
     }
 
-    /// Makes a [request](crate::guide::requests) to the player's room, which handles it once, and returns the answer. It is
-    /// repeated within `call_timeout`, also across reconnects, moves and failovers. At most 100 may be unanswered.
+    /// Sends a [request](crate::guide::requests) to the player's room, which handles it once, and returns the answer.
+    /// Retries within `call_timeout`, even across reconnects, migrations and failovers. At most 100 requests may be
+    /// pending.
     ///
-    /// The events must be read meanwhile, or dropped. Those that the room has sent before its answer are queued by then.
+    /// Keep reading events while waiting, or drop the stream. Messages that the room sent before the answer are queued
+    /// as events before this call returns.
     ///
     /// # Errors
-    /// [`RequestError`] says whether the room has handled the request. If the future is dropped, that is unknown.
+    /// [`RequestError`] indicates whether the room handled the request. If the future is dropped, the outcome is
+    /// unknown.
     pub async fn request<T: DeserializeOwned>(
         &self,
         request_type: impl Into<String>,
@@ -182,14 +185,14 @@ impl Client {
         Err(RequestError::unanswered(*was_sent.get_or_init(|| false), cause))
     }
 
-    /// The time until a [timer](crate::guide::timers) of the player's room fires; `None` if it is not set, or the room does not
-    /// show it. It counts down without messages.
+    /// Returns the time until a room [timer](crate::guide::timers) fires, or `None` if the timer is not set or not
+    /// shown to players. The client counts down locally.
     pub fn time_left(&self, name: &str) -> Option<Duration> {
         let timers = self.timers.0.borrow();
         timers.iter().find(|(known, _)| known == name).map(|(_, due)| due.saturating_duration_since(Instant::now()))
     }
 
-    /// Lists the cluster's rooms, oldest first. A long list takes several requests; each is retried within `call_timeout`.
+    /// Lists the cluster's rooms, oldest first. Long lists are paged; each page is retried within `call_timeout`.
     ///
     /// # Errors
     /// [`ClientError::Refused`] if the query is refused; [`ClientError::TimedOut`].
@@ -226,7 +229,7 @@ impl Client {
         self.call(call::AUTHENTICATE, input, true).await
     }
 
-    /// Calls the server, for at most `call_timeout`; with `retry`, until there is an answer.
+    /// Calls the server, with a timeout of `call_timeout`. If `retry` is set, retries temporary errors.
     async fn call<T: DeserializeOwned>(&self, name: &'static str, input: Value, retry: bool) -> Result<T, ClientError> {
         let output = within(self.config.call_timeout, name, self.ask(name, input, retry)).await?;
         serde_json::from_value(output).map_err(|error| bad_answer(name, &error))
@@ -236,7 +239,7 @@ impl Client {
         for round in 1.. {
             let answer = self.command(|reply| Request::Call { name, input: input.clone(), reply }).await;
             let is_retried = match &answer {
-                // The server has not looked at the request, so repeating it is always safe.
+                // The server has not processed the request, so a retry is always safe.
                 Err(ClientError::Refused { code: ErrorCode::RateLimited, .. }) => true,
                 Err(ClientError::Refused { code, .. }) => retry && is_temporary(code),
                 Err(ClientError::ConnectionLost) => retry,

@@ -1,4 +1,5 @@
-//! Decides how a client connects and gets its seat: the next address, the next call, pauses, the end.
+//! The state machine for connecting and joining. Decides which address to dial, which call to send, when to back off
+//! and when to give up.
 //!
 //! ```text
 //!            +------------------- Pause <---- every known address failed
@@ -7,9 +8,9 @@
 //!            ^  \--lost--------/ |  \--refused for good--> GiveUp
 //!            +---redirect--------+
 //! ```
-//! Pure: the caller passes the time, as a `Duration` since any fixed moment, and the jitter, as a number.
-//! A journey always ends: redirects in a row are limited, and a pause follows every round of failures,
-//! so that the deadline ends everything else.
+//! Pure: the caller passes in the jitter and the time, as a `Duration` since any fixed instant. A journey always ends:
+//! consecutive redirects are limited, and every round of failures is followed by a pause, so the deadline is eventually
+//! reached.
 
 use std::time::Duration;
 
@@ -26,20 +27,19 @@ pub(crate) struct Limits {
     pub(crate) deadline: Duration,
     pub(crate) backoff_min: Duration,
     pub(crate) backoff_max: Duration,
-    /// 0 to 1000: lengthens pauses, so that clients do not all come back at the same time.
+    /// Backoff jitter from 0 to 1000, so that clients do not all retry at the same time.
     pub(crate) jitter_permille: u32,
 }
 
-/// What to ask the server after connecting.
+/// The call to send after connecting.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Ask {
-    /// Nothing: being connected is enough.
+    /// Only connect.
     Nothing,
-    /// A seat.
+    /// Join a room.
     Join(JoinRoomInput),
-    /// The seat of a session.
+    /// Resume a session.
     Reconnect {
-        /// The session's token.
         token: String,
         /// The address of a redirect that failed.
         unreachable: Option<String>,
@@ -47,28 +47,27 @@ pub(crate) enum Ask {
 }
 
 impl Ask {
-    /// The seat of a session.
     pub(crate) const fn reconnect(token: String) -> Self {
         Self::Reconnect { token, unreachable: None }
     }
 }
 
-/// What to do next.
+/// The next action for the session to perform.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Step {
     /// Close the connection and connect to this address.
     Dial(String),
-    /// Ask this on the open connection.
+    /// Send this call on the open connection.
     Ask(Ask),
     /// Wait until this time.
     Pause(Duration),
-    /// The goal is reached; with the answer, if something was asked.
+    /// The journey succeeded. Holds the response, if a call was sent.
     Arrived(Option<JoinRoomOutput>),
     /// Stop with this error.
     GiveUp(ClientError),
 }
 
-/// One attempt to reach a goal, over all addresses, redirects and pauses.
+/// One connect, join or reconnect, including all its retries and redirects.
 #[derive(Debug)]
 pub(crate) struct Journey {
     limits: Limits,
@@ -83,12 +82,12 @@ pub(crate) struct Journey {
     /// The address of the last redirect that failed.
     unreachable: Option<String>,
     started: Duration,
-    /// The last problem, for the error.
+    /// The last failure, reported when the deadline passes.
     problem: String,
 }
 
 impl Journey {
-    /// A journey to `goal`. The `known` addresses are tried in their order; there must be one.
+    /// Starts a journey to `goal`. The `known` addresses are tried in order and must not be empty.
     pub(crate) fn new(known: Vec<String>, goal: Ask, limits: Limits, now: Duration) -> Self {
         Self {
             limits,
@@ -112,8 +111,8 @@ impl Journey {
         Step::Dial(address.clone())
     }
 
-    /// The first step after a lost connection. After two or more short connections in a row it is a pause, so
-    /// that a server that drops every connection is not flooded.
+    /// Returns the first step after a lost connection. Backs off after two or more consecutive short-lived connections,
+    /// to avoid flooding a server that drops every connection.
     pub(crate) fn dial_after(&mut self, short_connections: u32, now: Duration) -> Step {
         match short_connections {
             0 | 1 => self.dial(),
@@ -139,11 +138,10 @@ impl Journey {
         Step::Dial(address)
     }
 
-    /// The connection is open.
     pub(crate) fn on_connected(&self) -> Step {
         match &self.ask {
             Ask::Nothing => Step::Arrived(None),
-            // So the server can wait for a failover instead of sending the same redirect again.
+            // With `unreachable`, the server can wait for a failover instead of repeating the redirect.
             Ask::Reconnect { token, .. } => {
                 Step::Ask(Ask::Reconnect { token: token.clone(), unreachable: self.unreachable.clone() })
             }
@@ -151,7 +149,6 @@ impl Journey {
         }
     }
 
-    /// The server answered.
     pub(crate) fn on_answered(&mut self, output: JoinRoomOutput, now: Duration) -> Step {
         let JoinRoomOutput::Redirect { redirect, room_id, reservation } = output else {
             return Step::Arrived(Some(output));
@@ -161,7 +158,8 @@ impl Journey {
                 room_id: Some(room_id),
                 reservation,
                 reservations: true,
-                // Should the room refuse the player, that server chooses another one of this type; the next one does not.
+                // Send the type on the first redirect only, so that the target can pick another room if this one
+                // rejects the player.
                 room_type: input.room_type.clone().filter(|_| input.reservation.is_none()),
                 ..input.clone()
             });
@@ -169,7 +167,6 @@ impl Journey {
         self.follow(redirect, now)
     }
 
-    /// The server refused.
     pub(crate) fn on_refused(&mut self, code: ErrorCode, message: String, now: Duration) -> Step {
         if is_temporary(&code) {
             self.on_lost(&format!("{code}: {message}"), now)
@@ -178,7 +175,7 @@ impl Journey {
         }
     }
 
-    /// The attempt failed: no connection, or no useful answer. Drops the redirect and starts again with the goal.
+    /// Handles a failed attempt: discards any redirect and retries the original call.
     pub(crate) fn on_lost(&mut self, problem: &str, now: Duration) -> Step {
         problem.clone_into(&mut self.problem);
         if let Some(give_up) = self.check_deadline(now) {
@@ -191,7 +188,7 @@ impl Journey {
             let is_next = self.known.get(self.next).is_some_and(|next| is_same_server(next, &dead));
             self.unreachable = Some(dead);
             if is_first_dead_end {
-                // No pause: a server that is told of it waits for the room's next owner.
+                // Skip the backoff: a server that receives `unreachable` waits for the failover itself.
                 self.next = (self.next + usize::from(is_next)) % self.known.len().max(1);
                 return self.dial();
             }
@@ -206,13 +203,12 @@ impl Journey {
         }
     }
 
-    /// A pause is over.
     pub(crate) fn on_paused(&mut self, now: Duration) -> Step {
         self.check_deadline(now).unwrap_or_else(|| self.dial())
     }
 
-    /// The pause after a round. It is at most a quarter of the time that has passed. So a client that
-    /// waits for a failover comes back soon after it, even after many rounds.
+    /// Returns the backoff after a round, capped at a quarter of the elapsed time. The cap lets a client reconnect soon
+    /// after a failover, even after many rounds.
     fn pause(&self, round: u32, now: Duration) -> Duration {
         let passed = now.saturating_sub(self.started);
         let backoff_max = self.limits.backoff_max.min((passed / 4).max(self.limits.backoff_min));
@@ -235,7 +231,7 @@ pub(crate) const fn is_temporary(code: &ErrorCode) -> bool {
     matches!(code, ErrorCode::Unavailable | ErrorCode::RateLimited | ErrorCode::Timeout | ErrorCode::ConnectionClosed)
 }
 
-/// The pause after round 1, 2 and so on. It doubles up to the maximum; jitter picks between a half and all of it.
+/// Returns the exponential backoff after `round`, counted from 1. Jitter scales the result to between 50 and 100 %.
 pub(crate) fn backoff(round: u32, limits: &Limits) -> Duration {
     let full = Backoff { first: limits.backoff_min, max: limits.backoff_max }
         .pause(round.saturating_sub(1))

@@ -55,7 +55,7 @@ fn a_redirect_is_followed_with_its_reservation() {
 }
 
 #[test]
-fn a_redirect_to_a_dead_server_goes_back_to_the_known_ones_and_the_first_goal() {
+fn failed_redirect_retries_the_original_join() {
     let mut journey = journey(join());
     let _ = (journey.dial(), journey.on_answered(redirect("dead"), Duration::ZERO));
     assert_eq!(journey.on_lost("refused", Duration::ZERO), Step::Dial("b".to_owned()));
@@ -70,7 +70,7 @@ fn a_session_token_stays_the_same_over_redirects() {
 }
 
 #[test]
-fn a_server_is_told_where_it_sent_the_player_in_vain() {
+fn reconnect_reports_the_unreachable_address() {
     let mut journey = journey(Ask::reconnect("token".to_owned()));
     let _ = (journey.dial(), journey.on_answered(redirect("dead"), Duration::ZERO));
     assert_eq!(journey.on_lost("refused", Duration::ZERO), Step::Dial("b".to_owned()));
@@ -84,7 +84,7 @@ fn a_server_is_told_where_it_sent_the_player_in_vain() {
 }
 
 #[test]
-fn the_only_other_server_is_told_of_a_dead_one_without_a_pause_but_not_asked_without_end() {
+fn only_the_first_failed_redirect_skips_backoff() {
     let known = vec!["ws://other/".to_owned(), "ws://dead:1/?token=x".to_owned()];
     let mut journey = Journey::new(known, Ask::reconnect("token".to_owned()), limits(), Duration::ZERO);
     let _ = (journey.dial(), journey.on_answered(redirect("dead:1"), Duration::ZERO));
@@ -94,7 +94,7 @@ fn the_only_other_server_is_told_of_a_dead_one_without_a_pause_but_not_asked_wit
 }
 
 #[test]
-fn a_pause_comes_after_every_known_address_failed_and_the_deadline_ends_it() {
+fn backs_off_after_each_round_until_the_deadline() {
     let mut journey = journey(Ask::Nothing);
     let _ = journey.dial();
     assert_eq!(journey.on_lost("gone", Duration::ZERO), Step::Dial("b".to_owned()));
@@ -107,7 +107,7 @@ fn a_pause_comes_after_every_known_address_failed_and_the_deadline_ends_it() {
 }
 
 #[test]
-fn a_pause_is_no_longer_than_a_quarter_of_the_time_that_has_passed() {
+fn backoff_is_capped_at_a_quarter_of_elapsed_time() {
     let limits = Limits { backoff_max: Duration::from_millis(500), ..limits() };
     let mut journey = Journey::new(vec!["a".to_owned()], Ask::reconnect("token".to_owned()), limits, Duration::ZERO);
     let mut ends = Vec::new();
@@ -124,21 +124,21 @@ fn a_pause_is_no_longer_than_a_quarter_of_the_time_that_has_passed() {
 }
 
 #[test]
-fn a_refusal_for_good_ends_it_at_once() {
+fn permanent_refusal_is_not_retried() {
     let (code, message) = (ErrorCode::NotFound, "no such room".to_owned());
     let step = journey(join()).on_refused(code.clone(), message.clone(), Duration::ZERO);
     assert_eq!(step, Step::GiveUp(ClientError::Refused { code, message }));
 }
 
 #[test]
-fn connections_that_end_at_once_are_not_made_again_at_once() {
+fn repeated_short_connections_trigger_backoff() {
     let mut journey = journey(Ask::Nothing);
     assert_eq!(journey.dial_after(1, Duration::ZERO), Step::Dial("a".to_owned()));
     assert_eq!(journey.dial_after(3, Duration::ZERO), Step::Pause(Duration::from_millis(200)));
 }
 
 #[test]
-fn pauses_double_up_to_their_maximum() {
+fn backoff_doubles_up_to_the_maximum() {
     let pauses: Vec<_> = (1..=7).map(|round| backoff(round, &limits()).as_millis()).collect();
     assert_eq!(pauses, [100, 200, 400, 800, 1600, 2000, 2000]);
     assert_eq!(backoff(u32::MAX, &limits()).as_millis(), 2000);
@@ -166,7 +166,7 @@ fn world() -> impl Strategy<Value = Vec<World>> {
 proptest! {
     /// Whatever the servers answer, redirects in a row stay limited and the journey ends by the deadline.
     #[test]
-    fn every_journey_ends_within_its_hops(world in world(), hops_max in 0..9_u32, jitter in 0..=1000_u32) {
+    fn journey_respects_redirect_limit_and_deadline(world in world(), hops_max in 0..9_u32, jitter in 0..=1000_u32) {
         let limits = Limits { hops_max, jitter_permille: jitter, ..limits() };
         let mut journey = Journey::new(vec!["a".to_owned(), "b".to_owned()], join(), limits, Duration::ZERO);
         let (mut now, mut hops, mut ended) = (Duration::ZERO, 0, false);

@@ -1,4 +1,4 @@
-//! Measures round trips: a few heartbeats to each server, to all at the same time, on separate connections.
+//! Measures round-trip times by sending a few heartbeats to all servers concurrently, on separate connections.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use super::{
 };
 use crate::{model::RoundTrips, protocol::Packet, util::task::join_all};
 
-/// Heartbeats to each server. One that is late does not change their median.
+/// The number of heartbeats per server. With three, one outlier does not affect the median.
 const SAMPLES: usize = 3;
 
-/// The round trips to the servers at these URLs, without those that do not answer within `limit`.
+/// Measures the round-trip time to each URL. Omits servers that do not respond within `limit`.
 pub(crate) async fn round_trips(urls: Vec<String>, config: &ClientConfig, limit: Duration) -> RoundTrips {
     let measured = urls.into_iter().map(|url| async move {
         let mut samples = Vec::new();

@@ -1,13 +1,13 @@
-//! The game client: gets a seat on any server of the cluster and keeps it.
+//! The game client: joins a room through any server of the cluster, and reconnects automatically.
 //!
 //! ```text
 //! Client (handle) --requests--> session (task) --Journey decides--> socket
 //! Events (stream) <------------/
 //! ```
-//! It follows redirects, tries other known addresses while one is unavailable, and takes its seat again
-//! with the session token if its server is gone. One address is enough: servers announce the public addresses of
-//! a few others with each seat. A server that has lost the connection is tried after all others. The client serves
-//! one player: one client has one connection and at most one seat. It does not interpret a room's messages.
+//! The client follows redirects, tries other known addresses if one is unavailable, and reconnects with the session
+//! token if its server is lost. One address is enough: servers announce the public addresses of a few others after each
+//! join. After a lost connection, that server is tried last. A client serves one player, with one connection and at
+//! most one seat. It does not interpret room messages.
 
 pub(crate) mod address;
 mod address_book;

@@ -34,18 +34,17 @@ const PINGS_UNANSWERED_MAX: u32 = 3;
 /// A message from the server.
 #[derive(Debug)]
 pub(crate) enum Incoming {
-    /// A packet.
     Packet(Packet),
     /// Game data.
     Binary(Bytes),
 }
 
-/// An open connection. Errors are text for people. After any error the connection cannot be used.
+/// An open connection. Errors are human-readable strings. After any error the connection cannot be used.
 #[derive(Debug)]
 pub(crate) struct Socket {
     stream: WebSocketStream<MaybeTlsStream<Metered<TcpStream>>>,
     traffic: Arc<Traffic>,
-    /// The bytes read until the last ping.
+    /// The total number of bytes read at the time of the last ping.
     read_at_ping: usize,
     /// The limit that ended the connection, if one did.
     pub(super) exceeded: Option<Exceeded>,
@@ -55,7 +54,7 @@ pub(crate) struct Socket {
 }
 
 impl Socket {
-    /// Connects to a URL of [`address::url`].
+    /// Connects to a URL returned by [`address::url`].
     pub(crate) async fn connect(url: &str, config: &ClientConfig) -> Result<Self, String> {
         let connector = if address::is_secure(url) { tls()? } else { Connector::Plain };
         let read_max = config.message_bytes_max.saturating_mul(2);
@@ -93,7 +92,7 @@ impl Socket {
         self.put(Message::text(text)).await
     }
 
-    /// The next packet or data. Safe to cancel.
+    /// Receives the next packet or binary message. Cancel safe.
     pub(crate) async fn next(&mut self) -> Result<Incoming, String> {
         loop {
             let message = match timeout_at(self.next_ping, self.stream.next()).await {
@@ -146,7 +145,7 @@ impl Socket {
         self.put(Message::Ping(Bytes::new())).await
     }
 
-    /// Fails if the server accepts no bytes for too long.
+    /// Sends a message. Fails if the write makes no progress for too long.
     async fn put(&mut self, message: Message) -> Result<(), String> {
         let mut sending = pin!(self.stream.send(message));
         let mut stalls = 0;
@@ -161,7 +160,7 @@ impl Socket {
     }
 }
 
-/// Why a handshake failed. A gateway names its connection limits in the body of the response.
+/// Describes a failed handshake. Includes the response body, in which a gateway reports its connection limits.
 fn refusal(error: &tungstenite::Error) -> String {
     let tungstenite::Error::Http(response) = error else { return error.to_string() };
     let body = String::from_utf8_lossy(response.body().as_deref().unwrap_or_default());

@@ -1,4 +1,4 @@
-//! Turns what the socket reads into responses and events.
+//! Converts incoming packets to responses and events.
 
 use std::{mem, time::Duration};
 
@@ -11,7 +11,8 @@ use crate::{
     protocol::{Packet, RedirectMessage, RoomMessage, StateUpdate, Taken, message},
 };
 
-/// After this many connections in a row have ended at once on an oversize message, the room's state is too large.
+/// Give up after an oversize message has closed this many consecutive short-lived connections: the room's state is too
+/// large.
 const OVERSIZE_STREAK_MAX: u32 = 3;
 
 impl Session {
@@ -44,12 +45,12 @@ impl Session {
                     }
                     Ok(RoomMessage { message_type, data }) => {
                         self.has_unsaved |= message_type != message::LEFT;
-                        // Word of a room that the player has left meanwhile says nothing about the present one.
+                        // A `$left` from a previous room does not affect the current seat.
                         let is_out = message_type == message::LEFT && data["roomId"] == self.room_id.as_str();
                         let goes_on = is_out.then(|| data["canReconnect"] == true);
                         self.take_message(message_type, data, update);
                         match goes_on {
-                            // The seat waits for the player, here or elsewhere.
+                            // The seat is kept, on this server or another. Disconnect to trigger a reconnect.
                             Some(true) if self.seat_token.is_some() => self.disconnect("the room has stopped here"),
                             Some(false) => self.seat_token = None,
                             _ => {}
@@ -85,7 +86,7 @@ impl Session {
         }
     }
 
-    /// Handles what the server itself tells the client.
+    /// Handles a control message from the server.
     fn take_notice(&mut self, name: &str, data: &Value) {
         self.shown.observe(name);
         match name {
@@ -113,13 +114,13 @@ impl Session {
         }
     }
 
-    /// Disconnects, and reports an exceeded limit once: to the pending requests, or else as an event. Fails if reconnecting
-    /// is hopeless.
+    /// Disconnects, and reports an exceeded limit once: to the pending calls, or else as an event. Returns an error if
+    /// reconnecting would not help.
     pub(super) fn on_read_failure(&mut self, problem: &str) -> Result<(), ClientError> {
         let exceeded = self.socket.as_ref().and_then(|socket| socket.exceeded);
         let was_short = self.started.elapsed().saturating_sub(self.connected_at) < self.config.connect_timeout;
         let streak = mem::take(&mut self.oversize_streak);
-        // In a room it may have been a broadcast, so requests get a second attempt there.
+        // In a room, the oversize message may be a broadcast rather than a response, so let calls retry once.
         let may_be_broadcast =
             self.seat_token.is_some() && streak == 0 && matches!(exceeded, Some(Exceeded::Incoming { .. }));
         match (exceeded, exceeded.and_then(Exceeded::final_error)) {

@@ -1,4 +1,4 @@
-//! The task of one client: it owns the socket, performs what a [`Journey`] decides, and reports events.
+//! The client's background task. Owns the socket, executes the steps of a [`Journey`], and emits events.
 
 mod incoming;
 mod room_requests;
@@ -35,7 +35,7 @@ type Reply<T> = oneshot::Sender<Result<T, ClientError>>;
 /// When the timers that the room shows will fire.
 pub(super) type Deadlines = Vec<(String, Instant)>;
 
-/// What the [`Client`](super::Client) asks of this task.
+/// A command from the [`Client`](super::Client) to this task.
 #[derive(Debug)]
 pub(crate) enum Request {
     Join { input: Box<JoinRoomInput>, reply: Reply<Joined> },
@@ -73,15 +73,15 @@ pub(crate) struct Session {
     send_bytes_max: usize,
     oversize_streak: u32,
     connected_at: Duration,
-    /// How many connections in a row ended soon after they began.
+    /// The number of consecutive short-lived connections.
     short_connections: u32,
     seat_token: Option<String>,
-    /// What the room has shown.
+    /// The player's view of the room's state.
     shown: ShownState,
     pub(super) timers: watch::Sender<Deadlines>,
     /// Whether the room has sent anything that it may not have saved.
     has_unsaved: bool,
-    /// The room of that seat.
+    /// The room that `seat_token` belongs to.
     room_id: String,
     credentials: Option<Value>,
     open_calls: Vec<OpenCall>,
@@ -174,7 +174,7 @@ impl Session {
 
     async fn perform(&mut self, request: Request) {
         match request {
-            // Nobody waits for it any more, and the next one would find the client in a room.
+            // Skip a cancelled join, or the caller's next join would fail with `AlreadyInRoom`.
             Request::Join { reply, .. } if reply.is_closed() => {}
             Request::Join { input, reply } => {
                 let joined = self.join(*input).await;
@@ -237,7 +237,7 @@ impl Session {
         self.run_journey(journey, step).await?.ok_or(ClientError::ConnectionLost)
     }
 
-    /// Connects again, and takes the seat again if there was one.
+    /// Reconnects, and resumes the session if the player had a seat.
     async fn recover(&mut self) -> Result<(), ClientError> {
         self.events.push(Event::Disconnected);
         let goal = self.seat_token.clone().map_or(Ask::Nothing, Ask::reconnect);
@@ -391,7 +391,8 @@ impl Session {
         if bytes > limit { Err(ClientError::TooLarge { bytes, limit }) } else { Ok(()) }
     }
 
-    /// Gives up a connection that has failed. Its server may be dead; if not, the others redirect the player back to it.
+    /// Closes a failed connection and marks its address as failed. If the server is still alive, other servers redirect
+    /// the player back to it.
     fn lose(&mut self, problem: &str) {
         self.addresses.on_lost(self.started.elapsed());
         self.disconnect(problem);

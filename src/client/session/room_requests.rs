@@ -16,11 +16,12 @@ use crate::{
     util::task::until,
 };
 
-/// All are sent at once after a reconnect, so they must fit into a burst of the server's rate limit.
+/// Maximum number of pending requests. All are resent at once after a reconnect, so they must fit the burst size of the
+/// server's rate limit.
 const PENDING_MAX: usize = 100;
-/// After this time without an answer a request is sent again: a relay may have lost either.
+/// Resend interval of an unanswered request. A relay may have lost the request or the answer.
 const REPEAT_AFTER: Duration = Duration::from_secs(2);
-/// What each byte of the request adds to that: its time on a line of 64 kbit/s.
+/// Added to the resend interval for each byte of the request: the upload time at 64 kbit/s.
 const BYTE_TIME: Duration = Duration::from_micros(125);
 
 /// A request that a caller waits for.
@@ -28,7 +29,7 @@ const BYTE_TIME: Duration = Duration::from_micros(125);
 pub(crate) struct RoomRequest {
     pub(crate) request_type: String,
     pub(crate) data: Value,
-    /// Set by the first sending, or to `false` by a caller that gives up before it. Then it is never sent.
+    /// Set to `true` on the first send. A caller that gives up earlier sets it to `false`, which prevents the send.
     pub(crate) was_sent: Arc<OnceLock<bool>>,
     pub(crate) reply: oneshot::Sender<Result<Value, RequestError>>,
 }
@@ -37,7 +38,7 @@ pub(crate) struct RoomRequest {
 pub(super) struct RoomRequests {
     client: String,
     last_id: u64,
-    /// By id, each with the time of its next sending.
+    /// Pending requests by id, each with its next send time.
     pending: BTreeMap<u64, (RoomRequest, Instant)>,
 }
 
@@ -68,7 +69,7 @@ impl RoomRequests {
         self.pending.values_mut().for_each(|(_, due)| *due = Instant::now());
     }
 
-    /// Waits until a request is to be sent again.
+    /// Waits until a request is due to be resent.
     pub(super) async fn due(&self) {
         until(self.pending.values().map(|(_, due)| *due).min()).await;
     }
