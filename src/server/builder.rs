@@ -71,14 +71,14 @@ impl ServerBuilder {
         self
     }
 
-    /// Calls of `on_tick` per second in rooms whose own config says 0; 0 = none. Default [`DEFAULT_TICK_RATE`].
+    /// Calls of `on_tick` per second in rooms whose own `tick_rate` is 0; 0 = none. Default [`DEFAULT_TICK_RATE`].
     #[must_use]
     pub fn tick_rate(mut self, per_second: u32) -> Self {
         self.tick_rate = per_second;
         self
     }
 
-    /// What happens when a player that is in a room joins another one. Default auto-leave.
+    /// The policy for a player who joins a room while already in another. Default auto-leave.
     #[must_use]
     pub fn duplicate_join_policy(mut self, policy: DuplicateJoinPolicy) -> Self {
         self.duplicate_join_policy = policy;
@@ -99,39 +99,40 @@ impl ServerBuilder {
         self
     }
 
-    /// The game's login. Default none: every player may join.
+    /// The authenticator that checks players' logins. Default none: every player may join.
     #[must_use]
     pub fn authentication(mut self, authenticator: impl Authenticator) -> Self {
         self.authenticator = Arc::new(authenticator);
         self
     }
 
-    /// The backend that this server shares with the others of its cluster. Default its own memory: a cluster of one
-    /// server.
+    /// The backend that this server shares with the rest of its cluster. Default in-memory: a cluster of one server.
     #[must_use]
     pub fn adapter(mut self, adapter: Arc<dyn DistributedAdapter>) -> Self {
         self.adapter = Some(adapter);
         self
     }
 
-    /// This server's name, address, capacity and times in its cluster. Default [`ManagerOptions::default`].
+    /// This server's id, address, capacity and timing in the cluster. Default [`ManagerOptions::default`].
     #[must_use]
     pub fn distributed(mut self, options: ManagerOptions) -> Self {
         self.options = options;
         self
     }
 
-    /// Takes players who are connected to other servers of the cluster, and relays its own to rooms there, as
-    /// [`GatewayConfig::redirect`] says. So one public address serves the whole cluster. Default: players are redirected.
+    /// Enables relaying, so that one public address can serve the whole cluster. This server accepts players relayed
+    /// from other servers, and relays its own players according to [`GatewayConfig::redirect`]. Default: players are
+    /// redirected.
     #[must_use]
     pub fn relay(mut self, options: RelayOptions) -> Self {
         self.relay = Some(options);
         self
     }
 
-    /// Has two other servers watch this process, so that its rooms are taken over as soon as it ends, not when its lease
-    /// does. This weakens a guarantee: a firewall that resets connections can imitate that end. It needs the
-    /// [`relay`](Self::relay), whose address it also uses for TCP, and the Raft or Redis backend. Default off.
+    /// Lets two other servers monitor this process, so that its rooms fail over as soon as it exits, without waiting
+    /// for the lease to expire. This weakens a guarantee: a firewall that resets connections can make a live process
+    /// look dead. Requires the Raft or Redis backend and the [`relay`](Self::relay), whose address is also used for
+    /// TCP. Default off.
     #[must_use]
     pub fn fast_failover(mut self, enabled: bool) -> Self {
         self.fast_failover = enabled;
@@ -145,7 +146,7 @@ impl ServerBuilder {
         self
     }
 
-    /// The maximum number of existing rooms that one IP address has created through this server; 0 = unlimited. Loopback
+    /// Limits how many rooms created by one IP address through this server may exist at once; 0 = unlimited. Loopback
     /// addresses are exempt. Default twice [`GatewayConfig::connections_per_address`].
     #[must_use]
     pub fn rooms_per_address(mut self, limit: usize) -> Self {

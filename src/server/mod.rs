@@ -4,8 +4,9 @@
 //! in its cluster and accepts players. This module only connects the parts: the
 //! [manager](crate::room::DistributedRoomManager) handles rooms, the [gateway](crate::gateway) connections.
 //!
-//! A program for thousands of players should set an allocator that is made for many threads, as the binary does with
-//! [mimalloc](https://docs.rs/mimalloc): with that of the C library on Linux, a crowd took 28 s instead of 20 to get in.
+//! For thousands of players, use a multi-threaded allocator, as the binary does with
+//! [mimalloc](https://docs.rs/mimalloc). With the system allocator on Linux, a burst of joins took 28 s instead of 20
+//! s.
 
 mod builder;
 mod error;
@@ -45,9 +46,9 @@ pub struct Server {
     address: SocketAddr,
     authenticator: Arc<dyn Authenticator>,
     hooks: Hooks,
-    /// The game's own.
+    /// The game's own HTTP routes.
     routes: Mutex<Option<Router>>,
-    /// Those that the start has yet to run.
+    /// The checks that `start` has yet to run.
     saved_checks: Mutex<Vec<SavedCheck>>,
     gateway: Mutex<GatewayState>,
     queues: Queues,
@@ -56,7 +57,6 @@ pub struct Server {
     watched_at: Option<SocketAddr>,
 }
 
-/// The state of the gateway.
 enum GatewayState {
     /// The socket is bound, but not served: players wait in its backlog.
     Bound(Box<BoundGateway>),
@@ -65,13 +65,13 @@ enum GatewayState {
 }
 
 impl Server {
-    /// The options, with their defaults.
+    /// Returns a builder with the default options.
     pub fn builder() -> ServerBuilder {
         ServerBuilder::default()
     }
 
-    /// Defines a type of rooms by their hooks: `factory` creates the game's [`RoomHooks`] for each new room. A `tick_rate` of 0 is
-    /// replaced by the server's. It may be called before and after the start.
+    /// Defines a room type with low-level hooks: `factory` creates the [`RoomHooks`] for each new room. A `tick_rate`
+    /// of 0 is replaced by the server's. May be called before or after `start`.
     ///
     /// # Errors
     /// [`InvalidRoomType`] if the name is not valid, or an option is out of its range.
@@ -87,7 +87,7 @@ impl Server {
         self.manager.define(room_type, config, factory)
     }
 
-    /// Defines a type of rooms by the game's [`Room`], which says all that there is to say.
+    /// Defines a room type from a [`Room`], which provides both the hooks and the configuration.
     ///
     /// # Errors
     /// [`InvalidRoomType`] if the name is not valid, or an option of the room's `CONFIG` is out of its range.
@@ -97,7 +97,7 @@ impl Server {
         Ok(())
     }
 
-    /// Defines a [single room](crate::guide::single_rooms) by the game's [`Room`].
+    /// Defines a [single room](crate::guide::single_rooms) from a [`Room`].
     ///
     /// # Errors
     /// As [`room`](Self::room).
@@ -107,7 +107,7 @@ impl Server {
         Ok(())
     }
 
-    /// Defines a type of [named rooms](crate::guide::named_rooms) by the game's [`Room`].
+    /// Defines a type of [named rooms](crate::guide::named_rooms) from a [`Room`].
     ///
     /// # Errors
     /// As [`room`](Self::room).
@@ -120,13 +120,14 @@ impl Server {
     /// Defines a [queue](crate::guide::matchmaking) in which players wait for matches. Define its room type first.
     ///
     /// # Errors
-    /// [`InvalidQueue`] if the name is taken or not valid, an option is out of range, or a match does not fit the room type.
+    /// [`InvalidQueue`] if the name is taken or invalid, an option is out of range, or a match does not fit the room
+    /// type.
     pub fn queue(&self, name: &str, queue: Queue) -> Result<(), InvalidQueue> {
         self.queues.define(&self.manager, name, queue)
     }
 
-    /// Serves the game's own HTTP routes on the players' port, from the [start](Self::start) on; later calls change nothing.
-    /// Only what is no WebSocket and does not ask for the client for browsers comes to them.
+    /// Serves the game's own HTTP routes on the players' port. Has no effect if called after [`start`](Self::start).
+    /// WebSocket upgrades and requests for the browser SDK do not reach these routes.
     pub fn routes(&self, routes: Router) {
         *self.routes.lock() = Some(routes);
     }
@@ -134,7 +135,7 @@ impl Server {
     /// Accepts players and registers this server. Until it is registered, joins fail with
     /// `UNAVAILABLE`. Does nothing if the server already runs.
     ///
-    /// It then reads one saved room of each [`Room`] type, and logs an error if this release could not restore it.
+    /// Then reads one saved room of each [`Room`] type, and logs an error if this release could not restore it.
     ///
     /// # Errors
     /// [`ServerError::Stopped`] after a stop, else the backend's error. In that case call `start` again
@@ -153,16 +154,16 @@ impl Server {
     /// Stops this server: its rooms first, then the players' connections. It may be called again. The
     /// adapter stays connected; the code that created it must disconnect it.
     ///
-    /// `graceful`: its rooms move to other servers first, as in [`drain`](Self::drain); otherwise they end,
+    /// If `graceful` is set, rooms first migrate to other servers, as in [`drain`](Self::drain). Otherwise they end,
     /// except for single and named rooms.
     ///
     /// # Errors
-    /// The backend's error, if the server could not be unregistered. It has stopped nevertheless, and
-    /// the cluster notices by itself.
+    /// The backend's error, if the server could not be unregistered. The server still stops, and the cluster detects
+    /// that on its own.
     pub async fn stop(&self, graceful: bool) -> Result<(), ServerError> {
         if graceful {
             let moved = |room: &DrainedRoom| matches!(room.fate, RoomFate::Moved { .. });
-            // What players have said last must still reach their rooms.
+            // Wait until the players' last messages have reached the migrated rooms.
             if self.manager.drain().await.rooms.iter().any(moved)
                 && let Some(gateway) = self.gateway()
             {
@@ -197,17 +198,17 @@ impl Server {
         &self.manager
     }
 
-    /// How many of its gateway's players are in rooms of other servers.
+    /// The number of players that this server relays to rooms on other servers.
     pub fn relayed_players(&self) -> usize {
         self.relay.as_ref().map_or(0, Relay::players)
     }
 
-    /// How many players' connections are open.
+    /// The number of open player connections.
     pub fn connections(&self) -> usize {
         self.gateway().map_or(0, |gateway| gateway.connections())
     }
 
-    /// Queues a message for every connection, and returns for how many.
+    /// Queues a message for every connection, and returns the number of recipients.
     pub fn broadcast(&self, name: &str, data: Value) -> usize {
         self.gateway().map_or(0, |gateway| gateway.broadcast(&Outgoing::message(name, data)))
     }

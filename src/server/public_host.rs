@@ -1,15 +1,15 @@
-//! The host that players are redirected to if the game names none.
+//! Chooses the host for redirects if no public address is configured.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
-/// Addresses far away, kept for documentation. Nothing is sent there.
+/// Addresses reserved for documentation, used to look up the default route. Nothing is sent to them.
 const FAR_AWAY: [SocketAddr; 2] = [
     SocketAddr::new(IpAddr::V4(Ipv4Addr::new(198, 51, 100, 1)), 9),
     SocketAddr::new(IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)), 9),
 ];
 
-/// The address on which the gateway listens, with `wss://` if it has a certificate. If it listens on all addresses, the
-/// one by which this machine reaches others.
+/// Returns the gateway's listen address, with `wss://` if it uses TLS. For a wildcard address, returns this machine's
+/// outbound address.
 pub(super) fn public_host(listen: IpAddr, has_tls: bool) -> String {
     let address = if listen.is_unspecified() { own_address(listen) } else { listen };
     let host = match address {
@@ -32,7 +32,7 @@ fn own_address(listen: IpAddr) -> IpAddr {
     IpAddr::V4(Ipv4Addr::LOCALHOST)
 }
 
-/// The address from which this machine would send to another one.
+/// Returns the local address that this machine would use to reach `far`.
 fn address_towards(far: SocketAddr) -> Option<IpAddr> {
     let any = if far.is_ipv4() { IpAddr::V4(Ipv4Addr::UNSPECIFIED) } else { IpAddr::V6(Ipv6Addr::UNSPECIFIED) };
     let socket = UdpSocket::bind((any, 0)).ok()?;
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobody_is_redirected_to_all_addresses() {
+    fn public_host_is_never_a_wildcard_address() {
         for all in ["0.0.0.0", "::"] {
             let host = public_host(all.parse().unwrap(), false);
             let address: IpAddr = host.trim_matches(['[', ']']).parse().unwrap();

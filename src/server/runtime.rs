@@ -6,18 +6,18 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::platform::process::lower_thread_priority;
 
-/// How much the threads of players and rooms give way to the cluster's own: they get about a third of its share where
-/// the processor is busy, and all of it otherwise.
+/// The nice increment for player and room threads. Under CPU contention, each gets about a third of the CPU time of a
+/// cluster thread. Without contention it has no effect.
 const NICENESS: i32 = 5;
 
-/// Builds a multi-threaded runtime for a [`Server`](super::Server) whose players and rooms give way to the cluster.
+/// Builds a multi-threaded runtime for a [`Server`](super::Server) that runs players and rooms at a lower priority.
 ///
-/// On a busy machine consensus and heartbeats, which have threads of their own, then still get their share of the
-/// processor in time. Without that, the cluster takes servers for dead that are only busy. On Linux the runtime's threads
-/// run at a lower priority (nice 5); on other systems, and where that is refused, it is an ordinary runtime.
+/// Consensus and heartbeats have their own threads, so they still get CPU time on a busy machine. Otherwise the cluster
+/// could declare a busy server dead. On Linux the runtime's threads run at nice 5. On other systems, or if the change
+/// is denied, they keep their priority.
 ///
-/// It has a thread for each core, or as many as the variable `TOKIO_WORKER_THREADS` says: where several servers share a
-/// machine, give each its share.
+/// The runtime has one thread per core, unless `TOKIO_WORKER_THREADS` is set. If several servers share a machine, use
+/// that variable to divide the cores between them.
 ///
 /// Start the server from [`block_on`](Runtime::block_on), not from a spawned task: threads inherit the priority of the
 /// thread that starts them.
@@ -29,7 +29,7 @@ const NICENESS: i32 = 5;
 /// ```
 ///
 /// # Errors
-/// If the system gives no further threads.
+/// If the operating system cannot create the threads.
 pub fn players_runtime() -> io::Result<Runtime> {
     Builder::new_multi_thread().enable_all().thread_name("players").on_thread_start(give_way).build()
 }
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_threads_of_the_runtime_give_way() {
+    fn only_worker_threads_get_lower_priority() {
         let own = || rustix::process::getpriority_process(None).expect("a priority");
         let before = own();
         let runtime = players_runtime().expect("threads");
