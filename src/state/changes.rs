@@ -1,13 +1,13 @@
-//! Compares two objects or two lists: what is still there, what is gone, what is new.
+//! Diffs two objects or two lists into kept, removed and added children.
 
 use std::{collections::HashMap, ops::Range};
 
 use super::tape::{Node, Tape};
 
-/// What has become of a value that is in an object or a list. Places are those of values, behind their keys.
+/// The change to one child of an object or a list. The indexes point to the value's node, not to its key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Change {
-    /// It is still there, perhaps with other contents.
+    /// The child is on both tapes. The contents may differ.
     Kept {
         old: usize,
         new: usize,
@@ -20,12 +20,12 @@ pub(super) enum Change {
     },
 }
 
-/// A tape and the one after it.
+/// The two tapes being compared.
 #[derive(Clone, Copy)]
 pub(super) struct Both<'a> {
     pub(super) old: &'a Tape,
     pub(super) new: &'a Tape,
-    /// Whether all texts are the same, at the same places: then they need not be compared one by one.
+    /// Whether both text buffers are identical, so that strings can be compared by offset and length.
     same_texts: bool,
 }
 
@@ -45,7 +45,7 @@ impl<'a> Both<'a> {
     #[inline]
     pub(super) fn is_same_key(self, old_at: usize, new_at: usize) -> bool {
         match (self.old.nodes.get(old_at), self.new.nodes.get(new_at)) {
-            // The usual case, of which the compiler sees to it that it takes no call.
+            // Inlined fast path: field names usually have the same address.
             (Some(Node::Name(old)), Some(Node::Name(new))) if std::ptr::eq(*old, *new) => true,
             _ => self.is_same_text(old_at, new_at),
         }
@@ -67,8 +67,8 @@ impl<'a> Both<'a> {
         Children { old: old_at + 1..self.old.after(old_at), new: new_at + 1..self.new.after(new_at) }
     }
 
-    /// Reports what has changed between the pairs of two objects, in the order of the new one. A key that is elsewhere now
-    /// may be reported as removed and as added.
+    /// Reports the changes between two objects, in the order of the new one. A key that has moved may be reported as
+    /// both removed and added.
     pub(super) fn pairs(self, children: &Children, mut report: impl FnMut(Change)) {
         let Self { old, new, .. } = self;
         let (mut before, mut now) = (children.old.start, children.new.start);
@@ -100,7 +100,7 @@ impl<'a> Both<'a> {
         }
     }
 
-    /// The same for two lists of different lengths: items count as kept from both ends as far as they are the same.
+    /// Reports the changes between two lists of different lengths. The common prefix and suffix count as kept.
     pub(super) fn items(self, children: &Children, mut report: impl FnMut(Change)) {
         let Self { old, new, .. } = self;
         let (before, now) = (items(old, &children.old), items(new, &children.new));
@@ -121,7 +121,7 @@ impl<'a> Both<'a> {
     }
 }
 
-/// The places of keys.
+/// Maps each key to its node index.
 fn places(tape: &Tape, pairs: Range<usize>) -> HashMap<&[u8], usize> {
     let mut places = HashMap::new();
     let mut at = pairs.start;
@@ -132,7 +132,7 @@ fn places(tape: &Tape, pairs: Range<usize>) -> HashMap<&[u8], usize> {
     places
 }
 
-/// The places of a list's items.
+/// Returns the node indexes of a list's items.
 fn items(tape: &Tape, items: &Range<usize>) -> Vec<usize> {
     let mut places = Vec::new();
     let mut at = items.start;

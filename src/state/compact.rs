@@ -1,37 +1,40 @@
-//! A state and its changes in few bytes, for clients that ask for this form.
+//! The compact binary encoding of states and patches, for clients that request it.
 //!
-//! Each message begins with the mark `$rf` and one byte: 0 for the whole state, 1 for its changes; 2 and 3 the same for what
-//! one player alone sees. Whole numbers and lengths are *varints*: 7 bits a byte, the lowest first, the highest bit set if
-//! another byte follows. Signed ones are folded: 0, -1, 1, -2, … as 0, 1, 2, 3, …
+//! Each message starts with the marker `$rf` and one byte: 0 for the full shared state, 1 for a patch to it, 2 for a
+//! player's full private state, 3 for a patch to that. Integers and lengths are *varints*: 7 bits per byte, lowest
+//! first, with the high bit set if another byte follows. Signed integers are zigzag-encoded: 0, -1, 1, -2, … as 0, 1,
+//! 2, 3, …
 //!
-//! **A value** is a byte for its kind, and its content:
+//! **A value** is a kind byte followed by the content:
 //!
 //! | kind | content |
 //! |---|---|
-//! | 0, 3, 4 | a folded varint: the number itself, its tenths, its hundredths |
-//! | 1, 2 | a number of 4 or 8 bytes (IEEE 754, little-endian) |
+//! | 0, 3, 4 | a zigzag varint, in units of 1, 0.1 and 0.01 respectively |
+//! | 1, 2 | a float of 4 or 8 bytes (IEEE 754, little-endian) |
 //! | 5, 6, 7 | nothing: null, false, true |
-//! | 8 | a text: its length in bytes, then UTF-8 |
-//! | 9, 10 | a list, an object: how many, then each value; in an object behind its key |
+//! | 8 | a string: its length in bytes, then UTF-8 |
+//! | 9, 10 | a list, an object: the count, then each value; in an object, each value follows its key |
 //!
-//! **A key** is a varint. Even: half of it is the length of the text that follows. Odd: half of it is the place of a known name;
-//! at the place behind the last one, a new name follows as a text. Names are known within one message.
+//! **A key** starts with a varint `n`. If `n` is even, a string of `n / 2` bytes follows. If `n` is odd, `n / 2` is an
+//! index into the table of names. An index one past the end adds a new name, which follows as a string. Each message
+//! has its own table.
 //!
-//! **Changes** are steps for the root's children in their order, then the data that the steps take from. In front is the length
-//! of the steps. A step is a varint: its lowest 3 bits say what to do, the rest how many children to skip before that. In steps
-//! 3, 4 and 6 a byte follows with a count in its upper 5 bits.
+//! **A patch** consists of the byte length of the steps, the steps for the root's children in order, and the data that
+//! the steps consume. A step is a varint: the lowest 3 bits are the operation, and the rest is the number of children
+//! to skip first. Steps 3, 4 and 6 are followed by a byte with a `count` in its upper 5 bits.
 //!
-//! | step | what to do |
+//! | step | operation |
 //! |---|---|
-//! | 0 | no more changes here |
+//! | 0 | end of this list or object |
 //! | 1 | the next child becomes the value that follows in the data |
-//! | 2 | the next child is a list or an object with changes: first its steps, then go on here |
-//! | 3 | so many children become numbers from the data; the byte's lower 3 bits are their kind |
-//! | 4 | remove so many children |
-//! | 5 | put in a child before the next one: in an object its key, then its value, from the data |
-//! | 6 | so many children change by the same steps as the last one of step 2 |
+//! | 2 | the next child is a list or an object with changes: its steps follow, then this level continues |
+//! | 3 | the next `count` children become numbers from the data; the byte's lower 3 bits are their kind |
+//! | 4 | remove the next `count` children |
+//! | 5 | insert a child before the next one: in an object its key, then its value, from the data |
+//! | 6 | apply the nested steps of the last step 2 to the next `count` children |
 //!
-//! The order of an object's children is that in which they were sent, which JavaScript does not keep for keys such as `"7"`.
+//! An object's children are ordered as they were sent. JavaScript objects do not preserve that order for keys such as
+//! `"7"`.
 
 use std::ops::Range;
 
@@ -40,7 +43,7 @@ use super::{
     tape::{DOUBLE, INT, LARGE, Node, Number, SINGLE, Tape},
 };
 
-/// How a message begins that has a compact state.
+/// The prefix of every compact message.
 const MARK: &[u8] = b"$rf";
 
 const END: u8 = 0;
@@ -50,18 +53,18 @@ const NUMBERS: u8 = 3;
 const REMOVE: u8 = 4;
 const ADD: u8 = 5;
 const AGAIN: u8 = 6;
-/// The largest count in one byte, beside 3 bits for something else.
+/// The largest count that fits in the upper 5 bits of a byte.
 const COUNT_MAX: u8 = 31;
 
 impl Tape {
-    /// The whole value as one message. `own`: only one player sees it.
+    /// Encodes the full value as one message. `own` marks it as a player's private state.
     pub fn to_compact(&self, own: bool) -> Vec<u8> {
         let mut encoder = Encoder::new(Both::new(self, self));
         encoder.value(0);
         [MARK, &[if own { 2 } else { 0 }], &encoder.data].concat()
     }
 
-    /// Whether it can only be shown as a whole after `old`: they are not both lists, or both objects.
+    /// Whether this value must be sent in full: it differs from `old`, and the two are not both lists or both objects.
     pub fn replaces(&self, old: &Self) -> bool {
         !self.is_alike(old) && !self.is_same(old)
     }
@@ -73,7 +76,7 @@ impl Tape {
         )
     }
 
-    /// What makes `old` this value, as one message; `None` if nothing has changed.
+    /// Encodes the patch from `old` to this value. Returns `None` if nothing has changed.
     pub fn compact_changes(&self, old: &Self, own: bool) -> Option<Vec<u8>> {
         if !self.is_alike(old) {
             return (!self.is_same(old)).then(|| self.to_compact(own));
@@ -100,25 +103,26 @@ struct Encoder<'a> {
     names: Vec<&'static str>,
 }
 
-/// Where the steps for the children of one list or object have got to.
+/// The encoder's state within one list or object.
 #[derive(Default)]
 struct Level {
-    /// Children since the last step.
+    /// The number of unchanged children since the last step.
     skipped: u64,
-    /// The last step and the place of its count, if it has one.
+    /// The last step and the offset of its count byte, if it has one.
     counted: Option<(u8, usize)>,
-    /// The steps of the last child with changes of its own.
+    /// The byte range of the nested steps of the last `INTO`.
     last: Option<Range<usize>>,
 }
 
 impl<'a> Encoder<'a> {
     fn new(both: Both<'a>) -> Self {
-        // About as much as it takes if everything has changed.
+        // Roughly the size needed if everything has changed.
         let data = Vec::with_capacity(both.new.nodes.len() * 2);
         Self { both, steps: Vec::new(), data, names: Vec::new() }
     }
 
-    /// Writes the steps from one list to another, or from one object to another; nothing, and `false`, if they are the same.
+    /// Writes the steps that turn one list or object into another. Writes nothing and returns `false` if they are
+    /// equal.
     fn changes(&mut self, old_at: usize, new_at: usize) -> bool {
         let both = self.both;
         let (before, now) = (both.old.node(old_at), both.new.node(new_at));
@@ -153,7 +157,7 @@ impl<'a> Encoder<'a> {
         is_changed
     }
 
-    /// Compares children as long as they are at the places where they were: that is the usual case, and must be fast.
+    /// Fast path for the common case: compares children pairwise until their keys differ.
     fn same_places(&mut self, level: &mut Level, children: &mut Children, are_pairs: bool) {
         let Both { old, new, .. } = self.both;
         let (mut before, mut now) = (children.old.start, children.new.start);
@@ -210,7 +214,7 @@ impl<'a> Encoder<'a> {
             level.skipped += 1;
             return;
         }
-        // Many children of one kind, such as players that move, take the same steps.
+        // Similar children, such as moving players, often repeat the previous child's steps.
         if level.last.clone().is_some_and(|last| self.steps.get(last) == self.steps.get(inner..)) {
             self.steps.truncate(start);
             return self.count(level, AGAIN, 0);
@@ -224,7 +228,7 @@ impl<'a> Encoder<'a> {
         level.counted = None;
     }
 
-    /// Writes a step with a count, or adds one to the count of the last step if that is the same.
+    /// Writes a counted step, or increments the previous step's count if it has the same operation and kind.
     #[inline]
     fn count(&mut self, level: &mut Level, step: u8, kind: u8) {
         if level.skipped == 0
@@ -306,7 +310,7 @@ impl<'a> Encoder<'a> {
     }
 }
 
-/// The number as clients can read it: JavaScript has no folded whole numbers above 2 to the 53rd.
+/// Converts an integer to `f64` if its encoding needs more than 53 bits, which JavaScript cannot decode exactly.
 #[inline]
 fn readable(number: Number) -> Number {
     if number.bits < 1 << 53 || !matches!(number.kind, INT | LARGE) {

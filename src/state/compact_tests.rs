@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{super::tenths, *};
 
-/// A state as a client has it: objects keep the order in which their children came.
+/// A client's copy of the state. Objects keep their children in the order received.
 #[derive(Debug, Clone, PartialEq)]
 enum Copy {
     Leaf(Value),
@@ -182,7 +182,7 @@ fn values() -> impl Strategy<Value = Value> {
 
 proptest! {
     #[test]
-    fn a_client_that_gets_the_changes_has_what_a_new_one_gets(states in prop::collection::vec(values(), 2..6)) {
+    fn applying_patches_yields_the_full_state(states in prop::collection::vec(values(), 2..6)) {
         let states: Vec<Tape> = states.iter().map(tape).collect();
         let mut copy = whole(&states[0]);
         for (old, new) in states.iter().zip(&states[1..]) {
@@ -204,7 +204,7 @@ struct Fighter {
 }
 
 #[test]
-fn things_that_move_alike_take_little_more_than_their_numbers() {
+fn uniform_movement_has_little_patch_overhead() {
     let fighter = |place: u16| Fighter { x: f32::from(place), y: f32::from(place) / 3.0, name: "one" };
     let mut fighters: BTreeMap<String, Fighter> =
         (0..100).map(|place| (format!("p-{place}"), fighter(place))).collect();
@@ -223,11 +223,11 @@ fn things_that_move_alike_take_little_more_than_their_numbers() {
     for fighter in fighters.values_mut() {
         fighter.x += 0.001;
     }
-    assert_eq!(tape(&fighters).compact_changes(&after, false), None, "nobody sees a thousandth");
+    assert_eq!(tape(&fighters).compact_changes(&after, false), None, "rounding hides the change");
 }
 
 #[test]
-fn what_comes_and_goes_changes_nothing_else() {
+fn insert_and_remove_produce_small_patches() {
     let map = |keys: &[u32]| tape(&keys.iter().map(|key| (*key, [*key; 9])).collect::<BTreeMap<_, _>>());
     let list = |items: &[u32]| tape(&items.iter().map(|item| [*item; 9]).collect::<Vec<_>>());
     for make in [&map as &dyn Fn(&[u32]) -> Tape, &list] {

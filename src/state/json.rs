@@ -1,6 +1,7 @@
-//! A state and its changes as JSON.
+//! Encodes states and patches as JSON.
 //!
-//! Changes are a merge patch (RFC 7396), in which null removes a field. So the fields that become null are listed beside it.
+//! A patch is a merge patch (RFC 7396), in which null removes a field. Fields that become null are therefore listed
+//! separately.
 
 use std::io::{self, Write as _};
 
@@ -17,7 +18,7 @@ pub(crate) struct Patch {
     pub(crate) nulls: Option<String>,
 }
 
-/// Whether objects are written with their fields that are null.
+/// Whether null fields of objects are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NullFields {
     Keep,
@@ -30,7 +31,7 @@ impl Tape {
         self.json(NullFields::Skip)
     }
 
-    /// The merge patch that makes `old` this value; `None` if nothing has changed.
+    /// Returns the merge patch from `old` to this value, or `None` if nothing has changed.
     pub fn json_changes(&self, old: &Self) -> Option<String> {
         self.json_patch(old, NullFields::Skip).map(|patch| patch.data)
     }
@@ -52,7 +53,7 @@ impl Tape {
             Node::Null => text.extend_from_slice(b"null"),
             Node::Bool(value) => text.extend_from_slice(if value { b"true" } else { b"false" }),
             Node::Number(number) => {
-                // Nothing fails in memory.
+                // Writing to a `Vec` cannot fail.
                 let _ = number.write(text);
             }
             Node::Text { .. } | Node::Name(_) => append_text(self.text(at), text),
@@ -97,7 +98,7 @@ struct Nulls {
 }
 
 impl Nulls {
-    /// Adds the null fields of a new value. Lists are not merged, so they keep theirs.
+    /// Records the null fields of a new value. Skips lists, which a merge patch replaces verbatim.
     fn collect(&mut self, tape: &Tape, at: usize) {
         match tape.node(at) {
             Node::Null if !self.path.is_empty() => {
@@ -126,7 +127,7 @@ impl Nulls {
     }
 }
 
-/// Appends what makes one value the other; nothing, and `false`, if they are the same.
+/// Appends the patch from the old value to the new one. Appends nothing and returns `false` if they are equal.
 fn append_changes(both: Both<'_>, old_at: usize, new_at: usize, text: &mut Vec<u8>, nulls: &mut Nulls) -> bool {
     let Both { old, new, .. } = both;
     if !matches!((old.node(old_at), new.node(new_at)), (Node::Object { .. }, Node::Object { .. })) {
@@ -138,7 +139,7 @@ fn append_changes(both: Both<'_>, old_at: usize, new_at: usize, text: &mut Vec<u
         return is_changed;
     }
     let start = text.len();
-    // The places of their old values.
+    // The indexes of removed values on the old tape.
     let mut removed: Vec<usize> = Vec::new();
     text.push(b'{');
     both.pairs(&both.children(old_at, new_at), |change| {
@@ -146,7 +147,7 @@ fn append_changes(both: Both<'_>, old_at: usize, new_at: usize, text: &mut Vec<u
             Change::Removed { old: before } => return removed.push(before),
             Change::Kept { old: before, new: now } => (Some(before), now),
             Change::Added { new: now } => {
-                // It may only have changed its place.
+                // The key may only have moved within the object.
                 let place = removed.iter().position(|before| old.text(before - 1) == new.text(now - 1));
                 (place.map(|place| removed.swap_remove(place)), now)
             }
@@ -177,7 +178,7 @@ fn append_changes(both: Both<'_>, old_at: usize, new_at: usize, text: &mut Vec<u
     is_changed
 }
 
-/// Ends a list or an object, in place of the comma behind its last part.
+/// Appends the closing bracket, replacing any trailing comma.
 fn close(mark: u8, text: &mut Vec<u8>) {
     if text.last() == Some(&b',') {
         text.pop();
@@ -186,12 +187,12 @@ fn close(mark: u8, text: &mut Vec<u8>) {
 }
 
 fn append_text(value: &[u8], text: &mut Vec<u8>) {
-    // Only whole texts are on a tape, and nothing fails in memory.
+    // Strings on a tape are valid UTF-8, and writing to a `Vec` cannot fail.
     let _ = serde_json::to_writer(text, &String::from_utf8_lossy(value));
 }
 
 impl Number {
-    /// Writes it as JSON.
+    /// Writes the number as JSON.
     pub(super) fn write(self, text: &mut Vec<u8>) -> io::Result<()> {
         #[expect(clippy::cast_precision_loss, reason = "rounded numbers are below 10 to the 15th")]
         let rounded = |per_one: f64| self.unfolded() as f64 / per_one;
@@ -207,7 +208,7 @@ impl Number {
 }
 
 fn into_text(text: Vec<u8>) -> String {
-    // Only whole texts were appended.
+    // Only valid UTF-8 was appended.
     String::from_utf8(text).unwrap_or_default()
 }
 
@@ -217,7 +218,7 @@ mod tests {
 
     use super::*;
 
-    /// An object whose keys have an order of their own, like that of a hash map.
+    /// An object with an arbitrary key order, like a hash map.
     struct Ordered([(&'static str, Value); 2]);
 
     impl serde::Serialize for Ordered {
@@ -233,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_numbers_are_exact_as_keys_too() {
+    fn large_integers_are_exact_as_keys_and_values() {
         let large = std::collections::BTreeMap::from([(u64::MAX, u64::MAX - 1), (7, 1 << 63)]);
         let mut tape = Tape::default();
         tape.write(&large).expect("JSON");
@@ -241,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_a_merge_patch() {
+    fn json_changes_returns_a_merge_patch() {
         let changes = |old: Value, new: Value| tape(&new).json_changes(&tape(&old));
         let old = json!({ "a": 1, "b": { "x": [1, 2], "y": "old" }, "gone": true, "none": null });
         let new = json!({ "a": 1, "b": { "x": [1], "y": "old" }, "new": 2.5, "none": null });

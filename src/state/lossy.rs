@@ -6,12 +6,12 @@ use super::tape::{Node, Tape};
 pub(crate) const SAFE_INTEGER_MAX: u128 = crate::model::SAFE_INTEGER_MAX as u128;
 
 impl Tape {
-    /// Whether JavaScript rounds one of its integers.
+    /// Whether the tape has an integer that JavaScript would round.
     pub(crate) fn has_unsafe_integer(&self) -> bool {
         self.unsafe_integer.is_some()
     }
 
-    /// The location of the first such integer.
+    /// The location of the first integer that JavaScript would round.
     pub(crate) fn unsafe_integer(&self) -> Option<String> {
         self.pointers(self.unsafe_integer.as_slice()).pop()
     }
@@ -22,7 +22,7 @@ impl Tape {
         self.pointers(&positions).into_iter().zip(numbers).collect()
     }
 
-    /// The locations of nodes, whose positions are in ascending order.
+    /// Converts node positions, which must be ascending, to JSON pointers.
     fn pointers(&self, positions: &[usize]) -> Vec<String> {
         let mut found = Vec::new();
         self.locate(0, String::new(), positions, &mut found);

@@ -1,15 +1,16 @@
-//! What players see of a room's state: all of it at first, then only what has changed.
+//! Encodes a room's state for players: the full state first, then patches.
 //!
 //! ```text
-//! a value of the game ─ serde ─► Tape ─┬─► the whole, as JSON or compact
-//!                     the last Tape ───┴─► what has changed, as a JSON merge patch (RFC 7396) or compact
+//! a value of the game ─ serde ─► Tape ─┬─► the full state, as JSON or compact
+//!                     the last Tape ───┴─► the changes, as a JSON merge patch (RFC 7396) or compact
 //! ```
-//! Anything that serde can write as JSON can be shown. There is no macro and no wrapper: a room writes its state again each
-//! time, and two tapes are compared, which takes some nanoseconds for each value.
+//! Any value that serde can write as JSON works, without a macro or a wrapper. The room serializes its state for each
+//! update, and the new tape is compared with the previous one. That takes a few nanoseconds per value.
 //!
-//! Pure: it knows no rooms and no players. Who gets what, and when, is decided in [`game`](crate::game).
+//! This module is pure, and independent of rooms and players. [`game`](crate::game) decides which updates each player
+//! receives, and when.
 //!
-//! The compact form is for clients that ask for it, as that for browsers does; `compact` describes its bytes.
+//! Clients opt in to the compact encoding, as the browser client does. `compact` describes the format.
 
 mod changes;
 mod compact;

@@ -9,7 +9,7 @@ use super::tape::{self, DOUBLE, Node, Number, SINGLE, Tape, Unwritable};
 /// How a number is rounded.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Rounding {
-    /// By this name a tape knows such a number. Other serializers ignore it.
+    /// The newtype name that marks a number for rounding on a tape. Other serializers ignore it.
     pub(super) name: &'static str,
     per_one: f64,
     kind: u8,
@@ -20,24 +20,23 @@ pub(super) const HUNDREDTHS: Rounding =
     Rounding { name: "$roomraft::hundredths", per_one: 100.0, kind: tape::HUNDREDTHS };
 
 thread_local! {
-    /// While a view is built: the numbers that it has rounded, by their bits as an `f64`.
+    /// The numbers rounded so far, keyed by their `f64` bits. `Some` only while a view is being built.
     static ROUNDED: RefCell<Option<BTreeMap<u64, Number>>> = const { RefCell::new(None) };
 }
 
-/// Shows players a number rounded to tenths, which takes a third to half of the bytes: for a field of a room's state,
-/// `#[serde(serialize_with = "tenths")]`. That also holds in a view that is built with `json!`. Saved states keep the exact
-/// number.
+/// Rounds a state field to tenths when it is sent to players: `#[serde(serialize_with = "tenths")]`. The rounded number
+/// needs a third to half of the bytes. Also works in a view built with `json!`. Saved states keep the exact number.
 ///
 /// # Errors
-/// Those of the serializer.
+/// Returns the serializer's error.
 pub fn tenths<S: Serializer>(number: &(impl Serialize + ?Sized), serializer: S) -> Result<S::Ok, S::Error> {
     TENTHS.serialize(number, serializer)
 }
 
-/// The same as [`tenths`], rounded to hundredths.
+/// Like [`tenths`], but rounds to hundredths.
 ///
 /// # Errors
-/// Those of the serializer.
+/// Returns the serializer's error.
 pub fn hundredths<S: Serializer>(number: &(impl Serialize + ?Sized), serializer: S) -> Result<S::Ok, S::Error> {
     HUNDREDTHS.serialize(number, serializer)
 }
@@ -58,7 +57,7 @@ impl<T: Serialize> Serialize for Rounded<T> {
 }
 
 impl Rounding {
-    /// `None` for a number that stays as it is.
+    /// Rounds a float. Returns `None` for other numbers, and for floats too large to round.
     #[inline]
     pub(super) fn apply(self, number: Number) -> Option<Number> {
         let exact = match number.kind {
@@ -67,8 +66,8 @@ impl Rounding {
             _ => return None,
         };
         let scaled = (exact * self.per_one).round();
-        // Larger ones have no fraction worth speaking of.
-        #[expect(clippy::cast_possible_truncation, reason = "it is whole and small enough")]
+        // Larger numbers have no significant fraction.
+        #[expect(clippy::cast_possible_truncation, reason = "the value is an integer below 1e15")]
         (scaled.abs() < 1e15).then(|| Number::whole(self.kind, scaled as i64))
     }
 
@@ -92,7 +91,7 @@ impl Rounding {
     }
 }
 
-/// Ends the rounding also after a panic: the thread saves rooms too.
+/// A guard that turns rounding off on drop, even after a panic. The same thread also saves rooms, which must be exact.
 struct InView;
 
 impl InView {
@@ -109,7 +108,8 @@ impl Drop for InView {
 }
 
 impl Tape {
-    /// As [`write`](Self::write), for a view that may itself serialize numbers that are to be rounded, as `json!` does.
+    /// Like [`write`](Self::write), but also rounds the numbers that `build` serializes itself, for example with
+    /// `json!`.
     pub(crate) fn write_view<V: Serialize>(&mut self, build: impl FnOnce() -> V) -> Result<(), Unwritable> {
         let (view, rounded) = {
             let _in_view = InView::begin();
@@ -145,7 +145,7 @@ mod tests {
     const RUNNER: Runner = Runner { a: 1.234, b: Some(-5.678), exact: 0.123 };
 
     #[test]
-    fn a_view_with_json_has_the_short_numbers_of_the_struct() {
+    fn json_macro_view_is_rounded_like_a_struct() {
         let (mut plain, mut built) = (Tape::default(), Tape::default());
         plain.write_view(|| [&RUNNER]).unwrap();
         built.write_view(|| json!([RUNNER])).unwrap();
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_rounded_only_by_choice() {
+    fn message_rounding_is_opt_in() {
         let text = serde_json::to_string(&(rounded((rounded(&RUNNER), &RUNNER)), &RUNNER)).unwrap();
         let (short, exact) = (r#"{"a":1.2,"b":-5.68,"exact":0.123}"#, r#"{"a":1.234,"b":-5.678,"exact":0.123}"#);
         assert_eq!(text, format!("[[{short},{short}],{exact}]"));

@@ -2,53 +2,53 @@
 
 use serde::Serialize;
 
-/// One value, or the beginning of a list or an object. The nodes of what is in it follow.
+/// A scalar, or the header of a list or an object. The children's nodes follow the header.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Node {
     Null,
     Bool(bool),
     Number(Number),
-    /// A part of the tape's text.
+    /// A string, stored as a range of the tape's text buffer.
     Text {
         start: u32,
         bytes: u32,
     },
-    /// A text of the program: the name of a field or of an enum's variant.
+    /// The name of a struct field or an enum variant.
     Name(&'static str),
-    /// `nodes`: how many nodes its items take in all.
+    /// A list. `nodes` is the total number of descendant nodes.
     List {
         items: u32,
         nodes: u32,
     },
-    /// Each pair is a key, which is a text or a name, and a value.
+    /// An object. Each pair is a key node (`Text` or `Name`) followed by a value.
     Object {
         pairs: u32,
         nodes: u32,
     },
 }
 
-/// A number in the form in which the compact messages have it, so that two of them are compared at once.
+/// A number in the representation of the compact encoding, which is cheap to compare.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Number {
     pub(super) kind: u8,
     pub(super) bits: u64,
 }
 
-/// A whole number.
+/// A zigzag-encoded integer.
 pub(super) const INT: u8 = 0;
-/// A number of 4 bytes.
+/// An `f32`.
 pub(super) const SINGLE: u8 = 1;
-/// A number of 8 bytes.
+/// An `f64`.
 pub(super) const DOUBLE: u8 = 2;
-/// So many tenths.
+/// A fixed-point number in tenths.
 pub(super) const TENTHS: u8 = 3;
-/// So many hundredths.
+/// A fixed-point number in hundredths.
 pub(super) const HUNDREDTHS: u8 = 4;
-/// A whole number from 2 to the 63rd on, not folded. Compact messages have it as a number of 8 bytes.
+/// An integer of 2^63 or more, not zigzag-encoded. Compact messages send it as an `f64`.
 pub(super) const LARGE: u8 = 5;
 
 impl Number {
-    /// A whole number of something, folded: 0, -1, 1, -2, … as 0, 1, 2, 3, …
+    /// Zigzag-encodes an integer: 0, -1, 1, -2, … as 0, 1, 2, 3, …
     #[inline]
     pub(super) fn whole(kind: u8, number: i64) -> Self {
         Self { kind, bits: (number << 1 ^ number >> 63).cast_unsigned() }
@@ -64,7 +64,7 @@ impl Number {
         Self { kind: DOUBLE, bits: number.to_bits() }
     }
 
-    /// The whole number of its kind.
+    /// Decodes the zigzag-encoded integer.
     pub(super) fn unfolded(self) -> i64 {
         (self.bits >> 1).cast_signed() ^ -(self.bits & 1).cast_signed()
     }
@@ -79,24 +79,24 @@ impl Number {
     }
 }
 
-/// Why a state cannot be shown: the same limits as for JSON.
+/// Why a state cannot be serialized. A tape has the same restrictions as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the state cannot be written as JSON: {0}")]
 pub struct Unwritable(pub(super) String);
 
-/// A value, written down to be shown and to be compared with the next one. Reuse it: its memory is kept.
+/// A serialized value that can be encoded for players and diffed against another. Reuse a tape to keep its allocations.
 #[derive(Debug, Clone)]
 pub struct Tape {
     pub(super) nodes: Vec<Node>,
     pub(super) text: Vec<u8>,
-    /// The numbers that were written as null, by the positions of their nodes.
+    /// The NaNs and infinities that were written as null, with their node positions.
     pub(super) non_finite: Vec<(usize, f64)>,
     /// The position of the first integer that JavaScript rounds.
     pub(super) unsafe_integer: Option<usize>,
 }
 
 impl Node {
-    /// How many items a list has, or pairs an object.
+    /// The number of items in a list, or of pairs in an object.
     pub(super) fn count(self) -> u32 {
         match self {
             Self::List { items: count, .. } | Self::Object { pairs: count, .. } => count,
@@ -106,24 +106,24 @@ impl Node {
 }
 
 impl Default for Tape {
-    /// A tape with null on it.
+    /// A tape that holds null.
     fn default() -> Self {
         Self { nodes: vec![Node::Null], text: Vec::new(), non_finite: Vec::new(), unsafe_integer: None }
     }
 }
 
 impl Tape {
-    /// Replaces what is on the tape.
+    /// Serializes `value`, replacing the tape's contents.
     ///
     /// # Errors
-    /// [`Unwritable`], for example for a map whose keys are structs. The tape then has null on it.
+    /// [`Unwritable`], for example for a map whose keys are structs. The tape then holds null.
     pub fn write(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), Unwritable> {
         self.nodes.clear();
         self.text.clear();
         self.non_finite.clear();
         self.unsafe_integer = None;
         let written = value.serialize(&mut *self).and_then(|()| {
-            // Places in the text and counts of nodes have 32 bits.
+            // Text offsets and node counts are 32-bit.
             let fits = u32::try_from(self.text.len().max(self.nodes.len())).is_ok();
             if fits { Ok(()) } else { Err(Unwritable("it is larger than 4 GiB".to_owned())) }
         });
@@ -133,7 +133,7 @@ impl Tape {
         written
     }
 
-    /// Whether there is only null on it.
+    /// Whether the tape's value is null.
     pub fn is_null(&self) -> bool {
         matches!(self.nodes.first(), None | Some(Node::Null))
     }
@@ -143,7 +143,7 @@ impl Tape {
         self.is_same_at(0, other, 0)
     }
 
-    /// The work to write and compare it, counted in nodes.
+    /// The cost of writing and comparing this tape, in nodes.
     pub(crate) fn weight(&self) -> usize {
         self.nodes.len() + self.text.len() / size_of::<Node>()
     }
@@ -152,7 +152,7 @@ impl Tape {
         self.nodes.get(at).copied().unwrap_or(Node::Null)
     }
 
-    /// Where the value after this one is.
+    /// Returns the index just past the value at `at`, including its descendants.
     pub(super) fn after(&self, at: usize) -> usize {
         match self.node(at) {
             Node::List { nodes, .. } | Node::Object { nodes, .. } => at + 1 + nodes as usize,
@@ -179,13 +179,13 @@ impl Tape {
             && (0..nodes).all(|place| self.is_same_node(at + place, other, there + place))
     }
 
-    /// Whether one node is the same as one on another tape. Of a list or an object this says nothing about what is in it.
+    /// Whether a node equals one on another tape. For lists and objects, compares only the lengths.
     pub(super) fn is_same_node(&self, at: usize, other: &Self, there: usize) -> bool {
         match (self.node(at), other.node(there)) {
             (Node::Null, Node::Null) => true,
             (Node::Bool(one), Node::Bool(another)) => one == another,
             (Node::Number(one), Node::Number(another)) => one == another,
-            // The same name is usually at the same place in memory.
+            // Equal names usually have the same address.
             (Node::Name(one), Node::Name(another)) => std::ptr::eq(one, another) || one == another,
             (Node::Text { .. } | Node::Name(_), Node::Text { .. } | Node::Name(_)) => {
                 self.text(at) == other.text(there)

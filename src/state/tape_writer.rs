@@ -1,7 +1,7 @@
-//! Writes any value onto a [`Tape`], in the shape that it has as JSON.
+//! A serde serializer that writes to a [`Tape`], with the same structure as JSON.
 //!
-//! It is called for each field of a state, from code that serde generates in the game's own crate. There the compiler sees
-//! only what is marked as `inline`.
+//! Derived code in the game's crate calls these methods for every field of a state. They are marked `#[inline]` so that
+//! they can be inlined across crates.
 
 use std::{fmt::Display, io::Write as _};
 
@@ -42,7 +42,7 @@ impl Tape {
         self.push(Node::Null);
     }
 
-    /// Notes whether JavaScript rounds the integer that is written next.
+    /// Records the position of the next node if it is the first integer that JavaScript would round.
     #[inline]
     fn check_integer(&mut self, magnitude: u128) {
         if magnitude > SAFE_INTEGER_MAX {
@@ -65,7 +65,7 @@ impl Tape {
         Open { tape: self, start, count: 0, variant }
     }
 
-    /// Begins the object around an enum's variant; gives its place.
+    /// Starts the object that wraps an enum variant, and returns its index.
     fn open_variant(&mut self, name: &'static str) -> usize {
         let start = self.nodes.len();
         self.push(Node::Null);
@@ -80,7 +80,7 @@ impl Tape {
         }
     }
 
-    /// Makes a key of the node that was written last.
+    /// Converts the last written node to a string key.
     #[inline]
     fn settle_key(&mut self, at: usize) -> Result<(), Unwritable> {
         let start = place(self.text.len());
@@ -108,7 +108,7 @@ impl Tape {
     }
 }
 
-/// A count or a place; `write` refuses tapes that are too large for it.
+/// Converts a count or an offset to `u32`, saturating. `write` rejects tapes that overflow.
 #[inline]
 fn place(place: usize) -> u32 {
     u32::try_from(place).unwrap_or(u32::MAX)
@@ -120,7 +120,7 @@ pub struct Open<'a> {
     tape: &'a mut Tape,
     start: usize,
     count: u32,
-    /// The object around an enum's variant.
+    /// The index of the object that wraps an enum variant.
     variant: Option<usize>,
 }
 
@@ -159,7 +159,7 @@ impl Open<'_> {
     }
 }
 
-/// Whole numbers of types that all fit into one.
+/// Implements the methods for integer types of up to 32 bits.
 macro_rules! numbers {
     ($($method:ident: $type:ty),* $(,)?) => {
         $(#[inline]
@@ -186,7 +186,7 @@ impl<'a> Serializer for &'a mut Tape {
         serialize_u8: u8, serialize_u16: u16, serialize_u32: u32,
     }
 
-    // As in JSON, which knows no infinity.
+    // As in JSON, NaN and infinity become null.
 
     #[inline]
     fn serialize_f32(self, number: f32) -> Result<(), Unwritable> {
@@ -352,7 +352,7 @@ impl<'a> Serializer for &'a mut Tape {
     }
 }
 
-/// What is written item by item.
+/// Implements the serde traits for sequences and tuples.
 macro_rules! lists {
     ($($kind:ident: $method:ident),* $(,)?) => {
         $(impl $kind for Open<'_> {
@@ -379,7 +379,7 @@ lists! {
     SerializeTupleVariant: serialize_field,
 }
 
-/// What is written field by field.
+/// Implements the serde traits for structs and struct variants.
 macro_rules! objects {
     ($($kind:ident),* $(,)?) => {
         $(impl $kind for Open<'_> {
