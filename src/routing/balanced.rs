@@ -32,8 +32,8 @@ impl LoadBalancedRouter {
         self
     }
 
-    /// The load, rooms over capacity from 0 to 1, under which the local server is preferred; 0.8 by default.
-    /// Other numbers are set to the nearest bound.
+    /// The load (rooms divided by capacity) below which the local server is preferred; 0.8 by default. Clamped to
+    /// between 0 and 1.
     #[must_use]
     pub fn local_preference_threshold(mut self, threshold: f64) -> Self {
         self.local_preference_threshold = if threshold.is_nan() { 0.0 } else { threshold.clamp(0.0, 1.0) };
@@ -70,7 +70,8 @@ impl LoadBalancedRouter {
         servers
     }
 
-    /// Servers that can take a room, in tiers: the preferred server first, then the others, by nearness if it counts.
+    /// Groups the eligible servers into tiers. The player's preferred server comes first. The others are split by
+    /// proximity if the strategy uses it.
     fn tiers<'s>(
         &self,
         request: &RoutingRequest,
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn seats_on_their_way_count_as_load() {
+    fn held_seats_count_as_load() {
         let router = LoadBalancedRouter::new(Strategy::LeastPlayers).prefer_local(false);
         let servers = [server(1, 1, 9, ServerStatus::Online), server(2, 5, 8, ServerStatus::Online)];
         assert_eq!(names(&router, &servers, "s1", 0), ["s2", "s1"]);
@@ -222,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn weighted_draws_in_proportion_to_the_free_share() {
+    fn weighted_choice_follows_free_capacity() {
         let router = LoadBalancedRouter::new(Strategy::Weighted).prefer_local(false);
         let servers = [server(1, 75, 0, ServerStatus::Online), server(2, 25, 0, ServerStatus::Online)];
         let drawn =
@@ -232,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wish_for_a_server_comes_before_all_else() {
+    fn preferred_server_is_ranked_first() {
         let servers = [server(1, 0, 0, ServerStatus::Online), server(2, 90, 0, ServerStatus::Online)];
         let wish = preferring(Preferences {
             preferred_server_id: Some(servers[1].server_id.clone()),
@@ -258,7 +259,7 @@ mod tests {
         );
     }
 
-    /// A server in a region, with its longitude on the equator.
+    /// A server in `region`, located on the equator at `longitude`.
     fn placed(name: usize, seats: u32, region: &str, longitude: f64) -> ServerRegistration {
         let place = json!({ "region": region, "latitude": 0, "longitude": longitude });
         let place: Place = serde_json::from_value(place).expect("a place");
@@ -274,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn by_geo_the_own_region_comes_first_and_then_the_nearest() {
+    fn geo_ranks_by_region_then_distance() {
         let mut servers = vec![
             placed(1, 9, "asia", 100.0),
             placed(2, 0, "asia", 101.5),
@@ -288,12 +289,12 @@ mod tests {
             ..Preferences::default()
         };
         let from = |place: Value| preferring(of(place));
-        // Servers near each other are one tier, the emptiest first. A server without a place comes last.
+        // Nearby servers share a tier, least loaded first. A server without a location comes last.
         let of_region = tiers(Strategy::Geo, &from(json!({ "region": "asia" })), &servers, "s3");
         assert_eq!(of_region, ["s2 s1", "s3 s4", "s5", "s6"]);
         let near_america = from(json!({ "latitude": 5, "longitude": -60 }));
         assert_eq!(tiers(Strategy::Geo, &near_america, &servers, "s3"), ["s5", "s3 s4", "s1", "s2", "s6"]);
-        // The player's place is unknown: that of its server counts.
+        // Without a player location, the local server's location is used.
         assert_eq!(tiers(Strategy::Geo, &request("arena"), &servers, "s4"), ["s4 s3", "s5", "s1", "s2", "s6"]);
         let wish = preferring(Preferences {
             preferred_server_id: Some(servers[4].server_id.clone()),
@@ -303,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn by_latency_alike_round_trips_are_one_tier() {
+    fn similar_latencies_share_a_tier() {
         let servers: Vec<_> =
             (1..=5).map(|name| server(name, 0, [0, 9, 8, 7, 6, 5][name], ServerStatus::Online)).collect();
         let measured = json!({ "s1": 12, "s2": 16, "localhost:9": 1, "s3": 180, "s4": 210 });
@@ -320,7 +321,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_plan_has_the_nearest_first_and_each_server_once(
+        fn plan_is_nearest_first_without_duplicates(
             of_servers in prop::collection::vec((-180.0..=180.0_f64, 0_u32..50, 0_usize..3, 0.0..=60_000.0_f64), 0..12),
             longitude in -180.0..=180.0_f64,
             by_place: bool,

@@ -5,13 +5,13 @@ use std::cmp::Reverse;
 use super::nearness::{NEARBY_KM, alike_ms, tiers};
 use crate::model::{Place, Preferences, RoomType, ServerId, ServerRegistration, ServerStatus};
 
-/// A server with this share of its capacity in use gets no group if an equally near one has less.
+/// At this percentage of its capacity, a server ranks behind equally near servers that are less busy.
 const BUSY_PERCENT: u64 = 80;
 
-/// The servers that are equally near to a group, the best for a new room first. None if nobody has a preference.
+/// Returns the servers nearest to a group, best first. Empty if no player has a preference.
 ///
-/// Each criterion only decides among the best of those before it: the longest round trip of any player, the number of
-/// players in the server's region, the longest distance. Then come load and the players' wishes.
+/// The criteria apply in order, each breaking ties in the previous one: the longest round trip of any player, the
+/// number of players in the server's region, the longest distance, and finally load and the players' preferred servers.
 pub(crate) fn best_for_group(
     players: &[Preferences],
     room_type: &RoomType,

@@ -8,7 +8,7 @@
 //! server of a new room. Two more strategies prefer near servers: a new room nearby is better than an open
 //! room far away, and servers that are equally near are ordered by load.
 //!
-//! | strategy | what servers give | what players give in `JoinRoom` | if players give nothing |
+//! | strategy | server input | player input in `JoinRoom` | fallback without player input |
 //! |---|---|---|---|
 //! | `geo` | `region`, `latitude`, `longitude` in their metadata | `place: {region?, latitude?, longitude?}` | the place of their server |
 //! | `latency` | nothing | `roundTrips: {server id or address: milliseconds}` | on raft, the round trips of their server; on memory and redis none are known, and their own server comes first |
@@ -69,10 +69,10 @@ use crate::model::{RoutingRequest, ServerId, ServerRegistration};
 /// The maximum number of candidates in a command.
 pub const CANDIDATES_MAX: usize = 8;
 
-/// The turn and the random number for one placement; a router must not make its own.
+/// The round-robin counter and the random number for one placement. A router must not generate its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Draw {
-    /// How many placements the local server asked for before this one.
+    /// The number of earlier placements requested by the local server.
     pub turn: u64,
     /// A fresh random number.
     pub entropy: u64,
@@ -83,7 +83,7 @@ pub struct Draw {
 pub enum Plan {
     /// An open room on any server, else a new one on the first of these that can take it.
     Anywhere(Vec<ServerId>),
-    /// Tier by tier, the nearest first: an open room, else a new one. Servers of one tier are equally near.
+    /// Tries each tier, nearest first, for an open room and then a new one. Servers in one tier are equally near.
     Nearest(Vec<Vec<ServerId>>),
 }
 
@@ -91,7 +91,7 @@ pub enum Plan {
 pub trait Router: Send + Sync + fmt::Debug + 'static {
     /// Up to [`CANDIDATES_MAX`] servers that may take the room, best first; empty if none can.
     ///
-    /// `servers` are all known servers, in any status; `local` is the server that asks.
+    /// `servers` are all known servers, in any status. `local` is the calling server.
     fn candidates(
         &self,
         request: &RoutingRequest,
@@ -100,19 +100,19 @@ pub trait Router: Send + Sync + fmt::Debug + 'static {
         draw: Draw,
     ) -> Vec<ServerId>;
 
-    /// The same, and whether open rooms on near servers are preferred. By default they are not.
+    /// Returns the candidates as a plan, which can also prefer open rooms on nearby servers. The default plan does not.
     fn plan(&self, request: &RoutingRequest, servers: &[ServerRegistration], local: &ServerId, draw: Draw) -> Plan {
         Plan::Anywhere(self.candidates(request, servers, local, draw))
     }
 
-    /// Whether the plan is [`Plan::Anywhere`] with `local` first, whatever the other servers are. On Redis such a request
-    /// is first planned with `local` alone, which saves reading the others. Of its counts only `room_count` is set.
-    /// `false` by default.
+    /// Whether the plan is [`Plan::Anywhere`] with `local` first, regardless of the other servers. On Redis such a
+    /// request is first planned with `local` alone, which avoids reading the others. `room_count` is the only count set
+    /// in `local`. `false` by default.
     fn chooses_local(&self, _request: &RoutingRequest, _local: &ServerRegistration) -> bool {
         false
     }
 
-    /// Whether the request needs round trips: if the player gave none, it gets those of the local server.
+    /// Whether this router needs round-trip times. If so, the local server's times are used when the player sends none.
     /// `false` by default.
     fn wants_round_trips(&self) -> bool {
         false

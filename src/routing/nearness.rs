@@ -4,16 +4,16 @@ use std::cmp::Ordering;
 
 use crate::model::{Place, RoutingRequest, ServerRegistration};
 
-/// In one tier, distances exceed the shortest one by this at most, in kilometres.
+/// Maximum spread of distances within a tier, in kilometres.
 pub(super) const NEARBY_KM: f64 = 100.0;
 /// The distance of a server in the player's own region: less than any real distance.
 const OWN_REGION_KM: f64 = -1_000.0;
-/// In one tier, round trips exceed the shortest one by this at most, in milliseconds: they always vary that much.
+/// Allowed spread of round-trip times within a tier, in milliseconds. Normal jitter is this large.
 const ALIKE_MS: f64 = 5.0;
-/// Or by this share of the shortest one, if that is more.
+/// Allowed spread as a fraction of the tier's shortest round trip. Applies if it exceeds `ALIKE_MS`.
 const ALIKE_SHARE: f64 = 0.2;
 
-/// Tiers by distance. If the player's place is unknown, that of its server counts.
+/// Groups servers by distance from the player, or from the local server if the player's location is unknown.
 pub(super) fn by_place<'s>(
     servers: Vec<&'s ServerRegistration>,
     request: &RoutingRequest,
@@ -25,7 +25,7 @@ pub(super) fn by_place<'s>(
         let place = Place::of(&server.metadata);
         place.coordinates.filter(|_| place.region.is_some() && place.region == here.region)
     };
-    // If only the player's region is known: the coordinates of a server in that region.
+    // If only the player's region is known, use the coordinates of a server in that region.
     let point = here.coordinates.or_else(|| servers.iter().find_map(of_region));
     let distance = |server: &ServerRegistration| {
         let place = Place::of(&server.metadata);
@@ -37,7 +37,7 @@ pub(super) fn by_place<'s>(
     tiers(servers, distance, |_| NEARBY_KM)
 }
 
-/// Tiers by round trip.
+/// Groups servers by round-trip time.
 pub(super) fn by_round_trip<'s>(
     servers: Vec<&'s ServerRegistration>,
     request: &RoutingRequest,
@@ -50,7 +50,7 @@ pub(super) fn alike_ms(shortest: f64) -> f64 {
     ALIKE_MS.max(shortest * ALIKE_SHARE)
 }
 
-/// Groups servers by cost, a distance or a time; unknown costs come last. Within a tier the order stays.
+/// Groups servers by cost (distance or time), with unknown costs last. Preserves the input order within a tier.
 pub(super) fn tiers(
     servers: Vec<&ServerRegistration>,
     cost: impl Fn(&ServerRegistration) -> Option<f64>,

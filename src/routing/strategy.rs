@@ -8,25 +8,25 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Strategy {
-    /// Each in turn.
+    /// Each server in turn.
     RoundRobin,
     /// Fewest rooms first.
     #[default]
     LeastRooms,
     /// Fewest seats taken first; a held seat counts, since its player is on the way.
     LeastPlayers,
-    /// Random, all with the same chance.
+    /// Uniformly random.
     Random,
     /// Random, in proportion to the free share of capacity.
     Weighted,
-    /// The nearest place first: by region and coordinates of servers and players.
+    /// The nearest server first, by region and coordinates.
     Geo,
     /// The shortest round trip first: as measured by players, or else by servers.
     Latency,
 }
 
 impl Strategy {
-    /// Whether it prefers near servers, so that a new room nearby is better than an open room far away.
+    /// Whether the strategy prefers a new room nearby to an open room far away.
     pub(super) fn counts_nearness(self) -> bool {
         matches!(self, Self::Geo | Self::Latency)
     }
@@ -42,9 +42,11 @@ const NAMES: [(Strategy, &str); 7] = [
     (Strategy::Latency, "latency"),
 ];
 
-/// A name that no strategy has.
+/// The error returned for an unknown strategy name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no routing strategy: use round-robin, least-rooms, least-players, random, weighted, geo or latency")]
+#[error(
+    "{0:?} is not a routing strategy: use round-robin, least-rooms, least-players, random, weighted, geo or latency"
+)]
 pub struct UnknownStrategy(String);
 
 impl FromStr for Strategy {
