@@ -12,7 +12,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-/// A clock: the system's, that of the runtime, or one that a test moves by hand. Cheap to clone.
+/// A time source: the system clock, the Tokio runtime's clock, or a manual clock for tests. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct Clock {
     source: Source,
@@ -26,7 +26,7 @@ enum Source {
     Manual(Arc<AtomicU64>),
 }
 
-/// What the clock of a runtime shows first.
+/// The initial reading of a runtime clock.
 const RUNTIME_START: Duration = Duration::from_hours(1);
 
 impl Clock {
@@ -40,12 +40,13 @@ impl Clock {
         Self { source: Source::Manual(Arc::new(AtomicU64::new(start_ms))) }
     }
 
-    /// A clock that follows that of the present Tokio runtime, also where a test has paused it. It begins at one hour.
+    /// A clock that follows the current Tokio runtime's time, even when a test pauses it. The first reading is one
+    /// hour.
     pub fn runtime() -> Self {
         Self { source: Source::Runtime(tokio::time::Instant::now()) }
     }
 
-    /// Moves a manual clock forward; does nothing on the system's clock.
+    /// Advances a manual clock. Does nothing on other clocks.
     pub fn advance(&self, by: Duration) {
         if let Source::Manual(manual) = &self.source {
             manual.fetch_add(millis(by), Ordering::SeqCst);
@@ -61,14 +62,14 @@ impl Clock {
         }
     }
 
-    /// The wall-clock time of a stamp that another clock made `age_ms` ago. The correction is in whole seconds, so that the
-    /// stamps of a correct clock stay as they are.
+    /// Corrects for clock skew in a timestamp that another clock produced `age_ms` ago. The correction is in whole
+    /// seconds, so timestamps from an accurate clock are unchanged.
     pub(crate) fn correct_stamp(&self, stamp_ms: u64, age_ms: i128) -> u64 {
         let error_ms = i128::from(self.wall_ms()) - age_ms - i128::from(stamp_ms);
         u64::try_from(i128::from(stamp_ms) + error_ms / 1000 * 1000).unwrap_or_default()
     }
 
-    /// The time of a manual clock; `None` for the system's clock.
+    /// The time of a manual clock; `None` for other clocks.
     pub(crate) fn manual_ms(&self) -> Option<u64> {
         match &self.source {
             Source::Manual(manual) => Some(manual.load(Ordering::SeqCst)),

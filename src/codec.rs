@@ -2,7 +2,7 @@
 //!
 //! No other module knows the encoding: a version byte, then bincode, with a size limit on every
 //! decode. It is meant to be replaceable, since bincode 2 is no longer developed.
-//! Nothing here panics on bytes from outside.
+//! Nothing here panics on untrusted input.
 
 use std::io::{self, Write};
 
@@ -17,13 +17,13 @@ use bincode::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The version byte before each encoded value, unless its caller names another one.
+/// The default version byte, which precedes each encoded value.
 const VERSION: u8 = 1;
 
-/// The largest value that is decoded, in bytes: far above any record or frame, far below the memory of a machine.
+/// Size limit of a decoded value, in bytes. Far larger than any record or frame, but too small to exhaust memory.
 const DECODE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// The most bytes of a value that one byte can stand for: a small `u128` takes one.
+/// Maximum ratio of decoded to encoded size: a small `u128` is encoded in one byte.
 const EXPANSION_MAX: usize = 16;
 
 /// Why bytes cannot be decoded, or a value cannot be encoded.
@@ -41,7 +41,7 @@ pub enum CodecError {
     /// Bytes beyond the end of the value.
     #[error("further bytes follow the encoded value")]
     Trailing,
-    /// Bytes that are no valid encoding of the value's type.
+    /// The bytes are not a valid encoding of the type.
     #[error("malformed encoding: {0}")]
     Malformed(#[from] DecodeError),
     /// A value that cannot be encoded.
@@ -49,12 +49,12 @@ pub enum CodecError {
     Unencodable(#[from] EncodeError),
 }
 
-/// Decodes bytes from outside and encodes again what it got; `None` if they are refused. For tests.
+/// Decodes untrusted bytes and re-encodes the result. Returns `None` if they are rejected. For tests.
 #[cfg(feature = "internals")]
 #[doc(hidden)]
 pub type Decoder = fn(&[u8]) -> Option<Vec<u8>>;
 
-/// The [`Decoder`] of what servers send each other as JSON.
+/// The [`Decoder`] for JSON messages between servers.
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) fn json_decoder<T: Serialize + serde::de::DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {
     serde_json::to_vec(&serde_json::from_slice::<T>(bytes).ok()?).ok()
@@ -72,8 +72,8 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
     encode_version(VERSION, value)
 }
 
-/// Encodes a value whose type has changed under another version byte: older programs then refuse it instead of
-/// misreading it.
+/// Encodes a value with an explicit version byte. Use a new version when a type changes, so that older programs reject
+/// the value instead of misreading it.
 ///
 /// # Errors
 /// [`CodecError::Unencodable`] if its `Serialize` fails.
@@ -137,7 +137,7 @@ pub fn decode_version<'a, T: Deserialize<'a>>(version: u8, bytes: &'a [u8]) -> R
 
 fn decode_value<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, CodecError> {
     let mut decoder = DecoderImpl::new(SliceReader::new(bytes), config(), ());
-    // A text is given memory by its length, before anybody sees whether it is there: no more than can come of the input.
+    // Bincode allocates a string from its length prefix before reading it. Limit allocations by the input's size.
     let most = bytes.len().saturating_mul(EXPANSION_MAX).min(DECODE_BYTES_MAX);
     decoder.claim_bytes_read(DECODE_BYTES_MAX - most)?;
     let BorrowCompat(value) = BorrowCompat::borrow_decode(&mut decoder)?;
@@ -152,14 +152,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bytes_of_a_known_value_never_change() {
+    fn encoding_of_a_known_value_is_stable() {
         let bytes = encode(&(300_u64, "room", Some(7_u8))).expect("plain data");
         assert_eq!(bytes, [1, 251, 44, 1, 4, b'r', b'o', b'o', b'm', 1, 7]);
         assert_eq!(encoded_size(&(300_u64, "room", Some(7_u8))).expect("plain data"), bytes.len());
     }
 
     #[test]
-    fn what_is_not_an_encoding_is_an_error() {
+    fn decode_rejects_malformed_input() {
         assert!(matches!(decode::<u8>(&[]), Err(CodecError::Empty)));
         assert!(matches!(decode::<u8>(&[9, 1]), Err(CodecError::Version { found: 9 })));
         assert!(matches!(decode::<u8>(&[1, 1, 1]), Err(CodecError::Trailing)));

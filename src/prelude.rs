@@ -1,4 +1,4 @@
-//! What a game server needs, in one line: `use roomraft::prelude::*;`.
+//! The common imports of a game server: `use roomraft::prelude::*;`.
 
 pub use serde::{Deserialize, Serialize};
 pub use serde_json::{self, Value, json};
