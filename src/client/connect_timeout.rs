@@ -16,7 +16,7 @@ pub(super) struct ConnectTimeout {
     /// The number of timeouts since the last success.
     timeouts: usize,
     /// The URLs already tried with the short timeout during the current connect, join or reconnect.
-    hurried: Vec<String>,
+    tried_short: Vec<String>,
 }
 
 impl ConnectTimeout {
@@ -29,15 +29,15 @@ impl ConnectTimeout {
     /// Returns a short timeout, so that the client soon tries other addresses. Returns `None` the second time for a
     /// URL, since its network may just be slow.
     pub(super) fn short(&mut self, url: &str) -> Option<Duration> {
-        if self.hurried.iter().any(|hurried| hurried == url) {
+        if self.tried_short.iter().any(|tried_short| tried_short == url) {
             return None;
         }
-        self.hurried.push(url.to_owned());
+        self.tried_short.push(url.to_owned());
         Some(SHORT + self.last_success * 2)
     }
 
     pub(super) fn on_new_goal(&mut self) {
-        self.hurried.clear();
+        self.tried_short.clear();
     }
 
     pub(super) fn on_timeout(&mut self) {

@@ -93,7 +93,7 @@ impl Client {
     /// or it is full or locked; [`ClientError::TooManyRedirects`]; [`ClientError::DeadlinePassed`]
     /// after `join_deadline`; [`ClientError::TooLarge`].
     pub async fn join(&self, options: JoinOptions) -> Result<Joined, ClientError> {
-        let patience = self.config.join_deadline.saturating_add(self.config.call_timeout);
+        let time_limit = self.config.join_deadline.saturating_add(self.config.call_timeout);
         let mut input = Box::new(options.input);
         if let Some(limit) = self.config.measure_limit
             && input.room_id.is_none()
@@ -102,7 +102,7 @@ impl Client {
             input.preferences.round_trips = self.measure_round_trips(limit).await?;
         }
         let joined = self.command(|reply| Request::Join { input, reply });
-        within(patience, call::JOIN_ROOM, joined).await
+        within(time_limit, call::JOIN_ROOM, joined).await
     }
 
     /// Measures round-trip times to all servers known from the configured addresses and from redirects. The

@@ -71,7 +71,7 @@ impl Feed {
         let (known, new) = self.update_viewers(&audience);
         let (mut outcome, mut own_messages) = (self.show_timers(R::SHOWN_TIMERS, ctx, &new, &known), BTreeMap::new());
         for member in audience.iter().filter(|member| has_own_view::<R>(member)) {
-            match self.take_own(room, ctx, member) {
+            match self.update_own(room, ctx, member) {
                 Ok(own) => own_messages.extend(own.map(|own| (own.0.id(), own))),
                 Err(error) => outcome = outcome.and(Err(error)),
             }
@@ -145,8 +145,9 @@ impl Feed {
             return Ok(());
         }
         let before = std::mem::replace(&mut self.deadlines, deadlines(names, ctx));
-        let told = [new].into_iter().chain((before != self.deadlines).then_some(known));
-        let to: Vec<Connection> = told.flat_map(|told| told.compact.iter().chain(&told.json)).cloned().collect();
+        let recipients = [new].into_iter().chain((before != self.deadlines).then_some(known));
+        let to: Vec<Connection> =
+            recipients.flat_map(|recipients| recipients.compact.iter().chain(&recipients.json)).cloned().collect();
         if to.is_empty() {
             return Ok(());
         }
@@ -155,7 +156,7 @@ impl Feed {
     }
 
     /// Updates a player's private view, and returns the message to send if the view changed.
-    fn take_own<R: Room>(
+    fn update_own<R: Room>(
         &mut self,
         room: &R,
         ctx: &RoomContext,

@@ -34,10 +34,10 @@ impl RoomRequest {
 /// Deserializes a message. The error text is meant for the sender.
 pub(super) fn read<T: DeserializeOwned>(message_type: &str, mut data: Value) -> Result<T, RoomError> {
     let read = if is_in_range(&data) {
-        T::deserialize(Said { message_type, data: &data, known: &[] }).or_else(|_| {
+        T::deserialize(MessageDeserializer { message_type, data: &data, known: &[] }).or_else(|_| {
             // The first level of a path is the variant, or the field `data`.
             lenient::read_with(&mut data, 1, |data| {
-                serde_path_to_error::deserialize(Said { message_type, data, known: &[] })
+                serde_path_to_error::deserialize(MessageDeserializer { message_type, data, known: &[] })
             })
         })
     } else {
@@ -58,14 +58,14 @@ pub(super) fn is_in_range(data: &Value) -> bool {
     }
 }
 
-struct Said<'a> {
+struct MessageDeserializer<'a> {
     message_type: &'a str,
     data: &'a Value,
     /// The variant names, if the target type is an enum.
     known: &'static [&'static str],
 }
 
-impl<'de> Deserializer<'de> for Said<'de> {
+impl<'de> Deserializer<'de> for MessageDeserializer<'de> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -81,7 +81,7 @@ impl<'de> Deserializer<'de> for Said<'de> {
     ) -> Result<V::Value, Error> {
         let variant = variants.iter().find(|variant| is_name_of(variant, self.message_type));
         let message_type = variant.copied().unwrap_or(self.message_type);
-        visitor.visit_enum(Said { message_type, data: self.data, known: variants })
+        visitor.visit_enum(MessageDeserializer { message_type, data: self.data, known: variants })
     }
 
     /// Rejects every message if the room's `Input` is `()`.
@@ -101,7 +101,7 @@ fn is_name_of(variant: &str, message_type: &str) -> bool {
         && variant.get(first.len_utf8()..) == message_type.get(given.len_utf8()..)
 }
 
-impl<'de> EnumAccess<'de> for Said<'de> {
+impl<'de> EnumAccess<'de> for MessageDeserializer<'de> {
     type Error = Error;
     type Variant = Content<'de>;
 

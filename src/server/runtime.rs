@@ -31,10 +31,10 @@ const NICENESS: i32 = 5;
 /// # Errors
 /// If the operating system cannot create the threads.
 pub fn players_runtime() -> io::Result<Runtime> {
-    Builder::new_multi_thread().enable_all().thread_name("players").on_thread_start(give_way).build()
+    Builder::new_multi_thread().enable_all().thread_name("players").on_thread_start(lower_priority).build()
 }
 
-fn give_way() {
+fn lower_priority() {
     if let Err(error) = lower_thread_priority(NICENESS) {
         tracing::debug!(%error, "the players' threads keep their priority");
     }

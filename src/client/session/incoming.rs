@@ -47,9 +47,9 @@ impl Session {
                         self.has_unsaved |= message_type != message::LEFT;
                         // A `$left` from a previous room does not affect the current seat.
                         let is_out = message_type == message::LEFT && data["roomId"] == self.room_id.as_str();
-                        let goes_on = is_out.then(|| data["canReconnect"] == true);
+                        let can_reconnect = is_out.then(|| data["canReconnect"] == true);
                         self.take_message(message_type, data, update);
-                        match goes_on {
+                        match can_reconnect {
                             // The seat is kept, on this server or another. Disconnect to trigger a reconnect.
                             Some(true) if self.seat_token.is_some() => self.disconnect("the room has stopped here"),
                             Some(false) => self.seat_token = None,

@@ -316,12 +316,12 @@ impl Session {
         let usual = self.connect_timeout.next(self.config.connect_timeout, count).min(end.saturating_sub(now));
         let is_doubtful = count > 1 && self.addresses.is_doubtful(&url, now);
         let short = is_doubtful.then(|| self.connect_timeout.short(&url)).flatten().filter(|short| *short < usual);
-        let patience = short.unwrap_or(usual);
-        let connected = timeout(patience, Socket::connect(&url, &self.config)).await.unwrap_or_else(|_| {
+        let time_limit = short.unwrap_or(usual);
+        let connected = timeout(time_limit, Socket::connect(&url, &self.config)).await.unwrap_or_else(|_| {
             if short.is_none() {
                 self.connect_timeout.on_timeout();
             }
-            Err(format!("{} did not take the connection within {patience:?}", address::without_query(&url)))
+            Err(format!("{} did not take the connection within {time_limit:?}", address::without_query(&url)))
         });
         self.socket = Some(connected.inspect_err(|_| self.addresses.on_failed(url.clone(), self.started.elapsed()))?);
         self.connect_timeout.on_success(began.elapsed());
@@ -353,11 +353,11 @@ impl Session {
 
     /// Sends a call and waits for its answer. Other messages that arrive meanwhile are handled as usual.
     async fn exchange(&mut self, name: &'static str, input: Value, end: Duration) -> Result<Value, Failure> {
-        let patience = self.config.call_timeout.min(end.saturating_sub(self.started.elapsed()));
+        let time_limit = self.config.call_timeout.min(end.saturating_sub(self.started.elapsed()));
         let (own, text) = self.encode_call(name, input);
         self.check_size(&text).map_err(Failure::Final)?;
         let not_connected = || Failure::Lost("not connected".to_owned());
-        let answered = timeout(patience, async {
+        let answered = timeout(time_limit, async {
             let socket = self.socket.as_mut().ok_or_else(not_connected)?;
             socket.send(text).await.map_err(Failure::Lost)?;
             loop {
@@ -377,7 +377,7 @@ impl Session {
                 }
             }
         });
-        answered.await.unwrap_or_else(|_| Err(Failure::Lost(format!("`{name}` got no answer within {patience:?}"))))
+        answered.await.unwrap_or_else(|_| Err(Failure::Lost(format!("`{name}` got no answer within {time_limit:?}"))))
     }
 
     fn encode_call(&mut self, name: &str, input: Value) -> (u64, String) {

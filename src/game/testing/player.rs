@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// How long a player waits for something before the test fails.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 const RETRY: Duration = Duration::from_millis(50);
 
 /// A player in a [`TestCluster`](crate::game::TestCluster). Like a real client, it reconnects after a migration or a
@@ -85,14 +85,15 @@ impl TestPlayer {
         loop {
             self.seen.read();
             // A server without a lease would accept the message but not process it.
-            let server = self.present().filter(|server| server.manager.is_serving() && !server.dead.is_cancelled());
+            let server =
+                self.current_server().filter(|server| server.manager.is_serving() && !server.dead.is_cancelled());
             if !self.seen.has_moved
                 && let Some(server) = server
                 && server.manager.handle_message(self.id(), message_type, data.clone()).await.is_ok()
             {
                 return;
             }
-            self.come_back().await;
+            self.reconnect().await;
         }
     }
 
@@ -107,7 +108,7 @@ impl TestPlayer {
         self.last_request += 1;
         let id = self.last_request;
         let request = json!({ "id": id, "oldest": id, "type": request_type, "data": data });
-        let outcome = timeout(PATIENCE, async {
+        let outcome = timeout(TIMEOUT, async {
             let mut sent_on = None;
             loop {
                 let mut responses = self.seen.heard.extract_if(.., |(heard, _)| heard == RESPONSE);
@@ -123,7 +124,7 @@ impl TestPlayer {
                 }
             }
         });
-        outcome.await.unwrap_or_else(|_| Err(RequestError::TimedOut(format!("no answer within {PATIENCE:?}"))))
+        outcome.await.unwrap_or_else(|_| Err(RequestError::TimedOut(format!("no answer within {TIMEOUT:?}"))))
     }
 
     /// Waits until the state that this player sees satisfies `wanted`, and returns that state.
@@ -131,7 +132,7 @@ impl TestPlayer {
     /// # Panics
     /// If that does not happen within a minute.
     pub async fn sees(&mut self, wanted: impl Fn(&Value) -> bool) -> Value {
-        let outcome = timeout(PATIENCE, async {
+        let outcome = timeout(TIMEOUT, async {
             while !wanted(&self.seen.shown.state) {
                 self.listen().await;
             }
@@ -146,7 +147,7 @@ impl TestPlayer {
     /// # Panics
     /// If no such message arrives within a minute.
     pub async fn hears(&mut self, message_type: &str) -> Value {
-        let outcome = timeout(PATIENCE, async {
+        let outcome = timeout(TIMEOUT, async {
             loop {
                 let mut heard = self.seen.heard.drain(..);
                 if let Some((_, data)) = heard.find(|(heard, _)| heard == message_type) {
@@ -165,26 +166,26 @@ impl TestPlayer {
     /// Processes the next message, or reconnects if the room has moved or the server has died.
     async fn listen(&mut self) {
         if self.seen.has_moved {
-            return self.come_back().await;
+            return self.reconnect().await;
         }
-        let dead = self.present().map(|server| server.dead).unwrap_or_default();
+        let dead = self.current_server().map(|server| server.dead).unwrap_or_default();
         let message = tokio::select! {
             message = self.seen.queue.recv() => message,
             () = dead.cancelled() => None,
         };
         match message {
             Some(message) => self.seen.take(message),
-            None => self.come_back().await,
+            None => self.reconnect().await,
         }
     }
 
-    fn present(&self) -> Option<Server> {
+    fn current_server(&self) -> Option<Server> {
         self.servers.lock().get(self.server).cloned()
     }
 
     /// Tries each live server in turn until one accepts the session token.
-    async fn come_back(&mut self) {
-        let outcome = timeout(PATIENCE, async {
+    async fn reconnect(&mut self) {
+        let outcome = timeout(TIMEOUT, async {
             loop {
                 let living: Vec<(usize, Server)> = self.servers.lock().iter().cloned().enumerate().collect();
                 for (place, server) in living.into_iter().filter(|(_, server)| !server.dead.is_cancelled()) {

@@ -417,11 +417,11 @@ impl<R: Room> TestRoom<R> {
         while let Some(effect) = self.stage.effect() {
             match effect {
                 Effect::Remove { player_id, reason } => {
-                    self.tell(&player_id, &reason);
+                    self.send_left(&player_id, &reason);
                     self.remove(&player_id, &reason);
                 }
                 Effect::Dispose { reason } | Effect::Lost { reason } => {
-                    self.report_last(reason);
+                    self.run_disposal(reason);
                     return;
                 }
                 Effect::Save => {
@@ -455,14 +455,14 @@ impl<R: Room> TestRoom<R> {
         assert!(shown.is_ok(), "the state cannot be shown: {shown:?}");
     }
 
-    fn report_last(&mut self, reason: String) {
+    fn run_disposal(&mut self, reason: String) {
         self.show();
         let players = self.stage.context.players();
         for player in &players {
-            self.tell(player.id(), &reason);
+            self.send_left(player.id(), &reason);
         }
         for player in &players {
-            self.let_go(player.id(), &reason);
+            self.run_on_leave(player.id(), &reason);
         }
         let ended = now(self.hosted.on_dispose(&mut self.stage.context));
         assert!(ended.is_ok(), "on_dispose has failed: {ended:?}");
@@ -490,7 +490,7 @@ impl<R: Room> TestRoom<R> {
     }
 
     /// Sends `$left` to a player.
-    fn tell(&self, id: &PlayerId, reason: &str) {
+    fn send_left(&self, id: &PlayerId, reason: &str) {
         if let Some(player) = self.stage.context.player(id) {
             player.send_outgoing(&left_message(player.room_id(), reason, false));
         }
@@ -500,10 +500,10 @@ impl<R: Room> TestRoom<R> {
         if let Some(seen) = self.players.get_mut(id) {
             seen.leave();
         }
-        self.let_go(id, reason);
+        self.run_on_leave(id, reason);
     }
 
-    fn let_go(&mut self, id: &PlayerId, reason: &str) {
+    fn run_on_leave(&mut self, id: &PlayerId, reason: &str) {
         if let Some(player) = self.stage.remove(id) {
             let left = now(self.hosted.on_leave(&mut self.stage.context, &player, reason));
             assert!(left.is_ok(), "on_leave has failed: {left:?}");
