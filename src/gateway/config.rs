@@ -38,19 +38,18 @@ pub struct GatewayTls {
 /// What happens to players whose room is on another server.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum RedirectPolicy {
-    /// Clients that say that they follow redirects are redirected, if the other server's operator has set its public
-    /// address. For all others this gateway relays: it carries their packets to the other server and back.
+    /// Redirect a client if it declares that it follows redirects and the other server has a public address configured.
+    /// Otherwise relay its packets to and from the other server.
     #[default]
     Auto,
-    /// All are redirected.
+    /// Redirect every client.
     Always,
-    /// Nobody is: one public address serves the whole cluster.
+    /// Always relay, so that one public address serves the whole cluster.
     Never,
 }
 
 impl RedirectPolicy {
-    /// Whether a player is redirected. `follows`: its client says that it follows redirects; `public`: the other server's
-    /// operator has set its public address.
+    /// Whether to redirect, given whether the client `follows` redirects and the target has a `public` address.
     pub(super) fn redirects(self, follows: bool, public: bool) -> bool {
         match self {
             Self::Auto => follows && public,
@@ -82,16 +81,16 @@ pub struct GatewayConfig {
     pub tls: Option<GatewayTls>,
     /// The largest message from a player, in bytes; a larger one ends the connection with code 1009. Default 1 MiB.
     pub message_bytes_max: usize,
-    /// The largest `playerData` of a join, in bytes of JSON. A room's snapshot holds the data of all its players, so that
-    /// this times `max_players` must stay well below the largest snapshot. Default 16 KiB.
+    /// The largest `playerData` of a join, in bytes of JSON. A room's snapshot holds the data of all its players, so
+    /// this limit times `max_players` must stay well below the snapshot size limit. Default 16 KiB.
     pub player_data_bytes_max: usize,
     /// The maximum number of messages in a player's send queue; one more closes the connection. Default 1,024.
     pub send_queue: usize,
-    /// The maximum size of a player's send queue, in bytes; a message that does not fit closes the connection, unless it
-    /// is the only one. Default 4 MiB.
+    /// The maximum size of a player's send queue, in bytes; a message that does not fit closes the connection, unless
+    /// it is the only one. Default 4 MiB.
     pub send_queue_bytes: usize,
-    /// Packets per second that a player may send on average. Default 200. With it goes 1 KiB for each: what comes faster is
-    /// read later, once half of [`send_queue_bytes`](Self::send_queue_bytes) has come.
+    /// Packets per second that a player may send on average. Default 200. Also limits bandwidth to 1 KiB per allowed
+    /// packet: reads are throttled after a burst of half of [`send_queue_bytes`](Self::send_queue_bytes).
     pub packets_per_second: u32,
     /// Packets that a player may send in one burst. Default 400.
     pub packets_burst: u32,
@@ -100,16 +99,14 @@ pub struct GatewayConfig {
     /// Time between pings; a connection that is silent for 2.5 times as long is closed when the next ping is due.
     /// Default 10 s, so after 25 to 35 s of silence.
     pub ping_interval: Duration,
-    /// The maximum number of open connections. Fewer are let in if the system allows this process too few open files.
-    /// Default 10,000.
+    /// The maximum number of open connections. A low open-file limit of the process reduces it. Default 10,000.
     pub connections_max: usize,
-    /// The maximum number of connections from one network address, or from one IPv6 network of 64 bits. This machine's
-    /// own are not counted. Default 1,000.
+    /// The maximum number of connections from one IPv4 address or IPv6 /64 network. Loopback is exempt. Default 1,000.
     pub connections_per_address: usize,
-    /// Proxies that are believed when they name the player's address, in `X-Forwarded-For` or by the PROXY protocol.
-    /// Default none.
+    /// Proxies that are trusted to report the player's address, in `X-Forwarded-For` or by the PROXY protocol. Default
+    /// none.
     pub trusted_proxies: Vec<AddressRange>,
-    /// The web pages whose players are served; others than browsers always are. Default empty: all.
+    /// The origins from which browsers may connect. Other clients are not affected. Default empty, which allows all.
     pub origins: Vec<WebOrigin>,
     /// How long the HTTP handshake of a new connection may take. Default 10 s.
     pub handshake_timeout: Duration,

@@ -1,4 +1,4 @@
-//! The task of one WebSocket: carries out its player's calls, writes the send queue, and decides when to close.
+//! The task of one WebSocket: executes its player's calls, writes the send queue, and decides when to close.
 
 use std::{
     pin::pin,
@@ -37,15 +37,15 @@ use crate::{
     util::task::spawn,
 };
 
-/// The maximum number of waiting calls and messages of one connection. While there are that many, its socket is not read,
-/// and its client takes the server for dead: so what a player says while its room has no server must find place here.
+/// Capacity of a connection's queue of calls and messages. A full queue pauses reading, which can make the client time
+/// out, so the queue must hold everything that a player sends during a failover.
 const CALLS_WAITING: usize = 1024;
-/// While more bytes than this wait for a player to read them, its calls wait as well.
+/// A player's calls are paused while its send queue holds more than this many bytes.
 const UNREAD_BYTES_MAX: usize = 64 * 1024;
-/// How long a closing connection may take to write what is left.
+/// Timeout for flushing a closing connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Serves one connection until it ends. Its socket comes in a box, or the task would keep room for it twice.
+/// Serves one connection until it ends. The socket is boxed so that the future does not store it twice.
 pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Option<User>, shared: Arc<Shared>) {
     let config = &shared.config;
     let Some(player_id) = user.as_ref().map(|user| user.player_id.clone()).or_else(|| anonymous_id(rand::random()))
@@ -76,7 +76,7 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
     let (calls, queued) = mpsc::channel::<Waiting>(CALLS_WAITING);
     let reader = Reader::new(Arc::clone(&shared), connection.clone(), calls, Arc::clone(&state));
     let wire = Wire { shared: &shared, connection: &connection, state: &state, room_lost: &room_lost };
-    // Calls that the player sent before the end still take effect. A join among them sets the player's id.
+    // Calls received before the disconnect still run. A join among them sets the player's id.
     let (end, ()) = tokio::join!(wire.run(socket, reader, queue), carry_out_calls(&mut caller, queued));
     if !matches!(end, CloseReason::Closed | CloseReason::Stopping)
         && let Some((_, reason)) = end.code_and_text()
@@ -87,7 +87,7 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
     shared.disconnected(info);
 }
 
-/// Carries out the player's calls, and what the end of its seat asks for, until the reader has ended.
+/// Executes the player's calls and handles ended sessions, until the reader stops.
 async fn carry_out_calls(caller: &mut Caller, mut queued: mpsc::Receiver<Waiting>) {
     loop {
         caller.state.open(&queued, caller.seat.as_ref());
@@ -105,12 +105,12 @@ async fn carry_out_calls(caller: &mut Caller, mut queued: mpsc::Receiver<Waiting
         if !matches!(call, Call::RoomMessage(_)) {
             caller.connection.unwritten_at_most(UNREAD_BYTES_MAX).await;
         }
-        // Boxed, as above, to halve the memory of a connection that has no call.
+        // Boxing both futures halves the memory of an idle connection.
         Box::pin(caller.carry_out(call, memory)).await;
     }
 }
 
-/// The side of a connection that faces its socket.
+/// The socket I/O of a connection.
 struct Wire<'a> {
     shared: &'a Shared,
     connection: &'a Connection,
@@ -124,13 +124,13 @@ impl Wire<'_> {
         let transfers = Arc::clone(socket.get_ref().transfers());
         transfers.attach(self.connection);
         let (sink, stream) = (*socket).split();
-        // A task of its own: most of what a player sends needs nothing else of this one.
+        // Read in a separate task: most incoming packets do not need to wake this one.
         let incoming = Incoming { stream, transfers: Arc::clone(&transfers) };
         let mut reading = AbortOnDropHandle::new(spawn(reader.read(incoming)));
         let mut writing = pin!(write(sink, queue, self.connection, &self.shared.config, self.state, &transfers));
         let (read_end, (write_end, sink)) = tokio::select! {
             end = &mut reading => {
-                // The writer still writes what is queued, then ends as well.
+                // The writer flushes the queue and then stops.
                 self.connection.close();
                 (Some(end.unwrap_or(CloseReason::Gone)), writing.await)
             }
@@ -143,7 +143,7 @@ impl Wire<'_> {
             None if self.shared.permits.is_closed() => CloseReason::Stopping,
             None => write_end,
         };
-        // Rooms write nothing after the close frame.
+        // Stop rooms from writing after the close frame.
         self.connection.close();
         send_close(sink, end).await;
         if read_end.is_none() && matches!(end, CloseReason::Closed | CloseReason::Stopping | CloseReason::RoomLost) {
@@ -154,7 +154,7 @@ impl Wire<'_> {
     }
 }
 
-/// Writes what is queued, until the connection ends. Gives the socket back for its last frame.
+/// Writes queued messages until the connection ends. Returns the sink so that the caller can send the close frame.
 async fn write<S: Sink<Message> + Unpin>(
     mut sink: S,
     mut queue: SendQueue,
@@ -200,7 +200,7 @@ async fn write<S: Sink<Message> + Unpin>(
             }
             if queue.is_empty() { sink.flush().await } else { Ok(()) }
         };
-        // A player that does not read blocks this.
+        // The write blocks if the player stops reading.
         let sent = tokio::select! {
             biased;
             sent = sending => sent,
@@ -214,11 +214,11 @@ async fn write<S: Sink<Message> + Unpin>(
     (end, sink)
 }
 
-/// Returns once a player that takes no bytes has not been heard either until its deadline.
+/// Waits until the player's silence deadline passes during a blocked write.
 async fn wait_silence(transfers: &Transfers, state: &ConnectionState) {
     let began = Instant::now();
     loop {
-        // While its calls wait, nothing is read: then only that it takes no bytes counts.
+        // While reading is paused, measure from the start of the blocked write.
         let last = state.heard().map_or(began, |last| last.max(began));
         let end = transfers.silence_deadline(last);
         if Instant::now() >= end {
@@ -228,7 +228,7 @@ async fn wait_silence(transfers: &Transfers, state: &ConnectionState) {
     }
 }
 
-/// Returns `CLOSE_TIMEOUT` after the connection was closed; until then, writing may continue.
+/// Completes `CLOSE_TIMEOUT` after the connection is closed. Writing may continue until then.
 async fn wait_close_timeout(connection: &Connection) {
     connection.closed().await;
     tokio::time::sleep(CLOSE_TIMEOUT).await;
@@ -236,13 +236,13 @@ async fn wait_close_timeout(connection: &Connection) {
 
 async fn send_close(mut sink: SplitSink<PlayerSocket, Message>, end: CloseReason) {
     if matches!(end, CloseReason::Left | CloseReason::Gone) {
-        // The answer to the player's close frame was made when that was read; this writes it. A message that was just being
-        // sent was refused then, as if the player were gone.
+        // Flush the reply that tungstenite queued on reading the player's close frame. That frame also fails a write in
+        // progress, which is reported as `Gone`.
         let _ = timeout(CLOSE_TIMEOUT, sink.flush()).await;
     }
     if let Some((code, reason)) = end.code_and_text() {
         let frame = CloseFrame { code, reason: reason.into() };
-        // This may fail: the player may be gone already.
+        // Ignore errors: the player may have disconnected.
         let _ = timeout(CLOSE_TIMEOUT, sink.send(Message::Close(Some(frame)))).await;
     }
     if matches!(end, CloseReason::Oversize | CloseReason::InvalidFrame | CloseReason::InvalidUtf8) {
@@ -267,7 +267,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_closed_connection_ends_soon_however_much_is_queued_for_a_slow_reader() {
+    async fn slow_reader_cannot_delay_close_past_timeout() {
         let (connection, queue) = Connection::new(100);
         for _ in 0..100 {
             connection.send(Outgoing::Text("much".into()));

@@ -1,7 +1,7 @@
-//! What strangers send to a gateway, and the parts of its configuration that are texts of their own.
+//! Fuzzing entry points for the gateway's parsers of untrusted input and configuration values.
 //!
-//! A list for tests that feed it with bytes of any kind. Each function decodes as the program does, and encodes what it
-//! got again where there is a form for that; it returns `None` if there is none, or the bytes are refused.
+//! Each function decodes with the production code and re-encodes the result. It returns `None` if the input is rejected
+//! or the type has no encoder.
 
 use super::{
     AddressRange, WebOrigin,
@@ -16,7 +16,7 @@ use crate::{
     protocol::{Packet, check_message},
 };
 
-/// The names and the functions.
+/// The decoders by name.
 pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("player-message", message),
     ("proxy-header", |bytes| {
@@ -33,7 +33,7 @@ fn text(bytes: &[u8]) -> Option<&str> {
     std::str::from_utf8(bytes).ok()
 }
 
-/// A message of a player, up to what the gateway does with it.
+/// Validates and classifies a player's message without executing it.
 fn message(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut sorter = Sorter::new(1);
     if let Err(problem) = check_message(bytes) {

@@ -31,9 +31,9 @@ use crate::{
 
 /// How long a drained gateway waits until its players are back in their rooms.
 const RETURN_MAX: Duration = Duration::from_secs(2);
-/// How long a stop waits for the connections to end.
+/// How long shutdown waits for connections to close.
 const STOP_MAX: Duration = Duration::from_secs(3);
-/// How many new connections the system keeps until they are accepted. It may allow fewer (`net.core.somaxconn`).
+/// The TCP listen backlog. The OS may cap it (`net.core.somaxconn`).
 const BACKLOG: u32 = 4096;
 
 /// Why a gateway could not be started. No socket stays open.
@@ -44,7 +44,7 @@ pub enum GatewayError {
     Bind {
         /// The address.
         address: SocketAddr,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
     /// The certificate or its key cannot be used.
@@ -54,12 +54,12 @@ pub enum GatewayError {
         certificate: String,
         /// The key file.
         key: String,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// A listening socket that is not served yet. So its address can be registered before the first player joins.
+/// A gateway that is bound but not yet serving, so that its address can be registered before the first player joins.
 pub struct BoundGateway {
     listener: TcpListener,
     certificate: Option<Certificate>,
@@ -78,17 +78,17 @@ impl fmt::Debug for BoundGateway {
 }
 
 impl BoundGateway {
-    /// Where it listens.
+    /// Returns the local address of the listener.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// The queues that its players can enter.
+    /// The gateway's matchmaking queues.
     pub(crate) fn queues(&self) -> Queues {
         self.queues.clone()
     }
 
-    /// Has players relayed to rooms of other servers.
+    /// Sets the relay that connects players to rooms on other servers.
     pub(crate) fn relaying(self, relay: Option<Relay>) -> Self {
         Self { relay, ..self }
     }
@@ -98,7 +98,7 @@ impl BoundGateway {
         self.config.duplicate_join_policy == DuplicateJoinPolicy::AutoLeave
     }
 
-    /// Answers requests that are none of players with the game's own routes.
+    /// Sets the game's routes for plain HTTP requests.
     pub(crate) fn with_routes(self, routes: Option<Router>) -> Self {
         Self { routes, ..self }
     }
@@ -194,7 +194,7 @@ impl Gateway {
         })
     }
 
-    /// Where it listens.
+    /// Returns the local address of the listener.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -204,7 +204,7 @@ impl Gateway {
         self.shared.open.lock().len()
     }
 
-    /// Queues a message for every connection, and returns for how many.
+    /// Queues a message for every connection. Returns the number of connections that accepted it.
     pub fn broadcast(&self, message: &Outgoing) -> usize {
         let open = self.shared.open.lock().clone();
         open.values().filter(|connection| connection.send(message.clone())).count()
@@ -215,8 +215,7 @@ impl Gateway {
         self.shared.open.lock().get(&id).is_some_and(|connection| connection.send(message))
     }
 
-    /// Returns once the players that it brings back to their rooms are there, after all rooms have left this server. Waits 2
-    /// s at most.
+    /// After a drain, waits up to 2 s until the gateway has reconnected its players to their rooms' new owners.
     pub(crate) async fn players_returned(&self) {
         let players = &self.shared.bound_here;
         players.close();
@@ -236,7 +235,7 @@ impl Gateway {
     }
 }
 
-/// How many connections can be let in, if `wanted` are allowed; warns if they are fewer.
+/// Caps `wanted` to fit the open-file limit, and logs a warning if that lowers it.
 fn connections_within_limit(wanted: usize) -> usize {
     let Shares { limit, players, .. } = Shares::of_this_process();
     if players < wanted {

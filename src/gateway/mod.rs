@@ -1,21 +1,20 @@
 //! The WebSocket server for players. It speaks the [client protocol](crate::protocol).
 //!
-//! A [`Gateway`] accepts connections and turns their packets into calls of the room manager. It
-//! limits what players can use: the size, depth and rate of messages, the length of a player's send
-//! queue, the number of connections in all and from one address, the time for a handshake. It
-//! decides nothing about rooms, and it keeps no data after a connection has ended. Players whose room
-//! is on another server are [relayed](crate::relay), or redirected: [`RedirectPolicy`] says who.
+//! A [`Gateway`] accepts connections and turns their packets into calls to the room manager. It limits message size,
+//! depth and rate, send queue length, total and per-address connections, and handshake time. It makes no decisions
+//! about rooms, and keeps no data after a connection has ended. Players whose room is on another server are
+//! [relayed](crate::relay) or redirected, depending on the [`RedirectPolicy`].
 //!
-//! It also serves the client for browsers at `/roomraft.js`.
+//! The gateway also serves the browser client at `/roomraft.js`.
 //!
 //! ```text
 //! accept: limits, client address, origin ─► login ─► connection: one task for each player
 //!                                                      ├─ socket: reads packets ─ messages ─► the player's room
-//!                                                      └─ calls: joins, lists, queues, the return to a room that has moved
+//!                                                      └─ calls: joins, lists, queues, reconnects to moved rooms
 //! ```
 //!
-//! What players say goes straight to their room, and what rooms say straight to the players' sockets. Only what must wait
-//! for something goes through the connection's task.
+//! Players' messages go directly to their room, and rooms write directly to the players' sockets. A message goes
+//! through the connection's task only if it has to wait.
 
 mod accept;
 mod calls;

@@ -1,6 +1,6 @@
-//! The public addresses of other servers. Clients get a few of them, so that one address is enough to survive its server.
+//! The public addresses of other servers. Clients receive a few as fallbacks, so they need only one configured address.
 //!
-//! The list is read only when a server comes or goes, so a join costs the same in a fleet of any size.
+//! The list is read only when a server joins or leaves the cluster, so a join costs the same in a fleet of any size.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -15,12 +15,12 @@ use crate::{
     util::gather::Gather,
 };
 
-/// The attribute of a server without a relay whose operator has set its public address. A relay says that itself.
+/// Server attribute that marks the address as public. Servers with a relay use the relay's attribute instead.
 const PUBLIC: &str = "publicAddress";
-/// How many addresses a client gets.
+/// Maximum number of addresses sent to a client.
 const ANNOUNCED_MAX: usize = 3;
 
-/// Adds to the attributes of a server without a relay that its address is public.
+/// Marks the address of a server without a relay as public.
 pub(crate) fn publish_as_public(metadata: &Metadata) -> Metadata {
     metadata.with(PUBLIC, Some(true.into()))
 }
@@ -31,18 +31,18 @@ pub(super) struct OtherServers(Arc<Mutex<Addresses>>);
 
 #[derive(Debug, Default)]
 struct Addresses {
-    /// In this server's region.
+    /// Servers in this server's region.
     near: Vec<(ServerId, String)>,
     far: Vec<(ServerId, String)>,
 }
 
 impl OtherServers {
-    /// A few addresses by chance, so that the players of a dead server spread over the others.
+    /// Picks a few random addresses, so that the players of a dead server spread over the others.
     pub(super) fn sample(&self) -> Vec<String> {
         self.0.lock().sample()
     }
 
-    /// Keeps the list current, for ever.
+    /// Keeps the list up to date. Never returns.
     pub(super) async fn follow(self, manager: DistributedRoomManager) {
         let mut changes = manager.server_changes();
         loop {
@@ -84,7 +84,7 @@ impl Addresses {
         }
     }
 
-    /// Near ones first. The last is a far one if there is any: a whole region may fail.
+    /// Picks servers in this region first. The last pick is from another region if possible, in case this region fails.
     fn sample(&self) -> Vec<String> {
         let mut random = rand::rng();
         let near = self.near.choose_multiple(&mut random, ANNOUNCED_MAX - usize::from(!self.far.is_empty()));
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn only_public_addresses_of_other_servers_that_take_players_are_announced() {
+    fn only_online_public_servers_are_announced() {
         let servers = [
             public("own", "eu"),
             public("other", "eu"),
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_fleet_announces_two_near_servers_and_a_far_one_and_not_always_the_same() {
+    fn sample_has_two_near_servers_and_one_far() {
         let servers: Vec<_> =
             (0..50).flat_map(|n| ["eu", "us"].map(|region| public(&format!("{region}{n}"), region))).collect();
         let addresses = Addresses::of(&servers, &id("eu0"));

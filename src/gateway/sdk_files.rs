@@ -1,8 +1,8 @@
-//! The clients that every gateway serves: `GET /roomraft.js` and `GET /roomraft-steps.js`, each with its types in a `.d.ts`,
-//! and `GET /Roomraft.cs`.
+//! The clients that every gateway serves: `GET /roomraft.js` and `GET /roomraft-steps.js`, each with its types in a
+//! `.d.ts`, and `GET /Roomraft.cs`.
 //!
-//! Pages of any origin may load them: who may connect is decided elsewhere. Their sources are in `src/sdk`. The bundle
-//! `roomraft.js` is committed in the npm package `src/gateway/web`, so the crate builds without Node.
+//! Any origin may load these files; the origin check applies only to WebSockets. The sources are in `src/sdk`. The
+//! bundle `roomraft.js` is committed in the npm package `src/gateway/web`, so the crate builds without Node.
 
 use std::{io::Write, sync::LazyLock};
 
@@ -102,13 +102,13 @@ struct File {
 impl File {
     fn new(path: &'static str, kind: &'static str, content: &'static str) -> Self {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
-        // Nothing fails in memory; an empty file would be sent uncompressed.
+        // In-memory compression cannot fail. If it did, the file would be served uncompressed.
         let compressed = encoder.write_all(content.as_bytes()).and_then(|()| encoder.finish()).unwrap_or_default();
         Self { path, kind, content, compressed: compressed.into() }
     }
 }
 
-/// The answer to a request for one of the files; `None` if it asks for something else.
+/// Serves an SDK file. Returns `None` for any other request.
 pub(super) fn file(request: &Request) -> Option<Response> {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         return None;
@@ -119,7 +119,7 @@ pub(super) fn file(request: &Request) -> Option<Response> {
     let headers = [
         (header::CONTENT_TYPE, file.kind),
         (header::ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
-        // Browsers ask each time whether it is still the same, so that a page never has the client of an older server.
+        // Make browsers revalidate, so that a page never uses a cached client from an older server.
         (header::CACHE_CONTROL, "no-cache"),
         (header::VARY, "accept-encoding"),
         (header::ETAG, &tag),
@@ -134,7 +134,7 @@ pub(super) fn file(request: &Request) -> Option<Response> {
     })
 }
 
-/// Whether a header names this value.
+/// Whether the header contains `value`.
 fn has(headers: &HeaderMap, name: HeaderName, value: &str) -> bool {
     headers.get(name).and_then(|text| text.to_str().ok()).is_some_and(|text| text.contains(value))
 }
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_client_is_small() {
+    fn gzipped_browser_client_fits_in_15_kib() {
         let [client, ..] = &*FILES;
         assert!(client.compressed.len() <= 15 * 1024, "a page loads {} bytes", client.compressed.len());
     }

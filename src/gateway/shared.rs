@@ -1,4 +1,4 @@
-//! What all connections of a gateway share.
+//! State shared by all connections of a gateway.
 
 use std::{collections::HashMap, fmt, net::SocketAddr, sync::Arc};
 
@@ -22,28 +22,28 @@ use crate::{
     room::{Connection, ConnectionId, DistributedRoomManager},
 };
 
-/// The most connections that end at the same time.
+/// Maximum number of disconnects processed concurrently.
 pub(super) const ENDINGS_MAX: usize = 16;
 
-/// A player's connection, as the hooks get it.
+/// The connection details passed to the hooks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectionInfo {
-    /// Its number, unique in this process.
+    /// The connection's id, unique in this process.
     pub id: ConnectionId,
-    /// The player's network address, as far as it is known: that of a proxy, if the proxy is not trusted. The port is 0 if
-    /// a proxy has named only the address.
+    /// The player's network address, or the proxy's if that proxy is not trusted. The port is 0 if a proxy reported
+    /// none.
     pub remote: SocketAddr,
 }
 
-/// Who has opened a connection.
+/// Details of a client, from its handshake.
 #[derive(Debug, Clone)]
 pub(super) struct Visitor {
     pub(super) remote: SocketAddr,
-    /// By this number an old client is known again after a redirect; 0 = not at all.
+    /// Identifies an old client after a redirect; 0 if the client cannot be identified.
     pub(super) client_hash: u64,
-    /// By this number its reservations are counted; 0 = not at all.
+    /// Key for counting reservations per address; 0 if they are not counted.
     pub(super) address_hash: u64,
-    /// Why the token in its URL was not accepted.
+    /// The error, if the token in the URL was rejected.
     pub(super) token_refusal: Option<AuthError>,
 }
 
@@ -84,18 +84,18 @@ pub(super) struct Shared {
     pub(super) call_budget: CallBudget,
     pub(super) open: Mutex<HashMap<ConnectionId, Connection>>,
     pub(super) tasks: TaskTracker,
-    /// One for each connection that ends.
+    /// Limits concurrent disconnects.
     pub(super) endings: Semaphore,
-    /// Players that must be brought back to their rooms if these leave this server, and those that are on their way.
+    /// Tracks players of local rooms whom the gateway must reconnect after a move, until they are reconnected.
     pub(super) bound_here: TaskTracker,
-    /// The way to rooms of other servers; `None`: players are redirected there.
+    /// The relay to rooms on other servers. If `None`, players are redirected.
     pub(super) relay: Option<Relay>,
     pub(super) other_servers: OtherServers,
     pub(super) room_lists: RoomLists,
     pub(super) queues: Queues,
-    /// Counts what players send.
+    /// Counts messages received from players.
     pub(super) messages: Counter,
-    /// The game's own, for requests that are none of players.
+    /// The game's routes for plain HTTP requests.
     pub(super) routes: Option<Router>,
 }
 
@@ -105,17 +105,17 @@ impl Shared {
         self.config.trusted_proxies.iter().any(|range| range.contains(address.ip()))
     }
 
-    /// Has the game's login check a token, within the time limit of a handshake.
+    /// Passes a token to the authenticator, with the handshake timeout.
     pub(super) async fn authenticate(&self, token: &str) -> Result<User, AuthError> {
         let asked = timeout(self.config.handshake_timeout, self.authenticator.authenticate(token)).await;
         asked.map_err(|_| AuthError::late())?.and_then(User::checked)
     }
 
-    /// Waits until a connection whose player is gone may end. When thousands of players leave in the same moment, their
-    /// rooms would otherwise do nothing else for seconds, and a player who joins meanwhile would wait behind all of them.
+    /// Throttles disconnects. Without this, thousands of simultaneous disconnects would occupy the rooms for seconds
+    /// and delay new joins.
     pub(super) async fn turn_to_end(&self) {
         let _turn = self.endings.acquire().await;
-        // The turn lasts until the tasks that are ready now have run: so the next ones come as fast as the processor allows.
+        // Hold the permit until the other ready tasks have run, so that the rate adapts to the available CPU.
         tokio::task::yield_now().await;
     }
 

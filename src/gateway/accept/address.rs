@@ -1,4 +1,4 @@
-//! Whose connection it is: the player's network address, behind proxies that the operator trusts.
+//! Determines a player's IP address, also behind trusted proxies.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -13,7 +13,7 @@ use crate::util::customer_address::customer_address;
 /// Headers that show that a request came through a proxy.
 const PROXY_HEADERS: [&str; 6] =
     ["x-forwarded-for", "forwarded", "via", "x-real-ip", "cf-connecting-ip", "true-client-ip"];
-/// Headers that are the same whenever the same program connects, and differ between programs.
+/// Headers that identify the client software and stay the same across its connections.
 const SOFTWARE_HEADERS: [&str; 7] = [
     "user-agent",
     "accept-language",
@@ -29,7 +29,7 @@ const SOFTWARE_HEADERS: [&str; 7] = [
 pub struct AddressRange {
     /// Any address in the range.
     address: IpAddr,
-    /// How many bits all its addresses have in common.
+    /// Prefix length.
     bits: u8,
 }
 
@@ -61,10 +61,10 @@ impl FromStr for AddressRange {
     }
 }
 
-/// Who sent a request, as far as it can be known.
+/// The source address of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::gateway) struct Sender {
-    /// The nearest address that is no trusted proxy; without a port if a header named it.
+    /// The nearest hop that is not a trusted proxy. The port is 0 if the header has none.
     pub(in crate::gateway) address: SocketAddr,
     /// Whether this is the player's own address, and not that of a proxy or of a whole network behind one.
     pub(in crate::gateway) is_own: bool,
@@ -76,7 +76,7 @@ pub(super) fn sender(remote: SocketAddr, headers: &HeaderMap, trusted: &[Address
     if !is_trusted(remote.ip()) {
         return Sender { address: remote, is_own: !PROXY_HEADERS.iter().any(|name| headers.contains_key(*name)) };
     }
-    // Each proxy adds the address from which it got the request at the end; what is further left may be made up.
+    // Each proxy appends its peer's address. Entries to the left of an untrusted hop may be forged.
     let lines = headers.get_all("x-forwarded-for").iter().filter_map(|line| line.to_str().ok());
     let mut hops: Vec<&str> = lines.flat_map(|line| line.split(',')).collect();
     let mut address = remote;
@@ -89,15 +89,15 @@ pub(super) fn sender(remote: SocketAddr, headers: &HeaderMap, trusted: &[Address
     Sender { address, is_own: false }
 }
 
-/// An address as proxies write it: with or without a port.
+/// Parses an `X-Forwarded-For` entry, with or without a port.
 pub(in crate::gateway) fn hop_address(text: &str) -> Option<SocketAddr> {
     let text = text.trim().trim_matches('"');
     let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
     bare.parse().map(|address| SocketAddr::new(address, 0)).or_else(|_| text.parse()).ok()
 }
 
-/// By this number an old client that has lost its reservation is known again, on all servers of the cluster: a hash of
-/// its address and of the headers that its software sends. 0 if its own address is not known.
+/// Hashes a client's address and software headers, so that any server can recognize an old client that has lost its
+/// reservation. Returns 0 if the client's own address is unknown.
 pub(in crate::gateway) fn client_hash(sender: Sender, headers: &HeaderMap) -> u64 {
     if !sender.is_own {
         return 0;
@@ -112,12 +112,12 @@ pub(in crate::gateway) fn client_hash(sender: Sender, headers: &HeaderMap) -> u6
             hash.update(value.as_bytes());
         }
     }
-    // The registry lets only clients with an even number take up a seat that is held for it.
+    // The registry matches a held seat to a client only if the hash is even.
     (first_bytes(hash) & !1).max(2)
 }
 
-/// By this number the seats are counted that one address holds for players who have not come: a hash of the address
-/// alone, and always odd. 0 = not counted: this machine, and addresses that may be those of many players.
+/// Hashes the address alone, to count held seats per address. The hash is always odd. Returns 0 (not counted) for
+/// loopback and for addresses that many players may share.
 pub(in crate::gateway) fn address_hash(sender: Sender) -> u64 {
     let address = customer_address(sender.address.ip());
     if !sender.is_own || address.is_loopback() {
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_contains_its_addresses_and_no_others() {
+    fn range_contains_only_its_addresses() {
         for (range, inside, outside) in [
             ("10.0.0.0/8", "10.255.0.1", "11.0.0.0"),
             ("10.1.2.3", "10.1.2.3", "10.1.2.2"),
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn only_trusted_proxies_are_believed_and_only_their_own_part() {
+    fn forwarded_for_is_read_only_from_trusted_hops() {
         let own = |address: &str| (address.to_owned(), true);
         let shared = |address: &str| (address.to_owned(), false);
         let trusted = ["10.0.0.0/8", "::1"];
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_is_known_by_its_address_and_its_software() {
+    fn client_hash_depends_on_address_and_software() {
         let at = |address: &str, is_own| Sender { address: SocketAddr::new(address.parse().unwrap(), 1), is_own };
         let fox = headers(&[("user-agent", "fox"), ("x-other", "1")]);
         let hash = client_hash(at("5.5.5.5", true), &fox);

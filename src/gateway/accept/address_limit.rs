@@ -1,4 +1,4 @@
-//! Counts the connections of each network address, so that one address cannot take every place.
+//! Limits connections per IP address, so that one address cannot fill the gateway.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -13,16 +13,16 @@ use parking_lot::Mutex;
 
 use crate::util::customer_address::customer_address;
 
-/// The connections of all addresses.
+/// Connection counts by address.
 #[derive(Debug)]
 pub(in crate::gateway) struct AddressLimit {
     each_max: usize,
     present: Mutex<HashMap<IpAddr, usize>>,
-    /// Whether the operator was told that somebody was refused.
+    /// Whether the one-time warning about a rejected connection was logged.
     told: AtomicBool,
 }
 
-/// One connection in the count, until it is dropped.
+/// Guard that decrements its address's connection count when dropped.
 #[derive(Debug)]
 pub(in crate::gateway) struct Counted {
     address_limit: Arc<AddressLimit>,
@@ -34,10 +34,10 @@ impl AddressLimit {
         Self { each_max, present: Mutex::default(), told: AtomicBool::new(false) }
     }
 
-    /// Counts one more connection of an address. This machine's own connections are not counted.
+    /// Counts a new connection from `address`. Loopback connections are not counted.
     ///
     /// # Errors
-    /// For people, if the address has its maximum already.
+    /// Returns a message for the client if the address has reached its limit.
     pub(in crate::gateway) fn enter(self: &Arc<Self>, address: IpAddr) -> Result<Option<Counted>, String> {
         let address = customer_address(address);
         if address.is_loopback() {
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_gets_its_share_and_no_more_until_a_connection_ends() {
+    fn address_at_its_limit_is_rejected() {
         let address_limit = Arc::new(AddressLimit::new(2));
         let enter = |address: &str| address_limit.enter(address.parse().unwrap());
         let (first, _second) = (enter("5.5.5.5").unwrap(), enter("::ffff:5.5.5.5").unwrap());
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_kept_of_those_who_are_gone() {
+    fn closed_connections_leave_no_entries() {
         let address_limit = Arc::new(AddressLimit::new(2));
         for host in 1..200 {
             drop(address_limit.enter(IpAddr::from([5, 5, 5, host])));

@@ -1,4 +1,4 @@
-//! The certificate of `wss://`. It is read again when its files change, so that it can be renewed while players play.
+//! The `wss://` certificate, reloaded when its files change so that a renewal needs no restart.
 
 use std::{error::Error, sync::Arc};
 
@@ -13,7 +13,7 @@ use crate::{
     util::{changing_files::ChangingFiles, saved_text::shown_path, task::spawn, threads},
 };
 
-/// The newest usable certificate of the files. Cheap to clone.
+/// The last certificate that loaded successfully. Cheap to clone.
 #[derive(Clone)]
 pub(in crate::gateway) struct Certificate {
     loaded: Arc<RwLock<Loaded>>,
@@ -26,10 +26,10 @@ struct Loaded {
 }
 
 impl Certificate {
-    /// Reads the files, and again when they change, as long as the certificate is used.
+    /// Loads the files, and reloads them on every change until the last clone is dropped.
     ///
     /// # Errors
-    /// [`GatewayError::Tls`] if they cannot be used. Later errors are logged, and the last good certificate stays.
+    /// [`GatewayError::Tls`] if the files cannot be used. Later errors are logged, and the last good certificate stays.
     pub(in crate::gateway) async fn read(files: GatewayTls) -> Result<Self, GatewayError> {
         let mut changes = ChangingFiles::new([files.certificate.clone(), files.key.clone()]);
         let loaded = Arc::new(RwLock::new(load(&files).await?));
@@ -42,7 +42,7 @@ impl Certificate {
                         *renewed.write() = new;
                         tracing::info!("players get the renewed certificate from now on");
                     }
-                    // Of its two files perhaps only one is written yet.
+                    // Only one of the two files may have been replaced so far.
                     Err(error) => tracing::warn!(%error, "the renewed certificate cannot be used yet"),
                 }
             }

@@ -8,16 +8,16 @@ use axum::{
 };
 use tokio_tungstenite::tungstenite::{Error, error::ProtocolError, handshake::server::create_response_with_body};
 
-/// Subprotocol names that describe what the gateway speaks.
+/// Subprotocols that the gateway selects first if the client offers them.
 const PREFERRED_SUBPROTOCOLS: [&str; 2] = ["roomraft", "json"];
 
-/// What a request asks for.
+/// The result of parsing a request as a WebSocket handshake.
 pub(in crate::gateway) enum Handshake {
-    /// A WebSocket, which this response opens.
+    /// A valid handshake, with the response that accepts it.
     Valid(Response),
-    /// A WebSocket, but the request is faulty.
+    /// A malformed handshake.
     Invalid(StatusCode, &'static str),
-    /// No WebSocket.
+    /// An ordinary HTTP request.
     PlainHttp,
 }
 
@@ -61,7 +61,8 @@ pub(in crate::gateway) fn refusal(status: StatusCode, text: &str) -> Response {
     }
 }
 
-/// Browsers fail the connection unless the server selects one of their subprotocols, and some engines always request one.
+/// Browsers fail the connection unless the server selects one of their subprotocols, and some engines always request
+/// one.
 fn subprotocol(headers: &HeaderMap) -> Option<HeaderValue> {
     let lines = headers.get_all(header::SEC_WEBSOCKET_PROTOCOL).iter().filter_map(|line| line.to_str().ok());
     let names = lines.flat_map(|line| line.split(',')).map(str::trim).filter(|name| !name.is_empty());

@@ -1,4 +1,4 @@
-//! Accepts connections and upgrades them to WebSockets. Each counts from the moment when it is accepted.
+//! Accepts connections and upgrades them to WebSockets. A connection counts against the limits once it is accepted.
 
 pub(super) mod address;
 pub(super) mod address_limit;
@@ -55,31 +55,31 @@ use crate::util::{
     task::spawn,
 };
 
-/// How many bytes are read of a player at once. Each connection keeps such a buffer, and the library clears it before every
-/// read: with 8 KiB that alone empties the processor's caches. Most packets are small; larger ones take several reads.
+/// Size of each connection's read buffer. Tungstenite zeroes the buffer before every read, which at 8 KiB thrashes the
+/// CPU caches. Most packets are small; larger ones take several reads.
 const READ_BYTES: usize = 1024;
-/// How much of a player's queue is written at once. A WebSocket keeps this memory once it has needed it.
+/// Size of each connection's write buffer. A WebSocket never frees this memory once it is allocated.
 const WRITE_BYTES: usize = 8 * 1024;
 
-/// What is known of a connection when its request arrives.
+/// Connection details for the request handler.
 #[derive(Clone)]
 struct Accepted {
     remote: SocketAddr,
-    /// The connection's place, which the WebSocket takes over.
+    /// The connection's permit, which moves to the WebSocket on upgrade.
     place: Arc<Mutex<Place>>,
 }
 
-/// The error says why there is none.
+/// A connection's permit, or the HTTP status and message to reject it with.
 type Place = Result<Permit, (StatusCode, String)>;
 
-/// A place among the connections of the gateway, and among those of its address.
+/// Counts a connection against the gateway's total and per-address limits.
 struct Permit {
     _of_all: OwnedSemaphorePermit,
-    /// None if the connection is not counted, or came from a trusted proxy: then the request shows the address.
+    /// `None` for loopback, and for a trusted proxy until the request reveals the player's address.
     of_address: Option<Counted>,
 }
 
-/// Accepts connections until `stopping`.
+/// Accepts connections until `stopping` is cancelled.
 pub(super) async fn accept_all(
     listener: TcpListener,
     certificate: Option<Certificate>,
@@ -105,7 +105,7 @@ pub(super) async fn accept_all(
             let accepted = Accepted { remote, place: Arc::new(Mutex::new(place)) };
             let (router, certificate, shared) = (router.clone(), certificate.clone(), Arc::clone(&shared));
             spawn(async move {
-                // What breaks before there is a WebSocket concerns nobody else.
+                // An error before the upgrade affects only this connection.
                 let _ = answer(stream, certificate, router, accepted, &shared).await;
                 drop(refusal);
             });
@@ -122,7 +122,7 @@ fn place(shared: &Shared, remote: SocketAddr) -> Place {
     Ok(Permit { _of_all: of_all, of_address: count_address(shared, remote)? })
 }
 
-/// Counts a connection for its address, unless that is of a trusted proxy.
+/// Counts a connection against the per-address limit. Trusted proxies are exempt.
 fn count_address(shared: &Shared, address: SocketAddr) -> Result<Option<Counted>, (StatusCode, String)> {
     if shared.is_proxy(address) {
         return Ok(None);
@@ -152,13 +152,13 @@ async fn answer(
     Ok(())
 }
 
-/// Answers the request, which ends the connection unless it is upgraded; an upgraded connection goes on in a task of its own.
+/// Serves HTTP until the connection closes or is upgraded. An upgraded connection continues in its own task.
 async fn serve_request(stream: HttpStream, service: Router, limit: Duration) {
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limit)
         .serve_connection(TokioIo::new(stream), TowerToHyperService::new(service));
-    // TCP health checks reset their connections or leave them idle, which is an error too.
+    // Count only parse errors: TCP health checks cause resets and timeouts.
     if connection.with_upgrades().await.is_err_and(|error| error.is_parse()) {
         count_refused();
     }
@@ -205,12 +205,13 @@ async fn upgrade(
     if let Some(token) = token.filter(|_| user.is_none()) {
         match shared.authenticate(&token).await {
             Ok(known) => user = Some(known),
-            // Browsers hide the reason for a refused handshake, and `ReconnectRoom` must work after the token has expired.
+            // Browsers hide the reason for a refused handshake, and `ReconnectRoom` must work after the token has
+            // expired.
             Err(refusal) => visitor.token_refusal = Some(refusal),
         }
     }
     spawn(async move {
-        // Otherwise the player was gone before the answer.
+        // The upgrade fails if the player disconnected before the response.
         if let Some(socket) = upgraded(upgrade, &shared.config).await {
             let tasks = shared.tasks.clone();
             tasks.track_future(connection::serve(socket, visitor, user, shared)).await;
@@ -220,7 +221,7 @@ async fn upgrade(
     response
 }
 
-/// Answers what is no WebSocket.
+/// Handles a plain HTTP request.
 async fn answer_page(shared: &Shared, request: Request) -> Response {
     if let Some(file) = sdk_files::file(&request) {
         return file;
@@ -235,12 +236,11 @@ async fn answer_page(shared: &Shared, request: Request) -> Response {
         }
         return prefixed.unwrap_or_else(|| handshake::refusal(StatusCode::UPGRADE_REQUIRED, text));
     };
-    // A router always has an answer.
     let response = TowerToHyperService::new(routes).call(request).await.unwrap_or_else(|never| match never {});
     prefixed.filter(|_| response.status() == StatusCode::NOT_FOUND).unwrap_or(response)
 }
 
-/// The browser client at a path such as `/game/roomraft.js`, for proxies that do not strip their prefix.
+/// Serves the browser client at a path such as `/game/roomraft.js`, for proxies that do not strip their prefix.
 fn web_file_under_prefix(request: &Request) -> Option<Response> {
     let path = request.uri().path();
     let name = &path[path.rfind("/roomraft")?..];
@@ -249,7 +249,7 @@ fn web_file_under_prefix(request: &Request) -> Option<Response> {
     sdk_files::file(&stripped)
 }
 
-/// The WebSocket, once the answer to its request is sent.
+/// Waits for the upgrade to complete, and returns the WebSocket.
 async fn upgraded(upgrade: OnUpgrade, config: &GatewayConfig) -> Option<Box<PlayerSocket>> {
     let (stream, read) = Socket::of(upgrade.await.ok()?, Arc::new(Transfers::new(config.ping_interval)))?;
     let bytes_max = config.message_bytes_max;
@@ -258,11 +258,11 @@ async fn upgraded(upgrade: OnUpgrade, config: &GatewayConfig) -> Option<Box<Play
         .max_frame_size(Some(bytes_max))
         .read_buffer_size(READ_BYTES)
         .write_buffer_size(WRITE_BYTES);
-    // A copy: the WebSocket keeps the memory that it gets, and these few bytes are part of 8 KiB.
+    // Copy the few bytes already read, or the WebSocket would keep their whole 8 KiB buffer.
     Some(Box::new(WebSocketStream::from_partially_read(stream, read.to_vec(), Role::Server, Some(config)).await))
 }
 
-/// Takes the connection's place; one that came through a trusted proxy is now counted for the player's address.
+/// Takes the connection's permit. Behind a trusted proxy, also applies the limit of the player's address.
 fn take_place(shared: &Shared, place: &Mutex<Place>, sender: Sender) -> Place {
     let taken = Err((StatusCode::BAD_REQUEST, "one connection carries one WebSocket".to_owned()));
     let mut permit = std::mem::replace(&mut *place.lock(), taken)?;

@@ -1,5 +1,5 @@
-//! The PROXY protocol, versions 1 and 2: a proxy that does not read HTTP names the player's address before the first
-//! byte of the player. Read only from proxies that the operator trusts.
+//! The PROXY protocol, versions 1 and 2, by which a TCP proxy sends the player's address ahead of the player's data.
+//! The header is accepted only from trusted proxies.
 
 use std::{
     io,
@@ -8,23 +8,23 @@ use std::{
 
 use tokio::{io::AsyncReadExt, net::TcpStream};
 
-/// The longest line of version 1, with its end.
+/// Maximum length of a version 1 line, including CRLF.
 const LINE_BYTES_MAX: usize = 107;
 const LINE_START: [u8; 6] = *b"PROXY ";
 const BINARY_START: [u8; 12] = *b"\r\n\r\n\0\r\nQUIT\n";
-/// The longest part of version 2 after its first 16 bytes that is read: the addresses and a proxy's own additions.
+/// Maximum length of the addresses and extensions that follow the first 16 bytes of a version 2 header.
 const REST_BYTES_MAX: usize = 4096;
 
-/// Reads the header, if the connection begins with one; no byte of the player is taken. `None` if there is no header, or
-/// if it names no address, as that of a proxy's own health check.
+/// Reads the header, if any, without consuming the player's data. Returns `None` if there is no header or it has no
+/// address, as in a proxy's health check.
 pub(in crate::gateway) async fn read(stream: &mut TcpStream) -> io::Result<Option<SocketAddr>> {
     let mut first = [0; LINE_START.len()];
-    // Proxies write the header at once, so its start comes in one piece.
+    // Proxies send the header in a single write, so one peek is enough.
     stream.peek(&mut first).await?;
     match first {
         LINE_START => read_line(stream).await,
         [b'\r', ..] => read_binary(stream).await,
-        // A player's request, perhaps a POST, or TLS.
+        // No header: this is an HTTP request (possibly a POST) or a TLS handshake.
         _ => Ok(None),
     }
 }
@@ -56,7 +56,7 @@ fn malformed() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "a malformed PROXY header")
 }
 
-/// The source in `PROXY TCP4 source destination port port`.
+/// Parses the source address from `PROXY TCP4 source destination port port`.
 pub(in crate::gateway) fn source_in_line(line: &[u8]) -> io::Result<Option<SocketAddr>> {
     let text = std::str::from_utf8(line).map_err(|_| malformed())?;
     let words: Vec<&str> = text.split_whitespace().collect();
@@ -75,7 +75,7 @@ pub(in crate::gateway) fn source_in_binary(head: [u8; 16], rest: &[u8]) -> io::R
     if head[..12] != BINARY_START || version != 2 || command > 1 {
         return Err(malformed());
     }
-    // Both addresses, then both ports.
+    // Layout: source address, destination address, source port, destination port.
     match (command, family, rest) {
         (1, 1, [a, b, c, d, _, _, _, _, high, low, ..]) => {
             Ok(Some(SocketAddr::from(([*a, *b, *c, *d], u16::from_be_bytes([*high, *low])))))
@@ -95,7 +95,7 @@ mod tests {
 
     use super::*;
 
-    /// What is read of a connection that begins with `bytes`, and what is left for the player's request.
+    /// Sends `bytes` on a new connection. Returns the parsed source address and the unread bytes.
     async fn begun_with(bytes: &[u8]) -> (io::Result<Option<SocketAddr>>, Vec<u8>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut proxy = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
@@ -104,7 +104,7 @@ mod tests {
         drop(proxy);
         let source = read(&mut stream).await;
         let mut left = Vec::new();
-        // After a refusal this may fail.
+        // This read may fail after a malformed header.
         let _ = stream.read_to_end(&mut left).await;
         (source, left)
     }
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn both_versions_name_the_player_and_leave_its_request() {
+    async fn v1_and_v2_parse_without_consuming_the_request() {
         let mut v6 = [0_u8; 36];
         (v6[15], v6[33]) = (1, 80);
         let v4 = [5, 6, 7, 8, 1, 1, 1, 1, 0, 80, 1, 187, 3, 0, 0];

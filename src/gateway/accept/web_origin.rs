@@ -1,4 +1,4 @@
-//! The web pages whose players a gateway serves.
+//! The web origins from which browsers may connect.
 
 use std::str::FromStr;
 
@@ -8,7 +8,7 @@ use std::str::FromStr;
 pub struct WebOrigin(String);
 
 impl WebOrigin {
-    /// Whether it is the one in a browser's `Origin` header.
+    /// Whether this origin matches the value of an `Origin` header.
     pub(in crate::gateway) fn is(&self, header: &[u8]) -> bool {
         std::str::from_utf8(header).is_ok_and(|text| text.parse() == Ok(self.clone()))
     }
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_origin_is_the_same_however_it_is_written() {
+    fn origins_are_normalized_before_comparison() {
         let page: WebOrigin = "https://Play.example.com:443/".parse().unwrap();
         assert!(page.is(b"https://play.example.com"));
         for other in ["http://play.example.com", "https://play.example.com.evil.net", "https://example.com", "null", ""]

@@ -1,6 +1,6 @@
-//! Limits the calls that make a server search, wait for the cluster or run the game's login, for each network address.
+//! Per-address rate limit for expensive calls: searches, cluster reads and logins.
 //!
-//! The limit on packets holds for one connection, and an address can open many, one after the other too.
+//! The packet rate limit is not enough: it applies per connection, and an address can keep opening new ones.
 
 use std::{collections::HashMap, net::IpAddr, time::Duration};
 
@@ -13,16 +13,16 @@ use crate::{
     util::{customer_address::customer_address, rate::Budget},
 };
 
-/// Of naming a room that is not there, which may be a guess at a private room's code.
+/// Cost of requesting a room that does not exist, which may be an attempt to guess a private room's code.
 pub(super) const MISS_PRICE: u32 = 20;
 const CALL_PRICE: u32 = 2;
 const LISTED_ROOMS_PER_POINT: usize = 100;
-/// An address gets one point a second for each connection that it may have, and at least this many.
+/// Lower bound of the refill rate, which is otherwise one point per second per allowed connection.
 const POINTS_PER_SECOND_MIN: u32 = 100;
-/// It may spend the points of this time at once: all players of a school come back after an outage.
+/// Burst allowance, as refill time. Lets all players behind one address (a school, say) reconnect after an outage.
 const BURST: Duration = Duration::from_secs(30);
 
-/// The points that all addresses have spent.
+/// Tracks the points spent by each address.
 pub(in crate::gateway) struct CallBudget {
     points_per_second: u32,
     spent: Mutex<Spent>,
@@ -34,7 +34,7 @@ struct Spent {
     next_cleanup: Option<Instant>,
 }
 
-/// What a call costs before it is carried out; `None` if it is not limited here.
+/// Returns a call's up-front cost, or `None` if this limit does not apply to it.
 pub(super) fn price(call: &Call) -> Option<(&CallId, u32)> {
     match call {
         Call::List { id, .. }
@@ -42,15 +42,15 @@ pub(super) fn price(call: &Call) -> Option<(&CallId, u32)> {
         | Call::Info { id, .. }
         | Call::FindMatch { id, .. }
         | Call::Authenticate { id, .. } => Some((id, CALL_PRICE)),
-        // Only a miss costs, but a guess that is right must be refused as well.
+        // Only misses are charged, but an address that is over budget must be rejected even if it guesses right.
         Call::Join { id, input, .. } => input.room_id.is_some().then_some((id, 0)),
-        // A made-up session token names a room too.
+        // A forged session token can also probe for a room id.
         Call::Reconnect { id, .. } => Some((id, 0)),
         Call::Leave { .. } | Call::LeaveQueue { .. } | Call::RoomMessage(_) => None,
     }
 }
 
-/// What a list of this many rooms costs besides.
+/// The additional cost of listing this many rooms.
 pub(super) fn list_price(rooms: usize) -> u32 {
     u32::try_from(rooms / LISTED_ROOMS_PER_POINT).unwrap_or(u32::MAX)
 }
@@ -62,7 +62,7 @@ impl CallBudget {
     }
 
     /// # Errors
-    /// For the player, if its address has no points left.
+    /// Returns a message for the player if the address has no points left.
     pub(in crate::gateway) fn check(&self, address: IpAddr, now: Instant) -> Result<(), String> {
         let spent = self.spent.lock().by_address.get(&customer_address(address)).copied().unwrap_or_default();
         if !spent.debt(now, BURST).is_zero() {
@@ -74,7 +74,7 @@ impl CallBudget {
         Ok(())
     }
 
-    /// This machine's own calls are free.
+    /// Deducts `points` from the address's budget. Loopback is exempt.
     pub(in crate::gateway) fn charge(&self, address: IpAddr, points: u32, now: Instant) {
         let address = customer_address(address);
         if points == 0 || address.is_loopback() {
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_school_fits_and_a_greedy_address_gets_the_steady_rate() {
+    fn budget_allows_bursts_and_limits_sustained_rate() {
         let (budget, start) = (CallBudget::new(1000), Instant::now());
         let (school, greedy) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
         let spend =

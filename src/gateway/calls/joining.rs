@@ -1,4 +1,4 @@
-//! `JoinRoom` and `ReconnectRoom`: checks a player's call, hands it to the manager, and answers.
+//! `JoinRoom` and `ReconnectRoom`: validates the call, passes it to the room manager and sends the response.
 
 use std::time::Duration;
 
@@ -24,15 +24,15 @@ use crate::{
     },
 };
 
-/// Player data may have one value for this many bytes of its limit: small objects take far more memory than text.
+/// The byte limit of player data divided by this is its limit on JSON values. Small objects use far more memory than
+/// strings.
 const PLAYER_DATA_VALUE_BYTES: usize = 8;
-/// How many rooms a player may name that are not there before each further answer takes a while, so that nobody finds a
-/// private room by guessing.
+/// After this many requests for unknown rooms, further misses are delayed to prevent guessing private rooms.
 const MISSES_MAX: u32 = 5;
 const MISS_PAUSE: Duration = Duration::from_secs(1);
 
 struct Admitted {
-    /// Whether the join costs the player a seat that it has by another connection.
+    /// Whether the join releases a seat that the player holds on another connection.
     displaces: bool,
     was_in_room: bool,
 }
@@ -69,7 +69,7 @@ impl Caller {
         self.settle_seats(before).await;
     }
 
-    /// Checks whether the player may join, and gives up the seat that it cannot keep. The error is for the player.
+    /// Checks whether the player may join, and releases any conflicting seat. The error is sent to the player.
     async fn admit(&mut self, input: &JoinRoomInput) -> Result<Admitted, (ErrorCode, String)> {
         let (manager, config) = (&self.shared.manager, &self.shared.config);
         check_size(input, config.player_data_bytes_max).map_err(|problem| (ErrorCode::InvalidRequest, problem))?;
@@ -92,7 +92,7 @@ impl Caller {
         if let Some(user) = &self.user {
             // The player may have authenticated while it was in a room under a random id.
             self.player_id = user.player_id.clone();
-            // If the ban lookup fails, go on: the join fails too.
+            // If the ban lookup fails, continue: the join fails too.
             if let Some(problem) = self.ban_of(&self.player_id).await {
                 return Err((ErrorCode::Unauthorized, problem));
             }
@@ -100,14 +100,14 @@ impl Caller {
         Ok(Admitted { displaces, was_in_room })
     }
 
-    /// Hands the join to the manager, and charges a room that it creates to the player's address.
+    /// Passes the join to the manager. If that creates a room, the room counts against the address's quota.
     async fn enter_within_quota(
         &mut self,
         id: &CallId,
         mut input: JoinRoomInput,
         displaces: bool,
     ) -> Result<Option<Redirect>, JoinError> {
-        // A join by id can create only a named room, or any one if its reservation has expired.
+        // A join by id creates a room only if the id is that of a named room, or if its reservation has expired.
         let is_named = |room_id: &RoomId| room_id.type_and_key().is_some();
         let may_create = !input.watch && (input.reservation.is_some() || input.room_id.as_ref().is_none_or(is_named));
         let admission =
@@ -125,10 +125,10 @@ impl Caller {
         outcome
     }
 
-    /// Needs no login: the session token proves who the player is. If this connection already has a seat,
+    /// Reconnecting needs no login: the session token proves who the player is. If this connection already has a seat,
     /// `duplicate_join_policy` applies as in a second join.
     pub(super) async fn reconnect(&mut self, id: CallId, input: ReconnectRoomInput) {
-        // By another connection it may be in the very room that it comes back to.
+        // Check only this connection: the player's old connection may still be in the target room.
         if self.has_seat() && self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::Reject {
             return self.fail(id, ErrorCode::InvalidRequest, "you are in a room already: leave it first");
         }
@@ -152,8 +152,8 @@ impl Caller {
         }
     }
 
-    /// If a reservation has expired, its room's server finds or creates another room, and knows of no limit. So an address
-    /// that may create none asks another server for the named room alone.
+    /// Drops a reservation on another server if the address has used up its room quota. If the reservation had expired,
+    /// that server could create a replacement room without checking the quota.
     async fn drop_risky_reservation(&self, input: &mut JoinRoomInput, budget: &RoomBudget) {
         if let (Some(room_id), Some(seat_id)) = (&input.room_id, input.reservation)
             && budget.check().is_err()
@@ -164,7 +164,7 @@ impl Caller {
         }
     }
 
-    /// The room that a join has led to.
+    /// The room that the player joined or was redirected to.
     fn room_of<'a>(&'a self, outcome: &'a Result<Option<Redirect>, JoinError>) -> Option<&'a RoomId> {
         match outcome.as_ref().ok()? {
             Some(redirect) => Some(&redirect.room_id),
@@ -172,12 +172,12 @@ impl Caller {
         }
     }
 
-    /// Takes this connection's seat out of use while it asks for one in `room_id`.
+    /// Detaches this connection's current seat while it requests a seat in `room_id`.
     fn set_seat_aside(&mut self, room_id: Option<&RoomId>) -> Option<Seat> {
         self.seat.take().inspect(|seat| seat.set_reentering(Some(&seat.joined.room_id) == room_id))
     }
 
-    /// Leaves this connection with one seat: the new one if it has got one, else the one that was set aside.
+    /// Keeps the new seat if the join produced one, and otherwise restores `before`.
     async fn settle_seats(&mut self, before: Option<Seat>) {
         let Some(mut before) = before else { return };
         let Some(seat) = &mut self.seat else {
@@ -192,7 +192,7 @@ impl Caller {
         }
     }
 
-    /// Gives up the player's seat before a join, unless it is in the room that the join names.
+    /// Releases the player's seat before a join, unless the seat is in the target room.
     async fn leave_other_room(&mut self, input: &JoinRoomInput, displaces: bool) {
         let keeps_id = self.user.as_ref().is_none_or(|user| user.player_id == self.player_id);
         let kept = input.room_id.as_ref().filter(|_| keeps_id && !input.watch);
@@ -204,13 +204,12 @@ impl Caller {
         }
     }
 
-    /// The request for the manager.
     fn join_request(&mut self, id: CallId, input: JoinRoomInput, budget: RoomBudget) -> Result<Join, JoinError> {
         self.connection.set_reads_compact(input.compact_state);
         self.connection.set_login(self.login().unwrap_or(KeptLogin::Anonymous));
         let keeps_reservations = input.reservations || input.reservation.is_some();
         self.set_follows_redirects(keeps_reservations);
-        // A client that is relayed needs not be known again: this gateway keeps its reservation.
+        // A relayed client needs no client hash, because this gateway keeps its reservation.
         let is_known = keeps_reservations || self.connection.is_carried();
         let address_hash = if is_known { self.visitor.address_hash } else { self.visitor.client_hash };
         let query = input.query.unwrap_or_default();
@@ -222,7 +221,7 @@ impl Caller {
                 JoinTarget::Type { room_type, options, metadata }
             }
         });
-        // Who was redirected to a room and also names the type wants any room of that type.
+        // A redirected client that also sends a room type accepts any room of that type.
         let wanted = by_type.clone().filter(|_| input.room_id.is_none() || input.reservation.is_some());
         let target = input.room_id.map(JoinTarget::Room).or(by_type);
         let mut join = Join::parse(JoinRequest {
@@ -245,13 +244,14 @@ impl Caller {
         self.user.as_ref().map(|user| KeptLogin::user(&user.player_id, &user.profile))
     }
 
-    /// Why a player may join no room, if it may not.
+    /// Returns the error message if the player is banned.
     pub(super) async fn ban_of(&self, player_id: &PlayerId) -> Option<String> {
         let left = self.shared.manager.banned_for(player_id).await.ok()??;
         Some(format!("you may join no room for another {} s", left.as_secs() + 1))
     }
 
-    /// A seat may have been reserved for a player who is banned, or have waited for it while its room had no server.
+    /// Removes a banned player from its room. A seat can outlast a ban's start if it was reserved or its room had no
+    /// owner.
     pub(super) async fn turn_out_if_banned(&mut self) {
         let Some(reason) = self.ban_of(&self.player_id).await else { return };
         if let Some(seat) = &self.seat {
@@ -260,7 +260,7 @@ impl Caller {
         self.leave("banned").await;
     }
 
-    /// The player has named a room that is not there.
+    /// Charges for a request for an unknown room, and delays the response after too many.
     pub(super) async fn missed(&mut self) {
         self.charge(MISS_PRICE);
         self.misses += 1;
@@ -269,7 +269,7 @@ impl Caller {
         }
     }
 
-    /// Notes whether the client follows redirects. The gateway brings others back to their rooms by itself.
+    /// Records whether the client follows redirects, and so whether the gateway must reconnect it when its room moves.
     fn set_follows_redirects(&mut self, follows: bool) {
         self.follows_redirects = follows;
         let relay = self.shared.relay.as_ref();
@@ -294,7 +294,7 @@ impl Caller {
         self.respond(id, &JoinRoomOutput::Redirect { redirect: address, room_id, reservation });
     }
 
-    /// Tells the player to which server it must go.
+    /// Sends the redirect message to the player.
     pub(super) fn tell_redirect(&self, redirect: Redirect) {
         counter!("roomraft_gateway_redirects_total").increment(1);
         let Redirect { server_id: _, address, room_type, room_id, reservation, session_token } = redirect;
@@ -313,7 +313,7 @@ fn code_of(error: &JoinError) -> ErrorCode {
     }
 }
 
-/// Checks what a join would have the cluster keep, before anything is asked of the cluster.
+/// Checks the size of the data that a join would store, before any request to the cluster.
 fn check_size(input: &JoinRoomInput, player_data_bytes_max: usize) -> Result<(), String> {
     check_kept("playerData", &input.player_data, player_data_bytes_max)?;
     let (count, most) = (values(&input.player_data), player_data_bytes_max / PLAYER_DATA_VALUE_BYTES);

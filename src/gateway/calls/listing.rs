@@ -11,20 +11,20 @@ use crate::{
 
 /// The maximum number of rooms in one response.
 const ROOMS_MAX: usize = 10_000;
-/// The maximum size of these rooms as JSON.
+/// Size limit of the rooms in one response, in bytes of JSON.
 const BYTES_MAX: usize = MESSAGE_BYTES_MAX - 1024;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(in crate::gateway) struct Page {
     pub(super) rooms: Vec<RoomInfo>,
-    /// Where to continue, if the server's limits have cut the list.
+    /// Offset of the next page, if the server's limits truncated the list.
     #[serde(skip_serializing_if = "Option::is_none")]
     next_offset: Option<usize>,
 }
 
 pub(in crate::gateway) async fn list(manager: &DistributedRoomManager, input: ListRoomsInput) -> AdapterResult<Page> {
-    // One room beyond the limit shows that the list is cut.
+    // Fetch one extra room to detect truncation.
     let limit = Some(input.limit.unwrap_or(usize::MAX).min(ROOMS_MAX + 1));
     let query = RoomQuery { limit, ..RoomQuery::from(input) };
     let found = manager.query_distributed_rooms(&query).await?;
@@ -34,11 +34,11 @@ pub(in crate::gateway) async fn list(manager: &DistributedRoomManager, input: Li
     Ok(Page { rooms, next_offset })
 }
 
-/// The first rooms that take no more than `bytes_max` as JSON.
+/// Returns the longest prefix of `rooms` whose JSON fits in `bytes_max`.
 fn fitting(rooms: impl Iterator<Item = RoomInfo>, bytes_max: usize) -> Vec<RoomInfo> {
     let mut left = bytes_max;
     let fits = |room: &RoomInfo| {
-        // With the comma after it.
+        // Add one byte for the comma.
         let rest = json_bytes(room).ok().and_then(|bytes| left.checked_sub(bytes + 1));
         left = rest.unwrap_or(0);
         rest.is_some()
@@ -54,7 +54,7 @@ mod tests {
     use crate::model::{Metadata, RoomId};
 
     #[test]
-    fn a_list_of_rooms_is_never_larger_than_a_message() {
+    fn room_list_is_truncated_to_the_size_limit() {
         let room = |number: u32| RoomInfo {
             room_id: RoomId::new(format!("arena-{number}")).unwrap(),
             room_type: "arena".try_into().unwrap(),

@@ -49,23 +49,23 @@ use crate::{
 pub(super) struct Caller {
     pub(super) shared: Arc<Shared>,
     pub(super) connection: Connection,
-    /// Where the player comes from. Its `client_hash` is 0 after a join that gave a seat or a redirect: an old client
-    /// opens a new connection to follow a redirect, so this one no longer needs it.
+    /// The player's address and hashes. `client_hash` is reset to 0 after a join or redirect, because an old client
+    /// follows a redirect on a new connection.
     pub(super) visitor: Visitor,
     pub(super) user: Option<User>,
     /// The player's id in rooms: the user's id or a random one; after a join, the id of the seat's player.
     pub(super) player_id: PlayerId,
-    /// Its seat; `None` before it has joined, and after it has left.
+    /// `None` while this connection is not in a room.
     pub(super) seat: Option<Seat>,
-    /// The list of rooms that it watches.
+    /// The player's `WatchRooms` subscription.
     pub(super) list_watch: Option<ListWatch>,
-    /// Its place in a queue, if it has entered one.
+    /// The player's matchmaking ticket.
     pub(super) ticket: Option<TicketGuard>,
-    /// Whether its client follows redirects, as it said with its last join.
+    /// Whether the client declared in its last join that it follows redirects.
     pub(super) follows_redirects: bool,
-    /// How many rooms the player has named that are not there.
+    /// Number of requests for rooms that do not exist.
     pub(super) misses: u32,
-    /// This server's registration when the player was last known to live.
+    /// This server's epoch when the player was last known to be connected.
     pub(super) registered: Option<Epoch>,
     /// Set when the connection is closed because no server has taken over the player's room.
     pub(super) room_lost: Arc<AtomicBool>,
@@ -73,12 +73,12 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    /// `memory`: what the call takes of its connection's memory, until it is carried out and its room has handled it.
+    /// Executes a call. `memory` is the call's share of the connection's memory budget, held until it has been handled.
     pub(super) async fn carry_out(&mut self, call: Call, memory: OwnedSemaphorePermit) {
         if self.connection.is_closed()
             && !matches!(call, Call::Leave { .. } | Call::LeaveQueue { .. } | Call::RoomMessage(_))
         {
-            // The player is gone: do not take a seat for it, and make no answers that nobody reads.
+            // The player has disconnected, so skip calls that take a seat or only produce a response.
             return;
         }
         if let Some((id, points)) = price(&call) {
@@ -119,14 +119,14 @@ impl Caller {
         }
     }
 
-    /// Takes points from the budget of the player's address.
+    /// Deducts points from the budget of the player's address.
     pub(super) fn charge(&self, points: u32) {
         self.shared.call_budget.charge(self.visitor.remote.ip(), points, Instant::now());
     }
 
-    /// Tells the player's room that the connection has ended.
+    /// Notifies the player's room that the connection has ended.
     pub(super) fn report_disconnect(&mut self) {
-        // What was sent to a server that was cut off is old, and the player may have gone on elsewhere.
+        // If this server was cut off, pending messages are stale: the player may have reconnected elsewhere.
         if let Some(seat) = self.seat.take().filter(|_| self.registered == self.registration()) {
             seat.hang_up(&self.shared.manager);
         }
@@ -134,18 +134,18 @@ impl Caller {
         self.shared.manager.disconnected(&self.player_id, self.connection.id());
     }
 
-    /// This server's present registration in the cluster. A new one means that it was cut off: others have taken its rooms,
-    /// and its players may have gone there.
+    /// This server's current epoch. A new epoch means that the server was cut off, so its rooms and players may have
+    /// moved to other servers.
     pub(super) fn registration(&self) -> Option<Epoch> {
         self.shared.manager.server_epoch().map(|server| server.epoch)
     }
 
-    /// Whether the player is in a room: by this connection, or on this server by another one and not with a side seat.
+    /// Whether the player is in a room on this connection, or has a seat other than a side seat on this server.
     pub(super) fn is_in_room(&self) -> bool {
         self.has_seat() || self.shared.manager.sessions().room(&self.player_id).is_some()
     }
 
-    /// Whether this connection has a seat, or watches.
+    /// Whether this connection has a seat or is spectating.
     pub(super) fn has_seat(&self) -> bool {
         let sessions = self.shared.manager.sessions();
         let is_known = |Seat { joined, .. }: &Seat| {
@@ -162,7 +162,7 @@ impl Caller {
         self.leave("left").await;
         let manager = &self.shared.manager;
         if is_by_another && self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::Reject {
-            // Nothing else frees a seat that the player has by a lost connection.
+            // Under this policy, only `LeaveRoom` frees a seat left behind by a lost connection.
             if self.is_in_room() {
                 manager.displace(&self.player_id, self.connection.id(), None).await;
             } else if self.user.is_some()
@@ -175,7 +175,7 @@ impl Caller {
         self.respond(id, &LeaveRoomOutput { success: true });
     }
 
-    /// Gives up this connection's seat, if it has one.
+    /// Releases this connection's seat, if it has one.
     pub(super) async fn leave(&mut self, reason: &str) {
         if let Some(seat) = self.seat.take() {
             seat.leave(reason, &self.shared.manager).await;

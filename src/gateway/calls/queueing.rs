@@ -1,4 +1,4 @@
-//! `FindMatch` and `LeaveQueue`: a connection has at most one ticket, which ends with it.
+//! `FindMatch` and `LeaveQueue`. A connection has at most one ticket, which is dropped on disconnect.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,6 +1,6 @@
-//! Brings a player back to its room when that has moved or has lost its server. Its socket stays open.
+//! Reconnects a player to its room after a migration or failover, while the player's socket stays open.
 //!
-//! Meanwhile the player's calls wait in the connection's queue: when that is full, its socket is not read.
+//! Meanwhile the player's calls are queued. Reading from the socket pauses when the queue is full.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -14,14 +14,14 @@ use crate::{
     room::{EntryRequest, Join, JoinError, JoinRequest, JoinTarget, JoinedRoom, SeatEnd, left_message},
 };
 
-/// How long a room without a server is waited for; then the connection is closed. So long the player's seat is kept: on a
-/// busy machine another server may have the room only after several seconds.
+/// How long to wait for a room's new owner before closing the connection. The seat is kept equally long, because a
+/// takeover can take several seconds on a busy machine.
 const SEARCH_MAX: Duration = Duration::from_millis(MOVE_GRACE_MS);
-/// How long an attempt that is under way may go on after the connection has ended.
+/// How long an attempt in progress may continue after the connection has closed.
 const LAST_ATTEMPT_MAX: Duration = Duration::from_secs(2);
 
 impl Caller {
-    /// Returns once the player's seat is over and something must be done about it.
+    /// Waits until the player's session with its room ends. Never completes without a seat.
     pub(in crate::gateway) async fn seat_ended(&self) -> SeatEnd {
         match &self.seat {
             Some(seat) => seat.ended().await,
@@ -29,7 +29,7 @@ impl Caller {
         }
     }
 
-    /// Does what the end of the player's seat asks for.
+    /// Handles the end of a session: closes a replaced connection, or reconnects to a moved or lost room.
     pub(in crate::gateway) async fn after_seat(&mut self, end: SeatEnd) {
         let Some(seat) = self.seat.take() else { return };
         match end {
@@ -46,7 +46,7 @@ impl Caller {
         let moved_from = lost.is_none().then(|| owner.clone());
         let unhandled = former.end_session();
         connection.defer_disconnect();
-        // The new owner drops forwarded messages of a player who is back, so the outcome of the last attempt matters.
+        // Let the last attempt finish: if it succeeds, the new owner drops this player's forwarded messages.
         let abandoned = async {
             connection.closed().await;
             sleep(LAST_ATTEMPT_MAX).await;
@@ -56,7 +56,7 @@ impl Caller {
             () = abandoned => Ok(Ok(())),
         };
         if self.seat.is_none() && connection.is_closed() {
-            // What was said to a server that was cut off is old, and the player may have gone on elsewhere.
+            // If this server was cut off, pending messages are stale: the player may have reconnected elsewhere.
             if self.registered == self.registration() && !former.joined.is_watching() {
                 self.seat.insert(former).resend(unhandled, &manager).await;
             }
@@ -78,7 +78,7 @@ impl Caller {
         }
     }
 
-    /// Looks for the room until the player has its seat again or hangs up. The error says why it will not get it.
+    /// Retries until the player has its seat back or disconnects. An error means that the seat cannot be recovered.
     async fn search(
         &mut self,
         joined: &JoinedRoom,
@@ -97,7 +97,7 @@ impl Caller {
         if route.wait_to_return(&joined.room_id, lost).await
             && let Some(redirect) = route.enter(request).await?
         {
-            // That server takes no relayed players.
+            // The new owner does not accept relayed players.
             self.tell_redirect(redirect);
         }
         Ok(())

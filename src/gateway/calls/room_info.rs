@@ -11,16 +11,16 @@ use crate::{
     room::DistributedRoomManager,
 };
 
-/// How long to wait for the current record. Without a majority, this server's copy is the best there is.
+/// Timeout for reading the current record. After it the local copy is used, as there may be no quorum.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// `None` if the room does not exist.
+/// Returns `None` if the room does not exist.
 pub(in crate::gateway) async fn room_info(
     manager: &DistributedRoomManager,
     room_id: &RoomId,
 ) -> AdapterResult<Option<RoomInfo>> {
     let (adapter, running) = (manager.adapter(), manager.room(room_id));
-    // A local read may miss a join or a leave that another server has already answered.
+    // A local read may miss a join or a leave that another server has already acknowledged.
     let consistency = if running.is_some() { Consistency::Local } else { Consistency::Linearizable };
     let Some(record) = read(manager, room_id, consistency).await? else { return Ok(None) };
     let mut players: Vec<PlayerId> = match running {
@@ -29,13 +29,13 @@ pub(in crate::gateway) async fn room_info(
     };
     players.sort_unstable();
     players.dedup();
-    // The record may be older than the list.
+    // Count the players in the list, because the record may be older.
     let player_count = u32::try_from(players.len()).unwrap_or(u32::MAX);
     let players = Some(players.into_iter().map(|id| PlayerInfo { id }).collect());
     Ok(Some(RoomInfo { player_count, players, ..RoomInfo::from(record) }))
 }
 
-/// Why a player did not get into a room. The error itself does not say: it may come from a server of an older release.
+/// Looks up why a join was rejected. The join error has no reason, because it may come from an older release.
 pub(super) async fn refusal_reason(manager: &DistributedRoomManager, room_id: &RoomId, watches: bool) -> RefusalReason {
     match read(manager, room_id, Consistency::Linearizable).await {
         Ok(Some(record)) if record.is_locked && !watches => RefusalReason::Locked,

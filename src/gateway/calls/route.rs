@@ -1,7 +1,7 @@
-//! The gateway's part of a player's way into a room: it relays, and knows how long its client can wait.
+//! The gateway's side of a join or reconnect: relays the request and decides how long to retry.
 //!
-//! A client that follows redirects searches for its room by itself. Others may take any error for the end of their
-//! session, so they get none while a failover may still bring the room back.
+//! A client that follows redirects retries by itself. Other clients may treat any error as fatal, so the gateway
+//! retries for them while a failover can still restore the room.
 
 use std::time::Duration;
 
@@ -19,20 +19,20 @@ use crate::{
     room::{Attempt, Entered, EntryRequest, Goal, JoinError, PlayerGateway, Redirect, Setback},
 };
 
-/// How long to wait for a sign of a lost server or of its successor before the room is asked for anyway: its server may
-/// have started again elsewhere.
+/// How long to wait for an unreachable server or its successor before retrying anyway. The server may have restarted at
+/// another address.
 const SIGN_MAX: Duration = Duration::from_millis(2500);
-/// Time between two attempts if nothing else says when to try again.
+/// Default delay between attempts.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// One request of a player.
+/// Routing state of one join or reconnect.
 pub(in crate::gateway) struct Route<'c> {
     caller: &'c mut Caller,
-    /// `None` if the gateway brings the player back to its room, and the player is to notice nothing.
+    /// `None` if the gateway is reconnecting the player transparently.
     call: Option<&'c CallId>,
-    /// The server that has let the player in, if it is relayed.
+    /// The server that accepted the player, if the player is relayed.
     host: Option<RelayHost>,
-    /// The server that could not be reached last.
+    /// The server that was unreachable in the last attempt.
     lost: Option<RelayHost>,
 }
 
@@ -41,7 +41,7 @@ impl<'c> Route<'c> {
         Self { caller, call, host: None, lost: None }
     }
 
-    /// Gives the connection its seat, or returns the redirect that the player must follow.
+    /// Seats the player, or returns the redirect that the player must follow.
     pub(in crate::gateway) async fn enter(mut self, request: EntryRequest) -> Result<Option<Redirect>, JoinError> {
         let manager = self.caller.shared.manager.clone();
         let (joined, session) = match manager.enter(request, &mut self).await? {
@@ -55,11 +55,11 @@ impl<'c> Route<'c> {
         Ok(None)
     }
 
-    /// Waits until it is time to bring the player back to its room; `false` if its connection has ended.
+    /// Waits before reconnecting the player to its room. Returns `false` if the connection has closed.
     pub(super) async fn wait_to_return(&mut self, room_id: &RoomId, lost: Option<RelayHost>) -> bool {
         let registration = self.caller.registration();
         if lost.is_some() || registration != self.caller.registered {
-            // The player may be on another server by now: its dead connection must not take the seat from the next one.
+            // Check liveness first: a dead connection must not take the seat from the player's new connection.
             let signs = async { tokio::join!(self.sign_of_room(room_id, lost), self.caller.state.sign_of_life()) };
             tokio::select! {
                 biased;
@@ -71,7 +71,7 @@ impl<'c> Route<'c> {
         !self.caller.connection.is_closed()
     }
 
-    /// Waits before another attempt for a call; `false` if the client is to get the error.
+    /// Waits before retrying a call. Returns `false` if the call should fail instead.
     async fn wait_to_answer(&mut self, room_id: &RoomId, lost: Option<RelayHost>, deadline: Instant) -> bool {
         let Caller { connection, shared, state, follows_redirects, .. } = &*self.caller;
         if *follows_redirects || connection.is_closed() {
@@ -83,7 +83,7 @@ impl<'c> Route<'c> {
             return false;
         }
         tokio::join!(self.sign_of_room(room_id, lost), sleep(RETRY));
-        // The player may have asked again elsewhere: its dead connection must not take the seat from that one.
+        // Check liveness first: a dead connection must not take the seat from the player's new connection.
         tokio::select! {
             () = state.sign_of_life() => {}
             () = connection.closed() => return false,
@@ -93,7 +93,8 @@ impl<'c> Route<'c> {
         !self.caller.connection.is_closed()
     }
 
-    /// Returns when it is time to ask for a room again whose server was lost, if one was.
+    /// Waits until the room has a new owner or `lost` is reachable, with a timeout. Returns at once if `lost` is
+    /// `None`.
     async fn sign_of_room(&self, room_id: &RoomId, lost: Option<RelayHost>) {
         let shared = &self.caller.shared;
         let (Some(host), Some(relay)) = (lost, &shared.relay) else { return };
@@ -104,7 +105,7 @@ impl<'c> Route<'c> {
         }
     }
 
-    /// How the player is relayed to the server of a redirect; `None` if it must follow the redirect itself.
+    /// Returns the relay and host for a redirect's target, or `None` if the player cannot or should not be relayed.
     async fn way(&self, redirect: &Redirect) -> Option<(Relay, RelayHost)> {
         let Caller { shared, follows_redirects, .. } = &*self.caller;
         let relay = shared.relay.clone()?;

@@ -1,4 +1,4 @@
-//! The seat of a connection's player, and what becomes of its last messages when the room moves.
+//! A connection's seat. Redelivers the player's unhandled messages when the room moves.
 
 use std::{future::pending, sync::Arc, time::Duration};
 
@@ -13,19 +13,19 @@ use crate::{
     util::task::spawn,
 };
 
-/// How long a seat that is no longer used waits for its room to handle the last messages, or to move.
+/// How long a released seat waits for its room to handle the pending messages or to move.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A player's seat, and what its gateway needs to take it up again elsewhere.
+/// A player's seat, with the data needed to resume it on another server.
 pub(in crate::gateway) struct Seat {
     pub(in crate::gateway) joined: JoinedRoom,
-    /// `None` if the room has gone on elsewhere and the player does not come back to it: its messages are forwarded.
+    /// `None` if the room has moved and the player is not reconnecting. Messages are then forwarded to the new owner.
     pub(in crate::gateway) session: Option<Arc<dyn Session>>,
     /// The room's server, if the player is relayed.
     pub(in crate::gateway) host: Option<RelayHost>,
-    /// Counts a player of a room here whom the gateway brings back if that leaves this server, until it is back.
+    /// Makes a drain wait until the gateway has reconnected this player to its room's new owner.
     _bound: Option<TaskTrackerToken>,
-    /// Whether a message was lost because the room was on its way to another server.
+    /// Whether a message was lost while the room was moving.
     pub(in crate::gateway) has_dropped: bool,
     counted: Option<Counted>,
 }
@@ -42,12 +42,12 @@ impl Seat {
         Self { joined, session: Some(session), host, _bound: bound, has_dropped: false, counted: Some(Counted(gauge)) }
     }
 
-    /// Whether this server's manager does not know the player by it: it is relayed, or only watches.
+    /// Whether the player is relayed or spectating, in which case the local manager does not track this seat.
     pub(super) fn is_its_own(&self) -> bool {
         self.host.is_some() || self.joined.is_watching()
     }
 
-    /// Sends a message to the room; `false` if the player is out of it.
+    /// Sends a message to the room. Returns `false` if the session has ended.
     pub(in crate::gateway) async fn send(&mut self, message: PlayerMessage, manager: &DistributedRoomManager) -> bool {
         let Some(session) = &self.session else {
             let (player_id, RoomMessage { message_type, data }) = (self.joined.player_id.clone(), message.content);
@@ -68,12 +68,12 @@ impl Seat {
     }
 
     async fn forward(&mut self, item: Forwarded, manager: &DistributedRoomManager) {
-        // After a failure the rest is not tried: while nobody has the room, each would take seconds.
+        // Skip the remaining items after a failure: each would block for seconds while the room has no owner.
         self.has_dropped = self.has_dropped || !manager.forward(&self.joined.room_id, item).await;
     }
 
-    /// Gives it up, if no other connection has it by now. If the room moves before it comes to that, its next owner is told,
-    /// after what the player has said.
+    /// Releases the seat, unless another connection has taken it over. If the room moves first, forwards the unhandled
+    /// messages and then the leave to the new owner.
     pub(in crate::gateway) async fn leave(mut self, reason: &str, manager: &DistributedRoomManager) {
         if let Some(session) = &self.session
             && session.leave(reason).await != SeatEnd::RoomMoved
@@ -88,7 +88,7 @@ impl Seat {
         }
     }
 
-    /// Drops the seat of a closed connection. If its room is moving, the last messages follow it in the background.
+    /// Drops the seat of a closed connection. If its room is moving, pending messages are forwarded in the background.
     pub(super) fn hang_up(mut self, manager: &DistributedRoomManager) {
         if !self.joined.is_watching() && self.session.as_ref().is_some_and(|session| session.has_unhandled()) {
             let manager = manager.clone();
@@ -99,14 +99,14 @@ impl Seat {
         }
     }
 
-    /// Waits until the room has handled the player's messages. If it moves before that, returns the others.
+    /// Waits until the room has handled the player's messages. If the room moves first, returns the unhandled ones.
     pub(super) async fn drain(&mut self) -> Vec<PlayerMessage> {
         let Some(session) = &self.session else { return Vec::new() };
         let has_moved = timeout(DRAIN_TIMEOUT, session.drained()).await == Ok(Some(SeatEnd::RoomMoved));
         if has_moved { self.end_session() } else { Vec::new() }
     }
 
-    /// Returns the messages that the room's next owner must get first. From now on messages are forwarded.
+    /// Ends the session and returns its unhandled messages, which must be resent first. Later messages are forwarded.
     pub(super) fn end_session(&mut self) -> Vec<PlayerMessage> {
         (self.has_dropped, self.counted) = (false, None);
         self.session.take().map(|session| session.take_unhandled()).unwrap_or_default()
@@ -128,7 +128,7 @@ impl Seat {
     }
 }
 
-/// Counts a player in the metric while it exists.
+/// Decrements the player gauge when dropped.
 struct Counted(Gauge);
 
 impl Drop for Counted {

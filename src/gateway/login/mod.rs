@@ -16,24 +16,24 @@ use crate::{model::PlayerId, protocol::is_reserved};
 pub struct User {
     /// The player's id in every room.
     pub player_id: PlayerId,
-    /// What the answer to `Authenticate` tells the client about the player. Rooms get it from
+    /// Data about the player, sent to the client in the `Authenticate` response. Rooms read it with
     /// [`Player::login`](crate::room::Player::login).
     pub profile: Value,
 }
 
-/// What is known about a connection before the WebSocket is opened.
+/// The HTTP request of a WebSocket handshake.
 #[derive(Debug, Clone)]
 pub struct AuthRequest {
     /// The path and query of the request, such as `/play?token=…`.
     pub target: String,
-    /// The headers that are text, with names in lower case.
+    /// The headers with UTF-8 values. Names are in lower case.
     pub headers: Vec<(String, String)>,
     /// The client's network address, as in [`ConnectionInfo`](super::ConnectionInfo).
     pub remote: SocketAddr,
 }
 
 impl AuthRequest {
-    /// The value of one header; `name` in lower case.
+    /// Returns the value of a header. `name` must be in lower case.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
@@ -45,7 +45,7 @@ impl AuthRequest {
 pub struct AuthError(pub String);
 
 impl User {
-    /// Refuses an id that games could not keep as the key of a map.
+    /// Rejects reserved ids, which games could not store as map keys.
     pub(super) fn checked(self) -> Result<Self, AuthError> {
         if is_reserved(self.player_id.as_str().as_bytes()) {
             return Err(AuthError("this player id cannot be kept: choose another one".to_owned()));
@@ -55,7 +55,7 @@ impl User {
 }
 
 impl AuthError {
-    /// The [`Authenticator`] did not answer within the handshake's time limit.
+    /// The error for an [`Authenticator`] that exceeds the handshake timeout.
     pub(super) fn late() -> Self {
         Self("the login took too long: try again".to_owned())
     }
@@ -64,17 +64,18 @@ impl AuthError {
 /// A game's own login: authenticates players.
 #[async_trait]
 pub trait Authenticator: Send + Sync + fmt::Debug + 'static {
-    /// Checks a connection before the WebSocket is opened. `None`: the user is not known yet. An error refuses it.
+    /// Checks a connection before the WebSocket is opened. Return `None` if the user is not known yet, or an error to
+    /// reject the connection.
     async fn connect(&self, _request: &AuthRequest) -> Result<Option<User>, AuthError> {
         Ok(None)
     }
 
-    /// Checks the token of an `Authenticate` call. It may take as long as the handshake
-    /// ([`handshake_timeout`](super::GatewayConfig::handshake_timeout)).
+    /// Checks the token of an `Authenticate` call. Times out after
+    /// [`handshake_timeout`](super::GatewayConfig::handshake_timeout).
     async fn authenticate(&self, token: &str) -> Result<User, AuthError>;
 
-    /// Whether `?token=…` in the URL is passed to [`authenticate`](Self::authenticate) if [`connect`](Self::connect) finds no
-    /// user. A refused token leaves the connection open, without a login. Default `false`.
+    /// Whether `?token=…` in the URL is passed to [`authenticate`](Self::authenticate) if [`connect`](Self::connect)
+    /// finds no user. A refused token leaves the connection open, without a login. Default `false`.
     fn accepts_url_token(&self) -> bool {
         false
     }

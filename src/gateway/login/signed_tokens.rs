@@ -1,4 +1,4 @@
-//! A login by tokens that the game's own accounts have signed (JWT, RFC 7519).
+//! Authentication with tokens signed by the game's account service (JWT, RFC 7519).
 
 use std::fmt;
 
@@ -18,11 +18,11 @@ use crate::{
     protocol::lenient,
 };
 
-/// Lets players in who show a token that was signed with the key of the game's accounts, in the call `Authenticate` or as
-/// `?token=…` in the URL.
+/// Authenticates players by a JWT from the game's account service, passed to `Authenticate` or as `?token=…` in the
+/// URL.
 ///
-/// The token's `sub` is the player's id, and it must have an end (`exp`, with a minute's tolerance). A player who is in stays
-/// so when the token ends. What else the token says comes back in the answer to `Authenticate`.
+/// The `sub` claim is the player's id. `exp` is required, and checked with one minute of leeway. A player stays logged
+/// in after the token expires. All claims are returned in the `Authenticate` response.
 #[derive(Clone)]
 pub struct SignedTokens {
     keys: Vec<Key>,
@@ -37,10 +37,10 @@ pub struct SignedTokens {
 pub struct InvalidKey(String);
 
 impl SignedTokens {
-    /// Accepts tokens for any audience. `key` is a public key or certificate (RSA, ECDSA with P-256 or P-384, Ed25519) as
-    /// PEM, base64 or JWK, or a secret for HS256 of 32 bytes or more.
+    /// Accepts tokens for any audience. `key` is a public key or certificate (RSA, ECDSA with P-256 or P-384, Ed25519)
+    /// as PEM, base64 or JWK, or a secret for HS256 of 32 bytes or more.
     ///
-    /// The raw numbers of a key, such as the 32 bytes of Ed25519, cannot be told from a secret: convert them to PEM.
+    /// A raw key, such as the 32 bytes of Ed25519, is indistinguishable from a secret: convert it to PEM.
     ///
     /// # Errors
     /// [`InvalidKey`] for a key that is private, damaged or unsupported, a short secret, or a key set.
@@ -48,8 +48,8 @@ impl SignedTokens {
         Self::for_audiences(key, None::<String>)
     }
 
-    /// Accepts only tokens whose `aud` is one of `audiences`, unless there are none. `key` is as for [`new`](Self::new), or
-    /// DER, or a key set (JWKS), from which a token's `kid` chooses the key.
+    /// Accepts only tokens whose `aud` is one of `audiences`; an empty list accepts any. `key` may be in any format of
+    /// [`new`](Self::new), in DER, or a key set (JWKS). In a key set, the token's `kid` selects the key.
     ///
     /// # Errors
     /// [`InvalidKey`] for a key that cannot be used, or a key set without an audience.
@@ -67,20 +67,20 @@ impl SignedTokens {
         Ok(Self { keys: file.keys, audiences, issuers: Vec::new(), key_warning: file.warning })
     }
 
-    /// Accepts only tokens whose `iss` is exactly one of `issuers`, unless there are none.
+    /// Accepts only tokens whose `iss` is exactly one of `issuers`; an empty list accepts any.
     #[must_use]
     pub fn issued_by(self, issuers: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self { issuers: issuers.into_iter().map(Into::into).collect(), ..self }
     }
 
-    /// What works but may not be intended, as lines for the log. A node logs them when it starts.
+    /// Returns warnings about possible misconfiguration. A node logs them at startup.
     pub fn warnings(&self) -> impl Iterator<Item = &str> {
         let unchecked =
             "tokens for any audience are accepted: set --jwt-audience if the key signs for other applications";
         self.key_warning.as_deref().into_iter().chain(self.audiences.is_empty().then_some(unchecked))
     }
 
-    /// The same checks with the new content of the key file.
+    /// Returns a copy that uses the reloaded key file.
     #[cfg(feature = "cli")]
     pub(crate) fn with_key(&self, key: &[u8]) -> Result<Self, InvalidKey> {
         let new = Self::for_audiences(key, &self.audiences)?.issued_by(&self.issuers);
@@ -98,27 +98,27 @@ impl SignedTokens {
         Self { keys: Vec::new(), audiences, issuers: Vec::new(), key_warning: None }
     }
 
-    /// The same checks with keys that were downloaded.
+    /// Returns a copy that uses the downloaded keys.
     #[cfg(feature = "cli")]
     pub(crate) fn with_public_keys(&self, keys: &[u8]) -> Result<Self, InvalidKey> {
         let file = KeyFile::parse_public(keys).map_err(InvalidKey)?;
         Ok(Self { keys: file.keys, key_warning: file.warning, ..self.clone() })
     }
 
-    /// Whether the token's `kid` names a key that it does not have.
+    /// Whether the token's `kid` refers to an unknown key.
     #[cfg(feature = "cli")]
     pub(crate) fn lacks_key_of(&self, token: &str) -> bool {
         let header = super::token_header::TokenHeader::of(token);
         header.is_some_and(|header| !self.keys.iter().any(|key| header.chooses(key)))
     }
 
-    /// For a token whose signature is verified.
+    /// Validation rules for the claims only. The caller must have verified the signature.
     fn claim_rules(&self) -> Validation {
         let mut accepted = Validation::default();
         accepted.insecure_disable_signature_validation();
         accepted.validate_nbf = true;
         accepted.validate_aud = !self.audiences.is_empty();
-        // The library compares a claim only if the token has it.
+        // `jsonwebtoken` compares a claim only if the token has it.
         let mut required = vec!["exp", "sub"];
         if !self.audiences.is_empty() {
             accepted.set_audience(&self.audiences);
@@ -137,7 +137,7 @@ impl SignedTokens {
             return Err("this server could not download the login's keys yet: try again later".to_owned());
         }
         let payload = signed_payload(token, &self.keys)?;
-        // The library checks claims only as part of a token, and may not know the algorithm of this one.
+        // Wrap the claims in a dummy token: `jsonwebtoken` needs a header, and may not know the real algorithm.
         let unsigned = format!("{}.{payload}.", URL_SAFE_NO_PAD.encode(r#"{"alg":"HS256"}"#));
         decode::<IgnoredAny>(&unsigned, &DecodingKey::from_secret(&[]), &self.claim_rules())
             .map_err(|error| problem(error.kind()))?;
@@ -146,7 +146,7 @@ impl SignedTokens {
 
     fn user(&self, token: &str) -> Result<User, AuthError> {
         let claims = self.verified_claims(token).map_err(AuthError)?;
-        // The library passes over a time that is no number.
+        // `jsonwebtoken` ignores a non-numeric `nbf`.
         if !(claims["nbf"].is_null() || claims["nbf"].is_number()) {
             return Err(AuthError("the token's nbf is no time".to_owned()));
         }
@@ -156,7 +156,8 @@ impl SignedTokens {
     }
 }
 
-/// The payload of a verified token. A name may end in half an emoji; the library has read `sub`, `aud` and `iss` strictly.
+/// Parses a verified payload leniently, because a name may end in a lone surrogate. `jsonwebtoken` has already parsed
+/// `sub`, `aud` and `iss` strictly.
 fn claims(payload: &str) -> Option<Value> {
     lenient::parse(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()
 }
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signed_token_says_who_the_player_is() {
+    fn valid_token_yields_player_id_and_claims() {
         let (tokens, end) = (SignedTokens::new(SECRET).expect("a key"), get_current_timestamp() + 60);
         let claims = json!({ "sub": "ada", "exp": end, "name": "Ada", "aud": "game" });
         let user = tokens.user(&signed(&claims)).expect("she may come in");
@@ -218,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn any_other_token_is_refused_with_the_reason() {
+    fn invalid_tokens_are_rejected_with_a_reason() {
         let (tokens, now) = (SignedTokens::new(SECRET).expect("a key"), get_current_timestamp());
         let unsigned = "eyJhbGciOiJub25lIn0.eyJzdWIiOiJhZGEiLCJleHAiOjk5OTk5OTk5OTl9.";
         let foreign = encode(
@@ -245,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn audience_and_issuer_must_be_present_and_match_once_they_are_set() {
+    fn configured_audience_and_issuer_are_enforced() {
         let tokens = SignedTokens::for_audiences(SECRET, ["game"]).expect("a key").issued_by(["accounts"]);
         let good =
             json!({ "sub": "ada", "exp": get_current_timestamp() + 60, "aud": ["shop", "game"], "iss": "accounts" });
@@ -262,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_set_needs_an_audience_and_the_kid_chooses_the_key() {
+    fn key_set_requires_audience_and_selects_by_kid() {
         let [old, new] = [(); 2].map(|()| KeyPair::generate().expect("a key"));
         let jwk = |kid, pair: &KeyPair| {
             let [x, y] = [1..33, 33..65].map(|part| URL_SAFE_NO_PAD.encode(&pair.public_key_raw()[part]));
@@ -282,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_public_key_checks_what_its_private_one_signed_and_nothing_else() {
+    fn public_key_accepts_only_genuine_signatures() {
         let claims = json!({ "sub": "ada", "exp": get_current_timestamp() + 60 });
         let kinds = [(&PKCS_ECDSA_P256_SHA256, ES256), (&PKCS_ECDSA_P384_SHA384, ES384), (&PKCS_ED25519, EdDSA)];
         for (kind, algorithm) in kinds {
@@ -293,7 +294,7 @@ mod tests {
                 if algorithm == EdDSA { EncodingKey::from_ed_der(&der) } else { EncodingKey::from_ec_der(&der) };
             let token = encode(&Header::new(algorithm), &claims, &private).expect("a token");
             assert_eq!(tokens.user(&token).map(|user| user.player_id.to_string()), Ok("ada".to_owned()));
-            // The public key is no secret: who signs with it as one must not get in.
+            // A token that uses the public key as its HS256 secret must be rejected.
             let forged = EncodingKey::from_secret(pair.public_key_pem().as_bytes());
             let forged = encode(&Header::new(HS256), &claims, &forged).expect("a token");
             assert!(tokens.user(&forged).is_err());

@@ -1,6 +1,6 @@
 //! The header of a signed token, and the check of its signature (RFC 7515).
 //!
-//! The library reads neither the algorithm `Ed25519` nor `crit`, so it gets only the signature and the claims.
+//! `jsonwebtoken` supports neither the algorithm name `Ed25519` nor `crit`, so the header is parsed here.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use jsonwebtoken::crypto;
@@ -10,14 +10,14 @@ use super::key::{Key, algorithm};
 
 pub(super) const NO_TOKEN: &str = "this is no token";
 const NOT_SIGNED: &str = "the token is not signed with this game's key";
-/// The most characters of an `alg` that an error repeats.
+/// Maximum number of characters of `alg` quoted in an error.
 const ALG_CHARS_MAX: usize = 16;
 
 #[derive(Deserialize)]
 pub(in crate::gateway) struct TokenHeader {
     alg: String,
     kid: Option<String>,
-    /// Extensions that a recipient must understand. None is understood here.
+    /// Extensions that a recipient must understand. None are supported.
     crit: Option<IgnoredAny>,
 }
 
@@ -32,7 +32,7 @@ impl TokenHeader {
     }
 }
 
-/// The encoded claims of a token that one of the keys has signed. The error is for the client.
+/// Verifies that one of `keys` signed the token, and returns the encoded claims. The error is sent to the client.
 pub(super) fn signed_payload<'t>(token: &'t str, keys: &[Key]) -> Result<&'t str, String> {
     let header = TokenHeader::of(token).ok_or(NO_TOKEN)?;
     let (message, signature) = token.rsplit_once('.').ok_or(NO_TOKEN)?;
@@ -49,7 +49,7 @@ pub(super) fn signed_payload<'t>(token: &'t str, keys: &[Key]) -> Result<&'t str
     let Some(used) = algorithm(&header.alg).filter(is_allowed) else {
         return Err(format!("{NOT_SIGNED}: its alg is {alg:?}, and the key is for {:?}", first.algorithms));
     };
-    // The library would use a public key as the secret of HS256.
+    // Without this filter, `jsonwebtoken` would use a public key as an HS256 secret.
     chosen.retain(|key| key.algorithms.contains(&used));
     let has_signed = |key: &Key| crypto::verify(signature, message.as_bytes(), &key.verifier, used).unwrap_or(false);
     if chosen.into_iter().any(has_signed) { Ok(payload) } else { Err(NOT_SIGNED.to_owned()) }

@@ -1,4 +1,4 @@
-//! One watched list, and the messages that bring a client from one version of it to the next. Pure.
+//! The versions of a watched room list, and the update messages between them. No I/O.
 
 use std::collections::{HashMap, HashSet};
 
@@ -12,21 +12,21 @@ use crate::{
 
 /// The maximum number of rooms in a list.
 pub(super) const ROOMS_MAX: usize = 1_000;
-/// The maximum size of these rooms as JSON. The rest of a message is for the ids of removed ones.
+/// Size limit of a list's rooms, in bytes of JSON. The rest of a message is reserved for the ids of removed rooms.
 const BYTES_MAX: usize = MESSAGE_BYTES_MAX * 3 / 4;
 
-/// A list at one time. Its messages are encoded once for all watchers.
+/// One version of a list. Its messages are encoded once for all watchers.
 #[derive(Debug)]
 pub(super) struct Version {
     number: u64,
     rooms: Vec<RoomInfo>,
     whole: Outgoing,
-    /// Since the version before.
+    /// The diff from the previous version.
     changes: Outgoing,
 }
 
 impl Version {
-    /// The version after `last`, given the registry's rooms, oldest first; `None` if nothing has changed.
+    /// Builds the next version from `records`, which are sorted oldest first. Returns `None` if nothing has changed.
     pub(super) fn after(last: Option<&Self>, query: &RoomQuery, records: &[RoomRegistration]) -> Option<Self> {
         let matching = records.iter().filter(|record| query.matches(record)).take(ROOMS_MAX);
         let rooms = without_largest(matching.cloned().map(RoomInfo::from).collect());
@@ -38,21 +38,21 @@ impl Version {
         Some(Self { number: last.map_or(0, |last| last.number + 1), rooms, whole, changes })
     }
 
-    /// The message for a client that has the version `known`, which is then this one.
+    /// Returns the update for a client at version `known`, and advances `known` to this version.
     pub(super) fn message(&self, known: &mut Option<u64>) -> Outgoing {
         let is_next = known.replace(self.number).is_some_and(|known| known + 1 == self.number);
         if is_next { self.changes.clone() } else { self.whole.clone() }
     }
 }
 
-/// Tells a client that this server cannot keep its list current.
+/// The message that notifies a client that this server cannot keep its list current.
 pub(super) fn stale_message() -> Outgoing {
     Outgoing::message(message::ROOMS, json!({ "stale": true }))
 }
 
-/// Leaves out the largest rooms until the rest fits, so that whoever fills a list with metadata hides only its own rooms.
+/// Drops the largest rooms until the list fits, so that rooms with huge metadata cannot crowd out others.
 fn without_largest(rooms: Vec<RoomInfo>) -> Vec<RoomInfo> {
-    // With the comma after it.
+    // Add one byte for the comma.
     let size = |room| json_bytes(room).map_or(BYTES_MAX, |bytes| bytes + 1);
     let mut sizes: Vec<(usize, usize)> = rooms.iter().map(size).zip(0..).collect();
     sizes.sort_unstable();
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_gets_the_changes_unless_it_has_missed_a_version() {
+    fn client_gets_a_diff_unless_it_missed_a_version() {
         let all = RoomQuery::default();
         let first = Version::after(None, &all, &[room("a", 1), room("b", 1), room("c", 1)]).unwrap();
         let records = [room("a", 1), room("c", 2), room("d", 1)];
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn large_rooms_crowd_out_no_small_one() {
+    fn oversized_list_drops_largest_rooms_first() {
         let metadata: crate::model::Metadata = [("filler", "x".repeat(16_000))].into_iter().collect();
         let large = |number| RoomRegistration { metadata: metadata.clone(), ..room(&format!("r{number}"), 1) };
         let records: Vec<_> = (10..70).map(large).chain([room("small", 1)]).collect();
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_has_the_oldest_rooms() {
+    fn truncated_list_keeps_the_oldest_rooms() {
         let records: Vec<_> = (0..=ROOMS_MAX).map(|number| room(&format!("r{number}"), 1)).collect();
         let version = Version::after(None, &RoomQuery::default(), &records).unwrap();
         assert_eq!(version.rooms.last().unwrap().room_id.as_str(), "r999");

@@ -1,7 +1,7 @@
-//! `WatchRooms`: lists of rooms that players get with their changes.
+//! `WatchRooms`: room lists with live updates.
 //!
-//! One task for each room type reads the registry and updates all lists of that type, however many players watch them. It
-//! polls: on Redis, a subscription would bring this server every event of the fleet.
+//! One task for each room type reads the registry and updates all lists of that type, however many players watch them.
+//! It polls: on Redis, a subscription would bring this server every event of the fleet.
 
 mod list;
 
@@ -22,17 +22,17 @@ use crate::{
     util::{customer_address::customer_address, task::spawn},
 };
 
-/// The shortest time between two reads. A new list waits for the next one, or a client could cause any number.
+/// Minimum time between registry reads. New lists also wait for the next poll, so clients cannot force extra reads.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The pause after a read is at least this many times as long as the read, which limits the load on the backend.
 const PAUSE_FACTOR: u32 = 9;
 /// The longest pause, so that one slow read does not freeze the lists.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// How long this server may be without the cluster before it ends its lists: longer than an election.
+/// How long reads may fail before the lists are closed as stale. Longer than a leader election.
 const OUTAGE_MAX: Duration = Duration::from_secs(3);
-/// A watcher with more unwritten bytes skips versions.
+/// A watcher skips versions while its send queue holds more than this many bytes.
 const UNWRITTEN_BYTES_MAX: usize = 16 * 1024;
-/// An address may begin one list for this many of its connections, and at least [`PER_ADDRESS_MIN`].
+/// An address may create one list per this many allowed connections, but at least [`PER_ADDRESS_MIN`].
 const CONNECTIONS_PER_LIST: usize = 8;
 const PER_ADDRESS_MIN: usize = 16;
 
@@ -41,9 +41,9 @@ type Versions = watch::Sender<Option<Arc<Version>>>;
 /// The lists that the players of one gateway watch. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct RoomLists {
-    /// By room type, and then by the JSON text of the query.
+    /// Lists keyed by room type, and then by the JSON text of the query.
     types: Arc<Mutex<HashMap<Option<RoomType>, ListsOfType>>>,
-    /// How many lists one address may begin. Each takes memory, and time of every update of its type.
+    /// Maximum number of lists that one address may create. Each list costs memory, and CPU time on every poll.
     per_address: usize,
 }
 
@@ -56,10 +56,10 @@ struct List {
     begun_by: IpAddr,
 }
 
-/// A list that is kept current for one player.
+/// One player's subscription to a list.
 pub(super) struct Subscription(watch::Receiver<Option<Arc<Version>>>);
 
-/// Sends a list to one player until it is dropped.
+/// The task that sends list updates to one player. Aborted on drop.
 pub(super) type ListWatch = AbortOnDropHandle<()>;
 
 impl RoomLists {
@@ -69,7 +69,7 @@ impl RoomLists {
     }
 
     /// # Errors
-    /// For the player, if nobody watches this list yet and its address has begun too many.
+    /// Returns a message for the player if the list is new and `address` has already created too many.
     pub(super) fn subscribe(
         &self,
         manager: &DistributedRoomManager,
@@ -114,7 +114,7 @@ impl RoomLists {
         }
     }
 
-    /// Forgets the lists that nobody watches, and returns the others; `None` if the type has none left.
+    /// Removes unwatched lists and returns the rest, or `None` if the type has none left.
     fn watched(&self, room_type: Option<&RoomType>) -> Option<Vec<List>> {
         let (mut types, key) = (self.types.lock(), room_type.cloned());
         let lists = types.get_mut(&key)?;
@@ -133,8 +133,8 @@ impl Subscription {
     }
 }
 
-/// Updates lists of one type with one read; `None` if that has failed. Returns how long it took, without the turns of
-/// other tasks in between: on a busy server those take far longer.
+/// Updates the lists of one type from a single read. Returns the time spent, or `None` if the read failed. Time yielded
+/// to other tasks is excluded, because it dominates on a busy server.
 async fn update(manager: &DistributedRoomManager, lists: Vec<List>) -> Option<Duration> {
     let query = match &lists[..] {
         _ if !manager.is_serving() => return None,

@@ -1,5 +1,5 @@
-//! How many bytes a player may send. The rate of packets alone would let a few large ones fill what waits for the others in
-//! its room, who would lose their connections.
+//! Limits a player's incoming bytes per second. With only a packet limit, a few large messages could overflow the send
+//! queues of the other players in the room and disconnect them.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use tokio::time::Instant;
 
 use crate::{gateway::config::GatewayConfig, util::rate::Budget};
 
-/// What each packet within the rate may have on average, in bytes.
+/// Average packet size allowed at the full packet rate, in bytes.
 const PACKET_BYTES: u32 = 1024;
 
-/// Counts what a player sends, and says how long nothing more is read.
+/// Counts a player's incoming bytes and computes how long to pause reading.
 #[derive(Debug)]
 pub(in crate::gateway) struct ByteRate {
     bytes_per_second: f64,
@@ -19,14 +19,14 @@ pub(in crate::gateway) struct ByteRate {
 }
 
 impl ByteRate {
-    /// As many bytes a second as the packets allowed, and at once half of what may wait for another player.
+    /// Derives the rate from the packet rate. The burst is half a send queue, but at least one message of maximum size.
     pub(in crate::gateway) fn new(config: &GatewayConfig) -> Self {
         let bytes_per_second = f64::from(config.packets_per_second.max(1)) * f64::from(PACKET_BYTES);
         let burst = config.message_bytes_max.max(config.send_queue_bytes / 2);
         Self { bytes_per_second, burst: time_of(burst, bytes_per_second), budget: Budget::default() }
     }
 
-    /// Counts a message. If that was too much, nothing more is read until the time that it gives.
+    /// Counts a message. If it exceeds the limit, returns the time at which reading may resume.
     pub(in crate::gateway) fn take(&mut self, bytes: usize, now: Instant) -> Option<Instant> {
         self.budget.spend(now, time_of(bytes, self.bytes_per_second));
         Some(now + self.budget.debt(now, self.burst)).filter(|until| *until > now)
@@ -45,7 +45,7 @@ mod tests {
     const MIB: usize = 1024 * 1024;
 
     #[test]
-    fn who_sends_much_at_once_waits_and_who_sends_little_never_does() {
+    fn only_traffic_above_the_limit_is_throttled() {
         let (config, start) = (GatewayConfig::default(), Instant::now());
         let mut rate = ByteRate::new(&config);
         let seconds = |number| Duration::from_secs(number);

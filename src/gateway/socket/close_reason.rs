@@ -1,4 +1,4 @@
-//! Why a connection ends, and the close frame that says so.
+//! Close reasons and their WebSocket close codes.
 
 use tokio_tungstenite::tungstenite::{self, error::ProtocolError, protocol::frame::coding::CloseCode};
 
@@ -7,11 +7,11 @@ use tokio_tungstenite::tungstenite::{self, error::ProtocolError, protocol::frame
 pub(in crate::gateway) enum CloseReason {
     /// The network failed.
     Gone,
-    /// The player closed it.
+    /// The player closed the connection.
     Left,
-    /// The server closed it: another connection has the seat.
+    /// The server closed the connection because another one took over the seat.
     Closed,
-    /// The server stops: the player can go to another one.
+    /// The server is shutting down. The player can connect to another one.
     Stopping,
     /// The player read too slowly, and its send queue was full.
     Slow,

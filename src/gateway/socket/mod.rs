@@ -1,4 +1,4 @@
-//! One player's WebSocket: its byte stream, and what is read from it.
+//! One player's WebSocket: the byte stream, packet parsing and rate limits.
 
 mod byte_rate;
 pub(super) mod close_reason;

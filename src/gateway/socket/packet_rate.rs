@@ -1,4 +1,4 @@
-//! The limit on a connection's packets per second, and what the player is told about it.
+//! A connection's packet rate limit and its error replies.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::{
     util::rate::Budget,
 };
 
-/// Dropped messages that are less than this apart are reported once.
+/// A dropped message is reported only if none was dropped for this long before it.
 const BURST_GAP: Duration = Duration::from_secs(1);
 
 pub(in crate::gateway) struct PacketRate {
@@ -38,7 +38,7 @@ impl PacketRate {
         fits
     }
 
-    /// The reply to a packet that exceeds the limit. Only its beginning is parsed.
+    /// The reply to a packet that exceeds the limit. Only the start of the packet is parsed.
     pub(in crate::gateway) fn refusal(&mut self, text: &[u8], now: Instant) -> Option<Packet> {
         let (per_second, burst, code) = (self.per_second, self.burst, ErrorCode::RateLimited);
         let problem = |rest| format!("too many packets, at most {per_second} a second and {burst} at once: {rest}");

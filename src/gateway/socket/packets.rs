@@ -13,14 +13,14 @@ use crate::{
     },
 };
 
-/// What to do with a packet.
+/// The action to take for an incoming packet.
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::gateway) enum Action {
-    /// Ignore it, for this reason.
+    /// Drop the packet. The string is the reason label for the metric.
     Ignore(&'static str),
-    /// Send this back.
+    /// Send this reply.
     Reply(Packet),
-    /// Send this back, if anything, and close the connection: too many packets were malformed.
+    /// Send the reply, if any, and close the connection: too many packets were malformed.
     GiveUp(Option<Packet>),
     /// Put this call into the connection's queue.
     Call(Call),
@@ -41,7 +41,7 @@ pub(in crate::gateway) enum Call {
     RoomMessage(RoomMessage),
 }
 
-/// Sorts the packets of one connection.
+/// Classifies the packets of one connection, and counts malformed ones.
 #[derive(Debug)]
 pub(in crate::gateway) struct Sorter {
     malformed: u32,
@@ -78,7 +78,7 @@ impl Sorter {
         }
     }
 
-    /// Refuses a message that cannot be parsed, or costs too much.
+    /// Rejects a message that is malformed or exceeds the parsing limits.
     pub(in crate::gateway) fn refuse(&mut self, text: &[u8], problem: &str) -> Action {
         let reply = call_id(text).map_or_else(
             || error_message(&json!({ "message": problem })),
@@ -101,12 +101,12 @@ impl Sorter {
     }
 }
 
-/// Reads a message as the clients write it, without building the packet around it first.
+/// Fast path: parses a `RoomMessage` in the form that the clients send, without building a `Packet`.
 fn usual_message(text: &[u8]) -> Option<RoomMessage> {
     serde_json::from_slice(text.strip_prefix(br#"[3,"RoomMessage","#)?.strip_suffix(b"]")?).ok()
 }
 
-/// How the short packet of a step begins.
+/// Prefix of the short form of a step packet.
 pub(super) const STEP_START: &[u8] = b"[8,";
 
 /// Reads `[8, …]`, which is short for a `$step` with the data `[…]`.
@@ -128,7 +128,7 @@ fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
     Ok(match name {
         call::JOIN_ROOM => {
             settle_key(key, &mut input).map_err(|problem| id.clone().error(ErrorCode::InvalidRequest, &problem))?;
-            // On their own first: serde loses the names of flattened fields.
+            // Parse the preferences separately first, because serde errors omit the names of flattened fields.
             parse::<Preferences>(&id, &mut input)?;
             let input: Public<JoinRoomInput> = parse_public(&id, &mut input)?;
             if input.room_id.is_none() && input.room_type.is_none() {
@@ -178,7 +178,7 @@ fn error(id: Value, code: ErrorCode, message: &str) -> Packet {
     Packet::Error { id, code, message: message.to_owned() }
 }
 
-/// Whether a player may join, and what to do about the room that it is in.
+/// Whether a player may join, and whether it must leave its current room first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::gateway) enum JoinCheck {
     /// The player may join.
@@ -222,7 +222,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_short_way_reads_a_message_as_the_long_one(
+        fn fast_path_agrees_with_the_full_decoder(
             parts in prop::collection::vec(
                 r#""type":"a"|"type":1|"data":(1|-0|1e3|0.1|null|"\\ud800"|\[\{\}\]|\{"a":1,"a":2\})|"other":\[\]"#,
                 0..4,
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn the_packet_of_a_step_is_short_for_a_message() {
+    fn short_step_packet_equals_its_long_form() {
         let long = sort(&mut Sorter::new(1), r#"[3,"RoomMessage",{"type":"$step","data":[7,{"dx":1}]}]"#);
         assert_eq!(sort(&mut Sorter::new(1), r#"[8,7,{"dx":1}]"#), long);
     }
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_calls_have_their_codes() {
+    fn invalid_calls_return_the_right_error_codes() {
         let mut sorter = Sorter::new(9);
         let codes = [
             (r#"[0,1,"Fly",{}]"#, ErrorCode::NotFound),
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn too_much_that_is_no_packet_ends_the_connection() {
+    fn too_many_malformed_packets_close_connection() {
         let mut sorter = Sorter::new(2);
         assert_eq!(sort(&mut sorter, "nonsense"), Action::Ignore("malformed"));
         assert!(matches!(sort(&mut sorter, r#"[3,"RoomMessage",7]"#), Action::Reply(_)));
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn what_costs_too_much_is_refused_where_the_player_can_see_it() {
+    fn too_deeply_nested_packets_get_an_error_reply() {
         let mut sorter = Sorter::new(2);
         assert_eq!(code(&sorter.refuse(b"[0,1,[[[[", "too deep")), Some(&ErrorCode::InvalidRequest));
         let Action::Reply(Packet::Message { data, .. }) = sorter.refuse(b"[3,[[[[", "too deep") else {
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_that_nobody_knows_are_named_in_the_answer() {
+    fn responses_list_unknown_fields() {
         let Action::Reply(Packet::Error { message, .. }) =
             sort(&mut Sorter::new(2), r#"[0,1,"JoinRoom",{"roomtype":"a"}]"#)
         else {
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_without_input_lists_everything() {
+    fn list_rooms_with_null_input_has_no_filter() {
         let action = sort(&mut Sorter::new(2), r#"[0,"a","ListRooms",null]"#);
         let id = CallId { id: json!("a"), unknown_fields: Vec::new(), wants_reason: false };
         assert_eq!(action, Action::Call(Call::List { id, input: Public::parse(ListRoomsInput::default()).unwrap() }));

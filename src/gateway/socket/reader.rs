@@ -1,4 +1,4 @@
-//! Reads what one player sends. Messages go straight to the player's room; calls, and what must wait, go to a queue.
+//! Reads one player's packets. Messages go directly to the room if possible, and everything else is queued.
 
 use std::{
     pin::pin,
@@ -31,12 +31,12 @@ use crate::{
     room::{Connection, Outgoing},
 };
 
-/// The memory that the calls of one connection may take while they wait, here or in a room's mailbox, roughly; a single
-/// one may take more.
+/// Approximate memory limit for a connection's pending calls, queued here or in a room's mailbox. A single call may
+/// exceed it.
 const WAITING_BYTES_MAX: usize = 1024 * 1024;
-/// What a parsed value takes beside its text, roughly: a small object is the worst.
+/// Approximate memory overhead of a parsed JSON value in the worst case, a small object.
 const VALUE_BYTES: usize = 320;
-/// How often a player is told that nothing is read from it: clients give up a server that is silent for 3 s.
+/// Interval of `$busy` messages while reading is paused. Clients disconnect after 3 s of silence.
 const BUSY_EVERY: Duration = Duration::from_secs(1);
 
 /// The reading side of a connection.
@@ -84,7 +84,7 @@ impl Reader {
                 Err(error) => break CloseReason::of_read_error(&error),
             };
             if self.connection.is_closed() {
-                // The server has ended this connection: its player may be on another one by now.
+                // The server has closed this connection, and the player may already be using another one.
                 continue;
             }
             let pause = self.byte_rate.take(bytes.len(), now);
@@ -99,7 +99,7 @@ impl Reader {
         end
     }
 
-    /// Reads nothing until something has come. Meanwhile neither side must take the other for gone.
+    /// Pauses reading until `awaited` completes, and keeps both sides from timing out meanwhile.
     async fn without_reading<T>(&self, awaited: impl Future<Output = T>) -> T {
         *self.state.heard.lock() = None;
         let mut awaited = pin!(awaited);
@@ -108,14 +108,14 @@ impl Reader {
                 Ok(found) => break found,
                 Err(_) => _ = self.connection.send(busy(json!({}))),
             }
-            // Who waits for a sign of life may be what this waits for.
+            // Wake liveness waiters to avoid a deadlock.
             self.state.answered.notify_waiters();
         };
         self.state.hear(Instant::now());
         found
     }
 
-    /// Handles one message; `Some` if it was the last one.
+    /// Handles one message. Returns a reason if the connection must close.
     async fn take(&mut self, bytes: Bytes, now: Instant) -> Option<CloseReason> {
         self.shared.messages.increment(1);
         if !self.packet_rate.admit(now) {
@@ -135,7 +135,7 @@ impl Reader {
         };
         match action {
             Action::Ignore(reason) => count_dropped(reason),
-            // The answer to a heartbeat says that everything before it has arrived.
+            // A heartbeat reply acknowledges all earlier messages, so withhold it while some may be lost.
             Action::Reply(Packet::Heartbeat) if self.state.is_unsure.load(Ordering::Acquire) => {
                 self.connection.send(busy(json!({})));
             }
@@ -156,7 +156,7 @@ impl Reader {
                 self.announce_addresses(&call);
                 let values = shape.map_or(0, |shape| shape.values);
                 let cost = (bytes.len() + values * VALUE_BYTES).min(WAITING_BYTES_MAX);
-                // The call may have to wait, its text need not.
+                // Free the raw text before waiting for queue space.
                 drop(bytes);
                 return self.hand_on(call, u32::try_from(cost).unwrap_or(u32::MAX)).await;
             }
@@ -177,8 +177,8 @@ impl Reader {
         }
     }
 
-    /// Lets a client avoid oversize messages, which end its connection. A minimal client takes the first packet for the
-    /// response to its join, so it is not told.
+    /// Sends the size limit, so that the client can avoid being disconnected for an oversize message. Minimal clients
+    /// are skipped, because they treat the first packet as the join response.
     fn announce_limits(&self, call: &Call) {
         let (compact_state, reservations) = match call {
             Call::Join { input, .. } => (input.compact_state, input.reservations),
@@ -191,7 +191,7 @@ impl Reader {
         }
     }
 
-    /// Hands a call on; `Some` if nobody takes it any more.
+    /// Passes a call to the room or the queue. Returns a close reason if the queue is closed.
     async fn hand_on(&self, mut call: Call, cost: u32) -> Option<CloseReason> {
         if let Call::RoomMessage(message) = call {
             let memory = Arc::clone(&self.memory).try_acquire_many_owned(cost).ok();

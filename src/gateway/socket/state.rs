@@ -1,4 +1,4 @@
-//! What the two tasks of a connection share: the one that reads its socket, and the one that executes its calls.
+//! State shared by a connection's two tasks: the socket reader and the call executor.
 
 use std::{
     pin::pin,
@@ -24,23 +24,22 @@ use crate::{
     room::{Connection, Outgoing, PlayerMessage, Session},
 };
 
-/// A player that answers no ping but is heard at so many looks, with such a time between them, lives too.
+/// A player that answers no pings still counts as alive after sending data in this many check intervals.
 const TALKING_LOOKS: usize = 3;
 const TALKING_LOOK: Duration = Duration::from_millis(500);
 
-/// A call in the queue, with its share of the connection's memory. In a box, since an empty queue has memory for 32 already.
+/// A queued call and its memory permit. Boxed because even an empty channel allocates 32 slots.
 pub(in crate::gateway) type Waiting = Box<(Call, OwnedSemaphorePermit)>;
 
-/// What the reader shares with its connection's task.
+/// State shared by the reader and the connection's task.
 pub(in crate::gateway) struct ConnectionState {
-    /// When the player was last heard; `None` while nothing is read because its calls wait.
+    /// When data last arrived from the player; `None` while reading is paused.
     pub(in crate::gateway) heard: Mutex<Option<Instant>>,
-    /// The straight way to the player's room; `None` while something waits in the queue or is carried out, since a message
-    /// must not overtake that.
+    /// The direct path to the player's room. `None` while a call is queued or running, to preserve ordering.
     to_room: Mutex<Option<Arc<dyn Session>>>,
-    /// Whether messages were read that no room may ever get.
+    /// Whether some received messages may never reach a room.
     pub(super) is_unsure: AtomicBool,
-    /// How many signs of life were asked for. The ping that asks carries this number, and so does its answer.
+    /// Sequence number of the latest liveness probe. The ping carries it, and the pong echoes it.
     asks: AtomicU64,
     asked: Notify,
     pub(super) answered: Notify,
@@ -66,8 +65,8 @@ impl ConnectionState {
         *self.heard.lock() = Some(now);
     }
 
-    /// Returns once the player's side has shown that it lives, or nothing was read from it for a while. A WebSocket that is
-    /// read answers pings by itself.
+    /// Pings the player and waits for a pong or sustained traffic. Also returns if reading stays paused for a while.
+    /// Clients answer pings automatically as long as they read their WebSocket.
     pub(in crate::gateway) async fn sign_of_life(&self) {
         let mut answered = pin!(self.answered.notified());
         answered.as_mut().enable();
@@ -79,13 +78,13 @@ impl ConnectionState {
         }
     }
 
-    /// Has a ping sent.
+    /// Makes the writer send a ping.
     pub(in crate::gateway) fn ask(&self) {
         self.asked.notify_one();
     }
 
-    /// Returns once something was heard at several looks. Once is no sign of life: a network that is whole again delivers, all
-    /// together, what was said before the player left.
+    /// Waits until data has arrived in several check intervals. One is not enough: after a partition heals, old data
+    /// arrives in a single burst even if the player has left.
     async fn goes_on_talking(&self) {
         let (mut last, mut times) = (self.heard(), 0);
         while times < TALKING_LOOKS {
@@ -96,7 +95,7 @@ impl ConnectionState {
         }
     }
 
-    /// Returns what a ping must carry, when a sign of life is wanted.
+    /// Waits until a ping is requested, and returns its payload.
     pub(in crate::gateway) async fn asked(&self) -> Bytes {
         self.asked.notified().await;
         self.question()
@@ -106,7 +105,7 @@ impl ConnectionState {
         Bytes::copy_from_slice(&self.asks.load(Ordering::Acquire).to_be_bytes())
     }
 
-    /// Opens the straight way to the player's seat, unless something is queued.
+    /// Enables the direct path to the room if the queue is empty.
     pub(in crate::gateway) fn open(&self, queued: &mpsc::Receiver<Waiting>, seat: Option<&Seat>) {
         let mut to_room = self.to_room.lock();
         if queued.is_empty() {
@@ -115,13 +114,13 @@ impl ConnectionState {
         }
     }
 
-    /// Closes the straight way: the seat is over, and what comes now waits for the next one.
+    /// Disables the direct path after a session has ended. New messages are queued for the next session.
     pub(in crate::gateway) fn close(&self) {
         *self.to_room.lock() = None;
         self.is_unsure.store(true, Ordering::Release);
     }
 
-    /// Hands a message to the player's room; gives it back if it must wait.
+    /// Tries to send a message directly to the room. Returns the message if it must be queued.
     pub(super) fn say(&self, message: RoomMessage, memory: Option<OwnedSemaphorePermit>) -> Option<RoomMessage> {
         match (&*self.to_room.lock(), memory) {
             (Some(session), memory @ Some(_)) => Some(session.try_send(PlayerMessage::new(message, memory))?.content),
@@ -141,7 +140,7 @@ pub(in crate::gateway) fn send(connection: &Connection, packet: &Packet) {
     send_with_reason(connection, packet, None);
 }
 
-/// The same; an error packet gets the reason.
+/// Like [`send`], but adds `reason` to an error packet.
 pub(in crate::gateway) fn send_with_reason(connection: &Connection, packet: &Packet, reason: Option<RefusalReason>) {
     if let Packet::Error { code, .. } = packet {
         counter!("roomraft_gateway_errors_total", "code" => code.name().to_owned()).increment(1);

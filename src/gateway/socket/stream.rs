@@ -1,8 +1,8 @@
 //! The byte stream of one player's WebSocket, with or without TLS. Rooms write to it too.
 //!
-//! That saves waking the connection's task for each message. Rooms write as long as nothing else waits for the player to
-//! read, and the task writes everything else: pings, answers to them, the close frame, and what the player did not take at
-//! once. All of them add whole frames to one buffer.
+//! Direct writes avoid waking the connection's task for each message. Rooms write only while no other output is
+//! pending. The task writes everything else: pings, pongs, the close frame, and the rest of a partial write. All
+//! writers append whole frames to one buffer.
 
 use std::{
     fmt,
@@ -34,19 +34,19 @@ use tokio_util::either::Either;
 use super::transfer::Transfers;
 use crate::room::{Buffered, DirectSocket, Outgoing};
 
-/// A connection before its upgrade. It is one type with and without TLS, so that hyper is not compiled for each.
+/// A connection before its upgrade. One type covers TCP and TLS, so that hyper is instantiated only once.
 pub(in crate::gateway) type HttpStream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
-/// The longest head of a frame to a player.
+/// Maximum header size of an outgoing frame.
 const HEAD_BYTES: usize = 10;
-/// A buffer is written once it has this size, so that what a slow player does not take waits in its limited queue.
+/// Flush threshold of the buffer. Keeps a slow player's backlog in its bounded send queue.
 const BUFFER_BYTES: usize = 64 * 1024;
 
 thread_local! {
     static THREAD: ThreadId = thread::current().id();
 }
 
-/// A player's byte stream, as the task of its connection has it.
+/// The connection task's handle to a player's byte stream.
 pub(in crate::gateway) struct Socket(Arc<Shared>);
 
 struct Shared {
@@ -57,16 +57,16 @@ struct Shared {
 struct Wire {
     stream: HttpStream,
     frames: Vec<u8>,
-    /// How much of `frames` the stream has taken.
+    /// Number of bytes of `frames` already written.
     written: usize,
-    /// The thread that has last added a room's frames, until somebody begins to write them.
+    /// The thread that last appended a room's frames. Cleared when a flush starts.
     added_by: Option<ThreadId>,
-    /// Whether the last attempt to write has not ended. Then only the task writes: the stream has one waker for that.
+    /// Whether a flush is incomplete. If so, only the connection's task may write, as the stream has one write waker.
     is_blocked: bool,
 }
 
 impl Socket {
-    /// The stream that an upgraded connection was on, and what was already read from it.
+    /// Returns the socket of an upgraded connection, and the bytes already read from it.
     pub(in crate::gateway) fn of(upgraded: Upgraded, transfers: Arc<Transfers>) -> Option<(Self, Bytes)> {
         let parts = upgraded.downcast::<TokioIo<HttpStream>>().ok()?;
         Some((Self::new(parts.io.into_inner(), transfers), parts.read_buf))
@@ -81,7 +81,7 @@ impl Socket {
         &self.0.transfers
     }
 
-    /// Where rooms can write.
+    /// Returns the handle through which rooms write directly.
     pub(in crate::gateway) fn direct(&self) -> Weak<dyn DirectSocket> {
         Arc::<Shared>::downgrade(&self.0)
     }
@@ -96,7 +96,7 @@ impl Wire {
                 bytes => self.written += bytes,
             }
         }
-        // Its memory too: most of the time a player needs none.
+        // Free the buffer, because a connection is idle most of the time.
         (self.frames, self.written) = (Vec::new(), 0);
         ready!(Pin::new(&mut self.stream).poll_flush(context))?;
         self.is_blocked = false;
@@ -114,7 +114,7 @@ impl DirectSocket for Shared {
         for message in announcement.iter().chain([message]) {
             append_frame(&mut wire.frames, message);
         }
-        // Another thread may be busy for long before it flushes.
+        // Do not rely on another thread's flush: that thread may stay busy for a long time.
         let thread = THREAD.with(|thread| *thread);
         match wire.added_by.replace(thread) == Some(thread) {
             _ if wire.frames.len() >= BUFFER_BYTES => Buffered::Full,
@@ -128,7 +128,7 @@ impl DirectSocket for Shared {
         wire.added_by?;
         let bytes = wire.frames.len();
         self.transfers.record_write(bytes);
-        // Tokio would refuse a task's 129th write in a row. An error is found again by the connection's task.
+        // Bypass Tokio's cooperative budget of 128 operations. After an error, the connection's task hits it again.
         let _ = unconstrained(poll_fn(|context| wire.poll_flush(context))).now_or_never();
         wire.is_blocked.then_some(bytes)
     }
@@ -163,14 +163,14 @@ impl AsyncRead for Socket {
 }
 
 impl AsyncWrite for Socket {
-    /// Takes all bytes or none.
+    /// Accepts all bytes or none.
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, frames: &[u8]) -> Poll<io::Result<usize>> {
         let mut wire = self.0.wire.lock();
         if wire.is_blocked {
             ready!(wire.poll_flush(context))?;
         }
         wire.frames.extend_from_slice(frames);
-        // No flush follows the answer to a close frame.
+        // Flush now, because tungstenite does not flush after replying to a close frame.
         let _ = wire.poll_flush(context)?;
         Poll::Ready(Ok(frames.len()))
     }

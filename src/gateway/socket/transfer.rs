@@ -1,8 +1,8 @@
-//! Tells a slow connection from a dead one while a large message is in transit.
+//! Distinguishes a slow connection from a dead one while a large message is in transit.
 //!
-//! Pings, pongs and heartbeats queue up behind such a message, so both sides appear silent. The gateway sees the progress of
-//! an upload. Socket buffers and proxies hide that of a download, so a download gets extra time according to its size.
-//! A browser sees neither, so `$busy` tells it of both.
+//! Pings, pongs and heartbeats queue up behind a large message, so both sides appear silent. The gateway can observe
+//! upload progress. Socket buffers and proxies hide download progress, so a download gets extra time according to its
+//! size. A browser can observe neither, so the gateway reports both with `$busy`.
 
 use std::{
     future::poll_fn,
@@ -29,7 +29,7 @@ use crate::{
 const LARGE_BYTES: usize = 16 * 1024;
 /// The slowest supported download: 64 kbit/s with the default ping interval.
 const BYTES_PER_PING_INTERVAL: u32 = 80_000;
-/// Consecutive downloads add up to the time for this many bytes at most.
+/// Caps the extra time for consecutive downloads at the time needed for this many bytes.
 const BACKLOG_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// How often the progress of an upload is reported.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -44,9 +44,9 @@ pub(in crate::gateway) struct Transfers {
 }
 
 struct Downloads {
-    /// When the slowest supported line has delivered all large messages.
+    /// When all large messages will have arrived at the slowest supported speed.
     deadline: Instant,
-    /// That deadline when the oldest unanswered ping was sent. Later messages do not delay its pong.
+    /// The value of `deadline` when the oldest unanswered ping was sent. Later messages do not delay its pong.
     at_ping: Option<Instant>,
     bytes_since_ping: usize,
 }
@@ -66,8 +66,8 @@ impl Transfers {
         self.connection.get_or_init(|| connection.clone());
     }
 
-    /// The packet that goes directly before a large message. Only clients that read compact states get it: a minimal client
-    /// may take the packet after its call for the response.
+    /// Returns the `$busy` packet that precedes a large message. Only clients that read compact states receive it,
+    /// because a minimal client may mistake it for a response.
     pub(in crate::gateway) fn announcement(&self, message: &Outgoing) -> Option<Outgoing> {
         let bytes = message.bytes();
         (bytes >= LARGE_BYTES && self.connection.get()?.reads_compact()).then(|| busy(json!({ "bytes": bytes })))
@@ -97,7 +97,7 @@ impl Transfers {
         Message::Ping(Vec::new().into())
     }
 
-    /// Everything before the empty ping has arrived.
+    /// Records the pong for the empty ping, which confirms that all earlier data has arrived.
     fn record_pong(&self) {
         let mut downloads = self.downloads.lock();
         if downloads.at_ping.take().is_some() {
@@ -124,7 +124,7 @@ pub(in crate::gateway) struct Incoming<S> {
 }
 
 impl<S: Stream<Item = tungstenite::Result<Message>> + Unpin> Incoming<S> {
-    /// The next message. While its bytes keep arriving, the player is told so and `on_progress` is called, once a second.
+    /// Reads the next message. During a slow upload, sends `$busy` and calls `on_progress` once a second.
     pub(in crate::gateway) async fn next(
         &mut self,
         on_progress: impl Fn(Instant),
@@ -151,7 +151,7 @@ impl<S: Stream<Item = tungstenite::Result<Message>> + Unpin> Incoming<S> {
     }
 }
 
-/// A sign of life that promises nothing.
+/// Builds `$busy`, a keepalive that acknowledges no messages.
 pub(super) fn busy(data: Value) -> Outgoing {
     Outgoing::message(message::BUSY, data)
 }
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn only_unconfirmed_messages_ahead_of_a_ping_get_extra_time() {
+    async fn only_data_sent_before_a_ping_extends_timeout() {
         let (transfers, now) = (Transfers::new(Duration::from_secs(10)), Instant::now());
         let seconds = || (transfers.silence_deadline(now) - now).as_secs();
         transfers.record_write(400_000);

@@ -7,7 +7,7 @@ use simple_asn1::{
 
 use super::{DAMAGED, Key, UNSUPPORTED, contains};
 
-/// Byte sequences of keys, each too long to occur in a random secret.
+/// Byte sequences typical of DER keys, each too long to occur by chance in a secret.
 const TRACES: &[&[u8]] = &[
     // The beginnings of the object identifiers for RSA, for ECDSA and DSA, and for Edwards curves.
     &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d],
@@ -31,7 +31,7 @@ pub(super) fn is_private_key(bytes: &[u8]) -> bool {
     matches!(fields(bytes).as_deref(), Some([Integer(_, version), _, _, ..]) if version.bits() <= 1)
 }
 
-/// `None` if the bytes have the structure of neither a public key nor a certificate.
+/// Parses a public key or certificate. Returns `None` if the bytes are neither.
 pub(super) fn public_key(bytes: &[u8]) -> Option<Result<Key, String>> {
     match fields(bytes)?.as_slice() {
         [Sequence(_, certificate), Sequence(..), BitString(..)] => certificate.iter().find_map(|field| match field {

@@ -5,10 +5,10 @@ use serde_json::{Deserializer, Map, Value};
 use super::{DAMAGED, Key, KeyFile, PRIVATE, UNSUPPORTED, algorithm};
 use crate::util::saved_text::{self, encoded};
 
-/// Field names that tell a JWK or a key set, also where it is not valid JSON.
+/// Substrings that identify a JWK or key set, even in invalid JSON.
 const MARKS: &[&str] = &["\"kty\"", "\"keys\"", "\"kty\\\"", "'kty'", " kty:", "{kty:", "kty: ", "\"AQAB\""];
 
-/// `None` if the text is not meant as keys in JSON.
+/// Parses keys in JSON. Returns `None` if the text does not look like any.
 pub(super) fn keys(text: &str) -> Option<Result<KeyFile, String>> {
     let value = first_value(&saved_text::without_comments(text));
     if !MARKS.iter().any(|mark| text.contains(mark)) {
@@ -23,7 +23,7 @@ pub(super) fn keys(text: &str) -> Option<Result<KeyFile, String>> {
     }))
 }
 
-/// Skips what surrounds the JSON, such as quotes or the name of a variable.
+/// Parses the first JSON value, ignoring surrounding text such as quotes or a variable name.
 fn first_value(text: &str) -> serde_json::Result<Value> {
     let json = &text[text.find(['{', '[']).unwrap_or(0)..];
     serde::Deserialize::deserialize(&mut Deserializer::from_str(json))

@@ -25,7 +25,7 @@ const SSH: &str = "it is an OpenSSH key: convert it to PEM, for example with `ss
 const URL: &str = "it holds a URL, not a key: give the key, or give --jwt-key the URL in place of a file";
 const ERROR_PAGE: &str = "it is a web page or an error response, not a key: check the URL of the download";
 
-/// Marks of public text that holds no readable key, each with the reason for its refusal.
+/// Substrings that identify public text without a usable key, each with its error message.
 const TRACES: &[(&str, &str)] = &[
     ("ssh-rsa", SSH),
     ("ssh-dss", SSH),
@@ -45,26 +45,26 @@ const TRACES: &[(&str, &str)] = &[
     ("PUBLIC KEY", DAMAGED),
 ];
 
-/// What a key file holds.
+/// A parsed key file.
 pub(in crate::gateway) struct KeyFile {
     pub(super) keys: Vec<Key>,
     /// Providers sign the tokens of many applications with one key set, so a set needs an audience.
     pub(super) is_set: bool,
-    /// What the operator may not have intended.
+    /// A warning about a possible misconfiguration.
     pub(in crate::gateway) warning: Option<String>,
 }
 
 /// One key, and the algorithms that it may verify.
 #[derive(Clone)]
 pub(in crate::gateway) struct Key {
-    /// Its `kid` in a key set.
+    /// The key's `kid` in a key set.
     pub(in crate::gateway) id: Option<String>,
     pub(super) verifier: DecodingKey,
     pub(super) algorithms: Vec<Algorithm>,
 }
 
 impl KeyFile {
-    /// The error names the cause, and never quotes the file.
+    /// Parses a key or secret. Errors name the cause and never quote the file.
     pub(in crate::gateway) fn parse(bytes: &[u8]) -> Result<Self, String> {
         if let Some(found) = Self::public(bytes) {
             return found;
@@ -72,7 +72,7 @@ impl KeyFile {
         let text = saved_text::normalize(bytes);
         for decoded in encoded::encoded_values(&saved_text::unescape(&saved_text::without_comments(&text))) {
             if der::is_private_key(&decoded) {
-                // Unlike a public key it is secret, and some applications do use one for HS256.
+                // A private key is secret, and some applications do use one for HS256.
                 let warning =
                     Some("the login key looks like a private key, and is used as a shared secret for HS256".to_owned());
                 return Self::secret(bytes).map(|file| Self { warning, ..file });
@@ -89,7 +89,7 @@ impl KeyFile {
         }
     }
 
-    /// As [`parse`](Self::parse), for what anybody can read: that is never a secret.
+    /// Like [`parse`](Self::parse), but for publicly readable data, which is never accepted as a secret.
     #[cfg(feature = "cli")]
     pub(in crate::gateway) fn parse_public(bytes: &[u8]) -> Result<Self, String> {
         Self::public(bytes).unwrap_or_else(|| Err(trace(bytes).unwrap_or("it holds no public key").to_owned()))
@@ -147,7 +147,7 @@ impl Key {
         Ok(Self::new(verifier, &[RS256, RS384, RS512, PS256, PS384, PS512]))
     }
 
-    /// `curve` is its name in a JWK.
+    /// Creates an elliptic-curve key. `curve` is the JWK curve name.
     fn on_curve(curve: &str, point: &[u8]) -> Result<Self, String> {
         match (curve, point.len()) {
             ("P-256", 65) => Ok(Self::new(DecodingKey::from_ec_der(point), &[ES256])),
@@ -159,12 +159,12 @@ impl Key {
     }
 }
 
-/// The algorithm that an `alg` names. `Ed25519` is the fully specified name of `EdDSA` on that curve (RFC 9864).
+/// Parses an `alg` value. `Ed25519` is the fully specified name of `EdDSA` on that curve (RFC 9864).
 pub(super) fn algorithm(name: &str) -> Option<Algorithm> {
     if name == "Ed25519" { Some(EdDSA) } else { name.parse().ok() }
 }
 
-/// Why these bytes cannot be a secret, if they have a trace of a key.
+/// Returns an error message if the bytes look like a key or other public text, and so must not be used as a secret.
 fn trace(bytes: &[u8]) -> Option<&'static str> {
     let named = TRACES.iter().find(|(mark, _)| contains(bytes, mark.as_bytes()));
     named.map(|(_, problem)| *problem).or_else(|| der::has_trace(bytes).then_some(DAMAGED))

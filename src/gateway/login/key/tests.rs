@@ -20,7 +20,7 @@ gE+p9ludxYqmKVsASFb6DHR7K34Efe6f+0KEkxroXBwy2ZQ9Ysd+/Yg3iO5QHpQB
 3QIDAQAB
 -----END PUBLIC KEY-----
 ";
-/// The RS256 signature of `message` by that key.
+/// The RS256 signature of `message` for the key in `PEM`.
 const SIGNATURE: &str = "\
 gT7RaxEf1wIwFHnTEgR6hhQADuZ-K7FaSZfICvj7z-87QHn9IdU-ZJhV_apqchJQFt7mMmJGN02VFkf80XdCjNykTsAUlCEAIEO_pPknHnIFmj32fX\
 ENGVPZsn2Md5Ve80Hu9dwBN0V9VeN4OjJO9b_VmoeF5pYvoDnzxKThb20PuKzmXSSWiuNFq44h9YZy4PU15isOB6g8mRAniD9VoX_tdScdlN1ikZP4\
@@ -52,7 +52,7 @@ fn assert_is_secret(text: &str) {
 }
 
 #[test]
-fn a_public_key_is_read_however_it_was_saved() {
+fn public_key_parses_in_every_supported_format() {
     let forms = [
         PEM.to_owned(),
         PEM.replace('\n', "\r\n"),
@@ -80,7 +80,7 @@ fn a_public_key_is_read_however_it_was_saved() {
 }
 
 #[test]
-fn a_certificate_gives_its_key() {
+fn public_key_is_extracted_from_a_certificate() {
     let pair = KeyPair::generate().unwrap();
     let certificate = CertificateParams::default().self_signed(&pair).unwrap();
     let signature = crypto::sign(b"message", &EncodingKey::from_ec_der(&pair.serialize_der()), ES256).unwrap();
@@ -89,14 +89,14 @@ fn a_certificate_gives_its_key() {
 }
 
 #[test]
-fn a_key_that_is_commented_out_is_not_used() {
+fn commented_out_key_is_ignored() {
     let retired = KeyPair::generate().unwrap().public_key_pem().replace('\n', "\n# ");
     assert_verifies(format!("# {retired}\n{PEM}").as_bytes(), SIGNATURE, RS256);
     assert_eq!(KeyFile::parse(format!("# {retired}").as_bytes()).err().unwrap(), DAMAGED);
 }
 
 #[test]
-fn public_text_without_a_usable_key_is_refused_with_the_cause() {
+fn unusable_key_errors_name_the_cause() {
     let cases = [
         (bare()[..200].to_owned(), "damaged"),
         (bare()[61..].to_owned(), "damaged"),
@@ -126,7 +126,7 @@ fn a_secret_is_used_exactly_as_it_is_written() {
 
 proptest! {
     #[test]
-    fn random_secrets_stay_secrets(bytes in vec(any::<u8>(), 24..96), password in "[!-~äß]{32,64}") {
+    fn random_secrets_are_not_mistaken_for_keys(bytes in vec(any::<u8>(), 24..96), password in "[!-~äß]{32,64}") {
         assert_is_secret(&STANDARD.encode(bytes));
         assert_is_secret(&password);
     }
