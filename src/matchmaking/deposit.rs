@@ -1,13 +1,13 @@
-//! Charges the rooms that a queue makes to those whose tickets have caused them.
+//! Charges each room that a queue creates to the quotas of the matched players.
 
 use std::sync::{Arc, OnceLock};
 
 use crate::model::RoomId;
 
-/// Is told of each new match, once for each of this gateway's tickets in it, with the account of the ticket's [`Deposit`].
+/// Callback for a new match. Called once for each of this gateway's tickets, with the account of its [`Deposit`].
 pub(super) type Charge = Arc<OnceLock<Box<dyn Fn(u64, RoomId) + Send + Sync>>>;
 
-/// What a ticket holds of its gateway's limits while it waits.
+/// The share of the gateway's quota that a waiting ticket holds.
 pub(crate) struct Deposit {
     pub(super) account: u64,
     _held: Box<dyn Send + Sync>,

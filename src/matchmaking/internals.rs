@@ -1,4 +1,4 @@
-//! A queue without the gateway's WebSockets, for the simulation. It may change with any release.
+//! A queue without the gateway's WebSockets, for the simulation. This API may change with any release.
 
 use std::{
     fmt,
@@ -23,7 +23,7 @@ const NAME: &str = "simulated";
 /// One server's part of a queue.
 pub struct QueueEntrance(Queues);
 
-/// A player's ticket. To drop it is to lose the connection.
+/// A player's ticket. Dropping it simulates a disconnect.
 pub struct Search {
     ticket: TicketGuard,
     line: Arc<Line>,
@@ -35,12 +35,12 @@ struct Line {
 }
 
 impl Search {
-    /// Does what `LeaveQueue` does.
+    /// Cancels the search, like `LeaveQueue`.
     pub fn cancel(self) {
         self.ticket.cancel();
     }
 
-    /// Has the player answer no pings, or answer them again.
+    /// Sets whether the player ignores pings.
     pub fn set_silent(&self, is_silent: bool) {
         self.line.is_silent.store(is_silent, Ordering::Relaxed);
     }
@@ -66,7 +66,7 @@ impl QueueEntrance {
         Ok(Self(queues))
     }
 
-    /// Does what `FindMatch` does for a player with a login.
+    /// Enters the queue, like `FindMatch` for a logged-in player.
     pub async fn enter(
         &self,
         player_id: PlayerId,

@@ -5,11 +5,11 @@ use crate::model::{Metadata, PlayerId, ServerId};
 
 /// Decides who plays with whom. Any `Fn(&Pool) -> Vec<Match>` is a matcher.
 ///
-/// It is called up to ten times a second, on a thread where it may compute for a while. It should depend on the pool
-/// alone: a match can fail to get its seats, and the queue can move to another server at any time.
+/// The matcher is called up to ten times a second, on a thread where it may block. Its result should depend only on the
+/// pool, because seating a match can fail and the queue can move to another server at any time.
 pub trait Matcher: Send + Sync + 'static {
-    /// The matches to start or fill now, most urgent first. Tickets that are in none of them keep waiting. A match that
-    /// breaks a rule of [`Pool::check`] is logged and ignored.
+    /// Returns the matches to start or fill now, most urgent first. Unmatched tickets keep waiting. A match that breaks
+    /// a rule of [`Pool::check`] is logged and ignored.
     fn find_matches(&self, pool: &Pool) -> Vec<Match>;
 }
 
@@ -37,11 +37,11 @@ pub struct Pool {
 pub struct Teams {
     /// How many teams there are.
     pub count: usize,
-    /// The fewest players in each team of a new match.
+    /// Minimum number of players in each team of a new match.
     pub players_min: usize,
-    /// The most players in a team.
+    /// Maximum number of players in a team.
     pub players_max: usize,
-    /// By how many players the largest team may exceed the smallest.
+    /// Maximum size difference between the largest and the smallest team.
     pub difference_max: usize,
 }
 
@@ -49,31 +49,31 @@ pub struct Teams {
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct RunningMatch {
-    /// The number of players in each team, including those who are on their way.
+    /// The number of players in each team, including matched players who have not joined yet.
     pub team_sizes: Vec<usize>,
-    /// How many more players it can take in all.
+    /// The number of free seats across all teams.
     pub free_seats: usize,
-    /// The mean skill of the players that it started with.
+    /// The mean skill of the match's initial players.
     pub skill: f64,
-    /// Their most common region.
+    /// The most common region among the initial players.
     pub region: Option<String>,
-    /// Their attributes.
+    /// The attributes of the initial players.
     pub attributes: Metadata,
-    /// The server that runs it.
+    /// The server that runs the match.
     pub server_id: ServerId,
-    /// That server's address for players.
+    /// The address at which players reach the match's server.
     pub server_address: String,
-    /// Those who have left it, or whom it has kicked or refused: see [`has_had`](Self::has_had).
+    /// Players who left the match, or were kicked or rejected. See [`has_had`](Self::has_had).
     pub former_players: Vec<PlayerId>,
-    /// Stands for the room's id.
+    /// Hash of the room's id.
     pub(super) room_key: Option<u64>,
 }
 
-/// Tickets that are to play together.
+/// A group of tickets matched to play together.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Match {
-    /// The match that they join, as an index into [`Pool::running`]; `None` for a new one.
+    /// The match to join, as an index into [`Pool::running`]; `None` for a new one.
     pub running: Option<usize>,
     /// For each team, indexes into [`Pool::tickets`]. A new room gets the attributes of the first ticket.
     pub teams: Vec<Vec<usize>>,
@@ -85,7 +85,7 @@ impl Match {
         Self { running: None, teams }
     }
 
-    /// More players for a running match.
+    /// Adds players to a running match.
     pub fn filling(running: usize, teams: Vec<Vec<usize>>) -> Self {
         Self { running: Some(running), teams }
     }
@@ -98,7 +98,7 @@ impl Teams {
         Self { count, players_min: size.min, players_max: size.max, difference_max: usize::MAX }
     }
 
-    /// The players of a full match.
+    /// The number of players in a full match.
     pub fn seats(&self) -> usize {
         self.count.saturating_mul(self.players_max)
     }
@@ -109,7 +109,8 @@ impl Teams {
             && difference(sizes) <= self.difference_max
     }
 
-    /// Whether the teams of a running match may grow so. Players who leave can put them further apart than is allowed.
+    /// Whether a running match's teams may grow from `before` to `after`. If departures have pushed their difference
+    /// over the limit, it must not increase.
     pub(super) fn may_grow(&self, before: &[usize], after: &[usize]) -> bool {
         before.iter().zip(after).all(|(before, after)| before == after || *after <= self.players_max)
             && difference(after.iter().copied()) <= self.difference_max.max(difference(before.iter().copied()))
@@ -124,8 +125,8 @@ impl RunningMatch {
         Self { team_sizes, free_seats, skill, region, attributes, server_id, server_address, former_players, room_key }
     }
 
-    /// Whether a player of this ticket was in the match before, so that it should not be sent there again. That also finds
-    /// a player without a login, who has a new id in each search: its client names its last matches.
+    /// Whether a player of this ticket was in the match before, and so should not be sent back. Also works for
+    /// anonymous players, whose id changes with each search, because clients list their recent matches.
     pub fn has_had(&self, ticket: &Ticket) -> bool {
         ticket.players().iter().any(|player_id| self.former_players.contains(player_id))
             || self.room_key.is_some_and(|room_key| ticket.former_rooms().contains(&room_key))
@@ -138,8 +139,8 @@ impl Pool {
         Self { teams, tickets, running: Vec::new() }
     }
 
-    /// Checks each match: it has the queue's number of teams, their sizes and their difference are in range, its indexes
-    /// exist, and no ticket or running match is used twice. An error names the broken rule.
+    /// Checks each match: it has the queue's number of teams, their sizes and their difference are in range, its
+    /// indexes exist, and no ticket or running match is used twice. An error names the broken rule.
     pub fn check(&self, matches: &[Match]) -> Vec<Result<(), &'static str>> {
         let (mut tickets, mut running) = (vec![false; self.tickets.len()], vec![false; self.running.len()]);
         let check = |found: &Match| {
@@ -175,7 +176,7 @@ fn difference(sizes: impl Iterator<Item = usize> + Clone) -> usize {
     sizes.clone().max().unwrap_or(0) - sizes.min().unwrap_or(0)
 }
 
-/// Marks an index as used; `false` if it was already, or does not exist.
+/// Marks an index as used. Returns `false` if it is already used or out of range.
 fn claim(used: &mut [bool], index: usize) -> bool {
     used.get_mut(index).is_some_and(|is_used| !std::mem::replace(is_used, true))
 }

@@ -8,7 +8,7 @@
 //!          queue_room: a single room ─► owner: all tickets ─► matcher ─► seats in a private room
 //! ```
 //!
-//! A ticket's states, as the owner has them:
+//! The states of a ticket on the owner:
 //!
 //! ```text
 //!          ┌──────── no room, seats refused ─────────┐
@@ -19,7 +19,7 @@
 //! ```
 //!
 //! The owner keeps nothing that the other servers cannot send again. After a lost message, a move or a failover, each
-//! starts a new session and sends all its tickets and matches. Only rooms and seats are written to the registry.
+//! server starts a new session and sends all its tickets and matches. Only rooms and seats are written to the registry.
 
 mod deposit;
 mod gateway_side;

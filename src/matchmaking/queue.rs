@@ -1,4 +1,4 @@
-//! The options of a queue, and the check of those who enter it.
+//! Queue options, and validation of entering players.
 
 use std::{fmt, ops::RangeInclusive, sync::Arc, time::Duration};
 
@@ -13,15 +13,15 @@ use crate::{
     room::DistributedRoomManager,
 };
 
-/// The most players in a match: their ids must fit into the options of its room.
+/// Maximum number of players in a match. Their ids must fit into the room's options.
 pub(crate) const SEATS_MAX: usize = 100;
-/// The most JSON in a ticket's attributes and round trips together.
+/// Combined size limit of a ticket's attributes and round trips, in bytes of JSON.
 const TICKET_BYTES_MAX: usize = 2048;
 const PARTY_CODE_BYTES_MAX: usize = 128;
-/// Far below the numbers whose sums overflow.
+/// Limit on the magnitude of a skill, so that sums cannot overflow.
 const SKILL_MAX: f64 = 1e9;
 const SEAT_HOLDS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_mins(10);
-/// Below the life of a resume token, which keeps the waiting time.
+/// The maximum is below a resume token's lifetime, so that players of an unfilled match keep their waiting time.
 const FILL_TIMEOUTS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_mins(1);
 
 type Check = Arc<dyn Fn(Entrant) -> BoxFuture<'static, Result<Entrant, String>> + Send + Sync>;
@@ -40,7 +40,7 @@ pub struct Queue {
     pub(super) is_exclusive: bool,
 }
 
-/// A queue as one server has defined it.
+/// A queue's definition on this server.
 pub(super) struct DefinedQueue {
     pub(super) name: String,
     pub(super) options: Queue,
@@ -57,23 +57,23 @@ pub struct TeamSize {
     pub(super) max: usize,
 }
 
-/// A player who wants to enter a queue. Except for its login, all of this comes from the client.
+/// A player who wants to enter a queue. All fields except `player_id` and `profile` come from the client.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Entrant {
-    /// The id of its login, or a random one. Changing it has no effect.
+    /// The player's login id, or a random id. Changing it has no effect.
     pub player_id: PlayerId,
-    /// The profile of its login, such as the claims of a JWT; `None` without a login.
+    /// The login's profile, such as the claims of a JWT; `None` without a login.
     pub profile: Option<Value>,
-    /// Its rating, from -10⁹ to 10⁹; 0 if the client sent none.
+    /// The player's rating, from -10⁹ to 10⁹; 0 if the client sent none.
     pub skill: f64,
-    /// The region in which it wants to play.
+    /// The player's preferred region.
     pub region: Option<String>,
-    /// The round trips that it has measured.
+    /// Round-trip times to servers, as measured by the client.
     pub round_trips: RoundTrips,
     /// The game's attributes, such as a mode or a map.
     pub attributes: Metadata,
-    /// Its party.
+    /// The player's party, if any.
     pub party: Option<Party>,
 }
 
@@ -83,7 +83,7 @@ pub struct Entrant {
 pub struct Party {
     /// A secret of 1 to 128 bytes that the members share.
     pub code: String,
-    /// How many members it has. It is matched once all of them wait.
+    /// The number of members. The party is matched only once all of them are waiting.
     pub size: usize,
 }
 
@@ -110,17 +110,17 @@ impl Queue {
         }
     }
 
-    /// Matches without teams, of `4` or `2..=8` players. All of them are in team 0.
+    /// Configures matches without teams, with a size such as `4` or `2..=8`. All players are in team 0.
     pub fn players(self, size: impl Into<TeamSize>) -> Self {
         self.teams(1, size)
     }
 
-    /// Matches of `count` teams, each of `4` or `1..=4` players. A match has at most 100 players.
+    /// Configures matches of `count` teams, each with a size such as `4` or `1..=4`. A match has at most 100 players.
     pub fn teams(self, count: usize, size: impl Into<TeamSize>) -> Self {
         Self { teams: Teams { difference_max: self.teams.difference_max, ..Teams::new(count, size) }, ..self }
     }
 
-    /// By how many players the largest team of a match may exceed the smallest. Default: by any number.
+    /// Sets the maximum size difference between a match's largest and smallest team. Default: unlimited.
     pub fn team_difference_max(self, players: usize) -> Self {
         Self { teams: Teams { difference_max: players, ..self.teams }, ..self }
     }
@@ -130,8 +130,8 @@ impl Queue {
         Self { matcher: Arc::new(matcher), ..self }
     }
 
-    /// Lets the server set or check what a player enters with. It runs on the player's gateway, for at most 5 s. An
-    /// error refuses the player, who gets its text. Without a check, clients choose their own skill.
+    /// Sets a callback that validates or modifies each [`Entrant`]. It runs on the player's gateway with a 5 s timeout.
+    /// An error rejects the player and is sent to the client. Without a check, clients choose their own skill.
     pub fn check<F>(self, check: impl Fn(Entrant) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<Entrant, String>> + Send + 'static,
@@ -144,24 +144,24 @@ impl Queue {
         Self { capacity: players, ..self }
     }
 
-    /// How long a matched player's seat is held before it goes to another one; 1 s to 10 minutes. Default 10 s.
+    /// How long a matched player's seat is held before it goes to another player; 1 s to 10 minutes. Default 10 s.
     pub fn seat_hold(self, hold: Duration) -> Self {
         Self { seat_hold: hold, ..self }
     }
 
-    /// Ends a new match that after this time has neither locked itself nor had the fewest players of each team, so that
-    /// its players can look for another with their waiting time; 1 s to 1 minute. By default they stay.
+    /// Ends a new match that is neither locked nor at its minimum team sizes after `timeout` (1 s to 1 minute). Its
+    /// players can search again and keep their waiting time. Default: no timeout.
     pub fn fill_timeout(self, timeout: Duration) -> Self {
         Self { fill_timeout: Some(timeout), ..self }
     }
 
-    /// Opens the room type to queues alone: no client and no reservation creates such a room, and nobody gets a seat in
-    /// a match by its id. Players still reconnect, and watch. By default a type can be joined like any other.
+    /// Restricts the room type to queues: clients and reservations cannot create such a room or join one by id.
+    /// Reconnecting and spectating still work. By default the type can be joined like any other.
     pub fn exclusive(self) -> Self {
         Self { is_exclusive: true, ..self }
     }
 
-    /// `room_seats`: those of the room type; `None` if this server does not define it.
+    /// Validates the options. `room_seats` is the room type's `max_players`, or `None` if the type is not defined here.
     pub(super) fn validate(&self, room_seats: Option<u32>) -> Result<(), String> {
         let (Teams { count, players_min, players_max, .. }, seats) = (self.teams, self.teams.seats());
         let room_type = &self.room_type;

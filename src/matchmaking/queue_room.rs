@@ -41,7 +41,7 @@ impl RoomHooks for QueueRoom {
         Ok(())
     }
 
-    /// For a join that has got its seat before the lock.
+    /// Rejects a join that obtained a seat before the room was locked.
     async fn on_join(&mut self, _: &mut RoomContext, _: &Player) -> Result<(), RoomError> {
         Err("a queue cannot be joined: use FindMatch".into())
     }
@@ -54,7 +54,7 @@ impl RoomHooks for QueueRoom {
         _: Option<&PlayerId>,
     ) -> Result<(), RoomError> {
         if let Some(text) = data.as_str().filter(|_| message_type == BATCH) {
-            // If the owner is too busy, the gap makes the sender start again.
+            // If the channel is full, drop the batch: the sequence gap makes the sender start a new session.
             let _ = self.owner.try_send((self.run, serde_json::from_str(text)?));
         }
         Ok(())

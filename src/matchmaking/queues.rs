@@ -17,7 +17,7 @@ const NAME_BYTES_MAX: usize = 64;
 /// How many batches may wait for the owner, for example while its matcher runs.
 const BATCHES_WAITING: usize = 1024;
 
-/// Cheap to clone.
+/// This server's queues. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Queues {
     /// Sorted by name.
@@ -28,7 +28,7 @@ pub(crate) struct Queues {
 }
 
 impl Queues {
-    /// Their tasks will run on the caller's runtime.
+    /// Creates an empty set of queues, whose tasks will run on the current runtime.
     pub(crate) fn new() -> Self {
         Self {
             clients: Arc::default(),
@@ -47,7 +47,7 @@ impl Queues {
         self.try_define(manager, name, queue).map_err(|problem| InvalidQueue { name: name.to_owned(), problem })
     }
 
-    /// The error names the queues that there are.
+    /// Looks up a queue by name. The error lists the defined queues.
     pub(crate) fn client(&self, name: &str) -> Result<Arc<QueueClient>, String> {
         let clients = self.clients.read();
         clients.iter().find(|client| client.name() == name).cloned().ok_or_else(|| {
@@ -57,7 +57,7 @@ impl Queues {
         })
     }
 
-    /// Sets the [`Charge`]. Only the first call counts.
+    /// Sets the [`Charge`] callback. Later calls have no effect.
     pub(crate) fn charge_matches(&self, charge: impl Fn(u64, RoomId) + Send + Sync + 'static) {
         self.charge.get_or_init(|| Box::new(charge));
     }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::PlayerId;
 
-/// It stays the same when the ticket is handed in again.
+/// Identifies a ticket. The id stays the same when the ticket is resent or resumed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct TicketId {
     pub(super) player_id: PlayerId,
@@ -19,7 +19,7 @@ pub(super) struct TicketId {
 /// How long a token is accepted. Clients get a new one every few seconds, and try to reconnect for a minute.
 pub(super) const VALID_MS: u64 = 120_000;
 
-/// The only saved state of a queue. Servers get it from the owner, since they may share no other secret.
+/// Signs resume tokens, and is a queue's only saved state. The owner distributes it, as servers may share no secret.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ResumeKey([u8; 32]);
 
@@ -34,7 +34,7 @@ impl ResumeKey {
         format!("{}.{claims}", URL_SAFE_NO_PAD.encode(signature))
     }
 
-    /// The ticket that a token names; `None` if it is forged, too old, or that of another login than the caller's.
+    /// Returns the token's ticket, or `None` if the token is forged, expired or belongs to another login.
     pub(super) fn verify(&self, token: &str, login: Option<&PlayerId>, now_ms: u64) -> Option<TicketId> {
         let (signature, claims) = token.split_once('.')?;
         let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
@@ -43,9 +43,9 @@ impl ResumeKey {
         let (entered_us, player_id) = id.split_once('.')?;
         let id = TicketId { player_id: player_id.parse().ok()?, entered_us: entered_us.parse().ok()? };
         let is_callers = match login {
-            // Earlier releases sign all tokens alike.
+            // Older releases sign without the login prefix.
             Some(login) => *login == id.player_id && (is_signed(true) || is_signed(false)),
-            // Only the token says who a guest is.
+            // An anonymous player is identified by the token alone.
             None => is_signed(false),
         };
         (is_callers && now_ms.saturating_sub(signed_ms.parse().ok()?) <= VALID_MS).then_some(id)
@@ -56,7 +56,7 @@ impl ResumeKey {
     }
 }
 
-/// The claims begin with a digit, so those of a guest cannot be taken for those of a login.
+/// Prefixes a login's claims. Claims start with a digit, so an anonymous token cannot imitate the prefix.
 fn signed_text(claims: &str, has_login: bool) -> Vec<u8> {
     [if has_login { "login." } else { "" }, claims].concat().into_bytes()
 }
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_counts_only_unchanged_with_its_key_and_for_two_minutes() {
+    fn expired_or_forged_tokens_are_rejected() {
         let (key, id) = (ResumeKey::random(), TicketId { player_id: "a.b".parse().unwrap(), entered_us: 777 });
         let token = key.sign(&id, false, 1_000);
         assert_eq!(key.verify(&token, None, 1_000 + VALID_MS), Some(id));
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn the_token_of_a_login_counts_only_for_that_login() {
+    fn resume_token_is_bound_to_its_login() {
         let (key, id) = (ResumeKey::random(), TicketId { player_id: "ada".parse().unwrap(), entered_us: 777 });
         let token = key.sign(&id, true, 1_000);
         for (login, counts) in [(Some("ada"), true), (Some("eve"), false), (None, false)] {

@@ -1,4 +1,4 @@
-//! What a matcher knows of a waiting player or party.
+//! A matcher's view of a waiting player or party.
 
 use std::{fmt::Write, sync::Arc, time::Duration};
 
@@ -14,7 +14,7 @@ pub struct Ticket {
     waited: Duration,
 }
 
-/// The keys are computed once, since a matcher compares them in every tick.
+/// The constant part of a ticket. Hashes are precomputed, because a matcher compares them in every tick.
 #[derive(Debug, Clone, Default)]
 struct Fixed {
     players: Vec<PlayerId>,
@@ -25,7 +25,7 @@ struct Fixed {
     round_trips_by_key: Vec<(u64, f64)>,
     attributes: Metadata,
     attributes_key: u64,
-    /// The keys of the matches that its players' clients have been in.
+    /// Hashed room ids of the players' recent matches.
     former_rooms: Vec<u64>,
 }
 
@@ -60,7 +60,7 @@ impl Ticket {
         self
     }
 
-    /// Sets the time that it has [`waited`](Self::waited).
+    /// Sets the time that the ticket has [`waited`](Self::waited).
     #[must_use]
     pub fn with_waited(self, waited: Duration) -> Self {
         Self { waited, ..self }
@@ -91,12 +91,12 @@ impl Ticket {
         &self.fixed.attributes
     }
 
-    /// How long it has waited; for a party, since its last member entered.
+    /// How long the ticket has waited; for a party, since its last member entered.
     pub fn waited(&self) -> Duration {
         self.waited
     }
 
-    /// One ticket for several players. It has the attributes of the first.
+    /// Merges several tickets into one, with the attributes of the first.
     pub(super) fn merged(members: &[&Self]) -> Self {
         let players = members.iter().flat_map(|member| member.players().iter().cloned()).collect();
         let skill = members.iter().map(|member| member.skill()).sum::<f64>() / count(members.len());
@@ -136,12 +136,12 @@ impl Ticket {
     }
 }
 
-/// A number that stands for a text. Clients choose the texts, so collisions must be hard to find.
+/// Hashes a string. Clients choose the input, so collisions must be hard to find.
 pub(super) fn key(text: &str) -> u64 {
     Sha256::digest(text).first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }
 
-/// Equal for equal attributes, also where one has `3` and the other `3.0`.
+/// Hashes attributes in canonical form, so that `3` and `3.0` are equal.
 pub(super) fn attributes_key(attributes: &Metadata) -> u64 {
     if attributes.is_empty() {
         return 0;
@@ -177,7 +177,7 @@ fn write_value(text: &mut String, value: &Value) {
     }
 }
 
-/// A number of players, for arithmetic with skills.
+/// Converts a player count to `f64`.
 pub(super) fn count(players: usize) -> f64 {
     f64::from(u32::try_from(players).unwrap_or(u32::MAX))
 }

@@ -1,8 +1,8 @@
-//! What a server and a queue's owner send each other, as JSON text.
+//! The JSON messages between a server and a queue's owner.
 //!
-//! Messages between servers may be lost. So both directions are numbered within a session, and after a gap the server
-//! starts a new session, in which it sends everything again. So a message that cannot be read would be sent for ever: its
-//! items are read one by one, and an unreadable one fails alone.
+//! Messages may be lost, so both directions are numbered within a session. After a gap, the server starts a new session
+//! and resends everything. An undecodable message would thus be resent forever, so items are decoded individually and
+//! only the bad item fails.
 
 use std::time::Duration;
 
@@ -21,19 +21,19 @@ use crate::{
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(500);
 /// The type of the room message that carries a [`Batch`].
 pub(super) const BATCH: &str = "$tickets";
-/// What a server understands. Version 0 reads no message that has an item of a later version.
+/// The protocol version. A version 0 server rejects a whole message if it contains a newer item.
 pub(super) const VERSION: u32 = 1;
-/// A message is full with this many bytes; an event may have 1 MiB.
+/// A new message is started at this size, well below the 1 MiB limit of an event.
 const MESSAGE_BYTES: usize = 128 * 1024;
 
-/// From a server to the owner.
+/// A message from a server to the owner.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Batch {
     pub(super) server_id: ServerId,
     #[serde(default)]
     pub(super) version: u32,
     pub(super) session: u64,
-    /// 0 starts the session.
+    /// Sequence number; 0 starts a session.
     pub(super) serial: u64,
     #[serde(deserialize_with = "readable_updates")]
     pub(super) updates: Vec<Update>,
@@ -42,9 +42,9 @@ pub(super) struct Batch {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum Update {
     Entered(Box<PlayerTicket>),
-    /// The player's connection is gone or silent.
+    /// The player has disconnected or stopped responding.
     Left(TicketId),
-    /// The player wants neither its ticket nor a seat that is held for it. Since version 1.
+    /// The player cancelled its ticket, including any seat held for it. Since version 1.
     Cancelled(TicketId),
     /// A match on this server is new or has changed.
     Running(Box<MatchReport>),
@@ -52,12 +52,12 @@ pub(super) enum Update {
     Ended(RoomId),
     /// A held seat was withdrawn.
     Freed(RoomId, SeatId),
-    /// What is left of an `Entered` that the owner cannot read.
+    /// Placeholder for an `Entered` of which only the id could be decoded.
     #[serde(skip)]
     Unreadable(TicketId),
 }
 
-/// From the owner to a server: the response to each batch, and orders in between.
+/// A message from the owner to a server, sent after a batch or when orders are pending.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Reply {
     pub(super) session: u64,
@@ -81,20 +81,20 @@ pub(super) struct Status {
 pub(super) enum Order {
     Matched(TicketId, RoomId, SeatId),
     Refused(TicketId, Refusal),
-    /// Frees a seat in one of the server's matches, whether its player has come or not.
+    /// Frees a seat in one of the server's matches, even if its player has joined.
     Withdraw(RoomId, SeatId),
-    /// The ticket has had its match. Its player is to wait with a new one.
+    /// The ticket was already used for a match, so the gateway must issue a new one.
     Restart(TicketId),
-    /// This room was made for a ticket with this account, whether the ticket still waits or not.
+    /// Charges a new room to this account, even if the account's ticket has left the queue.
     Charge(u64, RoomId),
-    /// Frees a seat in one of the server's matches, unless its player has come. Since version 1.
+    /// Frees a seat in one of the server's matches, unless its player has joined. Since version 1.
     Free(RoomId, SeatId),
-    /// How many members of the ticket's party wait. Since version 1.
+    /// How many members of the ticket's party are waiting. Since version 1.
     PartyWaits(TicketId, usize),
 }
 
 impl Order {
-    /// The version that a server needs to get this.
+    /// The minimum protocol version that supports this order.
     pub(super) fn version(&self) -> u32 {
         u32::from(matches!(self, Self::Free(..) | Self::PartyWaits(..)))
     }
@@ -108,7 +108,7 @@ pub(super) enum Refusal {
     PartyDisagrees,
     PartyIncomplete,
     PartyHasStarted,
-    /// The ticket can get no room, and trying again would not help.
+    /// No room can be created for the ticket, and a retry would not help.
     NoRoom(String),
 }
 
@@ -116,24 +116,24 @@ pub(super) enum Refusal {
 pub(super) struct PlayerTicket {
     pub(super) id: TicketId,
     pub(super) waited_ms: u64,
-    /// Whether an owner may have had it before.
+    /// Whether the ticket is resent or resumed, so that an owner may already have seen it.
     pub(super) is_repeated: bool,
-    /// Whether it comes from a resume token. Only gateways that know [`Order::Restart`] say so.
+    /// Whether the ticket comes from a resume token. Set only by gateways that support [`Order::Restart`].
     #[serde(default)]
     pub(super) is_resumed: bool,
-    /// What its gateway charges its match to. Only gateways that know [`Order::Charge`] name one.
+    /// The quota account to charge for the match. Set only by gateways that support [`Order::Charge`].
     pub(super) account: Option<u64>,
     pub(super) skill: f64,
     pub(super) region: Option<String>,
     pub(super) round_trips: RoundTrips,
     pub(super) attributes: Metadata,
     pub(super) party: Option<Party>,
-    /// The keys of the matches that its client has been in.
+    /// Hashed room ids of the client's recent matches.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) former_rooms: Vec<u64>,
 }
 
-/// A match as its server sees it.
+/// The state of a match, as reported by its server.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct MatchReport {
     pub(super) room_id: RoomId,
@@ -143,10 +143,10 @@ pub(super) struct MatchReport {
     pub(super) seats: Vec<(PlayerId, SeatId)>,
     /// Seats without a player; 0 while the room is locked. Some of them may be held.
     pub(super) free_seats: usize,
-    /// The last of those who came through the queue and have left, or were kicked or refused.
+    /// The most recent matched players who left, or were kicked or rejected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) former: Vec<(PlayerId, SeatId)>,
-    /// Whether it still ends if its players do not come.
+    /// Whether the match's fill timeout is still pending.
     #[serde(default)]
     pub(super) is_filling: bool,
 }
@@ -158,12 +158,12 @@ pub(super) struct MatchLabel {
     pub(super) skill: f64,
     pub(super) region: Option<String>,
     pub(super) attributes: Metadata,
-    /// The [`member_key`] of each player who began it as a member of a party.
+    /// The [`member_key`] of each party member among the initial players.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) party_members: Vec<u32>,
 }
 
-/// Stands for a player as a member of the party with this key.
+/// Hashes a party's key together with a member's player id.
 pub(super) fn member_key(party: u32, player_id: &PlayerId) -> u32 {
     u32::try_from(key(&format!("{party}.{player_id}")) >> 32).unwrap_or(0)
 }
@@ -173,7 +173,7 @@ pub(super) fn reply_kind(queue: &str) -> EventKind {
     EventKind::from_name(&format!("roomraft:queue:{queue}"))
 }
 
-/// Divides items among messages; there is at least one.
+/// Splits items into messages by size. Always returns at least one message.
 pub(super) fn in_messages<T: Serialize>(items: Vec<T>) -> Vec<Vec<T>> {
     let (mut messages, mut last, mut bytes) = (Vec::new(), Vec::new(), 0);
     for item in items {
@@ -208,7 +208,7 @@ fn read_item<T: DeserializeOwned>(item: &RawValue) -> Option<T> {
     read.inspect_err(|error| log_limited!(warn, %error, "an item of a queue's message is left out")).ok()
 }
 
-/// What reads these messages, for tests that feed it with bytes of any kind.
+/// Decoders of these messages, for fuzz tests.
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) const DECODERS: &[(&str, crate::codec::Decoder)] = {
     use crate::codec::json_decoder;
@@ -226,9 +226,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unreadable_item_takes_no_other_with_it() {
+    fn undecodable_item_does_not_fail_the_message() {
         let id = |name: &str| json!({ "player_id": name, "entered_us": 5 });
-        // As a gateway of an earlier release passes it on.
+        // An invalid ticket that a gateway of an older release would forward.
         let odd = json!({
             "id": id("eve"), "waited_ms": 0, "is_repeated": false, "skill": 0, "round_trips": { "/": 1 }, "attributes": {}
         });

@@ -1,4 +1,4 @@
-//! The task that keeps a queue's owner informed of this server's tickets and matches. Without any, it sleeps.
+//! The task that sends this server's tickets and matches to the queue's owner. It sleeps while there are none.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ use crate::{
 
 /// Changes are collected for this long, so that a busy gateway sends few batches.
 const BATCH_DELAY: Duration = Duration::from_millis(10);
-/// Time between a failure and the next session.
+/// Delay before starting a new session after a failure.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How long a session is kept without tickets and matches.
 const IDLE_MAX: Duration = Duration::from_secs(5);
@@ -97,7 +97,7 @@ impl Link {
         loop {
             tokio::select! {
                 event = events.next() => match event {
-                    // The numbers show whether a reply was missed.
+                    // Serial numbers detect any missed reply.
                     Some(EventItem::Lagged) => {}
                     Some(EventItem::Event(event)) => {
                         if let Some(end) = self.on_reply(&mut session, &event.payload) {
@@ -195,7 +195,7 @@ impl Link {
         None
     }
 
-    /// In a task of its own, so that it does not stop halfway while the link sends or sleeps.
+    /// Frees a held seat in a separate task, which makes progress while the link sends or sleeps.
     fn free(&self, room_id: RoomId, seat_id: SeatId) {
         let manager = self.client.queue.manager.clone();
         let task =

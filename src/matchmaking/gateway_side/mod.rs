@@ -1,4 +1,4 @@
-//! What every server does for a queue: it keeps the tickets of its own players, and reports the matches that it runs.
+//! The part of a queue that runs on every server: keeps local players' tickets and reports local matches.
 
 mod link;
 mod reports;
@@ -34,11 +34,11 @@ use crate::{
     room::{Connection, ConnectionId},
 };
 
-/// The time limit of the game's check.
+/// Timeout for the game's check callback.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a client with a resume token waits for a server that has not heard from the owner yet.
+/// How long a resume waits for the owner to send the key that verifies resume tokens.
 const KEY_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many of its last matches a client may name.
+/// Maximum number of recent matches that a client may list.
 const FORMER_ROOMS_MAX: usize = 8;
 
 /// A gateway's access to one queue.
@@ -46,36 +46,35 @@ pub(crate) struct QueueClient {
     queue: Arc<DefinedQueue>,
     tickets: Mutex<Tickets>,
     charge: Charge,
-    /// Tells the link that there is something to send.
+    /// Wakes the link when there are updates to send.
     wake: Notify,
-    /// Known once the owner has replied.
+    /// The key for resume tokens; `None` until the owner has replied.
     key: watch::Sender<Option<ResumeKey>>,
 }
 
-/// A player that may enter.
+/// A player that has passed the queue's checks.
 pub(crate) struct Admitted {
     ticket: PlayerTicket,
     has_login: bool,
     deposit: Option<Deposit>,
 }
 
-/// Shows whether a player is still at the other end of its connection.
+/// Liveness check for a player's connection.
 pub(crate) trait Presence: Send + Sync {
-    /// Asks for a sign of life.
     fn ping(&self);
 
     fn was_heard_since(&self, time: Instant) -> bool;
 
-    /// How long the answer to a ping may take.
+    /// The ping timeout.
     fn patience(&self) -> Duration;
 }
 
-/// Takes a player out of the queue when it is dropped.
+/// Removes the player from the queue when dropped.
 pub(crate) struct TicketGuard {
     client: Arc<QueueClient>,
     player_id: PlayerId,
     connection: ConnectionId,
-    /// Set once the player was told of a match.
+    /// Set once `$match` is sent to the player.
     matched: Arc<OnceLock<TicketId>>,
 }
 
@@ -90,12 +89,13 @@ impl QueueClient {
         &self.queue.name
     }
 
-    /// The players of the queue's smallest match; at least 1.
+    /// The number of players in the queue's smallest match; at least 1.
     pub(crate) fn players_min(&self) -> usize {
         self.queue.options.teams.count * self.queue.options.teams.players_min
     }
 
-    /// Runs the game's check, and finds out how long the player has waited before. `former_rooms`: its last matches.
+    /// Runs the game's check and restores the waiting time from `resume`. `former_rooms` are the player's recent
+    /// matches.
     pub(crate) async fn admit(
         &self,
         entrant: Entrant,
@@ -133,7 +133,7 @@ impl QueueClient {
         Ok(Admitted { ticket, has_login, deposit })
     }
 
-    /// Enters a player. Its connection gets `$waiting`, and at last `$match` or `$unmatched`.
+    /// Adds a player to the queue. The connection receives `$waiting` updates, and finally `$match` or `$unmatched`.
     pub(crate) fn enter(
         self: Arc<Self>,
         admitted: Admitted,
@@ -166,7 +166,7 @@ impl QueueClient {
 }
 
 impl TicketGuard {
-    /// Also gives up the seat of a match that the player was told of, unless it has taken it.
+    /// Leaves the queue. If the player was matched but has not joined, also releases the held seat.
     pub(crate) fn cancel(self) {
         self.client.tickets.lock().cancel(&self.player_id, self.connection, &self.matched);
         self.client.wake.notify_one();

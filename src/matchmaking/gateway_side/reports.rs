@@ -1,4 +1,4 @@
-//! Finds out what has changed in the matches that run on this server, and ends those that do not fill.
+//! Reports changes in this server's matches, and ends matches that do not fill in time.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -13,7 +13,7 @@ use crate::{
     room::{Player, RoomHandle, StartedMatch},
 };
 
-/// Clients compare this reason.
+/// Clients match on this exact text.
 const UNFILLED: &str = "the match has not filled";
 
 pub(super) struct Reports {
@@ -26,9 +26,9 @@ pub(super) struct Reports {
 struct Watched {
     room: RoomHandle,
     label: MatchLabel,
-    /// What the owner was sent in this session.
+    /// The last report sent to the owner in this session.
     reported: Option<MatchReport>,
-    /// When it ends unless it has filled. A restored match has none: it may have filled before.
+    /// Deadline for the match to fill. `None` for a restored match, which may have filled earlier.
     fill_by: Option<Instant>,
 }
 
@@ -49,13 +49,13 @@ impl Reports {
         }
     }
 
-    /// Has all matches reported again.
+    /// Resets the reports, so that the next session resends all matches.
     pub(super) fn end_session(&mut self) {
         self.matches.retain(|_, watched| !watched.room.has_ended());
         self.matches.values_mut().for_each(|watched| watched.reported = None);
     }
 
-    /// A match's report, ahead of the others, if the player of this seat has left since the last one.
+    /// Returns an immediate report for the match if this seat's player has left since the last report.
     pub(super) fn departure(&mut self, room_id: &RoomId, seat_id: SeatId) -> Option<Update> {
         let watched = self.matches.get_mut(room_id)?;
         let has_left = watched.room.core().former_players().iter().any(|(_, seat)| *seat == seat_id);
@@ -96,7 +96,7 @@ impl Watched {
         let players = self.room.players();
         let seat = |player: &Player| player.team().map(|_| (player.id().clone(), player.seat_id()));
         let seats: Vec<_> = players.iter().filter_map(seat).collect();
-        // Nobody is sent to a match that none of its players has come to.
+        // Do not backfill a match while none of its players is in the room.
         let is_open = !seats.is_empty() && !self.room.is_locked();
         let max_players = usize::try_from(self.room.max_players()).unwrap_or(usize::MAX);
         let free_seats = if is_open { max_players.saturating_sub(players.len()) } else { 0 };

@@ -21,14 +21,14 @@ use crate::{
     room::{Connection, ConnectionId, Outgoing},
 };
 
-/// Time between two `$waiting` for a player, and between two pings.
+/// Interval of a player's `$waiting` messages and pings.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(super) struct Tickets {
     waiting: HashMap<PlayerId, Waiting>,
-    /// The changes that the owner has not been sent; `None` without a session.
+    /// Updates not yet sent to the owner; `None` without a session.
     unsent: Option<Vec<Update>>,
-    /// Kept between sessions: nothing else would tell the owner.
+    /// Cancellations made between sessions, which the owner could not otherwise detect.
     cancelled: Vec<TicketId>,
     status: Option<Status>,
     capacity: usize,
@@ -48,14 +48,14 @@ struct Waiting {
     has_login: bool,
     deposit: Option<Deposit>,
     seeker: Seeker,
-    /// The ticket's `waited_ms` counts up to this time.
+    /// The time at which `ticket.waited_ms` was measured.
     entered: Instant,
     progress_due: Instant,
     /// When the oldest unanswered ping was sent.
     pinged: Option<Instant>,
-    /// Whether the owner is not to have the ticket, until the player is heard again.
+    /// Whether the player missed a ping. The ticket is withdrawn from the owner until the player responds.
     is_silent: bool,
-    /// How many members of its party wait, if the owner has said so.
+    /// Number of waiting party members, if the owner has reported it.
     party_waits: Option<usize>,
 }
 
@@ -69,7 +69,7 @@ impl Tickets {
         self.waiting.is_empty() && self.cancelled.is_empty()
     }
 
-    /// The time for a new [`TicketId`]; never the same twice.
+    /// Returns a strictly increasing timestamp for a new [`TicketId`].
     pub(super) fn next_entry_us(&mut self) -> u64 {
         self.last_entry_us = self.clock.wall_ms().saturating_mul(1000).max(self.last_entry_us + 1);
         self.last_entry_us
@@ -112,9 +112,9 @@ impl Tickets {
         true
     }
 
-    /// `matched` is read here, under the lock: a match may be just arriving.
+    /// Cancels a ticket. Reads `matched` under the lock, because a match may arrive concurrently.
     pub(super) fn cancel(&mut self, player_id: &PlayerId, connection: ConnectionId, matched: &OnceLock<TicketId>) {
-        // For an older owner, the ticket ends as with its connection.
+        // A version 0 owner does not support cancellation, and sees an ordinary disconnect instead.
         if self.status.as_ref().is_some_and(|status| status.version > 0) {
             let waiting = self.remove_of_connection(player_id, connection);
             let id = waiting.map(|waiting| waiting.ticket.id).or_else(|| matched.get().cloned());
@@ -146,7 +146,7 @@ impl Tickets {
         }
     }
 
-    /// Lets the player of a used ticket wait as if it had come without a token.
+    /// Replaces a resumed ticket that was already used with a new one, whose waiting time starts at zero.
     pub(super) fn restart(&mut self, id: &TicketId, now: Instant) {
         let Some(Waiting { ticket, has_login, deposit, seeker, .. }) = self.remove(id) else {
             return;
@@ -156,10 +156,10 @@ impl Tickets {
         self.enter(Admitted { ticket, has_login, deposit }, seeker, now);
     }
 
-    /// Notes a reply of the owner. After the first one of a session, all tickets are handed in.
+    /// Records the owner's status. The first status of a session triggers sending all tickets.
     pub(super) fn on_status(&mut self, status: Status, now: Instant) {
         if self.unsent.is_none() {
-            // Of two tickets that conflict, the owner keeps the first.
+            // Send the oldest first: if two tickets conflict, the owner keeps the first.
             let mut oldest_first: Vec<_> = self.waiting.values_mut().filter(|waiting| !waiting.is_silent).collect();
             oldest_first.sort_unstable_by_key(|waiting| waiting.ticket.id.entered_us);
             let cancelled = self.cancelled.drain(..).filter(|_| status.version > 0).map(Update::Cancelled);
@@ -168,7 +168,7 @@ impl Tickets {
         let has_new_key = self.status.as_ref().is_none_or(|old| old.key != status.key);
         self.status = Some(status);
         if has_new_key {
-            // Nobody has a valid resume token.
+            // A new key invalidates all resume tokens, so send new ones now.
             self.waiting.values_mut().for_each(|waiting| waiting.progress_due = now);
             self.send_progress(now);
         }
@@ -182,7 +182,7 @@ impl Tickets {
         self.unsent.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    /// Sends `$waiting` and a ping to those for whom it is due. The owner learns who is silent, and who no longer is.
+    /// Sends the `$waiting` messages and pings that are due, and queues liveness changes for the owner.
     pub(super) fn send_progress(&mut self, now: Instant) {
         for waiting in self.waiting.values_mut() {
             if let (Some(update), Some(unsent)) = (waiting.check_presence(now), &mut self.unsent) {
@@ -216,7 +216,7 @@ impl Waiting {
         Update::Entered(Box::new(ticket))
     }
 
-    /// What the owner must be told, if the player has fallen silent or is back.
+    /// Pings the player if due. Returns an update for the owner if the player has stopped or resumed responding.
     fn check_presence(&mut self, now: Instant) -> Option<Update> {
         self.pinged.take_if(|pinged| self.seeker.presence.was_heard_since(*pinged));
         let is_silent = self.pinged.is_some_and(|pinged| now - pinged >= self.seeker.presence.patience());

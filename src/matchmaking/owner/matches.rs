@@ -1,4 +1,4 @@
-//! The queue's running matches: what their servers report, and the seats that this owner has handed out.
+//! The queue's running matches: their servers' reports, and the seats that this owner has assigned.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -15,19 +15,19 @@ use crate::{
     room::FORMER_PLAYERS_MAX,
 };
 
-/// How long the players of a match count as seated after its server's session has ended. It may be reported again.
+/// How long a match's players count as seated after its server's session ends, in case the match is reported again.
 const LOST_MAX: Duration = Duration::from_secs(5);
-/// How long a matched player may come back with its ticket.
+/// How long a matched player can still resume its ticket.
 const RESUME_MAX: Duration = Duration::from_millis(VALID_MS);
 
 pub(super) struct Matches {
     rooms: HashMap<RoomId, Known>,
-    /// Each player's one seat, held or taken.
+    /// Each player's current seat, held or joined.
     seats: HashMap<PlayerId, (RoomId, SeatId)>,
-    /// When the newest ticket entered whose seat a player has taken, and until when a resume token can name it.
+    /// For each player: the entry time of the newest ticket that it joined with, and when its resume tokens expire.
     used: HashMap<PlayerId, (u64, Instant)>,
     teams: Teams,
-    /// How long until a held seat has either expired, or been reported as taken.
+    /// Time after which a held seat has either expired or been reported as joined.
     hold: Duration,
 }
 
@@ -36,15 +36,15 @@ struct Known {
     server_id: ServerId,
     report: Option<MatchReport>,
     held: Vec<Held>,
-    /// The tickets whose players have come. They count again if the match ends before it has filled.
+    /// Tickets whose players have joined. These stay resumable if the match ends before it fills.
     arrived: Vec<TicketId>,
-    /// Also those from before a move of the match, which its server no longer reports.
+    /// Players who have left, including those that the match's server no longer reports after a migration.
     former: Vec<PlayerId>,
-    /// The members of parties who were given a seat and have not come, by [`member_key`], and until when they may follow
-    /// their party.
+    /// Party members with an assigned seat who have not joined, by [`member_key`], each with its deadline to follow the
+    /// party.
     party_members: HashMap<u32, Instant>,
     since: Instant,
-    /// It is not filled before this time.
+    /// The earliest time at which the match may be backfilled.
     open_at: Instant,
     is_being_filled: bool,
     lost_at: Option<Instant>,
@@ -52,7 +52,7 @@ struct Known {
 
 pub(super) struct Held {
     pub(super) ticket: TicketId,
-    /// The gateway that was told of the seat; `None` if the player has left the queue.
+    /// The gateway that was notified of the seat; `None` if the player has left the queue.
     pub(super) gateway: Option<ServerId>,
     seat_id: SeatId,
     until: Instant,
@@ -91,14 +91,14 @@ impl Matches {
         Some(Seat { server_id: self.rooms.get(&room_id)?.server_id.clone(), room_id, seat_id })
     }
 
-    /// The seat that is held for this very ticket.
+    /// Returns the seat held for exactly this ticket.
     pub(super) fn held_for(&mut self, ticket: &TicketId) -> Option<(Seat, &mut Held)> {
         let seat = self.seat(&ticket.player_id)?;
         let held = self.rooms.get_mut(&seat.room_id)?.held.iter_mut().find(|held| held.ticket == *ticket)?;
         (held.seat_id == seat.seat_id).then_some((seat, held))
     }
 
-    /// Notes a seat that the registry has granted. Returns the player's other seat, if one was reported meanwhile.
+    /// Records a seat that the registry has granted. Returns the player's other seat, if one was reported meanwhile.
     pub(super) fn hold(
         &mut self,
         seat: Seat,
@@ -116,10 +116,10 @@ impl Matches {
         other
     }
 
-    /// Returns the other seats of players who turn out to have two.
+    /// Applies a match report. If a player now has two seats, returns the other one for withdrawal.
     pub(super) fn on_report(&mut self, server_id: &ServerId, report: MatchReport, now: Instant) -> Vec<Seat> {
         let room_id = report.room_id.clone();
-        // An earlier owner may have handed out seats in a room that is new to this one.
+        // Delay backfilling an unknown room: a previous owner may have assigned seats in it.
         let new = |id: &RoomId| Known::new(id, server_id.clone(), now, now + self.hold);
         let known = self.rooms.entry(room_id.clone()).or_insert_with_key(new);
         (known.server_id, known.lost_at) = (server_id.clone(), None);
@@ -151,7 +151,7 @@ impl Matches {
     /// Whether the player has taken a seat with this ticket, or with a later one.
     pub(super) fn is_used(&mut self, ticket: &TicketId, now: Instant) -> bool {
         let used = self.used.get_mut(&ticket.player_id).filter(|(entered_us, _)| ticket.entered_us <= *entered_us);
-        // Its gateway has just signed a new token for it.
+        // Extend the expiry, because the gateway has just signed a new token for this ticket.
         used.map(|(_, until)| *until = now + RESUME_MAX).is_some()
     }
 
@@ -197,7 +197,7 @@ impl Matches {
         });
     }
 
-    /// Keeps a match from being offered while seats in it are taken.
+    /// Hides a match from the matcher while seats in it are being reserved.
     pub(super) fn begin_filling(&mut self, room_id: &RoomId) {
         if let Some(known) = self.rooms.get_mut(room_id) {
             known.is_being_filled = true;
@@ -220,18 +220,18 @@ impl Matches {
         open.into_iter().map(|(_, room_id, running)| (room_id.clone(), running)).unzip()
     }
 
-    /// One match; `None` while its seats are not known for sure.
+    /// Returns the matcher's view of a match, or `None` while its seats are uncertain.
     pub(super) fn view(&self, room_id: &RoomId, now: Instant) -> Option<RunningMatch> {
         self.rooms.get(room_id)?.view(self.teams, now)
     }
 
-    /// The matches that members of parties have not come to, by [`member_key`]: anybody can name a party's code.
+    /// Maps missing party members to their matches. Keyed by [`member_key`], because anyone can send a party's code.
     pub(super) fn awaited(&self) -> HashMap<u32, &RoomId> {
         let mut awaited = Vec::new();
         for (room_id, known) in &self.rooms {
             awaited.extend(known.party_members.iter().map(|(member, until)| (*until, *member, room_id)));
         }
-        // Of several matches, the newest counts.
+        // If a member has several matches, the newest wins.
         awaited.sort_unstable();
         awaited.into_iter().map(|(_, member, room_id)| (member, room_id)).collect()
     }
@@ -259,7 +259,7 @@ impl Known {
         }
     }
 
-    /// Notes who has come, and who has gone. Returns the held seats whose players have done both since the last report.
+    /// Records joins and leaves. Returns the held seats whose players both joined and left since the last report.
     fn note_arrivals(&mut self, report: &MatchReport) -> Vec<(PlayerId, SeatId)> {
         let all = || report.seats.iter().chain(&report.former);
         if !self.party_members.is_empty() {

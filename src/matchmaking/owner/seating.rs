@@ -1,4 +1,4 @@
-//! Gets the players of a match their room and their seats.
+//! Creates the room for a match and reserves its seats.
 
 use serde_json::json;
 
@@ -41,7 +41,7 @@ impl Member {
         }
     }
 
-    /// Among equally near servers, the player's own saves a relay or a redirect.
+    /// Among equally near servers, prefers the player's gateway, which avoids a relay or redirect.
     fn preferences(&self) -> Preferences {
         Preferences {
             preferred_server_id: Some(self.gateway.clone()),
@@ -52,7 +52,7 @@ impl Member {
 }
 
 impl Seating {
-    /// Takes all seats or none.
+    /// Reserves all seats or none.
     pub(super) async fn take_seats(&self, queue: &DefinedQueue) -> Result<RoomRegistration, JoinError> {
         let seats: Vec<_> = self.members.iter().map(|member| (member.id.player_id.clone(), member.seat_id)).collect();
         let hold = queue.options.seat_hold;
@@ -82,7 +82,7 @@ impl Seating {
     }
 }
 
-/// What the seats of a party's members have in common; never 0.
+/// Hashes a party's code for use in its members' seat ids. Never returns 0.
 pub(super) fn party_key(party: &Party) -> u32 {
     u32::try_from(key(&party.code) >> 32).unwrap_or(1).max(1)
 }

@@ -1,4 +1,4 @@
-//! The owner's sessions with the servers: which batches count, and what each server is to be sent.
+//! The owner's sessions with the servers: checks batch sequence numbers and queues the replies.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -11,13 +11,13 @@ use crate::{
 
 /// The tickets of a server that has been silent for this long are not matched: it may be dead.
 const DOUBTFUL: Duration = Duration::from_millis(1500);
-/// After this long, its session ends.
+/// A server's session ends after this much silence.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 
 #[derive(Default)]
 pub(super) struct Sessions {
     open: HashMap<ServerId, Session>,
-    /// The sessions that are to be told to start again.
+    /// Out-of-sequence sessions, whose servers must be told to start a new one.
     rejected: HashMap<ServerId, u64>,
 }
 
@@ -31,11 +31,11 @@ struct Session {
     orders: Vec<Order>,
 }
 
-/// What a batch is to its session.
+/// The position of a batch in its session.
 pub(super) enum Arrival {
     First,
     Next,
-    /// It must be ignored.
+    /// The batch must be ignored.
     OutOfSequence,
 }
 
@@ -63,7 +63,7 @@ impl Sessions {
         }
     }
 
-    /// Dropped if the server has no session, or is too old for it.
+    /// Queues an order. Drops it if the server has no session or its version does not support the order.
     pub(super) fn order(&mut self, server_id: &ServerId, order: Order) {
         if let Some(session) = self.open.get_mut(server_id).filter(|session| session.version >= order.version()) {
             session.orders.push(order);
@@ -75,7 +75,7 @@ impl Sessions {
         doubtful.map(|(server_id, _)| server_id.clone()).collect()
     }
 
-    /// Ends the sessions of silent servers, and returns these.
+    /// Ends the sessions of silent servers, and returns their ids.
     pub(super) fn expire(&mut self, now: Instant) -> Vec<ServerId> {
         self.open.extract_if(|_, session| now - session.heard > SILENCE_MAX).map(|(server_id, _)| server_id).collect()
     }

@@ -1,7 +1,7 @@
 //! The decisions of a queue's owner. No I/O and no clock.
 //!
-//! A player is in at most one match of the queue: a ticket is not matched while its player has a seat. That seat is
-//! withdrawn first, as a join makes a player leave its room.
+//! A player is in at most one match of the queue: a ticket is not matched while its player has a seat. The old seat is
+//! withdrawn first.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -24,18 +24,18 @@ use crate::{
     room::JoinError,
 };
 
-/// How long nothing is tried again after seats were refused.
+/// Retry delay after a failed seat reservation.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// Time between two searches for tickets that are stuck.
+/// Interval between sweeps for stuck tickets.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
-/// The weight of the newest waiting time in the expected one.
+/// Weight of the newest sample in the moving average of waiting times.
 const NEWEST_WEIGHT: f64 = 0.1;
 
 pub(super) struct State {
     sessions: Sessions,
     waiting: WaitingList,
     matches: Matches,
-    /// The players for whom seats are being taken, and whether they have cancelled meanwhile.
+    /// Players whose seats are being reserved. The value is `true` if the player has cancelled meanwhile.
     being_seated: HashMap<PlayerId, bool>,
     teams: Teams,
     capacity: usize,
@@ -57,13 +57,13 @@ impl State {
             capacity: queue.capacity,
             key,
             expected_wait: None,
-            // Until all servers have noticed the new owner, and have sent their tickets and matches.
+            // Give all servers time to detect the new owner and resend their tickets and matches.
             paused_until: if is_restored { now + 2 * HEARTBEAT } else { now },
             sweep_at: now,
         }
     }
 
-    /// Notes the seats that an earlier owner has handed out, and that are still held.
+    /// Records the seats that a previous owner assigned and that are still held.
     pub(super) fn inherit(&mut self, held: Vec<(PlayerId, Seat)>, now: Instant) {
         for (player_id, seat) in held {
             self.matches.hold(seat, TicketId { player_id, entered_us: 0 }, None, now);
@@ -128,7 +128,7 @@ impl State {
             for (player_id, refusal) in self.waiting.overdue(now) {
                 self.refuse(&player_id, refusal, now);
             }
-            // The first order may have been lost, or the seat was reported after the ticket.
+            // Repeat withdrawals: the first order may have been lost, or the seat was reported after the ticket.
             let seats = self.waiting.players().filter_map(|waiting| self.matches.seat(&waiting.id.player_id));
             self.withdraw(seats.collect::<Vec<_>>());
         }
@@ -148,7 +148,7 @@ impl State {
         })
     }
 
-    /// `found`: a valid match from the latest pool.
+    /// Starts seating `found`, which must be a valid match from the latest pool.
     pub(super) fn begin_seating(&mut self, pool: &Pool, found: &Match, room_id: Option<RoomId>) -> Seating {
         let mut members = Vec::new();
         for (team, tickets) in found.teams.iter().enumerate() {
@@ -158,7 +158,7 @@ impl State {
         self.begin(Seating { room_id, members })
     }
 
-    /// A member of a party may reload or lose its server just when its match is announced. It follows the others.
+    /// Seats party members who missed their match, because of a reload or a lost server, with the rest of their party.
     pub(super) fn reunite_parties(&mut self, now: Instant) -> Vec<Seating> {
         let (awaited, mut seatings, mut too_late) = (self.matches.awaited(), Vec::<Seating>::new(), Vec::new());
         let is_free = |members: &Vec<&Waiting>| !awaited.is_empty() && members.iter().all(|it| self.is_free(it));
@@ -185,7 +185,7 @@ impl State {
         seatings.into_iter().map(|seating| self.begin(seating)).collect()
     }
 
-    /// Tells the players of their seats, and returns how long each has waited.
+    /// Notifies the players of their seats, and returns how long each has waited.
     pub(super) fn on_seats_taken(&mut self, seating: &Seating, room: &RoomRegistration, now: Instant) -> Vec<Duration> {
         let cancelled = self.end(seating, now);
         let Some(server_id) = &room.server_id else { return Vec::new() };
@@ -211,7 +211,7 @@ impl State {
         waits
     }
 
-    /// The tickets keep waiting, unless their room can never be created.
+    /// Handles a failed reservation. The tickets keep waiting, unless their room can never be created.
     pub(super) fn on_seats_refused(&mut self, seating: &Seating, error: &JoinError, now: Instant) {
         self.end(seating, now + RETRY_PAUSE);
         match (&seating.room_id, error) {
@@ -228,13 +228,13 @@ impl State {
     fn enter(&mut self, ticket: PlayerTicket, gateway: &ServerId, now: Instant) {
         let id = ticket.id.clone();
         if let Some((seat, held)) = self.matches.held_for(&id).filter(|(_, held)| held.gateway.is_some()) {
-            // The player has not heard of its match.
+            // The player missed its match notification, so resend it.
             held.gateway = Some(gateway.clone());
             return self.sessions.order(gateway, Order::Matched(id, seat.room_id, seat.seat_id));
         }
         let refusal = match self.waiting.player(&id.player_id) {
             Some(other) if ticket.is_repeated && other.id.entered_us > id.entered_us => Some(Refusal::Replaced),
-            // A gateway tells its own players.
+            // The gateway has already notified the replaced connection.
             Some(other) if other.gateway == *gateway => self.waiting.remove(&id.player_id, now).and(None),
             Some(_) => {
                 self.refuse(&id.player_id, Refusal::Replaced, now);
@@ -251,13 +251,13 @@ impl State {
         }
     }
 
-    /// Takes a ticket out of the waiting list; `false` if it is not there.
+    /// Removes a ticket from the waiting list. Returns `false` if it was not there.
     fn stop_waiting(&mut self, id: &TicketId, gateway: &ServerId, now: Instant) -> bool {
         let is_meant = |waiting: &Waiting| waiting.id == *id && waiting.gateway == *gateway;
         self.waiting.player(&id.player_id).is_some_and(is_meant) && self.waiting.remove(&id.player_id, now).is_some()
     }
 
-    /// The seat of a party's member stays held, or a stranger would get it during a reload.
+    /// Handles a disconnect. A party member's seat stays held, so that it is not given away during a page reload.
     fn leave(&mut self, id: &TicketId, gateway: &ServerId, now: Instant) {
         if !self.stop_waiting(id, gateway, now)
             && let Some((seat, held)) = self.matches.held_for(id)
@@ -274,7 +274,7 @@ impl State {
         } else if let Some((Seat { server_id, room_id, seat_id }, held)) = self.matches.held_for(id)
             && held.gateway.take_if(|told| told == gateway).is_some()
         {
-            // The player may have heard of its match, and have come by another connection.
+            // Free the seat only if it is still held: the player may have joined on another connection.
             self.sessions.order(&server_id, Order::Free(room_id, seat_id));
         }
     }
@@ -308,7 +308,7 @@ impl State {
         seating
     }
 
-    /// Returns the members who have cancelled meanwhile.
+    /// Finishes a seating. Returns the members who have cancelled meanwhile.
     fn end(&mut self, seating: &Seating, open_at: Instant) -> Vec<PlayerId> {
         if let Some(room_id) = &seating.room_id {
             self.matches.end_filling(room_id, open_at);

@@ -15,7 +15,7 @@ use crate::{
     room::JoinError,
 };
 
-/// An owner of a queue for two teams of one or two. New rooms are on the server `source`.
+/// A queue owner for two teams of one or two players. New rooms are placed on the server `source`.
 struct Rig {
     state: State,
     queue: Queue,
@@ -40,7 +40,7 @@ impl Rig {
         );
     }
 
-    /// Lets time pass, with heartbeats of all living servers, and returns the orders.
+    /// Advances time, with heartbeats from all live servers, and returns the resulting orders.
     fn run(&mut self, seconds: u64) -> Vec<Order> {
         for _ in 0..seconds * 2 {
             self.now += Duration::from_millis(500);
@@ -79,7 +79,7 @@ fn id(name: &str) -> TicketId {
     TicketId { player_id: name.parse().unwrap(), entered_us: 5 }
 }
 
-/// A ticket that is handed in again, and has waited long enough for a small match.
+/// A resent ticket that has waited long enough to accept a small match.
 fn entered(name: &str, party: Option<&Party>) -> Update {
     Update::Entered(Box::new(PlayerTicket {
         id: id(name),
@@ -96,7 +96,7 @@ fn entered(name: &str, party: Option<&Party>) -> Update {
     }))
 }
 
-/// The match began with `ben` in the party of each of these seats.
+/// A match report. `ben` is listed as an initial member of every party in `seats`.
 fn running(room: &str, seats: &[(&str, SeatId)], free_seats: usize) -> Update {
     let party_members =
         seats.iter().filter_map(|(_, seat)| Some(member_key(seat.party()?, &id("ben").player_id))).collect();
@@ -135,7 +135,7 @@ fn seat_of(name: &str, orders: &[Order]) -> SeatId {
 }
 
 #[test]
-fn a_player_who_has_not_heard_of_its_match_gets_the_same_seat_again() {
+fn resent_ticket_gets_the_same_seat() {
     let mut rig = Rig::new(false);
     rig.send("a", vec![entered("ada", None), entered("ben", None)]);
     let lost = rig.run(1);
@@ -145,7 +145,7 @@ fn a_player_who_has_not_heard_of_its_match_gets_the_same_seat_again() {
 }
 
 #[test]
-fn a_ticket_is_used_up_by_taking_its_seat_for_as_long_as_tokens_name_it() {
+fn used_ticket_cannot_be_resumed() {
     let mut rig = Rig::new(false);
     rig.send("source", vec![entered("ada", None), entered("ben", None)]);
     let seat = seat_of("ada", &rig.run(1));
@@ -160,7 +160,7 @@ fn a_ticket_is_used_up_by_taking_its_seat_for_as_long_as_tokens_name_it() {
 }
 
 #[test]
-fn a_server_of_the_first_version_gets_no_order_that_it_cannot_read() {
+fn version_0_server_gets_no_newer_orders() {
     for (version, expected) in [(0, 0), (VERSION, 3)] {
         let (mut rig, party) = (Rig { version, ..Rig::new(false) }, Party::new("friends", 2));
         rig.send("source", vec![entered("ada", Some(&party)), entered("ben", Some(&party)), entered("cy", None)]);
@@ -173,7 +173,7 @@ fn a_server_of_the_first_version_gets_no_order_that_it_cannot_read() {
 }
 
 #[test]
-fn a_room_is_charged_to_a_ticket_that_leaves_while_it_is_made() {
+fn ticket_leaving_during_seating_is_still_charged() {
     let mut rig = Rig::new(false);
     let Update::Entered(mut eve) = entered("eve", None) else { unreachable!() };
     eve.account = Some(7);
@@ -186,7 +186,7 @@ fn a_room_is_charged_to_a_ticket_that_leaves_while_it_is_made() {
 }
 
 #[test]
-fn after_a_lost_batch_nothing_counts_until_the_server_starts_again() {
+fn lost_batch_forces_a_new_session() {
     let mut rig = Rig::new(false);
     rig.send("a", vec![entered("ada", None)]);
     rig.serials.insert("a", 1);
@@ -199,7 +199,7 @@ fn after_a_lost_batch_nothing_counts_until_the_server_starts_again() {
 }
 
 #[test]
-fn the_tickets_of_a_silent_server_are_not_matched_and_then_vanish() {
+fn tickets_of_a_silent_server_expire_unmatched() {
     let mut rig = Rig::new(false);
     rig.send("dead", vec![entered("ghost", None)]);
     rig.serials.clear();
@@ -221,7 +221,7 @@ fn tickets_keep_their_waiting_time_when_seats_are_refused() {
 }
 
 #[test]
-fn a_new_owner_does_not_match_a_player_who_is_in_a_match_of_the_old_one() {
+fn new_owner_does_not_match_seated_players() {
     let (mut rig, seat_id) = (Rig::new(true), SeatId::in_match(0, None));
     rig.send("a", vec![entered("ada", None), entered("ben", None)]);
     rig.tick();
@@ -235,7 +235,7 @@ fn a_new_owner_does_not_match_a_player_who_is_in_a_match_of_the_old_one() {
 }
 
 #[test]
-fn a_new_owner_does_not_match_a_player_for_whom_the_old_one_holds_a_seat() {
+fn new_owner_skips_players_with_held_seats() {
     let (mut rig, room_id, seat_id) = (Rig::new(true), "old".parse().unwrap(), SeatId::in_match(0, None));
     let seat = Seat { server_id: "a".parse().unwrap(), room_id, seat_id };
     rig.state.inherit(vec![(id("ada").player_id, seat.clone())], rig.now);
@@ -247,7 +247,7 @@ fn a_new_owner_does_not_match_a_player_for_whom_the_old_one_holds_a_seat() {
 }
 
 #[test]
-fn a_player_who_turns_up_in_a_match_of_the_old_owner_loses_its_other_seat() {
+fn late_match_report_withdraws_duplicate_seat() {
     let mut rig = Rig::new(true);
     rig.send("source", vec![entered("ada", None), entered("ben", None)]);
     let seat_id = seat_of("ada", &rig.run(2));
@@ -256,7 +256,7 @@ fn a_player_who_turns_up_in_a_match_of_the_old_owner_loses_its_other_seat() {
 }
 
 #[test]
-fn a_member_who_was_left_behind_follows_its_party_before_strangers_get_its_seat() {
+fn late_party_member_has_priority_for_free_seat() {
     let party = Party::new("friends", 2);
     let seats = [("ada", SeatId::in_match(1, Some(party_key(&party)))), ("cy", SeatId::in_match(0, None))];
     let mut rig = Rig::new(true);
@@ -270,7 +270,7 @@ fn a_member_who_was_left_behind_follows_its_party_before_strangers_get_its_seat(
 }
 
 #[test]
-fn a_partys_code_leads_nobody_else_into_its_match() {
+fn party_code_does_not_admit_outsiders_to_match() {
     let party = Party::new("friends", 2);
     let seats = [("ada", SeatId::in_match(1, Some(party_key(&party)))), ("cy", SeatId::in_match(0, None))];
     let mut rig = Rig::new(true);
@@ -279,7 +279,7 @@ fn a_partys_code_leads_nobody_else_into_its_match() {
 }
 
 #[test]
-fn a_member_follows_its_party_into_a_match_that_they_were_to_fill() {
+fn late_party_member_joins_backfilled_match() {
     let (mut rig, party) = (Rig::new(false), Party::new("friends", 2));
     let cy = ("cy", SeatId::in_match(0, None));
     rig.send("a", vec![running("old", &[cy], 3), entered("ada", Some(&party)), entered("dan", Some(&party))]);
@@ -291,7 +291,7 @@ fn a_member_follows_its_party_into_a_match_that_they_were_to_fill() {
 }
 
 #[test]
-fn an_incomplete_party_is_never_matched_and_is_told_so_after_two_minutes() {
+fn incomplete_party_times_out_after_two_minutes() {
     let (mut rig, party) = (Rig::new(false), Party::new("friends", 2));
     rig.send("a", vec![entered("ada", Some(&party)), entered("ben", Some(&party)), Update::Left(id("ben"))]);
     rig.send("a", vec![entered("cy", None)]);

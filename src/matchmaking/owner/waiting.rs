@@ -18,16 +18,16 @@ use crate::{
 
 /// How long a party may wait for its next member.
 const INCOMPLETE_MAX: Duration = Duration::from_mins(2);
-/// How long the members of a party may disagree. They change its size or attributes one after the other.
+/// How long party members may disagree on size or attributes, which they change one at a time.
 const DISAGREEMENT_MAX: Duration = Duration::from_secs(3);
-/// How many players may name one party's code: its members, and as many who disagree.
+/// Maximum number of players with the same party code, including those who disagree with the party.
 const ENTRIES_MAX: usize = 2 * SEATS_MAX;
 
 #[derive(Default)]
 pub(super) struct WaitingList {
     players: HashMap<PlayerId, Waiting>,
     parties: HashMap<String, WaitingParty>,
-    /// The codes of the parties whose players may have to be told of a change.
+    /// Codes of the parties that changed since their players were last notified.
     changed: BTreeSet<String>,
 }
 
@@ -35,19 +35,19 @@ pub(super) struct Waiting {
     pub(super) id: TicketId,
     pub(super) gateway: ServerId,
     pub(super) account: Option<u64>,
-    /// Its waiting time counts up to `received`.
+    /// The ticket, with its waiting time as of `received`.
     pub(super) ticket: Ticket,
     pub(super) party: Option<Party>,
-    /// How many waiting members of its party it was told of.
+    /// The number of waiting party members last reported to this player.
     told: usize,
     received: Instant,
 }
 
-/// The players who wait with one code.
+/// The waiting players who share a party code.
 struct WaitingParty {
-    /// In the order of their arrival.
+    /// All players with this code, in arrival order.
     entries: Vec<PlayerId>,
-    /// The first of those, and all who agree with it as far as its size allows.
+    /// The first entry and the entries that agree with it, up to the party's size.
     members: Vec<PlayerId>,
     /// `None` while members are missing.
     ticket: Option<Ticket>,
@@ -116,7 +116,7 @@ impl WaitingList {
         }
     }
 
-    /// The tickets of single players and complete parties, as far as all their players are available.
+    /// Returns the tickets of solo players and complete parties whose players are all available.
     pub(super) fn tickets(&self, now: Instant, is_available: impl Fn(&Waiting) -> bool) -> Vec<Ticket> {
         let singles = self.players().filter(|waiting| waiting.party.is_none() && is_available(waiting));
         let singles = singles.map(|waiting| waiting.ticket.clone().with_waited(waiting.waited(now)));
@@ -127,13 +127,13 @@ impl WaitingList {
         singles.chain(parties).collect()
     }
 
-    /// The waiting members of each party that lacks some.
+    /// The waiting members of each incomplete party.
     pub(super) fn incomplete_parties(&self) -> impl Iterator<Item = Vec<&Waiting>> {
         let incomplete = self.parties.values().filter(|group| group.ticket.is_none());
         incomplete.map(|group| self.members(group).collect())
     }
 
-    /// The players who have disagreed with their party for too long, or have waited too long for the rest of it.
+    /// Returns the players who timed out disagreeing with their party or waiting for its other members.
     pub(super) fn overdue(&self, now: Instant) -> Vec<(PlayerId, Refusal)> {
         let mut overdue = Vec::new();
         for WaitingParty { entries, members, ticket, changed } in self.parties.values() {
@@ -147,7 +147,7 @@ impl WaitingList {
         overdue
     }
 
-    /// The players whose parties have gained or lost members since the last call, with the number that waits.
+    /// Returns the players whose party changed since the last call, each with the number of waiting members.
     pub(super) fn take_party_changes(&mut self) -> Vec<(ServerId, TicketId, usize)> {
         let mut changes = Vec::new();
         for group in std::mem::take(&mut self.changed).iter().filter_map(|code| self.parties.get(code)) {

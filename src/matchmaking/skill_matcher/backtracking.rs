@@ -1,5 +1,5 @@
-//! Finds a match for a ticket where the nearest tickets make none: it tries each place, each range of skills, and each way
-//! to fill the teams with parties.
+//! Fallback search for when the nearest tickets form no match. Tries every location, skill window and assignment of
+//! parties to teams.
 //!
 //! That is a form of bin packing, so the steps are limited. Small pools never reach the limits.
 
@@ -10,11 +10,11 @@ use crate::matchmaking::Teams;
 
 /// How many of the nearest tickets are tried.
 const REACH: usize = 500;
-/// The steps that each ticket may take.
+/// Step budget of each ticket.
 const OWN_STEPS: usize = 200;
-/// Further steps, which all tickets of one run of the matcher share.
+/// Additional step budget, shared by all tickets in one run of the matcher.
 const SHARED_STEPS: usize = 1_000_000;
-/// The most of those for one ticket.
+/// Maximum number of shared steps that one ticket may use.
 const SHARE_MAX: usize = 20_000;
 
 /// Positions in the sorted tickets, each with its team.
@@ -38,7 +38,7 @@ struct Search<'a> {
 struct Packing<'a> {
     /// How many tickets are left of each size.
     counts: &'a mut [usize],
-    /// The players of those.
+    /// Total number of players in the remaining tickets.
     players: usize,
     teams: usize,
     sizes: RangeInclusive<usize>,
@@ -56,8 +56,8 @@ impl Backtracking {
         self.shared_steps > 0
     }
 
-    /// A match with `first` whose smallest team has at least `smallest` players; a full one if possible. `near`: the result
-    /// of an ordinary search around it.
+    /// Finds a match that includes `first` and has at least `smallest` players per team, preferring a full one. `near`
+    /// holds the neighbours of `first` from the ordinary search.
     pub(super) fn find(
         &mut self,
         sorted: &mut SortedTickets,
@@ -80,10 +80,10 @@ impl Backtracking {
 }
 
 impl Search<'_> {
-    /// `smallest`: how many players the smallest team may have.
+    /// Searches each location in turn. `smallest` is the allowed size range of the smallest team.
     fn anywhere(&mut self, near: &[usize], smallest: RangeInclusive<usize>) -> Option<Members> {
         let sorted = self.sorted;
-        // Most searches end here: the sizes do not add up, whatever the places and skills.
+        // Check the party sizes first, ignoring location and skill. Most searches fail here.
         let mut counts = vec![0; self.teams.players_max + 1];
         for at in near.iter().filter(|_| !smallest.is_empty()) {
             if let Some(count) = counts.get_mut(sorted[*at].size) {
@@ -98,7 +98,7 @@ impl Search<'_> {
             places.dedup();
         }
         if places.is_empty() {
-            // Everybody accepts any place.
+            // No ticket restricts the location, so run once with a dummy.
             places.push(0);
         }
         for place in places {
@@ -116,10 +116,10 @@ impl Search<'_> {
         None
     }
 
-    /// Moves the range of skills over these tickets, which are given the nearest first.
+    /// Slides a skill window over `others`, which are ordered nearest first.
     fn among(&mut self, others: &[usize], smallest: &RangeInclusive<usize>) -> Option<Members> {
         let (sorted, first, range) = (self.sorted, self.first, self.range);
-        // Among equal attributes, a higher position has a higher skill.
+        // With equal attributes, sorting by position sorts by skill.
         let mut by_skill = others.to_vec();
         by_skill.sort_unstable();
         let (mut counts, mut end) = (vec![0; self.teams.players_max + 1], 0);
@@ -143,7 +143,7 @@ impl Search<'_> {
         None
     }
 
-    /// The sizes and teams of the tickets that join the first one, which is in team 0. The largest match is tried first.
+    /// Picks the size and team of each ticket to add to `first`, which is in team 0. Tries the largest match first.
     fn pack(&mut self, counts: &mut [usize], smallest: &RangeInclusive<usize>) -> Option<Vec<(usize, usize)>> {
         let (Teams { count: teams, players_max, difference_max, .. }, own) = (self.teams, self.sorted[self.first].size);
         let players = counts.iter().enumerate().map(|(size, count)| size * count).sum();
@@ -165,7 +165,8 @@ impl Search<'_> {
 }
 
 impl Packing<'_> {
-    /// Completes a team that has `players` so far with tickets of at most `largest` players, and then the later teams.
+    /// Recursively fills `team` and the later teams. `team` has `players` so far, and takes tickets up to size
+    /// `largest`.
     fn fill(&mut self, team: usize, players: usize, largest: usize) -> bool {
         let (least, most) = (*self.sizes.start(), *self.sizes.end());
         let missing = least.saturating_sub(players) + least * (self.teams - team - 1);

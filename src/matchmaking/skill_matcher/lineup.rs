@@ -5,17 +5,17 @@ use std::cmp::Reverse;
 use super::sorted_tickets::SortedTickets;
 use crate::matchmaking::{Teams, ticket::count};
 
-/// How often two tickets are swapped at most to balance a match.
+/// Maximum number of ticket swaps to balance a match.
 const SWAPS_MAX: usize = 8;
 
 /// The tickets that are chosen so far.
 pub(super) struct Lineup {
     teams: Teams,
-    /// Each position in the sorted tickets, with a team in which it fits.
+    /// Each member's position in the sorted tickets, and its provisional team.
     members: Vec<(usize, usize)>,
     team_sizes: Vec<usize>,
     players: usize,
-    /// The places that all members accept; none if any will do.
+    /// The locations that all members accept; empty means any.
     places: Vec<u64>,
     has_skipped_party: bool,
 }
@@ -37,7 +37,7 @@ impl Lineup {
         self.players == self.teams.seats()
     }
 
-    /// How many tickets it has.
+    /// The number of tickets.
     pub(super) fn len(&self) -> usize {
         self.members.len()
     }
@@ -53,7 +53,7 @@ impl Lineup {
         self.has_skipped_party
     }
 
-    /// Starts again with `first`, and adds those of `others` that keep the skills within `range` and share a place.
+    /// Resets the lineup to `first`, then adds each of `others` that shares a location and keeps skills within `range`.
     pub(super) fn gather(&mut self, sorted: &SortedTickets, first: usize, others: &[usize], range: f64) {
         self.members.clear();
         self.team_sizes.fill(0);
@@ -77,7 +77,8 @@ impl Lineup {
         }
     }
 
-    /// The members in teams of similar size and skill; `None` if a team would be too small, also beside another.
+    /// Splits the members into teams of similar size and skill. Returns `None` if the teams are too small or too
+    /// uneven.
     pub(super) fn balanced(&self, sorted: &SortedTickets) -> Option<Vec<Vec<usize>>> {
         if self.players < self.teams.count * self.teams.players_min {
             return None;
@@ -116,10 +117,10 @@ impl Lineup {
         true
     }
 
-    /// Each ticket goes to the smallest and weakest team, the large and strong ones first. A team may overflow.
+    /// Assigns each ticket, largest and strongest first, to the smallest and weakest team. A team may overflow.
     fn dealt(&self, sorted: &SortedTickets) -> Vec<Team> {
         let mut members: Vec<usize> = self.members.iter().map(|(at, _)| *at).collect();
-        // Among equal attributes, a higher position has a higher skill.
+        // With equal attributes, sorting by position sorts by skill.
         members.sort_unstable_by_key(|at| Reverse((sorted[*at].size, *at)));
         let mut teams = vec![Team::default(); self.teams.count];
         for at in members {
@@ -132,7 +133,7 @@ impl Lineup {
         teams
     }
 
-    /// The teams as they were gathered.
+    /// Builds the teams from the provisional assignment.
     fn packed(&self, sorted: &SortedTickets) -> Vec<Team> {
         let mut teams = vec![Team::default(); self.teams.count];
         for (at, team) in &self.members {
@@ -154,7 +155,7 @@ impl Team {
     }
 }
 
-/// Swaps the two tickets of equal size that bring the strongest and the weakest team closest; `None` if none help.
+/// Makes the swap of equal-sized tickets that best evens out the strongest and weakest team; `None` if no swap helps.
 fn swap_to_balance(sorted: &SortedTickets, teams: &mut [Team]) -> Option<()> {
     let by_mean = |a: &usize, b: &usize| teams[*a].mean().total_cmp(&teams[*b].mean());
     let (strongest, weakest) = ((0..teams.len()).max_by(by_mean)?, (0..teams.len()).min_by(by_mean)?);

@@ -15,11 +15,11 @@ use super::{
     ticket::{attributes_key, key},
 };
 
-/// The default [`Matcher`]: similar skills and a nearby server at first, anybody after a long wait.
+/// The default [`Matcher`]. Requires similar skills and a nearby server, and relaxes both as a ticket waits.
 ///
-/// It fills running matches first, but not with their former players. Then each ticket in turn, the oldest first, gathers
-/// the tickets that are nearest to it in skill, or others if those make no match. Only tickets with equal attributes meet.
-/// The teams get equal sizes and mean skills, as far as the parties allow.
+/// Running matches are filled first, but never with their former players. Then each ticket, oldest first, is grouped
+/// with the tickets nearest in skill, or with others if those form no match. Only tickets with equal attributes are
+/// matched. Teams are balanced by size and mean skill, as far as the parties allow.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct SkillMatcher {
     skill_range: f64,
@@ -29,7 +29,7 @@ pub struct SkillMatcher {
     fill_wait: Duration,
 }
 
-/// What the searches of one run share.
+/// State reused by all searches in one run.
 struct Searches {
     teams: Teams,
     near: Vec<usize>,
@@ -55,23 +55,23 @@ impl SkillMatcher {
         }
     }
 
-    /// How far the skills in a match may be apart: `initial` at first, and `per_second` more for each second that its
-    /// oldest ticket has waited. Default 100 and 25.
+    /// Sets the allowed skill spread in a match: `initial`, plus `per_second` for each second that the oldest ticket
+    /// has waited. Default 100 and 25.
     #[must_use]
     pub const fn skill_range(mut self, initial: f64, per_second: f64) -> Self {
         (self.skill_range, self.skill_range_per_second) = (initial, per_second);
         self
     }
 
-    /// Where the skill range stops growing. Default: nowhere.
+    /// Sets the upper limit of the skill range. Default: unlimited.
     #[must_use]
     pub const fn skill_range_max(mut self, most: f64) -> Self {
         self.skill_range_max = most;
         self
     }
 
-    /// How long a ticket insists on its region, or on a server with a short round trip: at most 30 ms above its
-    /// shortest one, and 10 ms more for each second of waiting. Default 10 s.
+    /// Sets how long a ticket accepts only its region or a nearby server. Default 10 s. A server is nearby if its round
+    /// trip is within 30 ms of the ticket's shortest, plus 10 ms per second of waiting.
     #[must_use]
     pub const fn region_wait(mut self, wait: Duration) -> Self {
         self.region_wait = wait;
@@ -167,7 +167,7 @@ impl Matcher for SkillMatcher {
     }
 }
 
-/// The key under which round trips name a server, with or without a scheme in its address.
+/// Hashes a server's name or address as in a ticket's round trips, ignoring any URL scheme.
 fn address_key(name: &str) -> u64 {
     key(crate::model::bare_address(name))
 }

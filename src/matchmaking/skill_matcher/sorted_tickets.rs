@@ -8,15 +8,15 @@ use std::{
 
 use crate::matchmaking::{Pool, Ticket};
 
-/// A search looks at this many tickets, and at [`SEARCH_PER_SEAT`] more for each seat of a match. That bounds a tick's
-/// cost when many tickets are close in skill but cannot play together.
+/// A search examines this many tickets, plus [`SEARCH_PER_SEAT`] for each seat of a match. That bounds a tick's cost
+/// when many tickets are close in skill but cannot play together.
 const SEARCH_MIN: usize = 24;
 const SEARCH_PER_SEAT: usize = 4;
-/// How far a round trip may be above a ticket's shortest one, at first and for each second of waiting.
+/// How far a round trip may exceed a ticket's shortest one initially. The slack grows with the waiting time.
 const SLACK_MS: f64 = 30.0;
 const SLACK_MS_PER_SECOND: f64 = 10.0;
 
-/// What the search needs of a ticket, without pointers to follow.
+/// The ticket fields that the search reads, stored inline for cache locality.
 pub(super) struct Entry {
     attributes: u64,
     pub(super) skill: f64,
@@ -24,7 +24,7 @@ pub(super) struct Entry {
     pub(super) waited: Duration,
     pub(super) has_round_trips: bool,
     places: Range<usize>,
-    /// Its index in the pool.
+    /// The ticket's index in the pool.
     pub(super) ticket: usize,
 }
 
@@ -32,10 +32,10 @@ pub(super) struct Entry {
 pub(super) struct SortedTickets {
     entries: Vec<Entry>,
     places: Vec<u64>,
-    /// A free position points to itself, a taken one towards the next free one below.
+    /// Skip links: a free position points to itself, and a taken one towards the next free position below.
     below: Vec<usize>,
     above: Vec<usize>,
-    /// How many tickets an ordinary search finds at most.
+    /// Maximum number of results of an ordinary search.
     pub(super) search_max: usize,
 }
 
@@ -62,7 +62,7 @@ impl SortedTickets {
             let by_skill = a.attributes.cmp(&b.attributes).then_with(|| a.skill.total_cmp(&b.skill));
             by_skill.then_with(|| (b.waited, a.ticket).cmp(&(a.waited, b.ticket)))
         });
-        // In the order of the entries, so that a search reads neighbouring memory.
+        // Store the locations in entry order, for cache locality.
         let mut sorted_places = Vec::with_capacity(places.len());
         for entry in &mut entries {
             let start = sorted_places.len();
@@ -80,7 +80,7 @@ impl SortedTickets {
         order.into_iter().map(|(_, at)| at).collect()
     }
 
-    /// The keys of the regions and servers where a ticket wants to play; none if any will do.
+    /// Hashes of the regions and servers that a ticket accepts; empty means any.
     pub(super) fn places(&self, at: usize) -> &[u64] {
         &self.places[self[at].places.clone()]
     }
@@ -101,7 +101,7 @@ impl SortedTickets {
         self.search((lower, lower + 1), (attributes, skill), range, self.search_max, found);
     }
 
-    /// The same around a ticket, for at most `most` others.
+    /// Finds up to `most` free tickets within `range` of the ticket at `at`, nearest first.
     pub(super) fn neighbours(&mut self, at: usize, range: f64, most: usize, found: &mut Vec<usize>) {
         self.search((at - 1, at + 1), (self[at].attributes, self[at].skill), range, most, found);
     }
@@ -147,7 +147,7 @@ fn accepted_places(ticket: &Ticket) -> impl Iterator<Item = u64> {
     servers.chain(ticket.region_key())
 }
 
-/// Follows the links to a free position, and shortens them on the way.
+/// Follows the links to a free position, with path compression.
 fn next_free(links: &mut [usize], mut at: usize) -> usize {
     while links[at] != at {
         links[at] = links[links[at]];
