@@ -1,15 +1,15 @@
-//! Which of a player's messages must be sent again. Pure: no I/O and no clock.
+//! Tracks which of a player's messages must be resent. Pure: no I/O and no clock.
 
 use std::collections::VecDeque;
 
-/// What a relayed player has said and its room has not handled, as far as its gateway knows.
+/// A relayed player's messages that the room has not acknowledged yet.
 ///
-/// Messages are numbered from 1. Until the seat is over, each is kept until the room reports it as handled. Then there are
-/// two cases: a room that moves says how far it got, and the rest belongs to its new owner; after a lost connection
-/// nobody knows what the owner took, so only what was never sent to it is left.
+/// Messages are numbered from 1 and kept until the room reports them as handled. If the room moves, it reports the last
+/// handled number, and the rest is resent to the new owner. If the connection is lost, delivery is unknown, so only
+/// messages that were never sent remain.
 #[derive(Debug)]
 pub(super) struct Backlog<M> {
-    /// How many messages are no longer kept: the number of the first one in `kept`, less one.
+    /// Number of messages already removed. The first message in `kept` has the number `before + 1`.
     before: u64,
     kept: VecDeque<M>,
     is_over: bool,
@@ -20,26 +20,26 @@ impl<M> Backlog<M> {
         Self { before: 0, kept: VecDeque::new(), is_over: false }
     }
 
-    /// Keeps a message. `Some`: its number, with which it must be sent. `None`: the seat is over, so it is not sent.
+    /// Stores a message. Returns the number to send it with, or `None` if the session has ended and it must wait.
     pub(super) fn say(&mut self, message: M) -> Option<u64> {
         self.kept.push_back(message);
         (!self.is_over).then(|| self.before + self.kept.len() as u64)
     }
 
-    /// The room has handled all messages up to this number.
+    /// Acknowledges all messages up to `number`.
     pub(super) fn handled(&mut self, number: u64) {
         if !self.is_over {
             self.forget(number);
         }
     }
 
-    /// The room has moved, after it had handled all messages up to this number.
+    /// Records that the room moved after handling all messages up to `handled`.
     pub(super) fn room_moved(&mut self, handled: u64) {
         self.handled(handled);
         self.is_over = true;
     }
 
-    /// The connection to the owner is lost. Returns what that may or may not have handled.
+    /// Records the loss of the connection to the owner. Returns the messages whose delivery is unknown.
     pub(super) fn lost(&mut self) -> VecDeque<M> {
         if std::mem::replace(&mut self.is_over, true) { VecDeque::new() } else { self.take_rest() }
     }
@@ -49,7 +49,7 @@ impl<M> Backlog<M> {
         self.kept.is_empty()
     }
 
-    /// What is left for the next owner, in order.
+    /// Removes and returns the messages for the next owner, in order.
     pub(super) fn take_rest(&mut self) -> VecDeque<M> {
         std::mem::take(&mut self.kept)
     }
@@ -72,7 +72,7 @@ mod tests {
         Say,
         /// The owner reads one message and handles it.
         Handle,
-        /// The gateway learns how many were handled.
+        /// The owner acknowledges the handled messages.
         Report,
         Move,
         Lose,
@@ -88,16 +88,16 @@ mod tests {
         ]
     }
 
-    /// One owner after the other, and what each of them has handled.
+    /// Simulates a room's successive owners, and records the messages that they handle.
     struct Owners {
-        /// Sent to the present owner, and not handled yet.
+        /// Messages sent to the current owner but not handled yet.
         sent: VecDeque<u32>,
         count: u64,
         handled: Vec<u32>,
     }
 
     impl Owners {
-        /// The gateway takes the seat up at the next owner, and sends what is left.
+        /// Switches to the next owner and resends the backlog.
         fn change(&mut self, backlog: &mut Backlog<u32>) {
             let rest = backlog.take_rest();
             *backlog = Backlog::new();
@@ -117,7 +117,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nothing_is_doubled_or_reordered_and_only_a_lost_owner_loses_anything(
+        fn delivery_is_exactly_once_unless_owner_is_lost(
             steps in prop::collection::vec(step(), 0..200)
         ) {
             let (mut backlog, mut said, mut lost) = (Backlog::new(), 0, Vec::new());

@@ -1,4 +1,4 @@
-//! This server's socket for relayed players, and the way to those of the other servers.
+//! This server's relay endpoint, and its connections to other servers' relays.
 
 use std::{
     collections::HashMap,
@@ -31,35 +31,35 @@ use crate::{
     util::task::{boxed, spawn},
 };
 
-/// The attribute of a server's record that says where it takes relayed players. Older servers have none.
+/// Name of the server attribute that holds the relay address. Older releases do not set it.
 const ATTRIBUTE: &str = "relay";
-/// A server is noticed as lost about when its lease ends, so that its players wait no longer than others. If it was only
-/// slow, they come back to it.
+/// The idle timeout is about one lease, so that relayed players fail over as fast as direct ones. If the server was
+/// only slow, its players reconnect to it.
 const LIMITS: LinkLimits = LinkLimits { silence_max: Duration::from_secs(1), streams_max: 16_384 };
-/// How long a server that stops waits until what was said has arrived, in both directions.
+/// How long shutdown waits for in-flight messages in both directions.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Up to this number, unused connections stay open: a handshake with a distant server delays a join.
+/// Idle connections stay open up to this many peers: a handshake with a distant server delays a join.
 const PEERS_KEPT: usize = 8;
-/// Time between two checks for connections that no player uses.
+/// Interval between checks for idle connections.
 const IDLE_CHECK: Duration = Duration::from_secs(15);
 /// Time between two attempts to reach a server.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// How a server takes the players that are connected to other servers.
+/// Settings of the endpoint that accepts players relayed by other servers.
 #[derive(Debug, Clone)]
 pub struct RelayOptions {
-    /// Where it listens for the gateways of other servers (QUIC, UDP). Port 0 takes a free port.
+    /// The address to listen on for other servers' gateways (QUIC, UDP). Port 0 picks a free port.
     pub listen: SocketAddr,
-    /// The host by which other servers reach it. Default: that of `listen`.
+    /// The host advertised to other servers. Default: the IP address of `listen`.
     pub host: Option<String>,
-    /// The port by which they do. Default: that on which it listens.
+    /// The port advertised to other servers. Default: the bound port.
     pub port: Option<u16>,
     /// How servers authenticate each other.
     pub security: ClusterSecurity,
 }
 
 impl RelayOptions {
-    /// Listens on this address, and is reached by it.
+    /// Creates options that listen on `listen` and advertise the same address.
     pub fn new(listen: SocketAddr, security: ClusterSecurity) -> Self {
         Self { listen, host: None, port: None, security }
     }
@@ -70,7 +70,7 @@ impl RelayOptions {
 pub struct RelayError {
     /// The address.
     pub listen: SocketAddr,
-    /// Why.
+    /// The underlying error.
     pub source: Box<EndpointError>,
 }
 
@@ -89,7 +89,7 @@ impl fmt::Display for RelayError {
     }
 }
 
-/// Where a server takes relayed players, as its record says.
+/// A server's relay endpoint, as published in its registry record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RelayHost {
     pub(crate) server_id: ServerId,
@@ -97,23 +97,23 @@ pub(crate) struct RelayHost {
 }
 
 impl RelayHost {
-    /// `None` if the server takes no relayed players.
+    /// Returns `None` if the server accepts no relayed players.
     pub(crate) fn of(server: &ServerRegistration) -> Option<Self> {
         let attribute: Attribute = serde_json::from_value(server.metadata.value(ATTRIBUTE)?.clone()).ok()?;
         Some(Self { server_id: server.server_id.clone(), attribute })
     }
 
-    /// Whether a player who joins the room that it is in keeps its seat. Older releases remove the player first.
+    /// Whether a player who rejoins its current room keeps its seat. Older releases remove the player first.
     pub(crate) fn rejoins(&self) -> bool {
         self.attribute.rejoins
     }
 
-    /// The version of the frames that both servers read.
+    /// The newest frame version that both servers support.
     pub(super) fn version(&self) -> u32 {
         self.attribute.version.min(VERSION)
     }
 
-    /// Whether its operator has set the address that players are redirected to.
+    /// Whether the server has a public address configured for redirects.
     pub(crate) fn is_public(&self) -> bool {
         self.attribute.public
     }
@@ -128,32 +128,32 @@ pub struct Relay {
 struct Inner {
     endpoint: Endpoint,
     address: String,
-    /// Whether this server's operator has set the address that players are redirected to.
+    /// Whether this server has a public address configured for redirects.
     public: bool,
     peers: Mutex<HashMap<ServerId, KnownPeer>>,
     room_streams: Mutex<HashMap<(ServerId, RoomId), Arc<RoomStream>>>,
     /// The tasks of all streams, in both directions.
     streams: TaskTracker,
-    /// They use the same socket.
+    /// Partner connections share the relay's socket.
     partners: OnceLock<Partners>,
 }
 
 #[derive(Clone)]
 struct KnownPeer {
-    /// Each stream to it holds a reference.
+    /// Each stream to the peer holds a clone of this `Arc`.
     peer: Arc<Peer>,
-    /// Whether it was needed since the last check.
+    /// Whether the peer was used since the last idle check.
     was_used: bool,
-    /// Cancelled when its process is known to have ended.
+    /// Cancelled when the peer's process is known to have exited.
     ended: CancellationToken,
 }
 
 impl Relay {
-    /// Binds the socket. Must be called within the players' runtime. `public`: whether this server's operator has set the
-    /// address that players are redirected to.
+    /// Binds the socket. Must be called on the runtime that serves players. `public` is whether this server has a
+    /// public address configured for redirects.
     pub(crate) fn bind(options: &RelayOptions, server_id: &ServerId, public: bool) -> Result<Self, RelayError> {
         let failed = |source| RelayError { listen: options.listen, source: Box::new(source) };
-        // The certificate is made for this number; it need not be that of the node.
+        // The id is used only for the certificate, so it need not be the real node id.
         let identity = Identity::new(NodeId(rand::random()), server_id.clone(), None);
         let endpoint = Endpoint::bind_with(LIMITS, options.listen, identity, &options.security).map_err(failed)?;
         let bound = endpoint.local_addr().unwrap_or(options.listen);
@@ -174,7 +174,7 @@ impl Relay {
         Ok(Self { inner })
     }
 
-    /// Adds to a server's attributes where it takes relayed players and the streams of partners.
+    /// Adds the relay and partner addresses to a server's attributes.
     pub(crate) fn publish(&self, metadata: &Metadata) -> Metadata {
         let Inner { address, public, .. } = &*self.inner;
         let own =
@@ -182,13 +182,13 @@ impl Relay {
         partners::Attribute::publish(address, machine_name(), metadata).with(ATTRIBUTE, Some(own))
     }
 
-    /// Whether this server's operator has set the address that players are redirected to.
+    /// Whether this server has a public address configured for redirects.
     pub(crate) fn is_public(&self) -> bool {
         self.inner.public
     }
 
-    /// Lets the players of other servers into the rooms of this one. `leaves_first`: one who is in a room here by another
-    /// connection leaves it to join one; else the join is refused.
+    /// Starts accepting relayed players. If a player is already in a room here on another connection, a join leaves
+    /// that room if `leaves_first` is set, and is rejected otherwise.
     pub(crate) fn serve(&self, manager: DistributedRoomManager, leaves_first: bool) {
         spawn(follow_deaths(Arc::downgrade(&self.inner), manager.server_events()));
         let partners = Partners::start(self.inner.endpoint.clone(), manager.clone());
@@ -202,7 +202,7 @@ impl Relay {
         self.inner.partners.get()
     }
 
-    /// Brings a player into a room of another server.
+    /// Relays a join or reconnect to a room on another server.
     pub(crate) async fn enter(
         &self,
         host: &RelayHost,
@@ -223,7 +223,7 @@ impl Relay {
         }
     }
 
-    /// Returns once the server answers.
+    /// Waits until the server is reachable.
     pub(crate) async fn wait_until_reached(&self, host: &RelayHost) {
         let peer = self.inner.peer(host).peer;
         while !peer.hello().await.is_ok_and(|hello| hello.server_id == host.server_id) {
@@ -236,19 +236,18 @@ impl Relay {
         self.inner.room_streams.lock().values().map(|stream| stream.players()).sum()
     }
 
-    /// Ends every connection to other servers, once nobody is relayed any more: neither players of this gateway, nor others
-    /// to rooms of this server.
+    /// Waits up to `CLOSE_TIMEOUT` for incoming and outgoing relay streams to end, then closes all connections.
     pub(crate) async fn close(&self) {
         if let Some(partners) = self.inner.partners.get() {
             partners.close();
         }
         self.inner.streams.close();
-        // A server that does not answer notices the end by itself.
+        // An unresponsive server will detect the close by its own timeout.
         let _ = timeout(CLOSE_TIMEOUT, self.inner.streams.wait()).await;
         self.inner.endpoint.close().await;
     }
 
-    /// A place on the stream for this room. There is a new stream if there was none, or the last one is over.
+    /// Adds a player to the room's stream, opening a new stream if none is active.
     fn add_player(&self, host: &RelayHost, room_id: &RoomId, connection: &Connection) -> RelayedSession {
         let key = (host.server_id.clone(), room_id.clone());
         let player = Arc::new(RelayedPlayer::new(connection.clone()));
@@ -276,7 +275,7 @@ impl Relay {
 }
 
 impl Inner {
-    /// The server at its present address.
+    /// Returns the cached peer for a server, or a new one if there is none for its current address.
     fn peer(&self, host: &RelayHost) -> KnownPeer {
         let mut peers = self.peers.lock();
         let address = &host.attribute.address;
@@ -289,7 +288,7 @@ impl Inner {
         if !known.peer.is_connected()
             && let Some(open) = self.partners.get().and_then(|partners| partners.connection_to(address))
         {
-            // Players whose room has just moved there would wait for a handshake.
+            // Reuse the partner connection, which saves a handshake after a room has moved there.
             known.peer = Arc::new(open);
         }
         known.was_used = true;
@@ -304,7 +303,8 @@ impl Inner {
         }
     }
 
-    /// Closes unused connections. Each sends three keep-alives a second, and in time there would be one to every server.
+    /// Closes unused connections. Each sends three keep-alives a second, and in time there would be one to every
+    /// server.
     fn forget_idle_peers(&self) {
         let mut peers = self.peers.lock();
         if peers.len() > PEERS_KEPT {
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_gateway_in_a_large_fleet_keeps_only_the_connections_in_use() {
+    async fn idle_peers_are_dropped_in_a_large_fleet() {
         let relay = relay();
         let peer = |_| relay.inner.peer(&host_at(relay.inner.address.clone()));
         let mut used: Vec<_> = (0..20).map(peer).collect();
@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_witnessed_death_ends_the_streams_to_that_server_without_a_timeout() {
+    async fn witnessed_death_closes_streams_immediately() {
         let relay = relay();
         let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let (host, (connection, _queue)) = (host_at(silent.local_addr().unwrap().to_string()), Connection::new(8));

@@ -1,7 +1,7 @@
-//! The frames on a stream between a gateway and a room's server: what they mean, and how they are written.
+//! The frames between a gateway and a room's server, and their encoding.
 //!
-//! A frame is a length in 4 bytes, then a value of [`codec`](crate::codec). A gateway begins with [`Opening`]. Players have
-//! numbers, which their gateway chooses for one stream and never uses twice on it.
+//! A frame is a 4-byte length followed by a value encoded with [`codec`](crate::codec). The gateway sends [`Opening`]
+//! first. It assigns each player a number that is never reused on that stream.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -13,8 +13,8 @@ use crate::{
     room::{Goal, JoinError, JoinedRoom, Outgoing, Redirect},
 };
 
-/// The version of these frames. Servers publish the newest that they read, and a gateway writes the older one of both.
-/// Since version 2 there are `ReadsCompact`, `Watch` and [`JoinError::Refused`]; since version 3, `EnterAs`.
+/// The frame version. Each server publishes the newest that it supports, and a stream uses the lower of the two.
+/// Version 2 added `ReadsCompact`, `Watch` and [`JoinError::Refused`]; version 3 added `EnterAs`.
 pub(super) const VERSION: u32 = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,7 +22,7 @@ pub(super) const VERSION: u32 = 3;
 pub(super) struct Attribute {
     pub(super) address: String,
     pub(super) version: u32,
-    /// Whether its operator has set the address that players are redirected to.
+    /// Whether the server has a public address configured for redirects.
     pub(super) public: bool,
     #[serde(default)]
     pub(super) rejoins: bool,
@@ -31,30 +31,30 @@ pub(super) struct Attribute {
 /// The first frame of a stream.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Opening {
-    /// The version of all frames after it, in both directions.
+    /// The version of all following frames, in both directions.
     pub(super) version: u32,
 }
 
-/// How a player comes into its room.
+/// How a player enters a room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Entry {
-    /// On a seat that is held for it.
+    /// Join, using the reserved seat if there is one.
     Join {
         room_id: RoomId,
         reservation: Option<SeatId>,
         player_id: PlayerId,
-        /// Its data in the room, as JSON text.
+        /// The player's data, as JSON text.
         player_data: String,
         address_hash: u64,
     },
-    /// Back to its seat.
+    /// Reconnect to an existing seat.
     Return { session_token: String },
-    /// Only to watch.
+    /// Enter as a spectator.
     Watch { room_id: RoomId, player_id: PlayerId },
 }
 
 impl Entry {
-    /// What the server of a redirect is asked for.
+    /// Builds the request for the server that `redirect` points to.
     pub(crate) fn of(goal: &Goal, redirect: &Redirect) -> Self {
         let request = match goal {
             Goal::Join(join) => &join.request,
@@ -69,16 +69,16 @@ impl Entry {
     }
 }
 
-/// From a gateway to a room's server.
+/// A frame from a gateway to a room's server.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum ToHost {
-    /// A player wants to come in. `call`: the call that is to be answered, as JSON text; none if the player is to notice nothing.
+    /// A player requests entry. `call` is the id to respond to, as JSON text, or `None` for a transparent reconnect.
     Enter { player: u32, entry: Entry, call: Option<String> },
     /// A player's message to its room, as JSON text.
     Say { player: u32, number: u64, message: Bytes },
-    /// The player gives its seat up.
+    /// The player leaves the room.
     Leave { player: u32 },
-    /// The player's connection has ended, or it plays elsewhere.
+    /// The player has disconnected or switched to another session.
     Gone { player: u32 },
     /// The player's client reads the compact form of a room's state. Sent right after `Enter`.
     ReadsCompact { player: u32 },
@@ -86,28 +86,28 @@ pub(super) enum ToHost {
     EnterAs { player: u32, entry: Entry, call: Option<String>, login: KeptLogin },
 }
 
-/// From a room's server to a gateway.
+/// A frame from a room's server to a gateway.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum ToGateway {
     /// The player is in the room.
     Entered { player: u32, joined: JoinedRoom },
     /// The player's room is on another server.
     Elsewhere { player: u32, redirect: Redirect },
-    /// The player does not get in.
+    /// The player was rejected.
     Refused { player: u32, error: JoinError },
     /// A message of the room for some of the gateway's players.
     Message { players: Vec<u32>, message: Outgoing },
-    /// How many of its messages the room has handled, for some players.
+    /// Acknowledgements: pairs of a player and the number of its last handled message.
     Handled { counts: Vec<(u32, u64)> },
-    /// The player is out of its room.
+    /// The player has left or was removed.
     Left { player: u32 },
-    /// The room goes on elsewhere, or waits for another server. Of the player's messages it has handled this many.
+    /// The room has moved or is waiting for a new owner. `handled` is the number of the player's last handled message.
     RoomMoved { player: u32, handled: u64 },
     /// Another connection has the player's seat.
     Replaced { player: u32 },
 }
 
-/// Adds a frame to a buffer. A value that is too large is left out, and `false` returned.
+/// Appends a frame to `buffer`. If the frame is too large, returns `false` and leaves the buffer unchanged.
 pub(super) fn append(frame: &impl Serialize, buffer: &mut Vec<u8>) -> bool {
     let start = buffer.len();
     buffer.extend_from_slice(&[0; 4]);
@@ -125,7 +125,7 @@ pub(super) fn append(frame: &impl Serialize, buffer: &mut Vec<u8>) -> bool {
     }
 }
 
-/// What reads frames, for tests that feed it with bytes of any kind.
+/// Frame decoders, for fuzz tests.
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) const DECODERS: &[(&str, codec::Decoder)] = &[
     ("relay-opening", |bytes| codec::encode(&codec::decode::<Opening>(bytes).ok()?).ok()),
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_have_their_length_in_front_and_are_read_again() {
+    fn length_prefixed_frames_round_trip() {
         let (text, binary) = (Outgoing::Text("[9]".into()), Outgoing::Binary(vec![0, 255].into()));
         let frames = [text, binary].map(|message| ToGateway::Message { players: vec![1, 70_000], message });
         let mut buffer = Vec::new();
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_large_leaves_no_trace() {
+    fn oversized_frame_leaves_the_buffer_unchanged() {
         let mut buffer = vec![7];
         let message = vec![0; FRAME_BYTES_MAX].into();
         assert!(!append(&ToHost::Say { player: 1, number: 1, message }, &mut buffer));

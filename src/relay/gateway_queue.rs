@@ -1,4 +1,4 @@
-//! What waits to be sent to one gateway: the send queue that its players in a room share.
+//! The send queue from a room to one gateway, shared by all of that gateway's players in the room.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -16,39 +16,38 @@ use tokio::{sync::Notify, time::timeout};
 use super::frame::{ToGateway, append};
 use crate::room::{Outgoing, SharedQueue};
 
-/// How many bytes may wait for a gateway with few players. It always reads: if they do not leave, the network between the
-/// servers is gone.
+/// Size limit of a queue with few players. Gateways never stop reading, so an overflow means a network failure.
 const WAITING_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// How many may wait for each player where there are many: a room may say something else to each of them at once.
+/// Per-player allowance that raises the limit in large rooms, which may send each player a different message at once.
 const PLAYER_BYTES_MAX: usize = 256 * 1024;
-/// How long a report of handled messages waits for something else to be sent with it.
+/// How long an acknowledgement is delayed, so that it can be sent along with another frame.
 const REPORT_PAUSE: Duration = Duration::from_millis(20);
 /// Roughly how many bytes are written at once.
 const BATCH_BYTES: usize = 64 * 1024;
-/// What a frame takes beside its content, roughly.
+/// Approximate memory overhead of a frame.
 const FRAME_BYTES: usize = 64;
 
-/// The send queue for a gateway. The room's players and this server's side of the stream write to it.
+/// The send queue for a gateway, written by the players' connections and by the stream's handler.
 #[derive(Debug, Default)]
 pub(super) struct GatewayQueue {
     waiting: Mutex<Waiting>,
     changed: Notify,
 }
 
-/// Pure: no I/O and no clock.
+/// The queue's contents. No I/O and no clock.
 #[derive(Debug, Default)]
 struct Waiting {
     frames: VecDeque<ToGateway>,
     bytes: usize,
     /// How many players the gateway has in the room.
     players: usize,
-    /// How many messages of each player the room has handled, where that was not reported yet.
+    /// Unsent acknowledgements: the number of each player's last handled message.
     handled: BTreeMap<u32, u64>,
     is_closed: bool,
 }
 
 impl Waiting {
-    /// Adds a message for one player. If the same one was just added for others, it is sent to all of them at once.
+    /// Queues a message for one player. Consecutive clones of one message are merged into a single frame.
     fn add_message(&mut self, player: u32, message: Outgoing) -> bool {
         if self.is_closed {
             return false;
@@ -76,7 +75,7 @@ impl Waiting {
         *self = Self { is_closed: true, ..Self::default() };
     }
 
-    /// Moves frames to the buffer until it is full, with the reports in front.
+    /// Encodes pending acknowledgements and then frames, until the batch is full.
     fn write(&mut self, buffer: &mut Vec<u8>) {
         if !self.handled.is_empty() {
             append(&ToGateway::Handled { counts: std::mem::take(&mut self.handled).into_iter().collect() }, buffer);
@@ -92,12 +91,12 @@ impl Waiting {
     }
 }
 
-/// What a message counts towards the limit: about half of it at most, so that one large message fits between others.
+/// A message's accounted size. Capped at about half the limit, so that one huge message fits between others.
 fn counted_bytes(message: &Outgoing) -> usize {
     message.bytes().min(WAITING_BYTES_MAX / 2) + FRAME_BYTES
 }
 
-/// Whether two messages are copies of one: their content is not compared.
+/// Compares two messages by pointer, not by content.
 fn is_same(one: &Outgoing, other: &Outgoing) -> bool {
     match (one, other) {
         (Outgoing::Text(one), Outgoing::Text(other)) => Arc::ptr_eq(one, other),
@@ -111,7 +110,7 @@ fn is_same(one: &Outgoing, other: &Outgoing) -> bool {
 pub(super) struct PlayerQueue {
     pub(super) queue: Arc<GatewayQueue>,
     pub(super) player: u32,
-    /// How many of its messages the room has handled.
+    /// How many of the player's messages the room has handled.
     pub(super) handled: AtomicU64,
 }
 
@@ -134,12 +133,12 @@ impl SharedQueue for PlayerQueue {
 }
 
 impl GatewayQueue {
-    /// Says how many players the gateway has in the room.
+    /// Sets how many players the gateway has in the room.
     pub(super) fn set_players(&self, players: usize) {
         self.waiting.lock().players = players;
     }
 
-    /// Adds what the server itself says. After all messages that were added before.
+    /// Queues a control frame behind all earlier messages.
     pub(super) fn add(&self, frame: ToGateway) {
         let mut waiting = self.waiting.lock();
         if !waiting.is_closed {
@@ -148,7 +147,7 @@ impl GatewayQueue {
         }
     }
 
-    /// Drops what waits, and takes nothing more.
+    /// Drops all queued frames and rejects new ones.
     pub(super) fn close(&self) {
         self.waiting.lock().close();
         self.changed.notify_one();
@@ -218,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_that_does_not_read_gets_nothing_more() {
+    fn overflow_closes_and_clears_the_queue() {
         let (mut waiting, half) = (Waiting::default(), "x".repeat(WAITING_BYTES_MAX / 2));
         assert!(waiting.add_message(1, text(&half)));
         assert!(!waiting.add_message(1, text(&half)), "the frames themselves take memory too");
@@ -227,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_larger_than_the_queue_fits_between_others() {
+    fn one_oversized_message_does_not_overflow_queue() {
         let mut waiting = Waiting::default();
         for message in ["before", &"x".repeat(WAITING_BYTES_MAX + 1), "after"] {
             assert!(waiting.add_message(1, text(message)));
@@ -235,13 +234,13 @@ mod tests {
     }
 
     #[test]
-    fn a_room_may_say_much_to_each_of_many_players() {
+    fn queue_limit_grows_with_player_count() {
         let mut waiting = Waiting { players: 400, ..Waiting::default() };
         assert!((0..400).all(|player| waiting.add_message(player, text(&"x".repeat(50_000)))));
     }
 
     #[test]
-    fn what_is_written_makes_room_for_more() {
+    fn writing_frees_queue_capacity() {
         let (mut waiting, all, mut buffer) = (Waiting::default(), text(&"x".repeat(BATCH_BYTES)), Vec::new());
         waiting.handled.insert(7, 3);
         for player in 1..=3 {

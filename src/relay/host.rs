@@ -1,4 +1,4 @@
-//! The side of a room's server: lets the players of other gateways into its rooms.
+//! The room owner's side of the relay: accepts players from other servers' gateways.
 
 use std::{
     collections::HashMap,
@@ -34,11 +34,11 @@ use crate::{
 /// Serves the streams of other servers' gateways.
 pub(super) struct Host {
     pub(super) manager: DistributedRoomManager,
-    /// Whether a player who is in a room here by another connection leaves it to join one. Else the join is refused.
+    /// Whether a join makes a player leave a room that it is in on another connection. If not, the join is rejected.
     pub(super) leaves_first: bool,
-    /// The streams.
+    /// Tracks open streams, so that shutdown can wait for them.
     pub(super) streams: TaskTracker,
-    /// They get the streams that are not of gateways.
+    /// Handles partner streams, which arrive on the same endpoint.
     pub(super) partners: Option<Partners>,
 }
 
@@ -74,7 +74,7 @@ struct RemotePlayers<'h> {
 struct RemotePlayer {
     connection: Connection,
     queue: Arc<PlayerQueue>,
-    /// Set once the manager has answered; `None` if the player is not in.
+    /// Set when the join completes; `None` if the player was not seated.
     session: SetOnce<Option<Arc<dyn Session>>>,
     wants_to_leave: Notify,
 }
@@ -89,7 +89,7 @@ impl RemotePlayers<'_> {
             match frame {
                 ToHost::Enter { player, entry, call } => self.let_in(player, entry, call, KeptLogin::Unknown, version),
                 ToHost::EnterAs { player, entry, call, login } => self.let_in(player, entry, call, login, version),
-                // This waits while the room's mailbox is full, and so does everybody else who speaks to that room.
+                // A full room mailbox blocks the whole stream, whose players are all in that room.
                 ToHost::Say { player, number, message } => self.say(player, number, &message).await,
                 ToHost::Leave { player } => {
                     if let Some(remote) = self.remote(player) {
@@ -115,7 +115,7 @@ impl RemotePlayers<'_> {
         self.present.lock().get(&player).cloned()
     }
 
-    /// `version`: that of the frames which the gateway reads.
+    /// Spawns the task that joins a player and runs its session. `version` is the stream's frame version.
     fn let_in(&self, player: u32, entry: Entry, call: Option<String>, login: KeptLogin, version: u32) {
         let queue = Arc::new(PlayerQueue { queue: Arc::clone(&self.queue), player, handled: AtomicU64::new(0) });
         let connection = Connection::shared(Arc::clone(&queue) as Arc<dyn SharedQueue>);
@@ -135,7 +135,7 @@ impl RemotePlayers<'_> {
             // Boxed, so that the task does not keep the memory of the join for as long as the player plays.
             let entered = Box::pin(enter(&manager, entry, call, &remote, leaves_first)).await;
             let session = if let Ok(Entered::Seated(_, session)) = &entered { Some(Arc::clone(session)) } else { None };
-            // Only this task sets it.
+            // Cannot fail: only this task sets the session.
             let _ = remote.session.set(session);
             let last = match entered {
                 Ok(Entered::Seated(_, session)) => remote.play(session.as_ref()).await,
@@ -151,19 +151,19 @@ impl RemotePlayers<'_> {
 
     async fn say(&self, player: u32, number: u64, message: &[u8]) {
         let Some(remote) = self.remote(player) else { return };
-        // The room reports the entry itself, a moment before the session is here.
+        // The room sends `Entered` just before the session is set, so a message can arrive early.
         let Some(session) = remote.session.wait().await else { return };
-        // The others on this stream must not suffer for a malformed message.
+        // Skip a malformed message instead of failing the stream, which other players share.
         let Ok(content) = serde_json::from_slice(message) else { return remote.queue.report_handled(number) };
         let mut message = PlayerMessage::new(content, None);
         message.number = number;
         if let Some(message) = session.try_send(message) {
-            // The gateway learns of the session's end from `play`.
+            // Ignore the error: the player's task reports the end of the session to the gateway.
             let _ = session.send(message).await;
         }
     }
 
-    /// The gateway cannot be reached any more: its players are away.
+    /// Disconnects all players of the stream after it has ended.
     fn disconnect(&self) {
         self.queue.close();
         for remote in self.present.lock().values() {
@@ -173,8 +173,8 @@ impl RemotePlayers<'_> {
 }
 
 impl RemotePlayer {
-    /// Queues the response and `Entered` together. If the stream were lost between them, the client would be in the room
-    /// while its gateway takes the join for failed.
+    /// Queues the response and `Entered` together. If the stream were lost between them, the client would be in the
+    /// room while its gateway treats the join as failed.
     fn responder(&self, call: Option<CallId>) -> Responder {
         let (connection, queue) = (self.connection.clone(), Arc::clone(&self.queue));
         Box::new(move |joined| {
@@ -235,7 +235,7 @@ async fn enter(
             let may_rejoin = leaves_first && !connection.is_closed();
             let is_side_seat = manager.gives_side_seat(Some(&room_id), None).await?;
             if may_rejoin && !is_side_seat {
-                // It is here by another connection, perhaps a lost one, of which its present gateway knows nothing.
+                // The player may be here on another, possibly dead, connection that its current gateway cannot see.
                 manager.displace(&player_id, connection.id(), Some(&room_id)).await;
             }
             let player_data = serde_json::from_str(&player_data).map_err(malformed)?;

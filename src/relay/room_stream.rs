@@ -1,4 +1,4 @@
-//! The gateway's side of a stream: reads what the room's server sends, and hands it to the players at once.
+//! The gateway's side of a stream: delivers frames from the room's server to the players without blocking.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -32,13 +32,13 @@ use crate::{
 
 /// Roughly how many bytes are written at once.
 const BATCH_BYTES: usize = 64 * 1024;
-/// How long to wait for a stream to a server that has as many as it takes.
+/// Timeout for opening a stream when the server is at its stream limit.
 const STREAM_MAX: Duration = Duration::from_secs(2);
 
-/// What the room's server answers to a player who wants to come in.
+/// The response of the room's server to an entry request.
 pub(super) type Answer = Result<JoinOutcome, JoinError>;
 
-/// A message to the room, as JSON text, with the part of its sender's memory that it takes until it is handled.
+/// A message to the room as JSON text, with the memory permit that it holds until it is handled.
 pub(super) type SentMessage = (Bytes, Option<OwnedSemaphorePermit>);
 
 /// A player on a stream.
@@ -48,8 +48,8 @@ pub(super) struct RelayedPlayer {
     pub(super) backlog: Mutex<Backlog<SentMessage>>,
     /// Notified when the backlog shrinks.
     pub(super) handled: Notify,
-    /// Set while the same socket enters the room again. To the room's server that is another connection, which takes the
-    /// seat from this one: the client must not get that `$left`.
+    /// Set while the same socket rejoins the room. The room's server sees a new connection replacing this one, and the
+    /// resulting `$left` must not reach the client.
     pub(super) is_reentering: AtomicBool,
     pub(super) timing: Timing,
     pub(super) reply: Mutex<Option<oneshot::Sender<Answer>>>,
@@ -70,7 +70,7 @@ impl RelayedPlayer {
     }
 }
 
-/// One stream to the server of a room, for all players of this gateway in that room. It ends with the last of them.
+/// One stream to the server of a room, for all players of this gateway in that room. Closes when the last one leaves.
 #[derive(Debug)]
 pub(super) struct RoomStream {
     state: Mutex<State>,
@@ -78,22 +78,22 @@ pub(super) struct RoomStream {
 
 #[derive(Debug)]
 struct State {
-    /// `None` once it is over.
+    /// `None` once the stream has ended.
     frames: Option<mpsc::UnboundedSender<ToHost>>,
     players: HashMap<u32, Arc<RelayedPlayer>>,
     last: u32,
 }
 
 impl RoomStream {
-    /// A stream, and what is to be sent on it.
+    /// Returns a new stream and the receiver of its outgoing frames.
     pub(super) fn new() -> (Arc<Self>, mpsc::UnboundedReceiver<ToHost>) {
-        // Not limited here: each player's messages are, by its memory at the gateway.
+        // Each player's memory budget at the gateway already bounds this channel.
         let (frames, to_send) = mpsc::unbounded_channel();
         let state = State { frames: Some(frames), players: HashMap::new(), last: 0 };
         (Arc::new(Self { state: Mutex::new(state) }), to_send)
     }
 
-    /// Adds a player, and gives it a number; `None` if the stream is over.
+    /// Adds a player and returns its number, or `None` if the stream has ended.
     pub(super) fn add_player(&self, relayed: Arc<RelayedPlayer>) -> Option<u32> {
         let mut state = self.state.lock();
         state.frames.as_ref()?;
@@ -103,7 +103,7 @@ impl RoomStream {
         Some(number)
     }
 
-    /// Removes a player: it gets nothing more from here.
+    /// Removes a player, and closes the stream if no players remain.
     pub(super) fn leave(&self, player: u32) {
         self.send(ToHost::Gone { player });
         let mut state = self.state.lock();
@@ -113,20 +113,19 @@ impl RoomStream {
         }
     }
 
-    /// Sends a frame, if the stream is not over.
+    /// Sends a frame, unless the stream has ended.
     pub(super) fn send(&self, frame: ToHost) {
         if let Some(frames) = &self.state.lock().frames {
-            // The stream may have ended just now: then everybody on it is told.
+            // If the stream has just ended, `run` notifies all of its players.
             let _ = frames.send(frame);
         }
     }
 
-    /// How many players it has.
     pub(super) fn players(&self) -> usize {
         self.state.lock().players.len()
     }
 
-    /// Opens the stream and serves it until it ends. `version`: that of the frames which the host reads.
+    /// Opens the stream and serves it until it ends. `version` is the frame version to use.
     pub(super) async fn run(
         &self,
         peer: &Peer,
@@ -145,14 +144,14 @@ impl RoomStream {
         };
         for relayed in players.values() {
             let mut uncertain = relayed.backlog.lock().lost();
-            // The client sends these again.
+            // Omit requests and steps, which the client resends by itself.
             for repeated in [REQUEST, STEP] {
                 uncertain.retain(|(text, _)| !text.starts_with(format!(r#"{{"type":"{repeated}""#).as_bytes()));
             }
             if !uncertain.is_empty() {
                 relayed.connection.send(uncertain_message(&uncertain));
             }
-            // Only the first end counts.
+            // If the session has already ended, keep the original reason.
             let _ = relayed.end.set(SeatEnd::Lost);
         }
     }
@@ -191,7 +190,7 @@ impl RoomStream {
                     if relayed.is_reentering.load(Ordering::Acquire) && is_left_message(&message) {
                         continue;
                     }
-                    // A player whose queue is full is disconnected: the others go on.
+                    // Never blocks: a player whose queue is full is disconnected.
                     relayed.connection.send(message.clone());
                 }
             }
@@ -220,7 +219,7 @@ impl RoomStream {
 
     fn answer(&self, player: u32, answer: Answer) {
         if let Some(reply) = self.relayed(player).and_then(|relayed| relayed.reply.lock().take()) {
-            // Nobody listens if the player has just left.
+            // The receiver is gone if the player has just left.
             let _ = reply.send(answer);
         }
     }
@@ -240,13 +239,13 @@ fn is_left_message(message: &Outgoing) -> bool {
     matches!(message, Outgoing::Text(text) if text.starts_with(&format!(r#"[3,"{ROOM_MESSAGE}",{{"type":"{LEFT}""#)))
 }
 
-/// Tells a player what its room may or may not have handled.
+/// Builds the notice that lists a player's messages whose delivery is unknown.
 fn uncertain_message(messages: &VecDeque<SentMessage>) -> Outgoing {
     let texts: Vec<_> = messages.iter().map(|(text, _)| String::from_utf8_lossy(text)).collect();
     Outgoing::Text(format!(r#"[3,"{UNCERTAIN}",{{"messages":[{}]}}]"#, texts.join(",")).into())
 }
 
-/// Writes what is sent, until the stream is over.
+/// Writes queued frames in batches until the channel closes.
 async fn write(
     mut stream: SendStream,
     version: u32,
@@ -266,7 +265,7 @@ async fn write(
         let Some(frame) = to_send.recv().await else { break };
         append(&frame, &mut buffer);
     }
-    // The other server has read everything before this returns, unless the stream is lost.
+    // Wait until the other server has received everything, or the stream is lost.
     let _ = stream.finish();
     let _ = stream.stopped().await;
     Ok(())

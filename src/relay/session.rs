@@ -1,4 +1,4 @@
-//! A relayed player's session, as its gateway has it.
+//! The gateway's side of a relayed player's session.
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::room::{PlayerMessage, SeatEnd, Session};
 
-/// A player in a room of another server. The room hears that the player is gone when this is dropped.
+/// A player's session in a room on another server. Dropping it reports a disconnect to the room.
 pub(crate) struct RelayedSession {
     pub(super) stream: Arc<RoomStream>,
     /// The player's number on the stream.
@@ -21,9 +21,9 @@ pub(crate) struct RelayedSession {
 }
 
 impl RelayedSession {
-    /// Asks the room to let the player in; `None` if its server is lost or the player's connection ends before the answer.
-    /// Without a `call` the gateway brings the player back, and still has messages to deliver after that end.
-    /// `version`: that of the frames which the server reads.
+    /// Sends the entry request in frame version `version`. Returns `None` if the server is lost or the player
+    /// disconnects first. A transparent reconnect (no `call`) ignores the disconnect, because it still has messages to
+    /// deliver.
     pub(super) async fn enter(&self, entry: Entry, call: Option<String>, version: u32) -> Option<Answer> {
         let (player, has_call, (reply, answer)) = (self.number, call.is_some(), oneshot::channel());
         *self.player.reply.lock() = Some(reply);

@@ -1,4 +1,4 @@
-//! How long relayed messages take.
+//! Samples the latency of relayed messages.
 
 use std::time::Instant;
 
@@ -8,19 +8,19 @@ use crate::room::Sampling;
 
 static SAMPLING: Sampling = Sampling::new();
 
-/// The message of one player whose time is measured, if there is one: its number, and when it was said.
+/// The number and send time of a player's currently sampled message, if any.
 #[derive(Debug, Default)]
 pub(super) struct Timing(Mutex<Option<(u64, Instant)>>);
 
 impl Timing {
-    /// A message is on its way to the room.
+    /// Starts timing a sent message if it is sampled.
     pub(super) fn said(&self, number: u64) {
         if let Some(now) = SAMPLING.begin() {
             self.0.lock().get_or_insert((number, now));
         }
     }
 
-    /// The room has handled all messages up to this number.
+    /// Records the latency if the acknowledgement up to `number` covers the sampled message.
     pub(super) fn handled(&self, number: u64) {
         let measured = self.0.lock().take_if(|(measured, _)| *measured <= number);
         if let Some((_, said)) = measured {
