@@ -1,31 +1,31 @@
-//! What a server says in its record so that others can choose it as a partner.
+//! The attribute that a server publishes so that others can choose it as a partner.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{model::Metadata, platform::segments};
 
-/// The attribute's name. Servers of older releases have none, so they get no stream that they cannot read.
+/// The attribute's name. Older releases do not publish it, and so never receive partner streams.
 const NAME: &str = "partner";
 /// The version of the streams between partners.
 const VERSION: u32 = 1;
 
-/// Where a server takes the streams of partners.
+/// Describes a server's endpoint for partner streams.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Attribute {
     /// `host:port`, for QUIC.
     pub(crate) address: String,
-    /// The newest version that it reads.
+    /// The newest stream version that the server supports.
     version: u32,
-    /// The same for all servers on one machine.
+    /// Identifies the machine that the server runs on.
     pub(super) machine: String,
-    /// Whether its connections as a witness have the mark that reveals a proxy. Those of older releases do not.
+    /// Whether the server marks its witness connections for proxy detection. Older releases do not.
     #[serde(default)]
     pub(super) marks_tcp: bool,
 }
 
 impl Attribute {
-    /// Adds the attribute to a server's others. Without a name for the `machine`, the host in `address` stands for it.
+    /// Adds the attribute to `metadata`. `machine` defaults to the host in `address`.
     pub fn publish(address: &str, machine: Option<String>, metadata: &Metadata) -> Metadata {
         let host = || address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
         let machine = machine.unwrap_or_else(host);

@@ -1,8 +1,8 @@
-//! Which servers are the partners of a server. Pure.
+//! Chooses a server's partners. No I/O.
 //!
-//! Servers stand on a ring, by a hash of their ids. A server considers the next few on the ring, near ones first, and
-//! prefers those on other machines. So each is chosen by about two others, and one that comes or goes changes the choice
-//! of its neighbours only. Servers of different releases must compute the same order.
+//! Servers are placed on a hash ring by id. A server considers its next few successors, geographically near ones first,
+//! and prefers those on other machines. Each server is thus chosen by about two others, and a membership change affects
+//! only its neighbours. All releases must compute the same order.
 
 use sha2::{Digest, Sha256};
 
@@ -14,9 +14,9 @@ use crate::{
 
 /// How many partners a server has.
 pub(super) const PARTNERS: usize = 2;
-/// How many servers it considers. This limits how many choose the only server on another machine.
+/// Number of candidates per server. Limits how many servers choose a lone server on another machine.
 const CONSIDERED: usize = 8;
-/// Distances count in steps of this size, in kilometres.
+/// Granularity of distances, in kilometres.
 const DISTANCE_STEP_KM: f64 = 100.0;
 
 /// A server that can be a partner.
@@ -33,7 +33,7 @@ impl Member {
         Self::new(server.server_epoch(), &server.metadata)
     }
 
-    /// This server, whatever its epoch.
+    /// Describes this server, with a placeholder epoch.
     pub(super) fn own(options: &ManagerOptions) -> Option<Self> {
         let server = ServerEpoch { server_id: options.server_id.clone(), epoch: Epoch(0) };
         Self::new(server, &options.place.written_to(&options.metadata))
@@ -48,7 +48,7 @@ impl Member {
         self.attribute.machine == other.attribute.machine
     }
 
-    /// In steps: none within a region, the most if it is unknown.
+    /// The distance in units of `DISTANCE_STEP_KM`: 0 within a region, infinite if unknown.
     fn distance_to(&self, other: &Self) -> f64 {
         if self.place.region.is_some() && self.place.region == other.place.region {
             return 0.0;
@@ -68,7 +68,7 @@ impl Member {
     }
 }
 
-/// The servers that `own` considers, the best first. The first [`PARTNERS`] are its partners.
+/// Returns the candidates for `own`, best first. The first [`PARTNERS`] are its partners.
 pub(super) fn ranking<'a>(own: &Member, members: &'a [Member]) -> Vec<&'a Member> {
     let others = members.iter().filter(|other| other.server.server_id != own.server.server_id);
     let mut others: Vec<_> = others
@@ -80,7 +80,7 @@ pub(super) fn ranking<'a>(own: &Member, members: &'a [Member]) -> Vec<&'a Member
     [elsewhere, here].concat()
 }
 
-/// The same on every machine and in every release.
+/// A hash that is stable across machines and releases.
 pub(super) fn stable_hash(parts: &[&str]) -> u64 {
     let digest = parts.iter().fold(Sha256::new(), |hash, part| hash.chain_update(part).chain_update([0])).finalize();
     digest.first_chunk().copied().map_or(0, u64::from_be_bytes)
@@ -105,12 +105,12 @@ mod tests {
     }
 
     #[test]
-    fn a_server_is_chosen_by_two_others_in_a_fleet_of_any_size() {
+    fn each_server_is_chosen_by_two_others() {
         assert_eq!([3, 10, 100].map(|size| most_chosen(&fleet(size, |n| n))), [PARTNERS; 3]);
     }
 
     #[test]
-    fn the_only_server_on_another_machine_is_not_everybodys_partner() {
+    fn lone_remote_server_is_not_chosen_by_all() {
         assert_eq!(most_chosen(&fleet(100, |n| usize::from(n == 0))), CONSIDERED);
     }
 
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn partners_are_in_the_same_region_as_far_as_it_has_servers() {
+    fn partners_in_the_same_region_are_preferred() {
         let region = |n: usize| if n < 2 { "small" } else { ["east", "west"][n % 2] };
         let fleet: Vec<_> =
             (0..30).map(|n| Member::sample(&format!("s{n}"), &n.to_string(), Some(region(n)))).collect();
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_goes_changes_only_the_choice_of_those_that_had_chosen_it() {
+    fn removing_a_server_keeps_unrelated_partners() {
         let before = fleet(100, |n| n % 20);
         let (gone, after) = before.split_first().unwrap();
         for own in after.iter().filter(|own| !partners(own, &before).contains(&gone)) {
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ring_is_the_same_in_every_release() {
+    fn ring_hash_is_stable_across_releases() {
         assert_eq!(stable_hash(&["s1"]), 0xaa54_c8e4_24fb_8595);
     }
 }

@@ -1,4 +1,4 @@
-//! Chooses the partners again whenever a server comes or goes.
+//! Chooses the partners again whenever a server joins or leaves the cluster.
 
 use tokio::time::Instant;
 
@@ -20,7 +20,7 @@ impl Partners {
         }
     }
 
-    /// Reads the list and chooses from it. Returns its length.
+    /// Reads the server list and updates the partners. Returns the number of servers.
     pub(super) async fn read_servers(&self) -> AdapterResult<usize> {
         let _in_order = self.inner.reading.lock().await;
         let servers = server_list(self.inner.manager.adapter().as_ref(), Freshness::Current).await?;

@@ -1,13 +1,13 @@
-//! The two other servers that this server stays connected to, so that they can stand in for it.
+//! The two other servers that this server stays connected to. They act as its standby and witnesses.
 //!
-//! Each server chooses its partners by a pure function of the list of servers. Nothing is recorded: after its death, any
-//! server computes which ones they were. The list is read only when a server comes or goes, and a server has as many
-//! connections in a fleet of 100 as in one of 3. They use the relay's UDP socket.
+//! Partners are a pure function of the server list. The choice is not stored: any server can recompute a dead server's
+//! partners. The list is read only when membership changes, and the number of connections per server does not grow with
+//! the fleet. Partner connections use the relay's UDP socket.
 //!
 //! | to understand | read |
 //! |---|---|
 //! | which servers can be partners; which are chosen | `attribute`; `choice` |
-//! | which servers there are, and which have ended lately | `roster`, `following` |
+//! | which servers there are, and which died recently | `roster`, `following` |
 //! | the copies of rooms that a partner keeps | `copies` |
 //! | one partner; the streams to it | `partner`; `stream` |
 //! | how partners notice the end of a process | `witness` |
@@ -69,7 +69,7 @@ struct Inner {
     endpoint: Endpoint,
     manager: DistributedRoomManager,
     roster: Mutex<Roster>,
-    /// Held while the list of servers is read, so that no list replaces a newer one.
+    /// Held while the list of servers is read, so that a stale list cannot replace a newer one.
     reading: tokio::sync::Mutex<()>,
     chosen: watch::Sender<Vec<Partner>>,
     copies: Arc<Copies>,
@@ -78,8 +78,8 @@ struct Inner {
 }
 
 impl Partners {
-    /// Chooses partners whenever the manager is registered, until [`close`](Self::close). The caller serves the endpoint.
-    /// `None` if the manager's attributes lack the [`Attribute`].
+    /// Starts choosing partners whenever the manager is registered, until [`close`](Self::close). The caller must serve
+    /// the endpoint. Returns `None` if the manager's attributes lack the [`Attribute`].
     pub fn start(endpoint: Endpoint, manager: DistributedRoomManager) -> Option<Self> {
         let roster = Mutex::new(Roster::new(Member::own(manager.options())?, Instant::now()));
         let changes = manager.server_changes();
@@ -99,15 +99,14 @@ impl Partners {
         self.inner.chosen.subscribe()
     }
 
-    /// Any other server; it is dialled at its first use. `None` if it cannot be a partner.
+    /// Returns a handle to any server, dialled on first use, or `None` if the server cannot be a partner.
     pub fn reach(&self, server: &ServerRegistration) -> Option<Partner> {
         Member::of(server).map(|member| self.partner(member))
     }
 
-    /// The other servers that may have been partners of a server that has ended lately. Those that are `known` keep
-    /// their connections.
+    /// Returns the possible partners of servers that died recently. Reuses the connections in `known`.
     async fn of_ended_servers(&self, known: &[Partner]) -> Vec<Partner> {
-        // The event about the end may still be on its way.
+        // Reread the list, because the offline event may not have arrived yet.
         if let Err(error) = self.read_servers().await {
             tracing::debug!(%error, "the servers could not be read: the last list is used");
         }
@@ -123,7 +122,7 @@ impl Partners {
         chosen.iter().map(Partner::peer).find(|peer| peer.address() == address && peer.is_connected()).cloned()
     }
 
-    /// Ends its tasks and dismisses its partners.
+    /// Stops the background tasks and dismisses the partners.
     pub fn close(&self) {
         self.inner.closed.cancel();
     }
@@ -141,19 +140,19 @@ impl Partners {
         }
     }
 
-    /// The chosen partner, with its open connection, if the member is one.
+    /// Returns a handle to `member`, reusing the connection if it is a current partner.
     fn partner(&self, member: Member) -> Partner {
         let chosen = self.inner.chosen.borrow().iter().find(|partner| *partner.server() == member.server).cloned();
         chosen.unwrap_or_else(|| Partner::new(&self.inner.endpoint, member, self.inner.closed.child_token()))
     }
 
-    /// Runs a task until the close.
+    /// Spawns a task that is cancelled by `close`.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         spawn(self.inner.closed.clone().run_until_cancelled_owned(task));
     }
 }
 
-/// For an endpoint that carries nothing else.
+/// Handler for an endpoint that carries only partner streams.
 #[async_trait]
 impl StreamHandler for Partners {
     async fn handle(&self, from: Hello, send: SendStream, mut receive: RecvStream) {

@@ -15,7 +15,8 @@ use crate::{
 /// Time between two checks that the connection is open.
 const CONNECTION_CHECK: Duration = Duration::from_millis(500);
 
-/// One registration of another server. Cheap to clone; the connection ends with the last clone and its streams.
+/// A handle to another server at one epoch. Cheap to clone. The connection closes once all clones and streams are
+/// dropped.
 #[derive(Clone)]
 pub struct Partner {
     member: Arc<Member>,
@@ -30,12 +31,12 @@ impl Partner {
         Self { member: Arc::new(member), peer, dismissed }
     }
 
-    /// Its id and epoch.
+    /// The server's id and epoch.
     pub fn server(&self) -> &ServerEpoch {
         &self.member.server
     }
 
-    /// What it has published.
+    /// The attribute that the server has published.
     pub fn attribute(&self) -> &Attribute {
         &self.member.attribute
     }
@@ -48,7 +49,7 @@ impl Partner {
     /// Opens a stream. Dials the server if there is no connection.
     ///
     /// # Errors
-    /// [`QuicError`] of the dial, or if another server has its address now.
+    /// [`QuicError`] if the dial fails, or a different server now has the address.
     pub async fn open(&self, kind: Kind) -> Result<(SendStream, RecvStream), QuicError> {
         let found = self.peer.hello().await?.server_id;
         if found != self.server().server_id {
@@ -60,16 +61,16 @@ impl Partner {
         Ok((send, receive))
     }
 
-    /// Returns once the server has answered.
+    /// Pings the server and waits for the response.
     ///
     /// # Errors
-    /// [`QuicError`] if it cannot be reached, or ends the stream.
+    /// [`QuicError`] if the server cannot be reached, or ends the stream.
     pub async fn ping(&self) -> Result<(), QuicError> {
         let (_send, mut receive) = self.open(Kind::Ping).await?;
         stream::expect(&mut receive).await
     }
 
-    /// Returns once this server has chosen another one in its place, or stops.
+    /// Waits until this partner is replaced or the local server stops.
     pub async fn dismissed(&self) {
         self.dismissed.cancelled().await;
     }
@@ -82,11 +83,11 @@ impl Partner {
         self.dismissed.cancel();
     }
 
-    /// Keeps the connection open until the dismissal: a handshake would delay a takeover.
+    /// Keeps the connection open until the partner is dismissed: a handshake would delay a takeover.
     pub(super) async fn stay_connected(self) {
         let dial = async {
             loop {
-                // The peer logs why a dial fails.
+                // `Peer` logs dial failures.
                 let _ = self.peer.hello().await;
                 sleep(CONNECTION_CHECK).await;
             }

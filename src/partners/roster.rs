@@ -1,7 +1,7 @@
-//! The servers that can be partners, and those that have ended lately. Pure.
+//! Tracks the servers that can be partners, and those that died recently. No I/O.
 //!
-//! A claimed room does not say who its owner was. So whoever takes rooms over asks the partners of every server that has
-//! ended lately, which is nearly always one.
+//! A claimed room does not record its previous owner. The new owner therefore queries the partners of every server that
+//! died recently. Usually there is only one such server.
 
 use std::time::Duration;
 
@@ -13,18 +13,18 @@ use super::{
 };
 use crate::model::{ServerEpoch, ServerId};
 
-/// How long after the end of a server's registration its partners are asked.
+/// How long a dead server's partners are queried for copies.
 pub(super) const ASKED_FOR: Duration = Duration::from_mins(1);
 /// How long a server is remembered after it has left the list. It may be draining, and die much later.
 const REMEMBERED_FOR: Duration = Duration::from_hours(1);
-/// How many are asked for one server: more than it had, since it may not have known of servers that have just come.
+/// Number of candidates queried per dead server. Exceeds `PARTNERS`, as that server may not have seen the newest ones.
 const ASKED: usize = PARTNERS + 2;
 
 #[derive(Debug)]
 pub(super) struct Roster {
     own: Member,
     online: Vec<Member>,
-    /// Servers that have left the list without unregistering, each with the time of the last sign of that.
+    /// Servers that left the list without unregistering, each with the time when it left or expired.
     left: Vec<(Member, Instant)>,
     /// The servers that are online and cannot be partners.
     older: Vec<ServerEpoch>,
@@ -32,12 +32,12 @@ pub(super) struct Roster {
 }
 
 impl Roster {
-    /// This server counts as ended itself: it may be the restart of a process that has died.
+    /// Lists this server as recently dead, because it may have restarted after a crash.
     pub(super) fn new(own: Member, now: Instant) -> Self {
         Self { left: vec![(own.clone(), now)], own, online: Vec::new(), older: Vec::new(), older_left_at: None }
     }
 
-    /// Takes the present list of servers that are online.
+    /// Replaces the list of online servers, and records which have left.
     pub(super) fn update(&mut self, online: Vec<Member>, now: Instant) {
         let before = std::mem::replace(&mut self.online, online);
         self.left.retain(|(_, since)| now - *since < REMEMBERED_FOR);
@@ -49,7 +49,7 @@ impl Roster {
         }
     }
 
-    /// The same for the servers that cannot be partners.
+    /// Replaces the list of online servers that cannot be partners.
     pub(super) fn update_older(&mut self, older: Vec<ServerEpoch>, now: Instant) {
         if self.older.iter().any(|server| !older.contains(server)) {
             self.older_left_at = Some(now);
@@ -57,25 +57,25 @@ impl Roster {
         self.older = older;
     }
 
-    /// When one of those has last left the list.
+    /// When a server that cannot be a partner last left the list.
     pub(super) fn older_server_left_at(&self) -> Option<Instant> {
         self.older_left_at
     }
 
-    /// A server's registration has ended without its consent.
+    /// Records that a server went offline without unregistering.
     pub(super) fn note_expired(&mut self, server_id: &ServerId, now: Instant) {
         for (_, since) in self.left.iter_mut().filter(|(member, _)| member.server.server_id == *server_id) {
             *since = now;
         }
     }
 
-    /// A server has unregistered: it leaves no rooms behind.
+    /// Forgets a server that has unregistered, because it leaves no rooms behind.
     pub(super) fn note_unregistered(&mut self, server_id: &ServerId) {
         self.online.retain(|member| member.server.server_id != *server_id);
         self.left.retain(|(member, _)| member.server.server_id != *server_id);
     }
 
-    /// Whether a server is online at this address, under whichever registration.
+    /// Whether a server is online at this address, with any epoch.
     pub(super) fn is_online(&self, attribute: &Attribute) -> bool {
         self.online.iter().any(|member| member.attribute.address == attribute.address)
     }
@@ -84,7 +84,7 @@ impl Roster {
         ranking(&self.own, &self.online).into_iter().take(PARTNERS).cloned().collect()
     }
 
-    /// The other servers that may have been partners of one that has ended lately.
+    /// Returns the possible partners of servers that died recently, excluding this server.
     pub(super) fn partners_of_ended(&self, now: Instant) -> Vec<Member> {
         let ended = self.left.iter().filter(|(_, since)| now - *since < ASKED_FOR);
         let asked: Vec<_> = ended.flat_map(|(ended, _)| ranking(ended, &self.online).into_iter().take(ASKED)).collect();
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn the_partners_of_a_dead_server_are_found_although_two_servers_have_just_come() {
+    fn partners_of_dead_server_found_after_scale_up() {
         let all = fleet(22);
         for dead in &all[1..20] {
             let (mut roster, now) = settled(&all[..20]);
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_restarts_at_once_has_ended_for_itself_and_for_others() {
+    fn immediate_restart_counts_as_a_death() {
         let (before, mut after) = (fleet(100), fleet(100));
         after[7].server.epoch = Epoch(2);
         let (mut other, now) = settled(&before);
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_of_an_older_release_leaves_by_going_or_by_registering_anew() {
+    fn old_release_exit_or_restart_is_recorded() {
         let (mut roster, now) = settled(&fleet(3));
         let older = |epoch| vec![ServerEpoch { server_id: "older".parse().unwrap(), epoch: Epoch(epoch) }];
         let left = [(older(1), 1), (older(1), 2), (older(2), 3), (Vec::new(), 4)].map(|(online, minute)| {
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_dies_late_in_its_drain_has_ended_and_one_that_unregisters_has_not() {
+    fn drained_server_is_dead_unless_it_unregistered() {
         let all = fleet(100);
         let (mut roster, now) = settled(&all);
         roster.update(all[..98].to_vec(), now);

@@ -1,4 +1,4 @@
-//! The streams between partners: their kinds, and values as frames.
+//! Stream kinds and framing between partners.
 
 use quinn::RecvStream;
 use serde::de::DeserializeOwned;
@@ -6,12 +6,12 @@ use serde::de::DeserializeOwned;
 use crate::quic::QuicError;
 pub(super) use crate::quic::{read_message as read, write_message as write};
 
-/// What a stream is for. Its number is the first frame. A gateway's stream to the same socket begins with the version of
-/// the relay's frames, which stays far below these numbers.
+/// The type of a stream, sent as its first frame. Relay streams on the same socket start with their frame version
+/// instead, which stays far below these numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u32)]
 pub enum Kind {
-    /// Is answered at once, with an empty value.
+    /// Requests an immediate, empty response.
     Ping = 1000,
     /// Carries the copies of all rooms of a server to its standby.
     Copies = 1010,
@@ -33,7 +33,7 @@ impl Kind {
     }
 }
 
-/// Reads a value that must come.
+/// Reads a value, and treats the end of the stream as an error.
 pub(super) async fn expect<T: DeserializeOwned>(stream: &mut RecvStream) -> Result<T, QuicError> {
     read(stream).await?.ok_or_else(|| QuicError::Malformed("the stream ended without an answer".to_owned()))
 }

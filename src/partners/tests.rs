@@ -44,7 +44,7 @@ pub(super) async fn chosen(of: &Partners, names: &[&str]) -> Vec<Partner> {
 }
 
 #[tokio::test]
-async fn partners_follow_the_servers_that_come_and_go_and_are_never_of_an_older_release() {
+async fn partners_track_membership_and_skip_old_servers() {
     let adapter = Arc::new(MemoryAdapter::default());
     let (one, two) = (start("one", &adapter).await, start("two", &adapter).await);
     adapter.register_server(NewServer::new(ServerId::new("older").unwrap(), "older", 1)).await.unwrap();

@@ -1,7 +1,7 @@
-//! Asks one server for copies, for as long as it may be alive.
+//! Requests copies from one server, and retries while that server may be alive.
 //!
-//! During a takeover both servers are busy, and their connection ends if one of them is silent for a second. So a
-//! server is waited for while it is connected, and is dialled again while it is registered.
+//! During a takeover both servers are busy, and one second of silence closes their connection. A request therefore
+//! waits while the server is connected, and redials while the server is registered.
 
 use std::time::Duration;
 
@@ -17,13 +17,13 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// Time between two attempts. They are counted instead of the time, so that a stall of this server uses up only one.
+/// Interval between attempts. Retries are limited by count, so that a local stall uses up only one.
 const ATTEMPT: Duration = Duration::from_millis(100);
-/// How many attempts in a row may bring nothing: about the 5 s after which a server whose threads are stuck loses its lease.
+/// Limit on consecutive attempts without progress: about 5 s, after which a stalled server loses its lease.
 const ATTEMPTS_MAX: u32 = 50;
-/// The same for a server that was out of reach for that long already.
+/// Lower attempt limit for a server that has already been unreachable for about 5 s.
 const LAST_ATTEMPTS_MAX: u32 = 10;
-/// How many failed dials show that. Each takes 2 s if nobody answers.
+/// Number of failed dials after which `LAST_ATTEMPTS_MAX` applies. An unanswered dial takes 2 s.
 const FAILED_DIALS: u32 = 3;
 
 /// A copy that has arrived.
@@ -35,7 +35,7 @@ pub(super) struct Found {
 }
 
 impl Partners {
-    /// The copies that a server has of these rooms; fewer if it is gone.
+    /// Fetches the wanted copies from `holder`. The result is partial if that server fails.
     pub(super) async fn copies_of(&self, holder: &Partner, wanted: &Wanted) -> Vec<Found> {
         let mut found = Vec::new();
         let asked = timeout(ASKED_FOR, self.keep_asking(holder, wanted, &mut found)).await;
@@ -51,7 +51,7 @@ impl Partners {
         let mut in_vain = 0;
         loop {
             let (next_attempt, before) = (Instant::now() + ATTEMPT, found.len());
-            // A dial goes on after this timeout.
+            // The dial continues in the background after this timeout.
             let asked = match timeout_at(next_attempt, holder.open(Kind::Fetch)).await {
                 Ok(Ok((send, receive))) => ask(send, receive, wanted, found).await,
                 Ok(Err(error)) => Err(error),
@@ -67,7 +67,7 @@ impl Partners {
     }
 }
 
-/// Asks for the copies that are not `found` yet. Ends when all have arrived, or with the connection.
+/// Requests the copies that are not in `found` yet, and waits until they arrive or the connection is lost.
 async fn ask(
     mut send: SendStream,
     mut receive: RecvStream,
@@ -86,7 +86,7 @@ async fn ask(
         };
         found.push(Found { offer: Offer { position, ..offer }, offered_at, content: content.into() });
     }
-    // If this fails the connection is lost, and the copies expire there.
+    // If this fails the connection is lost, and the copies expire on the standby.
     let _ = send.finish();
     Ok(())
 }

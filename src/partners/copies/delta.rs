@@ -1,19 +1,20 @@
-//! The difference between two byte strings, as parts of the old one and new bytes. Pure and exact.
+//! Lossless binary deltas, made of literal bytes and ranges of the old data.
 //!
-//! It knows nothing of JSON, so a standby keeps the states of any release. A delta is a row of steps. Each has three
-//! LEB128 numbers, then its new bytes: how many new bytes, and the start and length of the old part after them.
+//! Deltas do not parse JSON, so a standby can store states from any release. A delta is a sequence of steps. Each step
+//! has three LEB128 numbers (literal length, range start, range length), followed by the literal. Applying a step
+//! appends the literal and then that range of the old data.
 
-/// The length of the parts by which the old bytes are indexed, and of the shortest part that is reused.
+/// Block size of the index, and the minimum length of a reused range.
 const BLOCK: usize = 16;
 
-/// What turns `old` into `new`.
+/// Computes the delta from `old` to `new`.
 pub(super) fn between(old: &[u8], new: &[u8]) -> Vec<u8> {
     let (mut delta, mut index) = (Vec::new(), None);
-    // `new[..done]` is encoded, and its last part ended at `old_end`.
+    // `new[..done]` is already encoded. The last reused range ended at `old_end`.
     let (mut done, mut old_end, mut at) = (0, 0, 0);
     while let Some(block) = block_at(new, at).filter(|_| old.len() >= BLOCK) {
         let is_there = |start: &usize| block_at(old, *start) == Some(block);
-        // Most changes keep the length of what they change.
+        // Try the same alignment first, because most edits preserve length.
         let found = Some(old_end + at - done).filter(is_there);
         let found = found.or_else(|| Some(index.get_or_insert_with(|| Index::of(old)).find(block)).filter(is_there));
         let Some(start) = found else {
@@ -32,7 +33,7 @@ pub(super) fn between(old: &[u8], new: &[u8]) -> Vec<u8> {
     delta
 }
 
-/// The new bytes; `None` if the delta does not fit `old`, or if they would be more than `bytes_max`.
+/// Applies a delta. Returns `None` if it is invalid for `old` or the result would exceed `bytes_max`.
 pub(super) fn apply(old: &[u8], mut delta: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
     let mut new = Vec::with_capacity(old.len().min(bytes_max));
     while !delta.is_empty() {
@@ -48,7 +49,7 @@ pub(super) fn apply(old: &[u8], mut delta: &[u8], bytes_max: usize) -> Option<Ve
     Some(new)
 }
 
-/// Where blocks of the old bytes start, by their hashes. Of two with the same hash it has the first.
+/// Hash table of block positions in the old data. On a collision, the first block wins.
 struct Index(Vec<u32>);
 
 impl Index {
@@ -62,7 +63,7 @@ impl Index {
         index
     }
 
-    /// Where the block may start.
+    /// Returns a candidate offset for `block`, which the caller must verify.
     fn find(&self, block: u128) -> usize {
         self.0[self.slot(block)] as usize * BLOCK
     }
@@ -114,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_small_change_of_a_large_state_is_a_small_delta() {
+    fn small_edit_produces_a_small_delta() {
         let tile = |n: u32| json!({ "id": n, "kind": "grass", "height": n.wrapping_mul(2_654_435_761) });
         let mut tiles: Vec<_> = (0..5_000).map(tile).collect();
         let old = serde_json::to_vec(&tiles).unwrap();
@@ -130,7 +131,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_delta_gives_exactly_the_new_bytes(
+        fn applying_a_delta_reproduces_the_new_bytes(
             old in vec(0..3_u8, 0..400),
             edits in vec((0..400_usize, 0..40_usize, vec(0..3_u8, 0..40)), 0..6),
         ) {
@@ -142,7 +143,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_refused_or_stay_within_the_limit(old: Vec<u8>, delta in vec(0..140_u8, 0..30)) {
+        fn arbitrary_deltas_respect_the_size_limit(old: Vec<u8>, delta in vec(0..140_u8, 0..30)) {
             prop_assert!(apply(&old, &delta, 50).is_none_or(|new| new.len() <= 50));
         }
     }

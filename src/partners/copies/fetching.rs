@@ -17,17 +17,17 @@ use crate::{
     util::task::join_all,
 };
 
-/// The most rooms in one request.
+/// Maximum number of rooms per request.
 const ROOMS_MAX: usize = 1_024;
-/// How long the connections of a takeover stay open for its further rooms.
+/// How long connections stay open after a fetch, for more rooms of the same takeover.
 const CONNECTIONS_KEPT: Duration = Duration::from_secs(10);
-/// How many bytes of copies the rooms get before other tasks have a turn. Thousands of rooms that read theirs at once
-/// would stall this server for seconds, while others ask it for copies.
+/// Yield after delivering this many bytes of copies. Thousands of rooms restoring at once would stall this server for
+/// seconds, while other servers are requesting copies from it.
 const TURN_BYTES: usize = 256 * 1024;
-/// A room with a smaller copy, or without one, counts as this many bytes.
+/// Minimum size that each room counts towards `TURN_BYTES`.
 const ROOM_BYTES_MIN: usize = 16 * 1024;
 
-/// A room that waits for its copy. Without one, `reply` is dropped.
+/// A room's request for its copy. `reply` is dropped if no copy exists.
 #[derive(Debug)]
 pub(super) struct Request {
     pub(super) room_id: RoomId,
@@ -52,7 +52,7 @@ impl Partners {
         }
     }
 
-    /// `turn` is held while rooms get their answers.
+    /// Fetches and delivers a batch of copies. The `turn` lock serializes delivery across batches.
     async fn fetch(self, holders: Vec<Partner>, requests: Vec<Request>, turn: Arc<Mutex<()>>) {
         let wanted: Wanted = requests.iter().map(|request| (request.room_id.clone(), request.snapshot)).collect();
         let copies = self.newest_copies(&holders, &wanted).await;
@@ -74,7 +74,7 @@ impl Partners {
         let own = self.inner.copies.store.lock().take(wanted, process, offered_at);
         let own = own.into_iter().map(|(offer, content)| Found { offer, offered_at, content });
         let others = join_all(holders.iter().map(|holder| self.copies_of(holder, wanted))).await;
-        // A server of an older release may have run the room since, and has not made the copy void.
+        // An older release may have run the room after the copy was made, without invalidating the copy.
         let older_left_at = self.inner.roster.lock().older_server_left_at();
         let is_valid = |copy: &Found| {
             let age = Duration::from_millis(copy.offer.released_ms);

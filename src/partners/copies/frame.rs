@@ -1,10 +1,11 @@
-//! What crosses between a server and its standby, and between a standby and a server that takes rooms over.
+//! The frames between an owner and its standby, and between a standby and a room's new owner.
 //!
 //! ```text
 //! Kind::Copies   the owner: Updates, Updates, …        the standby: a Receipt for each
 //! Kind::Fetch    the new owner: Wanted                 the standby: Offers, then the content of each in a frame
 //! ```
-//! The new owner ends its stream when it has the copies, or wants them no more. Only then does the standby delete them.
+//! The new owner closes its stream once it has the copies or no longer needs them. Only then does the standby
+//! delete them.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -14,43 +15,43 @@ use crate::{
     room::SnapshotId,
 };
 
-/// Orders the copies of one room: by ownership, then by the owner's count of all its copies.
+/// Orders the copies of one room: by epoch, then by the owner's sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Serial {
     pub(super) epoch: Epoch,
     pub(super) number: u64,
 }
 
-/// The changes of any number of rooms.
+/// A batch of updates for any number of rooms.
 pub(super) type Updates = Vec<(RoomId, Update)>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Update {
-    /// A new copy. Unless it `is_first`, its delta applies to the last one on this stream.
+    /// A new copy. Unless `is_first` is set, `delta` applies to the room's previous copy on this stream.
     Put { serial: Serial, follows: Vec<SnapshotId>, is_first: bool, delta: Bytes },
     /// The copy must not be used.
     Withdraw,
-    /// No further copy comes; this one may expire.
+    /// No more updates follow, so the copy may expire.
     Release,
 }
 
-/// The rooms whose copies the standby has not taken.
+/// The rooms whose copies the standby has rejected.
 pub(super) type Receipt = Vec<RoomId>;
 
-/// Rooms, each with the snapshot that the registry has.
+/// The requested rooms, each with the id of its snapshot in the registry.
 pub(super) type Wanted = Vec<(RoomId, SnapshotId)>;
 
-/// A copy that follows.
+/// Describes a copy whose content follows in a later frame.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Offer {
-    /// The room's position among the wanted ones.
+    /// The room's index in the request.
     pub(super) position: usize,
     pub(super) serial: Serial,
     /// For how long the copy has had no owner, in milliseconds.
     pub(super) released_ms: u64,
 }
 
-/// What reads frames, for tests that feed it with bytes of any kind.
+/// Frame decoders, for fuzz tests.
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) const DECODERS: &[(&str, crate::codec::Decoder)] = {
     use crate::codec::{decode, encode};

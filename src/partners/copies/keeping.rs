@@ -1,4 +1,4 @@
-//! The standby's side: takes the copies of other servers' rooms, and hands them to their next owners.
+//! The standby's side: stores copies of other servers' rooms, and serves them to the next owners.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::{
     room::Standby,
 };
 
-/// Time between two updates of the metrics, and between two checks for expired copies.
+/// Interval for updating metrics and expiring copies.
 const PERIOD: Duration = Duration::from_secs(1);
 
 impl Copies {
@@ -37,7 +37,7 @@ impl Copies {
         ended
     }
 
-    /// Answers the process `taker`, which takes rooms over. If the connection is lost, it may ask again.
+    /// Serves a fetch from the new owner `taker`, which may retry if the connection is lost.
     pub(in crate::partners) async fn hand_out(
         &self,
         taker: NodeId,
@@ -63,7 +63,7 @@ impl Partners {
         loop {
             sleep(PERIOD).await;
             let now = Instant::now();
-            // A dead owner's rooms are claimed only when its lease has ended.
+            // Add the lease length: a dead owner's rooms may not be claimed until its lease expires.
             store.lock().expire(self.inner.manager.adapter().lease().length + ASKED_FOR, now);
             #[expect(clippy::cast_precision_loss, reason = "it is far below 2^53")]
             gauge!("roomraft_standby_bytes").set(store.lock().bytes() as f64);

@@ -1,14 +1,14 @@
-//! Keeps a copy of each room's state on a partner, the standby, for whoever takes the room over.
+//! Keeps a copy of each room's state on a partner, the standby, for the room's next owner.
 //!
 //! ```text
 //! room ─ outbox ─ sending ═══ deltas, one write for all rooms ═══ store ─ fetching ─ the room's next owner
 //! ```
 //!
-//! Copies are in memory only, and nobody waits for them. What a room has promised is in a snapshot.
+//! Copies are asynchronous and in memory only. Durability guarantees come from snapshots.
 //!
 //! | to understand | read |
 //! |---|---|
-//! | what crosses | `frame`, `delta` |
+//! | the wire format | `frame`, `delta` |
 //! | the owner's side | `outbox`, `sending` |
 //! | the standby's side | `store`, `keeping` |
 //! | a takeover | `fetching`, `asking` |
@@ -49,11 +49,11 @@ use crate::{
     room::{NewCopy, SnapshotId, Standby},
 };
 
-/// The most memory for the copies of other servers' rooms.
+/// Memory limit for the copies of other servers' rooms.
 const STORE_BYTES_MAX: usize = 256 * 1024 * 1024;
-/// So many rooms make their copies at the same moment. More would delay each other's hooks.
+/// Number of rooms that make their copies in the same time slot. More would delay each other's hooks.
 const ROOMS_PER_MOMENT: usize = 64;
-/// The most such moments in a period.
+/// Maximum number of time slots per copy period.
 const MOMENTS_MAX: usize = 10;
 
 /// The copies on one server: those of its own rooms, and those that it keeps for others.
@@ -67,7 +67,7 @@ pub(super) struct Copies {
     requests: mpsc::UnboundedSender<Request>,
 }
 
-/// The fetches that rooms wait for.
+/// Receiver of the rooms' fetch requests.
 pub(super) struct Requests(mpsc::UnboundedReceiver<Request>);
 
 impl Copies {

@@ -1,7 +1,7 @@
-//! The copies of this server's rooms, and what the standby lacks of them. Pure.
+//! Tracks the copies of this server's rooms, and which still have to be sent to the standby. No I/O.
 //!
-//! Of each room it has the newest copy and the one that was sent last. So a slow standby costs no more memory: it skips
-//! the copies in between.
+//! Only each room's newest copy and last sent copy are kept. A slow standby skips the copies in between, so memory use
+//! stays bounded.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -20,9 +20,9 @@ use crate::{
     room::{NewCopy, SnapshotId},
 };
 
-/// One write has the copies of more rooms only below this size of their contents.
+/// A batch takes no more copies once their contents reach this size.
 const BATCH_BYTES: usize = 256 * 1024;
-/// When a copy is offered again that the standby has not taken.
+/// Delay before resending a copy that the standby rejected.
 pub(super) const REFUSED_RETRY: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
@@ -44,7 +44,7 @@ struct Slot {
     serial: Serial,
     follows: Vec<SnapshotId>,
     content: Bytes,
-    /// What the standby has.
+    /// The content last sent, which is the base of the next delta.
     sent: Option<Bytes>,
     state: State,
 }
@@ -56,7 +56,7 @@ enum State {
     Refused { at: Instant },
 }
 
-/// One write. Its deltas are computed without the outbox, so that no room waits for that.
+/// The copies for one write. Deltas are computed outside the outbox's lock, so that rooms are not blocked.
 #[derive(Debug)]
 pub(super) struct Batch {
     ended: Updates,
@@ -68,7 +68,7 @@ impl Outbox {
         self.rooms.len()
     }
 
-    /// Returns `false` if nothing has changed.
+    /// Stores a room's newest copy. Returns `false` if it is unchanged or from an older epoch.
     pub(super) fn put(&mut self, room: &RoomEpoch, copy: NewCopy) -> bool {
         let NewCopy { follows, content, changed_at } = copy;
         self.copies += 1;
@@ -89,7 +89,7 @@ impl Outbox {
         true
     }
 
-    /// Forgets a room, and tells the standby with `update`. Returns whether there is something to send.
+    /// Removes a room, and queues `update` for the standby. Returns whether there is something to send.
     pub(super) fn end(&mut self, room: &RoomEpoch, update: Update) -> bool {
         let is_own = self.rooms.get(&room.room_id).is_some_and(|slot| slot.serial.epoch <= room.epoch);
         let Some(slot) = is_own.then(|| self.rooms.remove(&room.room_id)).flatten() else { return false };
@@ -102,7 +102,7 @@ impl Outbox {
         slot.sent.is_some()
     }
 
-    /// The stream has ended: the next one gets every copy whole.
+    /// Requeues every copy in full after a stream has ended.
     pub(super) fn restart(&mut self, now: Instant) {
         let since = self.unconfirmed.drain(..).min().unwrap_or(now);
         self.ended.clear();
@@ -148,12 +148,12 @@ impl Outbox {
             if let State::Queued { key, .. } = std::mem::replace(&mut slot.state, State::Refused { at: now }) {
                 self.queue.remove(&key);
             }
-            // The standby may still have an older copy, and is to hear of the room's end.
+            // Keep `Some`: the standby may still hold an older copy, and must be notified when the room ends.
             slot.sent = slot.sent.as_ref().map(|_| Bytes::new());
         }
     }
 
-    /// How far the standby has been behind at most since the last call.
+    /// Returns the standby's maximum lag since the last call.
     pub(super) fn take_lag(&mut self, now: Instant) -> Duration {
         let queued = self.rooms.values().filter_map(|slot| match slot.state {
             State::Queued { changed_at, .. } => Some(changed_at),

@@ -13,9 +13,9 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// How long the first copy of a moment waits for those of the other rooms.
+/// Batching delay, so that the copies of one time slot share a write.
 const GATHER: Duration = Duration::from_millis(2);
-/// Time between two checks whether a better partner is connected, while the best one is not.
+/// Polling interval for a better standby while the preferred partner is disconnected.
 const CONNECTION_CHECK: Duration = Duration::from_millis(50);
 
 impl Copies {
@@ -34,7 +34,7 @@ impl Copies {
         }
     }
 
-    /// Waits until the best partner that is connected is not `present`.
+    /// Waits until the best connected partner differs from `present`, and returns it.
     async fn best_other_than(&self, present: Option<&Partner>) -> Option<Partner> {
         let mut partners = self.partners.clone();
         loop {
@@ -53,7 +53,7 @@ impl Copies {
 
     async fn send_to(&self, standby: &Partner) -> Result<(), QuicError> {
         let (mut send, mut receive) = standby.open(Kind::Copies).await?;
-        // Relayed players share the connection, and go first. If the stream is lost already, the first write shows it.
+        // Relayed players share the connection and have priority. If the stream is already lost, the first write fails.
         let _ = send.set_priority(-1);
         tokio::try_join!(self.write_updates(&mut send), self.read_receipts(standby, &mut receive)).map(drop)
     }

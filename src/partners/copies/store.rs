@@ -1,4 +1,4 @@
-//! The copies that this server keeps for others. Pure.
+//! Stores the copies of other servers' rooms. No I/O.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -16,12 +16,12 @@ use crate::{
     room::SnapshotId,
 };
 
-/// The memory that a copy takes beside its content, about.
+/// Approximate memory overhead of a copy.
 const OVERHEAD_BYTES: usize = 256;
-/// The most snapshots that a copy may name.
+/// Maximum number of snapshots that a copy may list as its base.
 const FOLLOWS_MAX: usize = 4;
 
-/// The number of one stream from an owner.
+/// Identifies a stream from an owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Source(u64);
 
@@ -39,9 +39,9 @@ struct Kept {
     serial: Serial,
     follows: Vec<SnapshotId>,
     content: Bytes,
-    /// Since when it gets no more updates.
+    /// When the owner released the copy or its stream ended.
     released_at: Option<Instant>,
-    /// The process that it was sent to, and has not confirmed it yet.
+    /// The process that fetched the copy but has not confirmed receipt yet.
     reserved_for: Option<NodeId>,
 }
 
@@ -81,21 +81,21 @@ impl Store {
         refused
     }
 
-    /// A stream has ended.
+    /// Releases all copies of a stream that has ended.
     pub(super) fn release_all(&mut self, source: Source, now: Instant) {
         for kept in self.copies.values_mut().filter(|kept| kept.source == source) {
             kept.released_at.get_or_insert(now);
         }
     }
 
-    /// Deletes the copies that were released this long ago.
+    /// Deletes the copies that were released at least `after` ago.
     pub(super) fn expire(&mut self, after: Duration, now: Instant) {
         let expired = self.copies.extract_if(.., |_, kept| kept.released_at.is_some_and(|time| now - time >= after));
         self.bytes -= expired.map(|(_, kept)| kept.bytes()).sum::<usize>();
     }
 
-    /// Hands out the copies that follow these snapshots. From now on only the process `taker` gets them: a state that has
-    /// killed one server must not reach the next.
+    /// Returns the copies based on the wanted snapshots, and reserves them for `taker`. No other process can fetch them
+    /// afterwards, so a state that crashes one server cannot crash the next.
     pub(super) fn reserve(&mut self, wanted: &Wanted, taker: NodeId, now: Instant) -> Vec<(Offer, Bytes)> {
         let reserve = |(position, (room_id, snapshot)): (usize, &(RoomId, SnapshotId))| {
             let kept = self.copies.get_mut(room_id).filter(|kept| kept.follows.contains(snapshot))?;
@@ -106,7 +106,7 @@ impl Store {
         wanted.iter().enumerate().filter_map(reserve).collect()
     }
 
-    /// The copies of these rooms have arrived at `taker`.
+    /// Deletes the copies whose receipt `taker` has confirmed.
     pub(super) fn delete_reserved(&mut self, wanted: &Wanted, taker: NodeId) {
         for (room_id, _) in wanted {
             if self.copies.get(room_id).is_some_and(|kept| kept.reserved_for == Some(taker)) {
@@ -115,20 +115,20 @@ impl Store {
         }
     }
 
-    /// Both at once, for this server's own process.
+    /// Reserves and deletes copies in one step, for a takeover by this server.
     pub(super) fn take(&mut self, wanted: &Wanted, taker: NodeId, now: Instant) -> Vec<(Offer, Bytes)> {
         let copies = self.reserve(wanted, taker, now);
         self.delete_reserved(wanted, taker);
         copies
     }
 
-    /// The copy of a room, if it follows this snapshot.
+    /// The copy of a room, if it is based on this snapshot.
     #[cfg(test)]
     pub(super) fn content(&self, room_id: &RoomId, snapshot: SnapshotId) -> Option<&Bytes> {
         self.copies.get(room_id).filter(|kept| kept.follows.contains(&snapshot)).map(|kept| &kept.content)
     }
 
-    /// The copies that any server may get.
+    /// Returns the unreserved copies.
     #[cfg(feature = "internals")]
     pub(super) fn contents(&self) -> impl Iterator<Item = (&RoomId, &Bytes)> {
         let free = self.copies.iter().filter(|(_, kept)| kept.reserved_for.is_none());
@@ -141,7 +141,7 @@ impl Store {
         self.bytes_max.saturating_sub(others + OVERHEAD_BYTES).min(SNAPSHOT_BYTES_MAX)
     }
 
-    /// A former owner that does not know of its successor yet replaces none of its copies.
+    /// Stores a copy unless it is invalid or outdated, so a stale owner cannot overwrite its successor's copy.
     fn insert(&mut self, room_id: &RoomId, copy: Kept) -> bool {
         let is_outdated = self.copies.get(room_id).is_some_and(|kept| kept.serial > copy.serial);
         if is_outdated || copy.content.is_empty() || copy.follows.len() > FOLLOWS_MAX {

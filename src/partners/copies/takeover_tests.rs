@@ -1,4 +1,5 @@
-//! A server fetches copies from a standby that is slow, stalled or gone. Each has a runtime, and a socket on loopback.
+//! A server fetches copies from a standby that is slow, stalled or gone. Each server has its own runtime and loopback
+//! socket.
 
 use std::{
     sync::{
@@ -30,17 +31,17 @@ use crate::{
 };
 
 const STORED: SnapshotId = SnapshotId { version: 3, timestamp: 1_000 };
-/// Longer than a connection outlasts a silent server.
+/// Longer than the connection's idle timeout.
 const LONG: Duration = Duration::from_secs(2);
 
-/// What happens to the first request for copies.
+/// The fault injected into the first request for copies.
 #[derive(Clone, Copy)]
 enum Trouble {
-    /// It waits, while the connection stays alive.
+    /// The response is delayed, but the connection stays alive.
     Delay,
     /// The standby's only thread is blocked.
     Stall,
-    /// Its answer is lost.
+    /// The response is lost.
     LostAnswer,
 }
 
@@ -78,7 +79,8 @@ fn rooms() -> impl Iterator<Item = (RoomId, Bytes)> {
 }
 
 impl Pair {
-    /// The standby has the copies of all [`rooms`]. A server that has just started asks its own partners.
+    /// Gives the standby copies of all [`rooms`]. The taker will query it, as a newly started server queries its
+    /// partners.
     fn new(trouble: Trouble) -> Self {
         let runtime = || Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let (takers_runtime, standbys_runtime) = (runtime(), runtime());
@@ -102,7 +104,7 @@ impl Pair {
     }
 }
 
-/// How many rooms get their copy.
+/// Fetches all copies, and returns how many are correct.
 async fn take_over(taker: &Partners) -> usize {
     let fetch = async |(room_id, content)| taker.inner.copies.fetch(&room_id, STORED).await == Some(content);
     timeout(PATIENCE, join_all(rooms().map(fetch))).await.unwrap().into_iter().filter(|is_right| *is_right).count()
@@ -114,17 +116,17 @@ fn assert_no_copy_is_lost(trouble: Trouble) {
 }
 
 #[test]
-fn a_standby_that_answers_late_is_waited_for() {
+fn fetch_waits_for_a_slow_standby() {
     assert_no_copy_is_lost(Trouble::Delay);
 }
 
 #[test]
-fn a_standby_whose_stall_ends_the_connection_is_asked_again() {
+fn fetch_retries_after_the_standby_stalls() {
     assert_no_copy_is_lost(Trouble::Stall);
 }
 
 #[test]
-fn copies_are_deleted_once_they_have_arrived_and_not_before() {
+fn copies_are_deleted_only_after_delivery() {
     let pair = Pair::new(Trouble::LostAnswer);
     pair.takers_runtime.block_on(async {
         assert_eq!(take_over(&pair.taker).await, rooms().count());
@@ -138,23 +140,23 @@ fn copies_are_deleted_once_they_have_arrived_and_not_before() {
 }
 
 #[test]
-fn a_dead_standby_is_waited_for_only_while_it_is_registered() {
+fn fetch_stops_when_dead_standby_is_unregistered() {
     let Pair { adapter, taker, standby, takers_runtime, standbys_runtime } = Pair::new(Trouble::Delay);
     let server_id = standby.inner.manager.options().server_id.clone();
-    // Without its runtime it cannot tell its peers that it ends.
+    // Simulate a crash: without its runtime, the standby cannot notify its peers.
     standbys_runtime.shutdown_timeout(PATIENCE);
     takers_runtime.block_on(async {
         let server = adapter.server(&server_id).await.unwrap().unwrap();
         let mut taking_over = std::pin::pin!(take_over(&taker));
         timeout(Duration::from_millis(300), &mut taking_over).await.expect_err("it may be only busy");
         adapter.unregister_server(&server.server_epoch()).await.unwrap();
-        // Its attempts would last for another 4.7 s.
+        // If the standby were still registered, the retries would take another 4.7 s.
         assert_eq!(timeout(Duration::from_secs(4), taking_over).await, Ok(0));
     });
 }
 
 #[test]
-fn a_standby_that_is_registered_and_out_of_reach_holds_up_no_room_for_long() {
+fn fetch_gives_up_on_an_unreachable_standby() {
     let Pair { taker, standby, takers_runtime, .. } = &Pair::new(Trouble::Delay);
     takers_runtime.block_on(async {
         standby.inner.endpoint.close().await;

@@ -38,7 +38,7 @@ impl Owner {
         self.outbox.put(&self.room(name), copy)
     }
 
-    /// Returns how many updates each write had.
+    /// Flushes the outbox to `store`. Returns the number of updates in each write.
     fn send(&mut self, store: &mut Store) -> Vec<usize> {
         let mut writes = Vec::new();
         while let Some(updates) = self.outbox.next_batch(self.now).map(super::outbox::Batch::into_updates) {
@@ -54,7 +54,7 @@ fn kept<'a>(store: &'a Store, name: &str) -> Option<&'a str> {
 }
 
 #[test]
-fn rooms_share_a_write_and_a_slow_standby_gets_only_the_newest_copy_of_each() {
+fn batch_has_only_the_newest_copy_of_each_room() {
     let mut store = Store::new(10_000);
     let mut owner = Owner::new(&mut store, 1);
     for round in [0..1, 1..500] {
@@ -71,7 +71,7 @@ fn rooms_share_a_write_and_a_slow_standby_gets_only_the_newest_copy_of_each() {
 }
 
 #[test]
-fn the_next_standby_gets_every_copy_whole() {
+fn new_standby_receives_full_copies() {
     let (mut first, mut second) = (Store::new(10_000), Store::new(10_000));
     let mut owner = Owner::new(&mut first, 1);
     owner.put("idle", "a state that does not change any more");
@@ -82,7 +82,7 @@ fn the_next_standby_gets_every_copy_whole() {
 }
 
 #[test]
-fn a_full_standby_refuses_a_copy_and_takes_it_once_there_is_space() {
+fn rejected_copy_is_stored_once_space_is_free() {
     let (mut store, large) = (Store::new(3_000), "x".repeat(2_000));
     let mut owner = Owner::new(&mut store, 1);
     owner.put("first", &large);
@@ -97,7 +97,7 @@ fn a_full_standby_refuses_a_copy_and_takes_it_once_there_is_space() {
 }
 
 #[test]
-fn a_copy_expires_only_after_its_release_or_the_end_of_its_stream() {
+fn copy_expires_only_after_release_or_stream_end() {
     let mut store = Store::new(10_000);
     let mut owner = Owner::new(&mut store, 1);
     owner.put("lost", "1");
@@ -115,7 +115,7 @@ fn a_copy_expires_only_after_its_release_or_the_end_of_its_stream() {
 }
 
 #[test]
-fn a_former_owner_neither_replaces_nor_withdraws_the_copy_of_its_successor() {
+fn stale_owner_cannot_change_a_newer_copy() {
     let mut store = Store::new(10_000);
     let (mut former, mut successor) = (Owner::new(&mut store, 1), Owner::new(&mut store, 2));
     successor.put("room", "new");
@@ -128,7 +128,7 @@ fn a_former_owner_neither_replaces_nor_withdraws_the_copy_of_its_successor() {
 }
 
 #[test]
-fn a_copy_is_handed_out_once_and_only_on_top_of_a_snapshot_that_it_names() {
+fn copy_is_served_once_for_a_matching_snapshot() {
     let mut store = Store::new(10_000);
     let mut owner = Owner::new(&mut store, 1);
     owner.put("room", "state");
@@ -140,7 +140,7 @@ fn a_copy_is_handed_out_once_and_only_on_top_of_a_snapshot_that_it_names() {
 }
 
 #[test]
-fn a_copy_on_its_way_is_sent_again_to_the_same_process_and_to_no_other() {
+fn reserved_copy_is_resent_only_to_same_process() {
     let mut store = Store::new(10_000);
     let mut owner = Owner::new(&mut store, 1);
     owner.put("room", "state");

@@ -1,10 +1,10 @@
-//! The idle connection of one watch.
+//! The idle TCP connection between a server and its witness.
 
 use std::io::ErrorKind;
 
 use super::{messages::CLOSING, tcp::Socket};
 
-/// Sends a close notice when it is dropped, also by a panic or with its runtime. So only the kernel closes it without one.
+/// Sends a close notice on drop, even on a panic or runtime shutdown. A process that dies closes without the notice.
 pub(super) struct WatchConnection(pub(super) Box<dyn Socket>);
 
 /// How a connection has ended.
@@ -12,14 +12,14 @@ pub(super) struct WatchConnection(pub(super) Box<dyn Socket>);
 pub(super) enum ConnectionEnd {
     /// The other side has sent a close notice.
     Released,
-    /// It was closed or reset without a close notice, as when the other process ends.
+    /// The connection was closed or reset without a close notice, as when the other process ends.
     Closed,
-    /// It failed in a way that says nothing about the other process, such as a timeout.
+    /// An inconclusive error, such as a timeout.
     Failed,
 }
 
 impl WatchConnection {
-    /// Cancel safe.
+    /// Waits for the connection to end. Cancel safe.
     pub(super) async fn ended(&mut self) -> ConnectionEnd {
         match self.0.receive().await.map_err(|error| error.kind()) {
             Ok(CLOSING) => ConnectionEnd::Released,

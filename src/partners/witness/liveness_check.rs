@@ -1,25 +1,25 @@
-//! Decides what a witness makes of a connection that was closed without a close notice.
+//! Decides whether a process has died after its connection closed without a close notice.
 //!
-//! Pure: the caller passes in what it has learnt, with the time since it asked. The close alone proves nothing, since
-//! anything on the way can reset a connection. The process has ended only if it has lost its port and is silent over QUIC.
+//! The close alone proves nothing, since any middlebox can reset a connection. A process counts as dead only if it has
+//! lost its TCP port and does not respond over QUIC. No I/O: the caller passes in the evidence and the elapsed time.
 
 use std::time::Duration;
 
-/// How long a live server may take to answer, beside the time on the network.
+/// Response time allowed for a live server, excluding network latency.
 const ANSWER_MIN: Duration = Duration::from_millis(15);
-/// How many round trips are added to that.
+/// Number of round trips added to `ANSWER_MIN`.
 const ROUND_TRIPS: u32 = 3;
-/// How much longer the check may take. A witness that was held up for longer knows nothing current.
+/// Extra time allowed for the check. If the witness stalls for longer, its evidence is stale.
 const DELAY_MAX: Duration = Duration::from_secs(1);
 
-/// What a witness learns.
+/// The result of a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Evidence {
     /// The process has answered, over QUIC or at its port.
     Answered,
-    /// Nothing listens at its port, or another process does.
+    /// The port is closed, or belongs to another process.
     PortLost,
-    /// The port cannot be asked.
+    /// The probe of the port was inconclusive.
     PortUnknown,
 }
 
@@ -27,9 +27,9 @@ pub(super) enum Evidence {
 pub(super) enum Verdict {
     Alive,
     Ended,
-    /// Left to the lease.
+    /// Inconclusive: failover waits for the lease to expire.
     Unclear,
-    /// None before this time since the question, unless more is learnt.
+    /// No verdict until this much time has elapsed, unless new evidence arrives.
     Pending(Duration),
 }
 
@@ -40,13 +40,13 @@ pub(super) struct LivenessCheck {
 }
 
 impl LivenessCheck {
-    /// `round_trip`: as QUIC has measured it.
+    /// `round_trip` is the estimate from QUIC.
     pub(super) fn new(round_trip: Duration) -> Self {
         Self { round_trip, evidence: Vec::new() }
     }
 
     pub(super) fn learn(&mut self, evidence: Evidence, elapsed: Duration) {
-        // The port's answer is a newer sample of the round trip, with the time that this witness needed to see it.
+        // The port probe is a fresher round-trip sample, and includes this witness's own delay.
         if evidence == Evidence::PortLost {
             self.round_trip = self.round_trip.max(elapsed / 2);
         }
@@ -87,31 +87,31 @@ mod tests {
     }
 
     #[test]
-    fn a_process_has_ended_once_it_has_lost_its_port_and_had_the_time_to_answer() {
+    fn lost_port_and_timeout_mean_process_is_dead() {
         assert_eq!(verdict(1, &[(PortLost, 1)], 17), Verdict::Pending(ms(18)));
         assert_eq!(verdict(1, &[(PortLost, 1)], 18), Verdict::Ended);
     }
 
     #[test]
-    fn the_wait_follows_the_round_trip() {
+    fn timeout_scales_with_round_trip_time() {
         assert_eq!(verdict(100, &[(PortLost, 1)], 200), Verdict::Pending(ms(315)));
         assert_eq!(verdict(1, &[(PortLost, 200)], 200), Verdict::Pending(ms(315)), "the link has become slow");
     }
 
     #[test]
-    fn an_answer_outweighs_a_lost_port() {
+    fn response_proves_liveness_despite_lost_port() {
         assert_eq!(verdict(1, &[(PortLost, 1), (Answered, 30)], 30), Verdict::Alive);
     }
 
     #[test]
-    fn silence_alone_is_left_to_the_lease() {
+    fn silence_alone_is_inconclusive() {
         assert!(matches!(verdict(1, &[], 1_000), Verdict::Pending(_)));
         assert_eq!(verdict(1, &[], 1_018), Verdict::Unclear);
         assert_eq!(verdict(1, &[(PortUnknown, 1)], 20), Verdict::Unclear);
     }
 
     #[test]
-    fn a_witness_that_was_held_up_reports_nothing() {
+    fn stalled_witness_does_not_report_a_death() {
         assert_eq!(verdict(1, &[(PortLost, 1)], 5_000), Verdict::Unclear);
     }
 }

@@ -1,4 +1,4 @@
-//! What a server and its witness say to each other: values on the QUIC stream, single bytes over TCP.
+//! The messages between a server and its witness: values on the QUIC stream, single bytes over TCP.
 
 use std::time::Duration;
 
@@ -6,19 +6,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::ServerEpoch;
 
-/// The port's answer to a nonce that it has issued and not seen yet: the watch begins.
+/// Response to a valid, unused nonce. The watch begins.
 pub(super) const ACCEPTED: u8 = b'A';
-/// Its answer to any other nonce of its own process.
+/// Response to a used or withdrawn nonce of this process.
 pub(super) const SAME_PROCESS: u8 = b'S';
-/// Its answer to the nonce of another process, which therefore has the port no longer.
+/// Response to another process's nonce, which shows that the process has lost the port.
 pub(super) const OTHER_PROCESS: u8 = b'O';
-/// The close notice: from either side before it closes the connection on purpose.
+/// The close notice, sent by either side before it closes the connection on purpose.
 pub(super) const CLOSING: u8 = b'F';
 
 /// How long a witness may take to connect and present its nonce.
 pub(super) const CONNECT_MAX: Duration = Duration::from_secs(3);
 
-/// Eight random bytes that name a process, then sixteen for one watch.
+/// Eight random bytes that identify the process, then sixteen that identify the watch.
 pub(super) type Nonce = [u8; 24];
 
 /// The first value on the stream: a server asks to be watched.
@@ -31,25 +31,25 @@ pub(super) struct WatchRequest {
     pub(super) round_trip_us: u32,
 }
 
-/// What the watched server says after that.
+/// Messages from the watched server after its request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum ToWitness {
-    /// The round trip as it is now, in microseconds.
+    /// The current round-trip time, in microseconds.
     RoundTrip(u32),
-    /// The watch is over, and the process runs.
+    /// The watch has ended, but the process is still running.
     Alive,
 }
 
-/// The one value that a witness sends; it ends the watch.
+/// The only message that a witness sends. It ends the watch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum FromWitness {
-    /// It could not connect, for this reason.
+    /// The witness could not connect over TCP, for this reason.
     Unreachable(String),
-    /// The connection was closed: does the process run?
+    /// Liveness probe, sent after the TCP connection has closed.
     Question,
 }
 
-/// What reads these values, for tests that feed it with bytes of any kind.
+/// Decoders of these messages, for fuzz tests.
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) const DECODERS: &[(&str, crate::codec::Decoder)] = {
     use crate::codec::{decode, encode};

@@ -1,4 +1,4 @@
-//! Fast failover: a server's two partners notice the end of its process, and report it to the backend.
+//! Fast failover: a server's two partners detect the death of its process, and report it to the backend.
 //!
 //! ```text
 //! watched server                                witness
@@ -8,14 +8,15 @@
 //!                                                    no answer, and refused: reports it
 //! ```
 //!
-//! Only a server that requests a watch can be reported, and only under the epoch that it names. Any server is a witness
-//! when asked. A watch ends with its QUIC stream, so machines and networks that fail are left to the lease.
+//! A server can be reported only if it requested a watch, and only for the epoch in that request. Any server acts as a
+//! witness on request. A watch ends with its QUIC stream, so machine and network failures are detected only by lease
+//! expiry.
 //!
 //! | to understand | read |
 //! |---|---|
 //! | the watched server's side | `watched`, `port`, `witness_count` |
 //! | the witness's side; when it reports | `watching`; `liveness_check` |
-//! | what crosses | `messages`, `connection` |
+//! | the wire format | `messages`, `connection` |
 //! | TCP, how a proxy is detected, and what a simulation replaces | `tcp` |
 
 mod connection;

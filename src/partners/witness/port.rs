@@ -17,9 +17,9 @@ use super::{
 
 use crate::util::task::spawn;
 
-/// The most connections that have not sent a nonce yet. A further one closes the oldest.
+/// Limit on connections that have not sent a nonce yet. At the limit, a new connection evicts the oldest.
 const PENDING_MAX: usize = 16;
-/// The wait after a connection could not be accepted, as when the process has no file descriptor left.
+/// Delay after an accept error, such as running out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The nonces of one process.
@@ -33,7 +33,8 @@ impl Port {
         Arc::new(Self { process: rand::random(), issued: Mutex::default() })
     }
 
-    /// A nonce, and the connection that presents it. The nonce is valid once, and only until the receiver is dropped.
+    /// Returns a new nonce and a receiver for the connection that presents it. The nonce is single-use, and expires
+    /// when the receiver is dropped.
     pub(super) fn issue(&self) -> (Nonce, oneshot::Receiver<WatchConnection>) {
         let (mut nonce, (sender, connection)) = (rand::random::<Nonce>(), oneshot::channel());
         nonce[..self.process.len()].copy_from_slice(&self.process);
@@ -43,7 +44,7 @@ impl Port {
         (nonce, connection)
     }
 
-    /// Never ends.
+    /// Accepts connections forever.
     pub(super) async fn serve(self: Arc<Self>, mut listener: Box<dyn Listener>) {
         let mut pending: VecDeque<AbortOnDropHandle<_>> = VecDeque::new();
         loop {
@@ -55,7 +56,7 @@ impl Port {
             if pending.len() == PENDING_MAX
                 && let Some(oldest) = pending.pop_front()
             {
-                // Its socket stays open until its task has had a turn, and this loop would accept many more before.
+                // Wait for the aborted task to close its socket, or open sockets would pile up.
                 oldest.abort();
                 let _ = oldest.await;
             }
@@ -106,7 +107,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_nonce_is_taken_once_and_only_while_it_is_awaited() {
+    async fn used_or_withdrawn_nonces_are_rejected() {
         let (port, address) = open().await;
         let ((nonce, _connection), (withdrawn, _)) = (port.issue(), port.issue());
         assert_eq!(present(&address, &nonce).await.0, ACCEPTED);
@@ -117,7 +118,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_task_that_panics_does_not_look_like_the_end_of_its_process() {
+    async fn panicking_task_still_sends_the_close_notice() {
         let (port, address) = open().await;
         let (nonce, connection) = port.issue();
         let (_, mut witness) = present(&address, &nonce).await;
@@ -130,7 +131,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn silent_connections_are_closed_and_keep_no_witness_out() {
+    async fn idle_connections_cannot_lock_out_a_witness() {
         let (port, address) = open().await;
         let mut silent = Vec::new();
         for _ in 0..PENDING_MAX {

@@ -1,7 +1,7 @@
 //! The TCP connections between a server and its witnesses, behind traits that a simulation implements too.
 //!
-//! A witness marks its connection with a small maximum segment size. NAT and firewalls pass that on, though they may change
-//! addresses and ports. A proxy opens a connection of its own, which lacks the mark.
+//! A witness marks its connection with a small maximum segment size. NAT and firewalls preserve the mark, though they
+//! may change addresses and ports. A proxy opens a connection of its own, which lacks the mark.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -19,10 +19,10 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 /// The segment size that marks a connection. A path that can carry QUIC allows about twice as much.
 const MARK_BYTES: u32 = 640;
 
-/// A machine's TCP.
+/// A TCP implementation.
 #[async_trait]
 pub trait Tcp: Send + Sync + 'static {
-    /// Listens on an address; port 0 takes a free one.
+    /// Listens on an address; port 0 picks a free one.
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>>;
     /// Connects to `host:port`. Fails with `ConnectionRefused` if no process listens there.
     async fn connect(&self, address: &str) -> io::Result<Box<dyn Socket>>;
@@ -31,9 +31,9 @@ pub trait Tcp: Send + Sync + 'static {
 /// A listening socket.
 #[async_trait]
 pub trait Listener: Send + Sync {
-    /// Its port.
+    /// Returns the local port.
     fn port(&self) -> u16;
-    /// The next connection.
+    /// Accepts the next connection.
     async fn accept(&mut self) -> io::Result<Box<dyn Socket>>;
 }
 
@@ -50,7 +50,7 @@ pub trait Socket: Send + Sync {
     async fn send(&mut self, bytes: &[u8]) -> io::Result<()>;
     /// Sends one byte without a runtime. The send buffer of an idle connection has room for it.
     fn send_now(&self, byte: u8);
-    /// The next byte; an error also at the end of the connection. Cancel safe.
+    /// Reads one byte. The end of the stream is an error. Cancel safe.
     async fn receive(&mut self) -> io::Result<u8>;
 }
 
@@ -66,7 +66,7 @@ impl Partners {
     }
 }
 
-/// Its sockets are closed on `exec`, so programs that the game starts do not keep them open.
+/// The OS's TCP. Sockets are closed on `exec`, so programs that the game starts do not keep them open.
 pub(super) struct SystemTcp;
 
 struct SystemListener {
@@ -117,7 +117,7 @@ impl Listener for SystemListener {
 
 impl SystemSocket {
     fn boxed(stream: TcpStream) -> io::Result<Box<dyn Socket>> {
-        // A close notice must leave before the close, even if the byte before it is not acknowledged yet.
+        // Send the close notice immediately, even if the previous byte is still unacknowledged.
         stream.set_nodelay(true)?;
         SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEP_ALIVE))?;
         Ok(Box::new(Self { peer: stream.peer_addr()?, stream }))
@@ -139,7 +139,7 @@ impl Socket for SystemSocket {
     }
 
     fn send_now(&self, byte: u8) {
-        // This fails only if the connection is over already.
+        // This fails only if the connection is already closed.
         let _ = SockRef::from(&self.stream).send(&[byte]);
     }
 

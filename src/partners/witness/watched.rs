@@ -1,4 +1,4 @@
-//! A watched server's side: it has each partner watch its present registration.
+//! The watched server's side: requests a watch from each partner for the current epoch.
 
 use std::{
     collections::BTreeMap,
@@ -35,13 +35,13 @@ use crate::{
     util::{backoff::Backoff, log_limit::log_limited, task::spawn},
 };
 
-/// The wait before a watch is requested again. It grows while TCP fails or watches end early.
+/// Backoff between watch requests. Grows while TCP fails or watches end early.
 const RETRY: Backoff = Backoff { first: Duration::from_millis(100), max: Duration::from_secs(30) };
-/// A watch that has lasted so long did not end early.
+/// A watch that lasts this long resets the backoff.
 const STEADY: Duration = Duration::from_secs(2);
-/// Time between two updates of the round trip.
+/// Interval between round-trip updates to the witness.
 const ROUND_TRIP_EVERY: Duration = Duration::from_secs(1);
-/// How long a registered server may have too few witnesses before it says so.
+/// How long a registered server may have too few witnesses before it logs a warning.
 const SHORTAGE_MAX: Duration = Duration::from_secs(5);
 
 struct Watched {
@@ -50,18 +50,18 @@ struct Watched {
     /// `host:port`, for the witnesses.
     address: String,
     count: watch::Sender<WitnessCount>,
-    /// Whether the log says that the port cannot be reached.
+    /// Whether the warning about an unreachable port was logged.
     said_blocked: AtomicBool,
-    /// Whether it says that a proxy is in the way.
+    /// Whether the warning about a proxy was logged.
     said_proxied: AtomicBool,
 }
 
-/// Counts a witness until it is dropped.
+/// Guard that decrements the witness count when dropped.
 struct Counted<'a>(&'a watch::Sender<WitnessCount>);
 
 impl Partners {
-    /// Has the partners watch this process, until the close. `listen` is the address of the QUIC socket as it was
-    /// configured: TCP takes the same port, or a free one if that is 0.
+    /// Requests watches from the partners until `close`. `listen` is the configured address of the QUIC socket. TCP
+    /// uses the same port, or a free one if the port is 0.
     pub fn request_watches(&self, listen: SocketAddr) {
         self.spawn(self.clone().be_watched(listen));
     }
@@ -87,7 +87,7 @@ impl Partners {
 }
 
 impl Watched {
-    /// Keeps one task for each partner and this server's present registration.
+    /// Runs one task per partner, and restarts the tasks when this server's epoch changes.
     async fn follow(self: &Arc<Self>, mut chosen: watch::Receiver<Vec<Partner>>) {
         let (mut registration, mut tasks) = (self.manager.registrations(), BTreeMap::new());
         loop {
@@ -122,7 +122,7 @@ impl Watched {
         }
     }
 
-    /// One watch. Returns how long it has lasted: zero if the witness could not connect, or only through a proxy.
+    /// Runs one watch and returns its duration, or zero if the witness could not connect directly.
     async fn request_watch(&self, own: &ServerEpoch, partner: &Partner) -> Result<Duration, QuicError> {
         let (mut send, mut receive) = partner.open(Kind::Witness).await?;
         let ((nonce, connection), address) = (self.port.issue(), self.address.clone());
@@ -139,7 +139,7 @@ impl Watched {
                 return Ok(Duration::ZERO);
             }
         };
-        // A proxy outlives this process, and closes connections while it runs: what the witness sees would mean nothing.
+        // A proxy outlives this process and may close connections at any time, so a close would prove nothing.
         if partner.attribute().marks_tcp && !connection.0.is_marked() {
             self.log_proxied(partner);
             return Ok(Duration::ZERO);
@@ -154,7 +154,7 @@ impl Watched {
         if !is_released {
             self.lose(partner);
         }
-        // If the stream is lost, the heartbeat after the loss speaks for this server.
+        // If the stream is lost, the next heartbeat proves that this server is alive.
         let _ = stream::write(&mut send, &ToWitness::Alive).await;
         Ok(began.elapsed())
     }
@@ -190,7 +190,7 @@ impl Watched {
         }
     }
 
-    /// Says when this server has enough witnesses, and when it has had too few for a while.
+    /// Logs when this server has enough witnesses, and when it has had too few for a while.
     async fn log_shortages(&self) {
         let (mut count, mut registration) = (self.count.subscribe(), self.manager.registrations());
         let mut said_enough = None;
