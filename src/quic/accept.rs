@@ -24,13 +24,13 @@ use crate::{
     util::{log_limit::LineLimit, task::spawn},
 };
 
-/// With this many handshakes going on, a new connection must first prove its source address, so that packets with
-/// false addresses cost nothing.
+/// With this many handshakes in progress, new connections must validate their source address first, so that spoofed
+/// packets are cheap to handle.
 const HANDSHAKES_FREE: usize = 32;
 /// The shortest time between two log lines of refused connections.
 const LOG_PAUSE: Duration = Duration::from_secs(5);
 
-/// Serves the connections of other nodes, until their certificates may be accepted no longer.
+/// Accepts connections from other nodes. A connection is closed when a trusted authority is removed.
 pub(super) async fn accept_all(
     endpoint: quinn::Endpoint,
     identity: Identity,
@@ -40,13 +40,14 @@ pub(super) async fn accept_all(
     let (refusals, handshakes) = (Arc::new(LineLimit::every(LOG_PAUSE)), Handshakes::default());
     while let Some(incoming) = endpoint.accept().await {
         if handshakes.count() >= HANDSHAKES_FREE && incoming.may_retry() {
-            // If this fails, the other side tries again by itself.
+            // If this fails, the peer retransmits.
             let _ = incoming.retry();
             continue;
         }
         let handshake = handshakes.begin(incoming.remote_address().ip());
         let (identity, handler, refusals) = (identity.clone(), Arc::clone(&handler), Arc::clone(&refusals));
-        // In this order no change is missed. The endpoint's own configuration would be that of the first packet's arrival.
+        // Subscribe before reading the config, so that no change is missed. The endpoint's own config may be stale:
+        // quinn captures it when the first packet arrives.
         let (revocations, config) = (certificates.revocations(), certificates.server());
         spawn(async move {
             let accepted = tokio::select! {
@@ -97,7 +98,7 @@ async fn accept(
             if let Some(not_logged) = refusals.admit(Instant::now()) {
                 warn!(%from, %refusal, not_logged, "refused another node");
             }
-            // The other side closes the connection once it has read the reason. If it does not, this side does.
+            // Give the peer time to read the reason and close the connection itself.
             let _ = timeout(HANDSHAKE_MAX, connection.closed()).await;
             connection.close(VarInt::from_u32(1), b"refused");
         }
@@ -115,12 +116,12 @@ async fn accept(
     None
 }
 
-/// A late packet of a handshake that has ended looks like the first of a new one, but cannot be decrypted.
+/// Detects a late packet from a finished handshake, which looks like a new connection but cannot be decrypted.
 fn is_stale_packet(error: &ConnectionError) -> bool {
     matches!(error, ConnectionError::TransportError(error) if error.code == TransportErrorCode::PROTOCOL_VIOLATION)
 }
 
-/// A node that dials drops its other attempts once one has succeeded.
+/// Whether the dialling node abandoned this attempt, as it does when a parallel attempt succeeds.
 fn is_abandoned(error: &ConnectionError) -> bool {
     match error {
         // Before the handshake is confirmed, QUIC sends an application's close as a transport error.
@@ -156,7 +157,7 @@ async fn exchange_hellos(connection: &Connection, identity: &Identity) -> Result
     let verdict = identity.check(&hello, &peer_names(connection));
     let answer = verdict.clone().map(|()| identity.hello());
     write_message(&mut send, &answer).await?;
-    // Ending the stream flushes it. If the connection is lost already, its next use shows that.
+    // Finishing the stream flushes it. If the connection is already lost, its next use fails.
     let _ = send.finish();
     Ok(verdict.map(|()| hello))
 }

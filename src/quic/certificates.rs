@@ -18,15 +18,15 @@ use crate::{
     model::{NodeId, ServerId},
 };
 
-/// What an endpoint shows to other nodes, and accepts from them.
+/// An endpoint's own certificate and trusted authorities.
 pub(super) struct Certificates {
     endpoint: quinn::Endpoint,
     node_id: NodeId,
     server_id: ServerId,
     transport: Arc<TransportConfig>,
     present: RwLock<Present>,
-    /// Counts how often an authority was dropped from those that are accepted. Connections from before are ended then,
-    /// since the other side may have a certificate of that authority.
+    /// Incremented when a trusted authority is removed. Existing connections are then closed, because the peer's
+    /// certificate may come from that authority.
     revocations: watch::Sender<u64>,
     /// The connections that this node has dialled.
     links: Mutex<Vec<Weak<Link>>>,
@@ -72,29 +72,29 @@ impl Certificates {
         Self { endpoint, node_id, server_id, transport, present: RwLock::new(present), revocations, links }
     }
 
-    /// For a connection that is dialled now.
+    /// The current config for outgoing connections.
     pub(super) fn client(&self) -> ClientConfig {
         self.present.read().client.clone()
     }
 
-    /// For a connection that is accepted now.
+    /// The current config for incoming connections.
     pub(super) fn server(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.present.read().server)
     }
 
-    /// Changes when connections that began before must end.
+    /// Returns a receiver that is notified when existing connections must close.
     pub(super) fn revocations(&self) -> watch::Receiver<u64> {
         self.revocations.subscribe()
     }
 
-    /// Ends the connection of `link` too when an authority is dropped.
+    /// Registers `link`, so that its connection is closed when an authority is removed.
     pub(super) fn include(&self, link: &Arc<Link>) {
         let mut links = self.links.lock();
         links.retain(|known| known.strong_count() > 0);
         links.push(Arc::downgrade(link));
     }
 
-    /// Uses the present certificates of `security` for all connections from now on.
+    /// Reloads the certificates from `security` for all new connections.
     fn renew(&self, security: &ClusterSecurity) -> Result<(), TlsError> {
         let configs = security.configs(self.node_id)?;
         if let Some(flaw) = flaw(&configs, &self.server_id)
@@ -110,7 +110,7 @@ impl Certificates {
         };
         let accepted = &self.present.read().authorities;
         if former.iter().any(|authority| !accepted.contains(authority)) {
-            // First the count: who dials meanwhile sees it once the connection stands.
+            // Increment first, so that a concurrent dial sees the revocation when it completes.
             self.revocations.send_modify(|count| *count += 1);
             self.links.lock().iter().filter_map(Weak::upgrade).for_each(|link| link.revoke());
         }
@@ -122,13 +122,13 @@ fn flaw(configs: &TlsConfigs, server_id: &ServerId) -> Option<String> {
     certificate_flaw(&configs.own.as_ref()?.chain, server_id)
 }
 
-/// Follows the changes of `security` until there can be none any more.
+/// Reloads the certificates on every change, until the source or the endpoint is dropped.
 pub(super) async fn follow(security: ClusterSecurity, mut source: SecuritySource, certificates: Weak<Certificates>) {
     while source.changed().await {
         let Some(certificates) = certificates.upgrade() else { return };
         match certificates.renew(&security) {
             Ok(()) => tracing::info!("new certificates are used between the nodes from now on"),
-            // Of several files perhaps not all are written yet.
+            // Some of the files may not have been replaced yet.
             Err(error) => tracing::warn!(%error, "the new certificates cannot be used: the former ones stay"),
         }
     }

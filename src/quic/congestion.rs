@@ -1,14 +1,15 @@
 //! Congestion control: CUBIC with a minimum window.
 //!
-//! CUBIC shrinks its window at each lost packet, and grows it only while the window is full. On a mostly idle connection,
-//! occasional loss therefore leaves a window of two packets. Between continents the next 10 KB then take over a second.
+//! CUBIC shrinks its window at each lost packet, and grows it only while the window is full. On a mostly idle
+//! connection, occasional loss therefore leaves a window of two packets. Between continents the next 10 KB then take
+//! over a second.
 
 use std::{any::Any, sync::Arc, time::Instant};
 
 use quinn::congestion::{Controller, ControllerFactory, CubicConfig};
 use quinn_proto::RttEstimator;
 
-/// The bytes that may always be in flight: 3.5 Mbit/s at a round trip of 150 ms.
+/// Minimum congestion window, in bytes: 3.5 Mbit/s at a round trip of 150 ms.
 const WINDOW_MIN: u64 = 64 * 1024;
 
 /// Creates the controller of each connection.

@@ -16,16 +16,15 @@ use super::{
 };
 use crate::codec;
 
-/// How long an attempt to connect runs before another to the same address is started beside it. QUIC retransmits less
-/// and less often, so a single attempt would be slow to reach a node that has just restarted, or a distant one after a
-/// lost packet.
+/// Delay before starting a parallel attempt to the same address. QUIC's retransmissions back off, so a single attempt
+/// would be slow to reach a restarted node, or a distant one after packet loss.
 const NEXT_ATTEMPT_AFTER: Duration = Duration::from_millis(400);
 
 impl Endpoint {
     /// Dials a node and exchanges hellos with it.
     ///
     /// # Errors
-    /// [`QuicError`] says whether nobody answered, or which node refused the other.
+    /// [`QuicError`] if the node is unreachable, or either node rejects the other.
     pub(super) async fn dial(&self, address: &str, name: &Name) -> Result<(Connection, Hello), QuicError> {
         let local = self.local_addr().map_err(|error| unreachable(address, &error))?;
         let mut dial = Dial { endpoint: self, address, name, local, tried: Vec::new(), failed: Vec::new() };
@@ -36,7 +35,7 @@ impl Endpoint {
         let connecting = self.inner.connect_with(self.certificates().client(), target, COMMON_NAME);
         let connecting = connecting.map_err(|error| unreachable(address, &error))?;
         connecting.await.map_err(|error| match error {
-            // The idle timeout is shorter than that of the dial.
+            // The idle timeout fires before the dial's deadline.
             quinn::ConnectionError::TimedOut => QuicError::Deadline { address: address.to_owned() },
             error => connection_error(address, &error),
         })
@@ -67,7 +66,7 @@ struct Dial<'a> {
     local: SocketAddr,
     /// The target of each attempt so far.
     tried: Vec<SocketAddr>,
-    /// These are not tried again.
+    /// Addresses that failed and are not retried.
     failed: Vec<(SocketAddr, QuicError)>,
 }
 
@@ -78,7 +77,7 @@ impl Dial<'_> {
         let (began, mut first_handshake) = (Instant::now(), None);
         let mut next_attempt = began;
         loop {
-            // After an outage, a handshake often ends just before the deadline.
+            // Restart the deadline for the hello: after an outage, the handshake often completes at the last moment.
             let deadline = first_handshake.unwrap_or(began) + HANDSHAKE_MAX;
             let (target, error) = tokio::select! {
                 biased;
@@ -103,7 +102,7 @@ impl Dial<'_> {
                     continue;
                 }
             };
-            // A timeout says nothing about later attempts at that address.
+            // An address that only timed out may be retried.
             if !matches!(error, QuicError::Deadline { .. }) {
                 self.failed.push((target, error));
                 next_attempt = Instant::now();
@@ -111,7 +110,7 @@ impl Dial<'_> {
         }
     }
 
-    /// The address with the fewest attempts, and the time until the attempt after it.
+    /// Returns the least-tried address, and the delay until the next attempt.
     async fn next_target(&self) -> Result<(SocketAddr, Duration), QuicError> {
         let found = self.name.addresses(self.address, self.local).await;
         let mut targets = found.map_err(|error| unreachable(self.address, &error))?;
@@ -129,7 +128,7 @@ impl Dial<'_> {
     }
 }
 
-/// quinn reports no errors of sending, so the cause is inferred from the addresses.
+/// Infers the cause of a timeout from the addresses, because quinn does not report send errors.
 fn explain_timeout(local: SocketAddr, tried: &[SocketAddr]) -> String {
     if tried.is_empty() {
         return "the DNS lookup timed out".to_owned();

@@ -13,15 +13,15 @@ pub enum QuicError {
     Unreachable {
         /// The other node's address.
         address: String,
-        /// Why, as text for people.
+        /// A human-readable cause.
         reason: String,
     },
-    /// The other side refused this node, or this node the other. Nothing was sent.
+    /// One of the two nodes rejected the other's hello. The request was not sent.
     #[error("{address} and this node refuse each other: {refusal}")]
     Refused {
         /// The other node's address.
         address: String,
-        /// Why.
+        /// The reason for the rejection.
         refusal: Refusal,
     },
     /// The TLS handshake failed. Nothing was sent.
@@ -32,7 +32,7 @@ pub enum QuicError {
     Certificate {
         /// The other node's address.
         address: String,
-        /// Why, as TLS says it.
+        /// The TLS error message.
         reason: String,
     },
     /// The connection ended while a request was under way.
@@ -40,7 +40,7 @@ pub enum QuicError {
     Lost {
         /// The other node's address.
         address: String,
-        /// Why, as text for people.
+        /// A human-readable cause.
         reason: String,
     },
     /// The deadline passed.
@@ -49,7 +49,7 @@ pub enum QuicError {
         /// The other node's address.
         address: String,
     },
-    /// The connection ended before a frame was complete, or what came is above the limit or no frame.
+    /// A frame was truncated, too large or undecodable.
     #[error("the exchange of frames failed: {0}")]
     Malformed(String),
     /// This node's own socket failed.
@@ -57,13 +57,13 @@ pub enum QuicError {
     Bind {
         /// This node's address.
         address: String,
-        /// Why.
+        /// A human-readable cause.
         reason: String,
     },
 }
 
 impl QuicError {
-    /// Whether the other node answered, and one of the two refused the other's identity: trying again does not help.
+    /// Whether either node rejected the other's identity, in which case a retry does not help.
     pub fn is_refusal(&self) -> bool {
         matches!(self, Self::Refused { .. } | Self::Certificate { .. })
     }

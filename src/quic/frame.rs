@@ -1,4 +1,4 @@
-//! Frames on a stream: a length in 4 bytes, then that many bytes.
+//! Stream framing: a 4-byte length, followed by the payload.
 
 use bytes::Bytes;
 use quinn::SendStream;
@@ -8,16 +8,16 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use super::QuicError;
 use crate::codec;
 
-/// The largest frame in bytes: more than a replication request with its entries needs, far less than the memory.
+/// Maximum frame size in bytes. Fits any replication request while bounding memory use.
 pub const FRAME_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// The most bytes that are reserved for a frame while only its length has arrived.
+/// Maximum allocation for a frame before its payload arrives.
 const UNSEEN_BYTES_MAX: usize = 64 * 1024;
 
 /// Writes one frame.
 ///
 /// # Errors
-/// [`QuicError::Malformed`] above the limit, or if the stream has ended.
+/// [`QuicError::Malformed`] if the frame is too large or the stream has ended.
 pub async fn write_frame(stream: &mut SendStream, bytes: impl Into<Bytes>) -> Result<(), QuicError> {
     let bytes = bytes.into();
     let length = u32::try_from(bytes.len()).ok().filter(|_| bytes.len() <= FRAME_BYTES_MAX);
@@ -28,10 +28,10 @@ pub async fn write_frame(stream: &mut SendStream, bytes: impl Into<Bytes>) -> Re
     stream.write_all_chunks(&mut chunks).await.map_err(|error| QuicError::malformed(&error))
 }
 
-/// Reads one frame of `limit` bytes at most; `None` if the stream ended before it.
+/// Reads one frame of at most `limit` bytes. Returns `None` at the end of the stream.
 ///
 /// # Errors
-/// [`QuicError::Malformed`] if it is above the limit, or the stream ends within it.
+/// [`QuicError::Malformed`] if the frame is too large or truncated.
 pub async fn read_frame(
     stream: &mut (impl AsyncRead + Unpin + Send),
     limit: usize,
@@ -66,9 +66,9 @@ pub(crate) async fn read_message<T: serde::de::DeserializeOwned>(
     codec::decode(&frame).map(Some).map_err(|error| QuicError::malformed(&error))
 }
 
-/// Reads so many bytes, or fewer if the stream ends before.
+/// Reads `length` bytes, or fewer if the stream ends first.
 async fn read_up_to(stream: &mut (impl AsyncRead + Unpin + Send), length: usize) -> Result<Vec<u8>, QuicError> {
-    // More memory is taken as bytes arrive, so that a length alone costs little.
+    // Grow the buffer as data arrives, so that a bogus length cannot force a large allocation.
     let mut bytes = Vec::with_capacity(length.min(UNSEEN_BYTES_MAX));
     let mut part = stream.take(length as u64);
     while part.read_buf(&mut bytes).await.map_err(|error| QuicError::malformed(&error))? > 0 {}
@@ -84,7 +84,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_arrives_is_a_frame_or_refused(bytes: Vec<u8>, length in 0..64_u32, limit in 0..64_usize) {
+        fn only_oversized_or_truncated_frames_fail(bytes: Vec<u8>, length in 0..64_u32, limit in 0..64_usize) {
             let sent = [&length.to_be_bytes()[..], &bytes].concat();
             for cut in [sent.len(), 4, 3, 0] {
                 let mut stream = &sent[..cut.min(sent.len())];

@@ -1,4 +1,4 @@
-//! Counts the handshakes that go on, so that strangers who begin many and finish none keep no node away.
+//! Limits concurrent handshakes, so that a flood of unfinished ones cannot lock out real nodes.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -7,18 +7,18 @@ use tokio::sync::Notify;
 
 use crate::util::customer_address::customer_address;
 
-/// The most handshakes at once, far more than a cluster has nodes.
+/// Maximum number of concurrent handshakes; far above any cluster's size.
 const HANDSHAKES_MAX: usize = 256;
-/// The most from one customer's network.
+/// Maximum number of concurrent handshakes from one IPv4 address or IPv6 /64 network.
 const ADDRESS_MAX: usize = HANDSHAKES_MAX / 4;
 
-/// The handshakes that go on, the oldest first. Cheap to clone.
+/// The handshakes in progress, oldest first. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Handshakes {
     going_on: Arc<Mutex<Vec<GoingOn>>>,
 }
 
-/// From which network, and what tells it that it must end.
+/// A handshake's source network and eviction signal.
 type GoingOn = (IpAddr, Arc<Notify>);
 
 impl Handshakes {
@@ -26,8 +26,8 @@ impl Handshakes {
         self.going_on.lock().len()
     }
 
-    /// Counts one more until the result is dropped. If there are too many, the oldest must end for it: a node is done within
-    /// milliseconds, so that the oldest are those of strangers.
+    /// Registers a handshake until the guard is dropped. At a limit, evicts the oldest handshake, which is unlikely to
+    /// be from a real node: those finish within milliseconds.
     pub(super) fn begin(&self, address: IpAddr) -> Handshake {
         let (address, displaced) = (customer_address(address), Arc::new(Notify::new()));
         let mut going_on = self.going_on.lock();
@@ -44,7 +44,7 @@ impl Handshakes {
     }
 }
 
-/// One handshake that goes on.
+/// Guard for a handshake in progress.
 #[derive(Debug)]
 pub(super) struct Handshake {
     all: Handshakes,
@@ -52,7 +52,7 @@ pub(super) struct Handshake {
 }
 
 impl Handshake {
-    /// Returns when it must end for a newer one.
+    /// Waits until a newer handshake evicts this one.
     pub(super) async fn displaced(&self) {
         self.displaced.notified().await;
     }
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn one_address_leaves_places_for_others() {
+    fn flooding_address_evicts_only_its_own_handshakes() {
         let (handshakes, stranger) = (Handshakes::default(), IpAddr::from([10, 0, 0, 1]));
         let node = handshakes.begin(IpAddr::from([10, 0, 0, 2]));
         let begun: Vec<_> = (0..=ADDRESS_MAX).map(|_| handshakes.begin(stranger)).collect();
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_of_many_networks_displace_each_other_and_not_who_comes_last() {
+    fn global_limit_evicts_the_oldest_handshake() {
         let handshakes = Handshakes::default();
         let stranger = |number: usize| IpAddr::from([10, 0, 1, u8::try_from(number % 8).expect("small")]);
         let begun: Vec<_> = (0..HANDSHAKES_MAX).map(|number| handshakes.begin(stranger(number))).collect();

@@ -1,4 +1,4 @@
-//! The first messages on a connection: each node names itself, its cluster and its versions.
+//! The first messages on a connection: each node sends its identity, cluster id and supported versions.
 
 use std::{
     fmt,
@@ -20,17 +20,17 @@ pub(super) const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
 /// The largest hello in bytes.
 pub(super) const HELLO_BYTES_MAX: usize = 4096;
 
-/// The newest format of commands and records that this program reads. The formats themselves are the registry's.
+/// The newest format of commands and records that this program reads. The registry defines the formats.
 pub const FORMAT_MAX: u32 = 7;
-/// The oldest one.
+/// The oldest format that this program reads.
 const FORMAT_MIN: u32 = 1;
 
-/// The random number that names a cluster.
+/// The random number that identifies a cluster.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterId(pub u128);
 
 impl ClusterId {
-    /// A new one.
+    /// Generates a new cluster id.
     pub fn random() -> Self {
         Self(rand::random())
     }
@@ -55,25 +55,25 @@ impl FromStr for ClusterId {
     }
 }
 
-/// What a node tells another one about itself on a new connection.
+/// The message with which a node identifies itself on a new connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// The cluster that it belongs to; `None` if there is none yet.
+    /// The sender's cluster; `None` if it has not joined one yet.
     pub cluster_id: Option<ClusterId>,
-    /// Its number.
+    /// The sender's node id.
     pub node_id: NodeId,
-    /// The name of its server.
+    /// The sender's server id.
     pub server_id: ServerId,
-    /// The oldest format that it may meet: the one that its cluster uses.
+    /// The format that the sender's cluster uses, which the receiver must support.
     pub version_min: u32,
-    /// The newest format that it reads.
+    /// The newest format that the sender reads.
     pub version_max: u32,
 }
 
 /// Why a node refuses another one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// They belong to different clusters.
+    /// The nodes belong to different clusters.
     #[error(
         "node {server_id} belongs to cluster {theirs}, the other node to cluster {ours}: check --peers, or give a new \
          node an empty --data-dir"
@@ -86,7 +86,7 @@ pub enum Refusal {
         /// The node that is refused.
         server_id: ServerId,
     },
-    /// One of them cannot read the format that the other one's cluster uses.
+    /// One node cannot read the format that the other's cluster uses.
     #[error(
         "node {server_id} reads the formats {their_min} to {their_max}, and its cluster uses another one: upgrade the \
          older node"
@@ -94,9 +94,9 @@ pub enum Refusal {
     Version {
         /// The node that is refused.
         server_id: ServerId,
-        /// Its oldest version.
+        /// The refused node's minimum format version.
         their_min: u32,
-        /// Its newest version.
+        /// The refused node's maximum format version.
         their_max: u32,
     },
     /// The certificate belongs to another node.
@@ -107,7 +107,7 @@ pub enum Refusal {
     },
 }
 
-/// Who this node is; the cluster may become known while it runs. Cheap to clone.
+/// This node's identity. The cluster id may be set later. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Identity {
     node_id: NodeId,
@@ -118,28 +118,28 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// A node of a cluster, or a fresh one.
+    /// Creates an identity. `cluster_id` is `None` for a node that has not joined a cluster.
     pub fn new(node_id: NodeId, server_id: ServerId, cluster_id: Option<ClusterId>) -> Self {
         let format = Arc::new(AtomicU32::new(FORMAT_MIN));
         Self { node_id, server_id, cluster: Arc::new(RwLock::new(cluster_id)), format }
     }
 
-    /// Its number.
+    /// Returns the node id.
     pub fn node_id(&self) -> NodeId {
         self.node_id
     }
 
-    /// The name of its server.
+    /// Returns the server id.
     pub fn server_id(&self) -> &ServerId {
         &self.server_id
     }
 
-    /// Its cluster, if it has one yet.
+    /// Returns the cluster id, if the node has joined a cluster.
     pub fn cluster_id(&self) -> Option<ClusterId> {
         *self.cluster.read()
     }
 
-    /// Sets the cluster that it belongs to from now on.
+    /// Records that the node has joined this cluster.
     pub fn joined(&self, cluster_id: ClusterId) {
         *self.cluster.write() = Some(cluster_id);
     }
@@ -149,7 +149,7 @@ impl Identity {
         self.format.fetch_max(number, Ordering::Relaxed);
     }
 
-    /// What it sends first on a connection.
+    /// Builds this node's hello message.
     pub fn hello(&self) -> Hello {
         Hello {
             cluster_id: self.cluster_id(),
@@ -163,7 +163,8 @@ impl Identity {
     /// Checks the hello of another node, whose certificate has these names.
     ///
     /// # Errors
-    /// [`Refusal`] if it belongs to another cluster, has no version in common, or its certificate does not name it.
+    /// [`Refusal`] if the node belongs to another cluster, has no version in common, or its certificate does not name
+    /// it.
     pub fn check(&self, other: &Hello, certificate_names: &[String]) -> Result<(), Refusal> {
         let server_id = other.server_id.clone();
         if other.version_min > FORMAT_MAX || other.version_max < self.format.load(Ordering::Relaxed) {
@@ -200,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn two_clusters_do_not_talk_but_a_fresh_node_talks_with_both() {
+    fn cluster_ids_must_match_unless_one_is_unset() {
         assert_eq!(check(Some(1), Some(1)), Ok(()));
         assert_eq!(check(None, Some(1)), Ok(()));
         assert_eq!(check(Some(1), None), Ok(()));

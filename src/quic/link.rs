@@ -1,4 +1,4 @@
-//! The connection that a peer has dialled. The peer makes it; a change of certificates may end it.
+//! The state of an outgoing connection. `Peer` opens the connection, and a certificate change may close it.
 
 use parking_lot::Mutex;
 use quinn::{Connection, VarInt};
@@ -15,15 +15,15 @@ pub(super) struct Link {
 #[derive(Default)]
 pub(super) struct State {
     pub(super) connected: Option<(Connection, Hello)>,
-    /// Why the last dial failed, and until when it is not repeated.
+    /// The last dial error, and the end of its backoff.
     pub(super) failed: Option<(QuicError, Instant)>,
     pub(super) failures: u32,
-    /// The last error that was logged since there was a connection.
+    /// The last error logged since the last successful dial.
     pub(super) logged: Option<String>,
 }
 
 impl Link {
-    /// Ends the connection: the other node's certificate may be accepted no longer.
+    /// Closes the connection, because the peer's certificate may no longer be trusted.
     pub(super) fn revoke(&self) {
         if let Some((connection, _)) = self.state.lock().connected.take() {
             end_revoked(&connection);
@@ -31,8 +31,7 @@ impl Link {
     }
 }
 
-/// Ends a connection whose other side may have a certificate that is accepted no longer. If it has a new one too, it
-/// connects again at once.
+/// Closes a connection whose peer may no longer be trusted. A peer with a valid certificate reconnects at once.
 pub(super) fn end_revoked(connection: &Connection) {
     connection.close(VarInt::from_u32(2), b"an authority is accepted no longer");
 }

@@ -1,9 +1,8 @@
 //! Encrypted connections between nodes: QUIC with mutual TLS.
 //!
-//! An [`Endpoint`] accepts connections and dials other nodes; a [`Peer`] is one other node that is
-//! dialled again whenever its connection is lost. Every connection begins with a [`Hello`] from both
-//! sides, so that a node of another cluster, or of another version, is told why it is refused. This
-//! module does not know what the streams carry: for it they are frames of bytes, with a size limit.
+//! An [`Endpoint`] accepts connections and dials other nodes; a [`Peer`] is one other node that is dialled again
+//! whenever its connection is lost. Every connection begins with a [`Hello`] from both sides, so that a node of another
+//! cluster, or of another version, is told why it is refused. Streams carry opaque frames with a size limit.
 
 mod accept;
 mod certificates;

@@ -1,7 +1,7 @@
-//! The socket addresses behind the name of another node.
+//! Resolves another node's host name, and caches the result.
 //!
-//! A lookup may take longer than anybody waits for a connection: the first of two name servers is down, or all are.
-//! The last addresses that were found are then good enough, since the handshake shows whether the node is still there.
+//! A lookup can outlast the dial timeout when a name server is down. The cached addresses are then used, which is safe
+//! because the handshake verifies the node.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -16,13 +16,13 @@ use super::socket::can_send;
 
 use crate::util::task::spawn;
 
-/// How long a lookup may take if an earlier one has found an address.
+/// How long to wait for a lookup before using the cached addresses.
 const PATIENCE: Duration = Duration::from_millis(50);
 
 type Found = Result<Vec<SocketAddr>, Arc<io::Error>>;
 type Lookup = Shared<BoxFuture<'static, Found>>;
 
-/// A name, `host:port`, and what was found behind it.
+/// The DNS cache for one `host:port`.
 #[derive(Default)]
 pub(crate) struct Name {
     state: Arc<Mutex<State>>,
@@ -30,7 +30,7 @@ pub(crate) struct Name {
 
 #[derive(Default)]
 struct State {
-    /// Goes on if nobody waits any more, so that even a slow one is of use to somebody.
+    /// The latest lookup. Continues after its callers time out, so that a slow result still fills the cache.
     lookup: Option<Lookup>,
     last: Option<Vec<SocketAddr>>,
 }
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_socket_on_all_ipv6_addresses_uses_both_ip_versions() {
+    fn only_ipv6_wildcard_socket_is_dual_stack() {
         let [v4, v6, all] = ["127.0.0.1:1", "[::1]:1", "[::]:1"].map(|text| text.parse::<SocketAddr>().unwrap());
         assert_eq!(usable(vec![v6, v4, v6], all).unwrap(), [v6, v4]);
         assert_eq!(usable(vec![v6, v4], v4).unwrap(), [v4]);
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_last_address_does_while_no_name_server_answers() {
+    async fn cached_address_is_used_when_dns_fails() {
         let name = Name::default();
         assert!(name.find(ready(Err(io::Error::other("no name server")))).await.is_err());
         assert_eq!(name.find(ready(Ok(address(1)))).await.expect("found"), address(1));
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_slow_answer_serves_who_asks_next() {
+    async fn slow_lookup_result_is_reused_by_next_caller() {
         let name = Name::default();
         let (answer, answered) = oneshot::channel();
         let slow = async move { answered.await.map_err(io::Error::other) };

@@ -1,11 +1,11 @@
-//! Checks a node's certificate from PEM files as its peers will.
+//! Validates a node's own PEM certificate in the way that its peers will.
 
 use crate::{
     certificate::{CertificateFile, ExpiryMonitor, Usage, warn_once_a_day},
     model::ServerId,
 };
 
-/// The name by which every node is dialled; every certificate has it. The hello says which node it is, and this is
+/// The TLS server name used to dial any node, which every certificate must contain. The identity in the hello is
 /// checked against the certificate's other names.
 pub(super) const COMMON_NAME: &str = "roomraft";
 
@@ -25,7 +25,7 @@ impl OwnCertificate {
         [&self.authorities, &self.chain].map(ExpiryMonitor::start)
     }
 
-    /// Never more than a warning: peers may have other authorities than this node.
+    /// Returns a warning if this node's own authorities reject its certificate. Not an error: peers may trust others.
     fn distrust(&self) -> Option<String> {
         let Self { authorities, chain } = self;
         let verify = |usage| chain.verify(authorities.certificates(), usage);
@@ -40,7 +40,7 @@ impl OwnCertificate {
     }
 }
 
-/// A missing name or usage, because of which connections fail in one direction or both.
+/// Describes a missing name or key usage that would make incoming or outgoing connections fail.
 pub(crate) fn certificate_flaw(chain: &CertificateFile, server_id: &ServerId) -> Option<String> {
     // Peers compare the server id exactly, without wildcards.
     let missing_id = (!chain.dns_names().contains(&server_id.to_string()))

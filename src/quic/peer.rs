@@ -21,7 +21,7 @@ const RETRY_MIN: Duration = Duration::from_millis(20);
 /// The longest wait between two dials.
 const RETRY_MAX: Duration = Duration::from_millis(500);
 
-/// Another node by its address. Cheap to clone; all clones share one connection.
+/// A handle to the node at one address. Cheap to clone; all clones share one connection.
 #[derive(Clone)]
 pub struct Peer {
     shared: Arc<Shared>,
@@ -31,7 +31,7 @@ struct Shared {
     endpoint: Endpoint,
     address: String,
     name: Name,
-    /// What the log calls it.
+    /// The peer's name in log messages.
     label: String,
     /// Held while dialling, so that there is only one dial at a time.
     dialling: Arc<tokio::sync::Mutex<()>>,
@@ -45,12 +45,12 @@ impl fmt::Debug for Peer {
 }
 
 impl Peer {
-    /// The node at `address`, `host:port`; it is dialled at its first use.
+    /// Creates a peer for `address` (`host:port`), which is dialled on first use.
     pub fn new(endpoint: Endpoint, address: impl Into<String>) -> Self {
         Self::labelled(endpoint, address, "a peer".to_owned())
     }
 
-    /// The same, with what the log calls it.
+    /// Like [`new`](Self::new), with a name for log messages.
     pub(crate) fn labelled(endpoint: Endpoint, address: impl Into<String>, label: String) -> Self {
         let (dialling, link) = (Arc::default(), Arc::default());
         endpoint.certificates().include(&link);
@@ -58,12 +58,12 @@ impl Peer {
         Self { shared: Arc::new(Shared { endpoint, address, name, label, dialling, link }) }
     }
 
-    /// Its address.
+    /// Returns the peer's address.
     pub fn address(&self) -> &str {
         &self.shared.address
     }
 
-    /// Whether there is a connection to it now.
+    /// Whether a connection to the peer is open.
     pub fn is_connected(&self) -> bool {
         self.live().is_some()
     }
@@ -79,18 +79,18 @@ impl Peer {
         self.shared.link.state.lock().failures
     }
 
-    /// Its hello. Dials it if there is no connection.
+    /// Returns the peer's hello, dialling first if necessary.
     ///
     /// # Errors
-    /// [`QuicError`] of the dial. Soon after a failed dial, its error is returned again without another dial.
+    /// [`QuicError`] if the dial fails. During the backoff that follows, the same error is returned without dialling.
     pub async fn hello(&self) -> Result<Hello, QuicError> {
         self.connection().await.map(|(_, hello)| hello)
     }
 
-    /// Opens a stream to it. Dials it if there is no connection.
+    /// Opens a stream to the peer, dialling first if necessary.
     ///
     /// # Errors
-    /// [`QuicError`] of the dial, or if the connection was lost.
+    /// [`QuicError`] if the dial fails or the connection is lost.
     pub async fn stream(&self) -> Result<(SendStream, RecvStream), QuicError> {
         let (connection, _) = self.connection().await?;
         connection.open_bi().await.map_err(|error| self.lost(&error))
@@ -104,7 +104,7 @@ impl Peer {
         let exchange = async {
             let (mut send, mut receive) = self.stream().await?;
             write_frame(&mut send, frame).await.map_err(|error| self.lost(&error))?;
-            // This fails only if the stream is lost, which shows when the answer is read.
+            // If the stream is lost, the read below fails too.
             let _ = send.finish();
             let answer = read_frame(&mut receive, FRAME_BYTES_MAX).await.map_err(|error| self.lost(&error))?;
             answer.ok_or_else(|| self.lost("it gave no answer"))
@@ -126,7 +126,7 @@ impl Peer {
         {
             return Err(error.clone());
         }
-        // A handshake takes several round trips, so it must outlive a caller whose timeout allows for one.
+        // Dial in a separate task: a handshake takes several round trips, and the caller may time out after one.
         let peer = self.clone();
         let dialled = spawn(async move {
             let _dialling = dialling;
@@ -165,7 +165,7 @@ impl Peer {
         }
     }
 
-    /// Logs a cause once, however often the dial is repeated.
+    /// Logs a dial error, unless it repeats the previous one.
     fn log_failure(&self, state: &mut State, error: &QuicError) {
         let cause = Some(error.to_string());
         if state.logged != cause && !self.shared.endpoint.closed.is_cancelled() {
@@ -240,7 +240,7 @@ mod tests {
     const SECRET: &str = "a secret of these tests";
     const DEADLINE: Duration = Duration::from_secs(20);
 
-    /// The node with the number 1 again, once its former socket is gone.
+    /// Restarts node 1 as soon as its old socket is released.
     async fn restarted(address: SocketAddr) -> Endpoint {
         let (secret, deadline) = (parse(SECRET), Instant::now() + DEADLINE);
         loop {
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nodes_of_one_secret_talk_and_know_each_other() {
+    async fn nodes_with_the_same_secret_connect() {
         let (one, two) = (endpoint(1, SECRET, Some(9)), endpoint(2, SECRET, None));
         let peer = peer(&two, &one);
         assert_eq!(peer.request("word", DEADLINE).await.expect("an echo"), b"word");
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_is_dialled_again_after_its_connection_is_gone() {
+    async fn peer_is_redialled_after_connection_loss() {
         let (one, two) = (endpoint(1, SECRET, None), endpoint(2, SECRET, None));
         let address = one.local_addr().expect("bound");
         let peer = peer(&two, &one);
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restarted_node_ends_the_connections_to_its_former_process() {
+    fn restarted_node_resets_stale_connections() {
         let runtime = || tokio::runtime::Runtime::new().expect("threads");
         let (killed, runtime) = (runtime(), runtime());
         let one = killed.block_on(async { endpoint(1, SECRET, None) });
@@ -285,18 +285,18 @@ mod tests {
         let (peer, address) = (peer(&two, &one), one.local_addr().expect("bound"));
         runtime.block_on(peer.request("word", DEADLINE)).expect("an echo");
         let (connection, _) = peer.live().expect("it is connected");
-        // Without its runtime it cannot tell its peers that it ends.
+        // Simulate a crash: without its runtime, the node cannot notify its peers.
         killed.shutdown_timeout(DEADLINE);
         drop(one);
         let _again = runtime.block_on(restarted(address));
-        // It fails, unless a keep-alive has ended the connection first.
+        // This request fails, unless a keep-alive has already triggered the reset.
         let _ = runtime.block_on(peer.request("word", DEADLINE));
-        // Not by its own idle timeout.
+        // A stateless reset closed the connection, not the idle timeout.
         assert_eq!(connection.close_reason(), Some(ConnectionError::Reset));
     }
 
     #[tokio::test]
-    async fn a_node_is_let_in_while_others_leave_their_handshakes_unfinished() {
+    async fn unfinished_handshakes_do_not_block_a_node() {
         let (one, two, idler) = (endpoint(1, SECRET, None), endpoint(2, SECRET, None), endpoint(3, SECRET, None));
         let address = one.local_addr().expect("bound");
         let mut idle = Vec::new();
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_with_another_secret_is_refused_with_the_reason() {
+    async fn wrong_secret_causes_a_certificate_error() {
         let (one, two) = (endpoint(1, SECRET, None), endpoint(2, "quite another secret", None));
         let error = peer(&two, &one).request("word", DEADLINE).await.expect_err("two secrets");
         assert!(matches!(error, QuicError::Certificate { .. }), "{error}");
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_has_only_a_dropped_secret_loses_its_connections_in_both_directions() {
+    async fn removing_a_secret_closes_its_connections() {
         const NEW: &str = "quite another secret";
         let secret = parse(SECRET);
         let one = serving(0, 1, secret.clone(), None).expect("a free port");
@@ -355,14 +355,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn two_clusters_of_one_secret_do_not_talk() {
+    async fn other_cluster_is_rejected_despite_same_secret() {
         let (one, two) = (endpoint(1, SECRET, Some(1)), endpoint(2, SECRET, Some(2)));
         let error = peer(&two, &one).request("word", DEADLINE).await.expect_err("two clusters");
         assert!(matches!(error, QuicError::Refused { refusal: Refusal::ForeignCluster { .. }, .. }), "{error}");
     }
 
     #[tokio::test]
-    async fn a_request_to_a_node_that_is_gone_fails() {
+    async fn request_to_a_stopped_node_fails() {
         let (one, two) = (endpoint(1, SECRET, None), endpoint(2, SECRET, None));
         let gone = peer(&two, &one);
         one.close().await;

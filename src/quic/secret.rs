@@ -17,7 +17,7 @@ use crate::util::saved_text::{
 /// The shortest secret in bytes.
 const SECRET_BYTES_MIN: usize = 16;
 
-/// The longest secret file in bytes; more is a mistake.
+/// Size limit of a secret file, in bytes. A larger file is probably the wrong one.
 const FILE_BYTES_MAX: u64 = 4096;
 
 /// The salt is fixed: every node must derive the same keys from the secret alone.
@@ -29,9 +29,9 @@ pub enum SecretError {
     /// The file cannot be read.
     #[error("cannot read the secret file {path}: {source}: make one with `roomraft cert secret > FILE`")]
     Unreadable {
-        /// Which file.
+        /// The file's path.
         path: String,
-        /// Why.
+        /// The underlying error.
         source: std::io::Error,
     },
     /// The secret is too short.
@@ -40,7 +40,7 @@ pub enum SecretError {
          `roomraft cert secret`"
     )]
     TooShort {
-        /// Its length.
+        /// The secret's length in bytes.
         bytes: usize,
     },
     /// The file is too long.
@@ -57,17 +57,17 @@ pub enum SecretError {
     Derivation(String),
 }
 
-/// The secret that all nodes of a cluster share, stretched; perhaps with another one that is accepted too. Clones share
-/// it, so that it can be [replaced](Self::replace) while a node runs.
+/// The secret that all nodes of a cluster share, and optionally a second one that is also accepted. Clones share their
+/// state, so the secret can be [replaced](Self::replace) while a node runs.
 ///
-/// Stretched with Argon2id (64 MiB, 3 passes; RFC 9106), since an attacker can fetch a certificate and
+/// The secret is stretched with Argon2id (64 MiB, 3 passes; RFC 9106), since an attacker can fetch a certificate and
 /// test guesses of the secret against it offline. HKDF-SHA-256 (RFC 5869) then gives one key for each purpose.
 #[derive(Clone)]
 pub struct ClusterSecret {
     keys: Arc<watch::Sender<Keys>>,
-    /// Of the two lines that this value was parsed from.
+    /// Flaws found in each of the two parsed lines.
     flaws: Arc<[Option<SecretFlaw>; 2]>,
-    /// Whether it would have no flaw beside a second secret either, as during a rotation. There `#k3y` is a comment.
+    /// Whether the text stays free of flaws when a rotation adds a second line. `#k3y` would then look like a comment.
     #[cfg(feature = "cli")]
     pub(crate) stays_clean: bool,
 }
@@ -88,8 +88,8 @@ impl fmt::Debug for ClusterSecret {
 impl ClusterSecret {
     /// Reads one or two lines: the secret, and an older one that is still accepted. Takes about a tenth of a second.
     ///
-    /// Only white space around a line is ignored. A comment, quotes or a byte order mark count as secret, and are logged as
-    /// a warning.
+    /// Only white space around a line is ignored. A comment, quotes or a byte order mark become part of the secret, and
+    /// cause a warning.
     ///
     /// # Errors
     /// [`SecretError`] if a line is too short or there are more than two.
@@ -115,7 +115,7 @@ impl ClusterSecret {
     /// Reads a secret file.
     ///
     /// # Errors
-    /// [`SecretError`] if it cannot be read, or holds no secret.
+    /// [`SecretError`] if the file cannot be read, or holds no secret.
     pub fn read(path: &Path) -> Result<Self, SecretError> {
         Self::parse(&Self::read_text(path)?)
     }
@@ -129,7 +129,7 @@ impl ClusterSecret {
         std::fs::read_to_string(path).map_err(unreadable)
     }
 
-    /// The first flaw of the text that it was parsed from.
+    /// Returns the first flaw found while parsing.
     pub(crate) fn flaw(&self) -> Option<SecretFlaw> {
         self.flaws.iter().find_map(|flaw| *flaw)
     }
@@ -147,7 +147,7 @@ impl ClusterSecret {
         checked_lines(text).find_map(|(_, flaw)| flaw)
     }
 
-    /// A new secret as text: 256 random bits.
+    /// Generates a secret of 256 random bits, as text.
     pub fn generate() -> String {
         URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>())
     }
@@ -159,27 +159,27 @@ impl ClusterSecret {
         Self { keys: Arc::new(watch::Sender::new(keys)), flaws: Arc::new([None; 2]), stays_clean: false }
     }
 
-    /// From now on this secret, and all its clones, are the other one. Nodes show each other new certificates then; they end
-    /// connections that were made with a secret that is no longer accepted.
+    /// Replaces this secret with `other`, in all clones. Nodes then present new certificates, and close connections
+    /// made with a secret that is no longer accepted.
     ///
-    /// To change the secret of a cluster that runs, give all nodes first both with the old one in front, then both with the
-    /// new one in front, then the new one alone.
+    /// To rotate the secret of a running cluster, apply three steps, each on all nodes: both secrets with the old one
+    /// first, both with the new one first, and finally the new one alone.
     pub fn replace(&self, other: &Self) {
         let new = *other.keys.borrow();
         self.keys.send_if_modified(|keys| std::mem::replace(keys, new) != new);
     }
 
-    /// The secret's changes.
+    /// Subscribes to changes of the secret.
     pub(super) fn changes(&self) -> watch::Receiver<Keys> {
         self.keys.subscribe()
     }
 
-    /// The bearer token for requests to the ops listener that change something.
+    /// The bearer token for mutating requests to the ops listener.
     pub fn ops_token(&self) -> String {
         URL_SAFE_NO_PAD.encode(derive(&self.keys.borrow().present, b"ops token"))
     }
 
-    /// The same for each secret that is accepted, the present one first.
+    /// The ops tokens of all accepted secrets, starting with the current one.
     pub fn accepted_ops_tokens(&self) -> Vec<String> {
         let token = |secret| URL_SAFE_NO_PAD.encode(derive(secret, b"ops token"));
         self.keys.borrow().all().map(token).collect()
@@ -195,7 +195,7 @@ impl ClusterSecret {
         self.keys.borrow().all().map(|secret| derive(secret, b"certificate authority")).collect()
     }
 
-    /// The key of QUIC's stateless resets. It stays the same, so that peers accept them after a restart.
+    /// The key for QUIC's stateless resets. Deterministic, so that peers accept resets after a restart.
     pub(super) fn reset_key(&self) -> [u8; 32] {
         derive(&self.keys.borrow().present, b"stateless reset")
     }
@@ -214,7 +214,7 @@ fn stretch(secret: &str) -> Result<[u8; 32], SecretError> {
     let failed = |error: argon2::Error| SecretError::Derivation(error.to_string());
     let params = Params::new(64 * 1024, 3, 1, Some(32)).map_err(failed)?;
     let mut key = [0; 32];
-    // The system's allocator returns such a block at once. mimalloc would keep it, as most of an idle node's memory.
+    // The system allocator releases this block immediately. mimalloc would retain it, dominating an idle node's memory.
     let memory = allocator_api2::vec![in System; Block::new(); params.block_count()];
     Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
         .hash_password_into_with_memory(secret.as_bytes(), SALT, &mut key, memory)
@@ -235,7 +235,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_secret_gives_the_same_keys_and_another_gives_others() {
+    fn derived_keys_depend_on_secret_and_purpose() {
         let one = ClusterSecret::parse("  a secret of this test\n").expect("long enough");
         let same = ClusterSecret::parse("a secret of this test").expect("long enough");
         let other = ClusterSecret::parse("another secret, longer").expect("long enough");
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn every_clone_of_a_replaced_secret_is_the_new_one() {
+    fn replacing_a_secret_updates_all_clones() {
         let secret = ClusterSecret::parse("the old secret, long").expect("long enough");
         let clone = secret.clone();
         let both = ClusterSecret::parse("the new secret, long\nthe old secret, long\n").expect("long enough");
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_secret_is_refused() {
+    fn short_or_three_line_secrets_are_rejected() {
         assert!(matches!(ClusterSecret::parse("short"), Err(SecretError::TooShort { bytes: 5 })));
         assert!(matches!(ClusterSecret::parse(""), Err(SecretError::TooShort { bytes: 0 })));
         let three = "sixteen bytes ok\nsixteen bytes ok\nsixteen bytes ok";

@@ -7,8 +7,8 @@ use std::{
 
 use socket2::{Domain, Protocol, Socket, Type};
 
-/// What the system keeps of arrived packets until they are read, in bytes. On a busy machine the usual 208 KiB overflowed.
-/// Linux allows as many as `net.core.rmem_max` says.
+/// Size of the socket's receive buffer. The usual 208 KiB overflows on a busy machine. Linux caps the size at
+/// `net.core.rmem_max`.
 const RECEIVE_BUFFER_BYTES: usize = 2 * 1024 * 1024;
 
 pub(super) fn bind(listen: SocketAddr) -> io::Result<UdpSocket> {
@@ -19,7 +19,7 @@ pub(super) fn bind(listen: SocketAddr) -> io::Result<UdpSocket> {
     {
         tracing::warn!(%listen, %error, "this system has no dual-stack sockets: IPv4 peers cannot be reached");
     }
-    // The system may allow less.
+    // The OS may cap the size.
     let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES);
     socket.bind(&listen.into())?;
     Ok(socket.into())

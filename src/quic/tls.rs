@@ -29,7 +29,7 @@ use crate::{
     util::changing_files::ChangingFiles,
 };
 
-/// The protocol that is negotiated; a change of the hello would need another.
+/// The ALPN protocol id. Must change if the format of the hello does.
 const ALPN: &[u8] = b"roomraft/1";
 
 /// Where a node's certificates come from.
@@ -37,8 +37,8 @@ const ALPN: &[u8] = b"roomraft/1";
 pub enum ClusterSecurity {
     /// A secret that all nodes share. Each derives the same authority from it and issues its own certificate.
     Secret(ClusterSecret),
-    /// PEM files, which are read again when they change. The certificate needs the DNS names `roomraft` and the server's id,
-    /// and must be usable by both TLS servers and clients.
+    /// PEM files, which are read again when they change. The certificate needs the DNS names `roomraft` and the
+    /// server's id, and must be usable by both TLS servers and clients.
     Pem {
         /// The authorities whose certificates are accepted.
         ca: PathBuf,
@@ -55,11 +55,11 @@ pub enum TlsError {
     /// A file cannot be read as PEM.
     #[error("cannot read {what} from {path}: {reason}")]
     Unreadable {
-        /// What was expected.
+        /// The expected content of the file.
         what: &'static str,
         /// The file.
         path: String,
-        /// Why.
+        /// A human-readable cause.
         reason: String,
     },
     /// The certificate could not be issued.
@@ -70,7 +70,7 @@ pub enum TlsError {
     Unusable(String),
 }
 
-/// What a node needs to dial and to be dialled.
+/// TLS configuration for outgoing and incoming connections.
 pub(super) struct TlsConfigs {
     pub(super) client: Arc<QuicClientConfig>,
     pub(super) server: Arc<QuicServerConfig>,
@@ -98,7 +98,7 @@ impl ClusterSecurity {
         configs(material)
     }
 
-    /// Says when these certificates change. To miss no change, call this before [`configs`](Self::configs).
+    /// Subscribes to certificate changes. To miss no change, call this before [`configs`](Self::configs).
     pub(super) fn source(&self) -> SecuritySource {
         match self {
             Self::Secret(secret) => SecuritySource::Secret(secret.changes()),
@@ -109,14 +109,14 @@ impl ClusterSecurity {
     }
 }
 
-/// Says when other certificates are to be used.
+/// A subscription to certificate changes.
 pub(super) enum SecuritySource {
     Secret(watch::Receiver<Keys>),
     Files(ChangingFiles),
 }
 
 impl SecuritySource {
-    /// Waits for the next change; `false` if there can be none any more.
+    /// Waits for the next change. Returns `false` if the source was dropped.
     pub(super) async fn changed(&mut self) -> bool {
         match self {
             Self::Secret(changes) => changes.changed().await.is_ok(),
@@ -131,7 +131,7 @@ impl SecuritySource {
 fn issued(secret: &ClusterSecret, node_id: NodeId) -> Result<Material, TlsError> {
     let accepted = secret.accepted_seeds().into_iter();
     let authorities = accepted.map(|seed| Ok(authority(seed)?.der().clone())).collect::<Result<_, TlsError>>()?;
-    // Its signatures always have the same length, so that a simulated handshake has the same datagrams each time.
+    // Ed25519 signatures have a fixed length, which keeps simulated handshakes deterministic.
     let key = KeyPair::generate_for(&PKCS_ED25519)?;
     let issuer = authority(secret.authority_seed())?;
     let certificate = own_params(node_id)?.signed_by(&key, &issuer)?;
@@ -162,8 +162,8 @@ fn authority(seed: [u8; 32]) -> Result<CertifiedIssuer<'static, KeyPair>, TlsErr
 }
 
 fn own_params(node_id: NodeId) -> Result<CertificateParams, TlsError> {
-    // The validity is rcgen's, from 1975 to 4096: a certificate lives as long as its process, and a node whose
-    // clock is wrong must still be able to join.
+    // Keep rcgen's default validity, 1975 to 4096: a certificate lives as long as its process, and a node whose clock
+    // is wrong must still be able to join.
     let name = node_name(node_id);
     let mut params = CertificateParams::new(vec![COMMON_NAME.to_owned(), name.clone()])?;
     params.distinguished_name = named(&name);
@@ -227,7 +227,7 @@ fn configs(material: Material) -> Result<TlsConfigs, TlsError> {
     })
 }
 
-/// The DNS names in the certificate that the other side of a connection showed.
+/// Returns the DNS names in the peer's certificate.
 pub(super) fn peer_names(connection: &quinn::Connection) -> Vec<String> {
     let identity = connection.peer_identity().and_then(|any| any.downcast::<Vec<CertificateDer<'static>>>().ok());
     let first = identity.as_deref().and_then(|chain| chain.first());
