@@ -77,7 +77,7 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
     let reader = Reader::new(Arc::clone(&shared), connection.clone(), calls, Arc::clone(&state));
     let wire = Wire { shared: &shared, connection: &connection, state: &state, room_lost: &room_lost };
     // Calls received before the disconnect still run. A join among them sets the player's id.
-    let (end, ()) = tokio::join!(wire.run(socket, reader, queue), carry_out_calls(&mut caller, queued));
+    let (end, ()) = tokio::join!(wire.run(socket, reader, queue), execute_calls(&mut caller, queued));
     if !matches!(end, CloseReason::Closed | CloseReason::Stopping)
         && let Some((_, reason)) = end.code_and_text()
     {
@@ -88,7 +88,7 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
 }
 
 /// Executes the player's calls and handles ended sessions, until the reader stops.
-async fn carry_out_calls(caller: &mut Caller, mut queued: mpsc::Receiver<Waiting>) {
+async fn execute_calls(caller: &mut Caller, mut queued: mpsc::Receiver<Waiting>) {
     loop {
         caller.state.open(&queued, caller.seat.as_ref());
         let next = tokio::select! {
@@ -106,7 +106,7 @@ async fn carry_out_calls(caller: &mut Caller, mut queued: mpsc::Receiver<Waiting
             caller.connection.unwritten_at_most(UNREAD_BYTES_MAX).await;
         }
         // Boxing both futures halves the memory of an idle connection.
-        Box::pin(caller.carry_out(call, memory)).await;
+        Box::pin(caller.execute(call, memory)).await;
     }
 }
 

@@ -113,7 +113,7 @@ impl Shared {
 
     /// Throttles disconnects. Without this, thousands of simultaneous disconnects would occupy the rooms for seconds
     /// and delay new joins.
-    pub(super) async fn turn_to_end(&self) {
+    pub(super) async fn throttle_disconnect(&self) {
         let _turn = self.endings.acquire().await;
         // Hold the permit until the other ready tasks have run, so that the rate adapts to the available CPU.
         tokio::task::yield_now().await;

@@ -15,31 +15,32 @@ const ADDRESS_MAX: usize = HANDSHAKES_MAX / 4;
 /// The handshakes in progress, oldest first. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Handshakes {
-    going_on: Arc<Mutex<Vec<GoingOn>>>,
+    in_progress: Arc<Mutex<Vec<InProgress>>>,
 }
 
 /// A handshake's source network and eviction signal.
-type GoingOn = (IpAddr, Arc<Notify>);
+type InProgress = (IpAddr, Arc<Notify>);
 
 impl Handshakes {
     pub(super) fn count(&self) -> usize {
-        self.going_on.lock().len()
+        self.in_progress.lock().len()
     }
 
     /// Registers a handshake until the guard is dropped. At a limit, evicts the oldest handshake, which is unlikely to
     /// be from a real node: those finish within milliseconds.
     pub(super) fn begin(&self, address: IpAddr) -> Handshake {
         let (address, displaced) = (customer_address(address), Arc::new(Notify::new()));
-        let mut going_on = self.going_on.lock();
-        let mut same = going_on.iter().enumerate().filter(|(_, (other, _))| *other == address).map(|(place, _)| place);
+        let mut in_progress = self.in_progress.lock();
+        let mut same =
+            in_progress.iter().enumerate().filter(|(_, (other, _))| *other == address).map(|(place, _)| place);
         let surplus = match (same.next(), same.count() + 1) {
             (Some(oldest), count) if count >= ADDRESS_MAX => Some(oldest),
-            _ => (going_on.len() >= HANDSHAKES_MAX).then_some(0),
+            _ => (in_progress.len() >= HANDSHAKES_MAX).then_some(0),
         };
         if let Some(surplus) = surplus {
-            going_on.remove(surplus).1.notify_one();
+            in_progress.remove(surplus).1.notify_one();
         }
-        going_on.push((address, Arc::clone(&displaced)));
+        in_progress.push((address, Arc::clone(&displaced)));
         Handshake { all: self.clone(), displaced }
     }
 }
@@ -60,7 +61,7 @@ impl Handshake {
 
 impl Drop for Handshake {
     fn drop(&mut self) {
-        self.all.going_on.lock().retain(|(_, other)| !Arc::ptr_eq(other, &self.displaced));
+        self.all.in_progress.lock().retain(|(_, other)| !Arc::ptr_eq(other, &self.displaced));
     }
 }
 

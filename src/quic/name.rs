@@ -48,8 +48,8 @@ impl Name {
     async fn find(&self, lookup: impl Future<Output = io::Result<Vec<SocketAddr>>> + Send + 'static) -> Found {
         let (lookup, last) = {
             let mut state = self.state.lock();
-            let going_on = state.lookup.clone().filter(|lookup| lookup.peek().is_none());
-            let lookup = going_on.unwrap_or_else(|| self.begin(lookup));
+            let in_progress = state.lookup.clone().filter(|lookup| lookup.peek().is_none());
+            let lookup = in_progress.unwrap_or_else(|| self.begin(lookup));
             state.lookup = Some(lookup.clone());
             (lookup, state.last.clone())
         };

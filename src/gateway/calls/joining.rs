@@ -148,7 +148,7 @@ impl Caller {
         self.answer(id, outcome, RefusalReason::Unknown);
         self.settle_seats(before).await;
         if is_seated {
-            self.turn_out_if_banned().await;
+            self.kick_if_banned().await;
         }
     }
 
@@ -252,7 +252,7 @@ impl Caller {
 
     /// Removes a banned player from its room. A seat can outlast a ban's start if it was reserved or its room had no
     /// owner.
-    pub(super) async fn turn_out_if_banned(&mut self) {
+    pub(super) async fn kick_if_banned(&mut self) {
         let Some(reason) = self.ban_of(&self.player_id).await else { return };
         if let Some(seat) = &self.seat {
             self.connection.send(left_message(&seat.joined.room_id, &reason, false));
@@ -290,12 +290,12 @@ impl Caller {
     fn redirect(&self, id: CallId, redirect: Redirect) {
         let (address, room_id, reservation) =
             (redirect.address.clone(), redirect.room_id.clone(), redirect.reservation);
-        self.tell_redirect(redirect);
+        self.send_redirect(redirect);
         self.respond(id, &JoinRoomOutput::Redirect { redirect: address, room_id, reservation });
     }
 
     /// Sends the redirect message to the player.
-    pub(super) fn tell_redirect(&self, redirect: Redirect) {
+    pub(super) fn send_redirect(&self, redirect: Redirect) {
         counter!("roomraft_gateway_redirects_total").increment(1);
         let Redirect { server_id: _, address, room_type, room_id, reservation, session_token } = redirect;
         let room_type = room_type.defined();

@@ -74,7 +74,7 @@ pub(super) struct Caller {
 
 impl Caller {
     /// Executes a call. `memory` is the call's share of the connection's memory budget, held until it has been handled.
-    pub(super) async fn carry_out(&mut self, call: Call, memory: OwnedSemaphorePermit) {
+    pub(super) async fn execute(&mut self, call: Call, memory: OwnedSemaphorePermit) {
         if self.connection.is_closed()
             && !matches!(call, Call::Leave { .. } | Call::LeaveQueue { .. } | Call::RoomMessage(_))
         {
@@ -154,7 +154,7 @@ impl Caller {
                 .or_else(|| sessions.room_by_id(&joined.player_id, &joined.room_id))
                 .is_some()
         };
-        self.seat.as_ref().is_some_and(|seat| seat.is_its_own() || is_known(seat))
+        self.seat.as_ref().is_some_and(|seat| seat.is_relayed_or_spectating() || is_known(seat))
     }
 
     async fn leave_room(&mut self, id: CallId) {

@@ -67,7 +67,7 @@ impl Caller {
                 if let Some(seat) = &mut self.seat {
                     seat.resend(unhandled, &manager).await;
                 }
-                self.turn_out_if_banned().await;
+                self.kick_if_banned().await;
             }
             Ok(Err(error)) => _ = connection.send(left_message(&former.joined.room_id, &error.to_string(), false)),
             Err(_) => {
@@ -98,7 +98,7 @@ impl Caller {
             && let Some(redirect) = route.enter(request).await?
         {
             // The new owner does not accept relayed players.
-            self.tell_redirect(redirect);
+            self.send_redirect(redirect);
         }
         Ok(())
     }

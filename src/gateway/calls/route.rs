@@ -21,7 +21,7 @@ use crate::{
 
 /// How long to wait for an unreachable server or its successor before retrying anyway. The server may have restarted at
 /// another address.
-const SIGN_MAX: Duration = Duration::from_millis(2500);
+const OWNER_WAIT_MAX: Duration = Duration::from_millis(2500);
 /// Default delay between attempts.
 const RETRY: Duration = Duration::from_millis(50);
 
@@ -60,7 +60,7 @@ impl<'c> Route<'c> {
         let registration = self.caller.registration();
         if lost.is_some() || registration != self.caller.registered {
             // Check liveness first: a dead connection must not take the seat from the player's new connection.
-            let signs = async { tokio::join!(self.sign_of_room(room_id, lost), self.caller.state.sign_of_life()) };
+            let signs = async { tokio::join!(self.wait_for_owner(room_id, lost), self.caller.state.probe_liveness()) };
             tokio::select! {
                 biased;
                 () = self.caller.connection.closed() => return false,
@@ -82,10 +82,10 @@ impl<'c> Route<'c> {
         if failure.as_ref().is_some_and(RoomFailure::has_reason) {
             return false;
         }
-        tokio::join!(self.sign_of_room(room_id, lost), sleep(RETRY));
+        tokio::join!(self.wait_for_owner(room_id, lost), sleep(RETRY));
         // Check liveness first: a dead connection must not take the seat from the player's new connection.
         tokio::select! {
-            () = state.sign_of_life() => {}
+            () = state.probe_liveness() => {}
             () = connection.closed() => return false,
             () = sleep_until(deadline) => return false,
         }
@@ -95,13 +95,13 @@ impl<'c> Route<'c> {
 
     /// Waits until the room has a new owner or `lost` is reachable, with a timeout. Returns at once if `lost` is
     /// `None`.
-    async fn sign_of_room(&self, room_id: &RoomId, lost: Option<RelayHost>) {
+    async fn wait_for_owner(&self, room_id: &RoomId, lost: Option<RelayHost>) {
         let shared = &self.caller.shared;
         let (Some(host), Some(relay)) = (lost, &shared.relay) else { return };
         tokio::select! {
             () = shared.manager.wait_for_other_owner(room_id, &host.server_id) => {}
             () = relay.wait_until_reached(&host) => {}
-            () = sleep(SIGN_MAX) => {}
+            () = sleep(OWNER_WAIT_MAX) => {}
         }
     }
 

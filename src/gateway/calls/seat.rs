@@ -43,7 +43,7 @@ impl Seat {
     }
 
     /// Whether the player is relayed or spectating, in which case the local manager does not track this seat.
-    pub(super) fn is_its_own(&self) -> bool {
+    pub(super) fn is_relayed_or_spectating(&self) -> bool {
         self.host.is_some() || self.joined.is_watching()
     }
 

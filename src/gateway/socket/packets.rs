@@ -55,7 +55,7 @@ impl Sorter {
 
     /// Decides what to do with a message from the player.
     pub(in crate::gateway) fn sort(&mut self, text: &[u8]) -> Action {
-        if let Some(message) = usual_message(text).or_else(|| step(text)) {
+        if let Some(message) = parse_message_fast(text).or_else(|| step(text)) {
             return Action::Call(Call::RoomMessage(message));
         }
         self.decode(text)
@@ -102,7 +102,7 @@ impl Sorter {
 }
 
 /// Fast path: parses a `RoomMessage` in the form that the clients send, without building a `Packet`.
-fn usual_message(text: &[u8]) -> Option<RoomMessage> {
+fn parse_message_fast(text: &[u8]) -> Option<RoomMessage> {
     serde_json::from_slice(text.strip_prefix(br#"[3,"RoomMessage","#)?.strip_suffix(b"]")?).ok()
 }
 

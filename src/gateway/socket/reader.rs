@@ -95,7 +95,7 @@ impl Reader {
                 self.without_reading(sleep_until(until)).await;
             }
         };
-        self.shared.turn_to_end().await;
+        self.shared.throttle_disconnect().await;
         end
     }
 
@@ -136,7 +136,7 @@ impl Reader {
         match action {
             Action::Ignore(reason) => count_dropped(reason),
             // A heartbeat reply acknowledges all earlier messages, so withhold it while some may be lost.
-            Action::Reply(Packet::Heartbeat) if self.state.is_unsure.load(Ordering::Acquire) => {
+            Action::Reply(Packet::Heartbeat) if self.state.is_delivery_uncertain.load(Ordering::Acquire) => {
                 self.connection.send(busy(json!({})));
             }
             Action::Reply(packet) => {
@@ -158,7 +158,7 @@ impl Reader {
                 let cost = (bytes.len() + values * VALUE_BYTES).min(WAITING_BYTES_MAX);
                 // Free the raw text before waiting for queue space.
                 drop(bytes);
-                return self.hand_on(call, u32::try_from(cost).unwrap_or(u32::MAX)).await;
+                return self.dispatch(call, u32::try_from(cost).unwrap_or(u32::MAX)).await;
             }
         }
         None
@@ -192,7 +192,7 @@ impl Reader {
     }
 
     /// Passes a call to the room or the queue. Returns a close reason if the queue is closed.
-    async fn hand_on(&self, mut call: Call, cost: u32) -> Option<CloseReason> {
+    async fn dispatch(&self, mut call: Call, cost: u32) -> Option<CloseReason> {
         if let Call::RoomMessage(message) = call {
             let memory = Arc::clone(&self.memory).try_acquire_many_owned(cost).ok();
             call = Call::RoomMessage(self.state.say(message, memory)?);

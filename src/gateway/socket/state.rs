@@ -25,8 +25,8 @@ use crate::{
 };
 
 /// A player that answers no pings still counts as alive after sending data in this many check intervals.
-const TALKING_LOOKS: usize = 3;
-const TALKING_LOOK: Duration = Duration::from_millis(500);
+const TRAFFIC_CHECKS: usize = 3;
+const TRAFFIC_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A queued call and its memory permit. Boxed because even an empty channel allocates 32 slots.
 pub(in crate::gateway) type Waiting = Box<(Call, OwnedSemaphorePermit)>;
@@ -38,7 +38,7 @@ pub(in crate::gateway) struct ConnectionState {
     /// The direct path to the player's room. `None` while a call is queued or running, to preserve ordering.
     to_room: Mutex<Option<Arc<dyn Session>>>,
     /// Whether some received messages may never reach a room.
-    pub(super) is_unsure: AtomicBool,
+    pub(super) is_delivery_uncertain: AtomicBool,
     /// Sequence number of the latest liveness probe. The ping carries it, and the pong echoes it.
     asks: AtomicU64,
     asked: Notify,
@@ -50,7 +50,7 @@ impl ConnectionState {
         Self {
             heard: Mutex::new(Some(Instant::now())),
             to_room: Mutex::default(),
-            is_unsure: AtomicBool::new(false),
+            is_delivery_uncertain: AtomicBool::new(false),
             asks: AtomicU64::new(0),
             asked: Notify::new(),
             answered: Notify::new(),
@@ -67,14 +67,14 @@ impl ConnectionState {
 
     /// Pings the player and waits for a pong or sustained traffic. Also returns if reading stays paused for a while.
     /// Clients answer pings automatically as long as they read their WebSocket.
-    pub(in crate::gateway) async fn sign_of_life(&self) {
+    pub(in crate::gateway) async fn probe_liveness(&self) {
         let mut answered = pin!(self.answered.notified());
         answered.as_mut().enable();
         self.asks.fetch_add(1, Ordering::AcqRel);
         self.ask();
         tokio::select! {
             () = answered => {}
-            () = self.goes_on_talking() => {}
+            () = self.sustained_traffic() => {}
         }
     }
 
@@ -85,10 +85,10 @@ impl ConnectionState {
 
     /// Waits until data has arrived in several check intervals. One is not enough: after a partition heals, old data
     /// arrives in a single burst even if the player has left.
-    async fn goes_on_talking(&self) {
+    async fn sustained_traffic(&self) {
         let (mut last, mut times) = (self.heard(), 0);
-        while times < TALKING_LOOKS {
-            sleep(TALKING_LOOK).await;
+        while times < TRAFFIC_CHECKS {
+            sleep(TRAFFIC_CHECK_INTERVAL).await;
             let heard = self.heard();
             times += usize::from(heard != last);
             last = heard;
@@ -110,14 +110,14 @@ impl ConnectionState {
         let mut to_room = self.to_room.lock();
         if queued.is_empty() {
             *to_room = seat.and_then(|seat| seat.session.clone());
-            self.is_unsure.store(seat.is_some_and(|seat| seat.has_dropped), Ordering::Release);
+            self.is_delivery_uncertain.store(seat.is_some_and(|seat| seat.has_dropped), Ordering::Release);
         }
     }
 
     /// Disables the direct path after a session has ended. New messages are queued for the next session.
     pub(in crate::gateway) fn close(&self) {
         *self.to_room.lock() = None;
-        self.is_unsure.store(true, Ordering::Release);
+        self.is_delivery_uncertain.store(true, Ordering::Release);
     }
 
     /// Tries to send a message directly to the room. Returns the message if it must be queued.

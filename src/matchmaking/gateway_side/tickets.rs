@@ -98,7 +98,7 @@ impl Tickets {
         }
         new.send_progress(self.status.as_ref(), &self.clock, now);
         if let Some(unsent) = &mut self.unsent {
-            unsent.push(new.hand_in(now));
+            unsent.push(new.submit(now));
         }
         self.waiting.insert(new.ticket.id.player_id.clone(), new);
     }
@@ -163,7 +163,7 @@ impl Tickets {
             let mut oldest_first: Vec<_> = self.waiting.values_mut().filter(|waiting| !waiting.is_silent).collect();
             oldest_first.sort_unstable_by_key(|waiting| waiting.ticket.id.entered_us);
             let cancelled = self.cancelled.drain(..).filter(|_| status.version > 0).map(Update::Cancelled);
-            self.unsent = Some(cancelled.chain(oldest_first.into_iter().map(|waiting| waiting.hand_in(now))).collect());
+            self.unsent = Some(cancelled.chain(oldest_first.into_iter().map(|waiting| waiting.submit(now))).collect());
         }
         let has_new_key = self.status.as_ref().is_none_or(|old| old.key != status.key);
         self.status = Some(status);
@@ -210,7 +210,7 @@ impl Waiting {
         self.ticket.waited_ms + millis(now - self.entered)
     }
 
-    fn hand_in(&mut self, now: Instant) -> Update {
+    fn submit(&mut self, now: Instant) -> Update {
         let ticket = PlayerTicket { waited_ms: self.waited_ms(now), ..self.ticket.clone() };
         self.ticket.is_repeated = true;
         Update::Entered(Box::new(ticket))
@@ -225,7 +225,7 @@ impl Waiting {
             self.seeker.presence.ping();
         }
         (std::mem::replace(&mut self.is_silent, is_silent) != is_silent)
-            .then(|| if is_silent { Update::Left(self.ticket.id.clone()) } else { self.hand_in(now) })
+            .then(|| if is_silent { Update::Left(self.ticket.id.clone()) } else { self.submit(now) })
     }
 
     fn send_progress(&mut self, status: Option<&Status>, clock: &Clock, now: Instant) {

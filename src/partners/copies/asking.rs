@@ -48,7 +48,7 @@ impl Partners {
 
     async fn keep_asking(&self, holder: &Partner, wanted: &Wanted, found: &mut Vec<Found>) -> Result<(), QuicError> {
         let attempts_max = if holder.peer().failed_dials() < FAILED_DIALS { ATTEMPTS_MAX } else { LAST_ATTEMPTS_MAX };
-        let mut in_vain = 0;
+        let mut failed_attempts = 0;
         loop {
             let (next_attempt, before) = (Instant::now() + ATTEMPT, found.len());
             // The dial continues in the background after this timeout.
@@ -58,8 +58,8 @@ impl Partners {
                 Err(_) => Err(late(holder)),
             };
             let Err(error) = asked else { return Ok(()) };
-            in_vain = if found.len() > before { 0 } else { in_vain + 1 };
-            if in_vain == attempts_max || !self.inner.roster.lock().is_online(holder.attribute()) {
+            failed_attempts = if found.len() > before { 0 } else { failed_attempts + 1 };
+            if failed_attempts == attempts_max || !self.inner.roster.lock().is_online(holder.attribute()) {
                 return Err(error);
             }
             sleep_until(next_attempt).await;

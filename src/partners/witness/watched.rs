@@ -51,9 +51,9 @@ struct Watched {
     address: String,
     count: watch::Sender<WitnessCount>,
     /// Whether the warning about an unreachable port was logged.
-    said_blocked: AtomicBool,
+    logged_blocked: AtomicBool,
     /// Whether the warning about a proxy was logged.
-    said_proxied: AtomicBool,
+    logged_proxied: AtomicBool,
 }
 
 /// Guard that decrements the witness count when dropped.
@@ -80,8 +80,8 @@ impl Partners {
             Some((host, _)) if listen.port() == 0 => format!("{host}:{}", listener.port()),
             _ => address,
         };
-        let (count, said_blocked, said_proxied) = Default::default();
-        let watched = Arc::new(Watched { manager, port: Port::new(), address, count, said_blocked, said_proxied });
+        let (count, logged_blocked, logged_proxied) = Default::default();
+        let watched = Arc::new(Watched { manager, port: Port::new(), address, count, logged_blocked, logged_proxied });
         tokio::join!(Arc::clone(&watched.port).serve(listener), watched.follow(self.chosen()), watched.log_shortages());
     }
 }
@@ -171,7 +171,7 @@ impl Watched {
 
     fn log_blocked(&self, witness: &Partner, reason: &str) {
         let (witness, address) = (&witness.server().server_id, &self.address);
-        if !self.said_blocked.swap(true, Ordering::Relaxed) {
+        if !self.logged_blocked.swap(true, Ordering::Relaxed) {
             warn!(
                 reason,
                 "server {witness} cannot connect to TCP {address}: open that port for fast failover. Until then failover \
@@ -182,7 +182,7 @@ impl Watched {
 
     fn log_proxied(&self, witness: &Partner) {
         let (witness, address) = (&witness.server().server_id, &self.address);
-        if !self.said_proxied.swap(true, Ordering::Relaxed) {
+        if !self.logged_proxied.swap(true, Ordering::Relaxed) {
             warn!(
                 "server {witness} reaches TCP {address} through a proxy, such as a sidecar: exclude that port from it for \
                  fast failover. Until then failover waits for the lease"
@@ -193,13 +193,13 @@ impl Watched {
     /// Logs when this server has enough witnesses, and when it has had too few for a while.
     async fn log_shortages(&self) {
         let (mut count, mut registration) = (self.count.subscribe(), self.manager.registrations());
-        let mut said_enough = None;
+        let mut logged_enough = None;
         while registration.wait_for(Option::is_some).await.is_ok() {
             let is_enough = timeout(SHORTAGE_MAX, count.wait_for(|count| count.watching >= WITNESSES)).await.is_ok();
-            if said_enough.replace(is_enough) != Some(is_enough) {
+            if logged_enough.replace(is_enough) != Some(is_enough) {
                 if is_enough {
                     info!("fast failover is active: two servers watch this process");
-                } else if !self.said_blocked.load(Ordering::Relaxed) && !self.said_proxied.load(Ordering::Relaxed) {
+                } else if !self.logged_blocked.load(Ordering::Relaxed) && !self.logged_proxied.load(Ordering::Relaxed) {
                     let witnesses = count.borrow().watching;
                     warn!(
                         witnesses,
