@@ -315,10 +315,29 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_message_leads_somewhere(texts in prop::collection::vec(r#"[\[\]{}0-9",a-zA-Z:]*"#, 0..20)) {
+        fn invalid_json_is_rejected_and_counted(
+            packets in prop::collection::vec((0..4_usize, r#"[\[\]{}0-9",a-zA-Z:]*"#), 0..20),
+        ) {
+            let cases = [("[0,7,", "error response"), ("[3,", "$error"), ("[8,", "no reply"), ("{", "no reply")];
             let mut sorter = Sorter::new(5);
-            for text in texts {
-                let _ = sort(&mut sorter, &text);
+            for (index, (case, junk)) in packets.into_iter().enumerate() {
+                let (prefix, expected) = cases[case];
+                // Valid JSON never ends in a colon.
+                let (reply, closes) = match sort(&mut sorter, &format!("{prefix}{junk}:")) {
+                    Action::Ignore("malformed") => (None, false),
+                    Action::Reply(reply) => (Some(reply), false),
+                    Action::GiveUp(reply) => (reply, true),
+                    other => panic!("unexpected action: {other:?}"),
+                };
+                let outcome = match reply {
+                    Some(Packet::Error { id, code: ErrorCode::InvalidRequest, .. }) if id == 7 => "error response",
+                    Some(Packet::Message { data, .. }) if data["type"] == "$error" => "$error",
+                    Some(other) => panic!("unexpected reply: {other:?}"),
+                    None => "no reply",
+                };
+                prop_assert_eq!((outcome, closes), (expected, index >= 5));
+                // A valid packet neither counts as malformed nor resets the count.
+                prop_assert_eq!(sort(&mut sorter, "[9]"), Action::Reply(Packet::Heartbeat));
             }
         }
     }
