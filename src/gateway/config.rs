@@ -21,7 +21,7 @@ impl FromStr for DuplicateJoinPolicy {
         match text {
             "auto-leave" => Ok(Self::AutoLeave),
             "reject" => Ok(Self::Reject),
-            other => Err(format!("{other:?} is no policy for a second join: use auto-leave or reject")),
+            other => Err(format!("{other:?} is not a policy for a second join: use auto-leave or reject")),
         }
     }
 }

@@ -205,7 +205,7 @@ fn readable_orders<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Ord
 
 fn read_item<T: DeserializeOwned>(item: &RawValue) -> Option<T> {
     let read = serde_json::from_str(item.get());
-    read.inspect_err(|error| log_limited!(warn, %error, "an item of a queue's message is left out")).ok()
+    read.inspect_err(|error| log_limited!(warn, %error, "skipped an undecodable item in a queue message")).ok()
 }
 
 /// Decoders of these messages, for fuzz tests.

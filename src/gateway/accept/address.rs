@@ -57,7 +57,7 @@ impl FromStr for AddressRange {
             let bits = bits.map_or(Some(most), |bits| bits.parse().ok()).filter(|bits| *bits <= most)?;
             Some(Self { address, bits })
         };
-        parsed().ok_or_else(|| format!("{text:?} is no range of addresses: write one such as 10.0.0.0/8 or 10.0.0.7"))
+        parsed().ok_or_else(|| format!("{text:?} is not an address range: write one such as 10.0.0.0/8 or 10.0.0.7"))
     }
 }
 

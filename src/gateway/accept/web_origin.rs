@@ -24,7 +24,7 @@ impl FromStr for WebOrigin {
         let origin = origin.strip_suffix('/').unwrap_or(&origin);
         let (scheme, host) = origin.split_once("://").unwrap_or_default();
         if scheme.is_empty() || host.is_empty() || host.contains(|c: char| c == '/' || c == '*' || c.is_whitespace()) {
-            return Err(format!("{text:?} is no origin of web pages: write one such as https://play.example.com"));
+            return Err(format!("{text:?} is not a web origin: write one such as https://play.example.com"));
         }
         let default_port = match scheme {
             "http" => ":80",

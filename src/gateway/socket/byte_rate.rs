@@ -33,7 +33,7 @@ impl ByteRate {
     }
 }
 
-#[allow(clippy::cast_precision_loss, reason = "the nearest is good enough")]
+#[allow(clippy::cast_precision_loss, reason = "rounding is harmless here")]
 fn time_of(bytes: usize, bytes_per_second: f64) -> Duration {
     Duration::from_secs_f64(bytes as f64 / bytes_per_second)
 }
