@@ -1,4 +1,4 @@
-//! What a game's author can do with rooms under `dev`.
+//! Room operations for the `dev` command.
 
 use serde_json::Value;
 use tokio::sync::oneshot;
@@ -20,15 +20,14 @@ impl DistributedRoomManager {
         self.parts.local.services.dev.get().is_some()
     }
 
-    /// What a room of this server would save now.
+    /// Returns the state that a local room would save now.
     pub(crate) async fn live_state(&self, room_id: &RoomId) -> Result<Value, RoomError> {
         let (reply, answer) = oneshot::channel();
         self.room(room_id).ok_or(RoomError::Ended)?.command(RoomCommand::Inspect { reply }).await?;
         answer.await.map_err(|_| RoomError::Ended)??.ok_or(RoomError::NothingToSave)
     }
 
-    /// Does to a room of this server what a failover does: a new epoch fences its task, and another task goes on from the
-    /// last snapshot.
+    /// Simulates a failover of a local room: a new epoch fences its task, and a new task restores the last snapshot.
     pub(crate) async fn crash(&self, room_id: &RoomId) -> Result<(), OrderError> {
         let running = self.server_epoch().zip(self.room(room_id));
         let (server, room) = running.ok_or_else(|| OrderError::RoomUnknown(room_id.clone()))?;

@@ -1,4 +1,4 @@
-//! Lets joins wait for a room to change its owner, and keeps them from servers whose process seems to have ended.
+//! Lets joins wait for a room's change of owner, and routes them away from servers suspected to be dead.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -13,7 +13,7 @@ use crate::{
     model::{RoomId, RoomRegistration, RoomState, ServerId},
 };
 
-/// How long a player waits for a room of a suspected server: longer than a suspicion lasts.
+/// Timeout for waiting on a room whose owner is suspected. Longer than any suspicion lasts.
 const VERDICT_MAX: Duration = Duration::from_secs(3);
 /// Time between two reads of a room's record; an event triggers a read at once.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -26,7 +26,7 @@ pub(crate) struct Handovers {
 }
 
 impl Handovers {
-    /// A room has moved or ended, or a server has gone offline.
+    /// Wakes the waiters after a room has moved or ended, or a server has gone offline.
     pub(super) fn notify(&self) {
         self.changes.send_replace(());
     }
@@ -50,7 +50,7 @@ impl Handovers {
         }
     }
 
-    /// Waits until the local record of a room is as wanted.
+    /// Waits until the room's local record satisfies `is_wanted`.
     pub(super) async fn wait_for_record(
         &self,
         adapter: &dyn DistributedAdapter,
@@ -66,7 +66,7 @@ impl Handovers {
             let Ok(Some(room)) = record else { return true };
             room.state != RoomState::Orphaned && !room.server_id.as_ref().is_some_and(|owner| self.is_suspect(owner))
         };
-        // After a timeout the next attempt finds out what holds.
+        // Ignore a timeout: the next join attempt reads the record again.
         let _ = timeout(VERDICT_MAX, self.wait_for_record(adapter, room_id, &is_settled)).await;
     }
 
@@ -87,7 +87,7 @@ impl Handovers {
 
 #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
 impl super::DistributedRoomManager {
-    /// Keeps players and new rooms from a server until the result is dropped, or the server is offline.
+    /// Routes players and new rooms away from a server until the guard is dropped or the server goes offline.
     pub(crate) fn suspect(&self, server_id: &ServerId) -> impl Drop + use<'_> {
         struct Suspicion<'a>(&'a Handovers, ServerId);
         impl Drop for Suspicion<'_> {
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_player_is_not_redirected_to_a_server_while_it_is_suspected() {
+    async fn redirect_waits_while_the_owner_is_suspected() {
         let [witness, owner] = two_servers().await;
         let room = owner.create(&RoomType::new("arena").unwrap(), Value::Null).await.unwrap();
         let suspicion = witness.suspect(&owner.options().server_id);

@@ -32,14 +32,14 @@ impl DistributedRoomManager {
                 _ => Ok(()),
             };
         }
-        // Also if the caller does not wait for the end.
+        // Resets the phase on an error, or if this future is dropped.
         let _again = StartAgain(local);
         local.adapter.connect().await?;
-        // Once this server is registered, others may give it a room and send that a message.
+        // Subscribe first: once this server is registered, it may be assigned rooms and receive their messages.
         let subscription = own_events(local.adapter.as_ref()).await;
         let granted = lease.register_first().await?;
         if !local.turn(Phase::Starting, Phase::Running) {
-            // It was stopped meanwhile.
+            // The manager was stopped meanwhile.
             let server = local.registered.send_replace(None);
             if let Some(server) = server {
                 local.adapter.unregister_server(&server).await?;
@@ -58,8 +58,8 @@ impl DistributedRoomManager {
 
     /// Stops and unregisters this server; the backend stays connected.
     ///
-    /// If `graceful`, it [drains](Self::drain) first. Otherwise every room is disposed of, together
-    /// with its snapshot, provided that this server's lease runs. Safe to call if the manager is stopped or has not started.
+    /// If `graceful`, it [drains](Self::drain) first. Otherwise every room is disposed of, together with its snapshot,
+    /// provided that this server's lease is valid. Safe to call if the manager is stopped or has not started.
     ///
     /// # Errors
     /// The backend's error if the server could not be unregistered; its lease then ends by itself.
@@ -83,7 +83,7 @@ impl DistributedRoomManager {
         local.services.releases.flush().await;
         local.cancel.cancel();
         let outcome = match server {
-            // Rooms that could not be given up keep their snapshots: this server stays registered until its lease ends.
+            // If any room could not be released, stay registered until the lease expires, so that its snapshot is kept.
             Some(server) if graceful => {
                 local.unless_lease_lost(self.parts.hosting.unregister_if_roomless(&server)).await
             }
@@ -96,7 +96,7 @@ impl DistributedRoomManager {
     }
 }
 
-/// Lets `start` be called again if it was not carried through.
+/// Guard that allows another `start` after a failed or cancelled one.
 struct StartAgain<'a>(&'a LocalServer);
 
 impl Drop for StartAgain<'_> {
@@ -114,8 +114,8 @@ async fn summarise_rooms(local: Arc<LocalServer>) {
 }
 
 impl Hosting {
-    /// Aborts the tasks of rooms that still run, without their last hooks. That is normal when a whole cluster stops: its
-    /// last nodes have no majority.
+    /// Aborts the tasks of rooms that still run, without their last hooks. This is normal when a whole cluster stops:
+    /// its last nodes have no majority.
     fn abort_rooms(&self) {
         for room in self.table.rooms() {
             log_limited!(warn, room = %room.id(), "a room could not be moved or parked: changes since its last snapshot are lost");
@@ -128,7 +128,7 @@ impl Hosting {
         let query = RoomQuery { server_id: Some(server.server_id.clone()), ..RoomQuery::default() };
         let mut left = 0;
         for room in self.local.adapter.rooms(&query, Consistency::Linearizable).await? {
-            // One that has panicked just now would have started again here.
+            // Park rooms that no longer run, such as a room waiting to restart after a panic.
             let has_ended = self.table.room(&room.room_id).is_none();
             let parked = RoomUpdate { state: Some(RoomState::Parked), ..RoomUpdate::default() };
             if !has_ended || self.local.adapter.update_room(&room.room_epoch(), parked).await.is_err() {

@@ -1,4 +1,4 @@
-//! This server as all parts of the manager see it: its backend, its phase and its registration.
+//! Server state shared by all parts of the manager: backend, lifecycle phase and registration.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,9 +19,9 @@ use crate::{
     util::task::spawn,
 };
 
-/// How long players wait for this server's lease after its end. Soon after that, others take over its rooms.
+/// How long after lease expiry a join waits for a renewal. Other servers take over the rooms soon afterwards.
 pub(super) const LEASE_PATIENCE: Duration = Duration::from_millis(500);
-/// The error for a player after that.
+/// The error that players get while this server has no lease.
 pub(super) const NO_LEASE: &str =
     "this server has lost its connection to the cluster: try again, or connect to another one";
 /// How long after the end of its lease a server still waits for the cluster.
@@ -35,7 +35,7 @@ pub(crate) enum Phase {
     New,
     Starting,
     Running,
-    /// It takes no new players, and its rooms move to other servers.
+    /// The server accepts no new players and migrates its rooms.
     Draining,
     Stopping,
     Stopped,
@@ -49,7 +49,7 @@ pub(crate) struct LocalServer {
     pub(super) phase: Mutex<Phase>,
     /// `None` while this server is not registered.
     pub(super) registered: watch::Sender<Option<ServerEpoch>>,
-    /// Sends the next heartbeat at once: the registration may be over.
+    /// Triggers an immediate heartbeat, to check whether the registration is still valid.
     pub(super) heartbeat_now: Notify,
     pub(super) cancel: CancellationToken,
 }
@@ -59,7 +59,7 @@ impl LocalServer {
         *self.phase.lock()
     }
 
-    /// Whether it has started and is not stopping.
+    /// Whether the manager has started and is not stopping.
     pub(crate) fn is_active(&self) -> bool {
         matches!(self.phase(), Phase::Running | Phase::Draining)
     }
@@ -68,7 +68,7 @@ impl LocalServer {
         self.phase() == Phase::Running && self.registered.borrow().is_some() && self.services.lease.may_act()
     }
 
-    /// Goes from one phase to another; `false` if it is in a third one.
+    /// Sets the phase to `to` if it is `from`; returns whether it did.
     pub(crate) fn turn(&self, from: Phase, to: Phase) -> bool {
         let mut phase = self.phase.lock();
         let turns = *phase == from;
@@ -87,13 +87,13 @@ impl LocalServer {
         spawn(self.cancel.clone().run_until_cancelled_owned(task).map(drop));
     }
 
-    /// What the registry is told of this server.
+    /// Builds this server's registration, including its room types.
     pub(crate) fn description(&self) -> NewServer {
         NewServer { room_types: self.types.specs(), ..self.options.registration() }
     }
 
-    /// Returns this server's registration if it takes new players now. On a busy machine its lease may be over for a moment:
-    /// that is waited for.
+    /// Returns this server's registration if it accepts new players. Waits out a brief lease expiry, which can happen
+    /// on a busy machine.
     pub(crate) async fn require_accepting(&self) -> Result<ServerEpoch, JoinError> {
         if self.phase() == Phase::Draining {
             return Err(JoinError::Unavailable("this server is draining: connect to another one".to_owned()));
@@ -101,7 +101,7 @@ impl LocalServer {
         self.require_serving().await
     }
 
-    /// The same for players that reconnect: a draining server still finds their rooms.
+    /// Like `require_accepting`, but also succeeds during a drain, so that players can reconnect.
     pub(crate) async fn require_serving(&self) -> Result<ServerEpoch, JoinError> {
         tokio::select! {
             biased;
@@ -133,7 +133,7 @@ impl LocalServer {
         self.services.lease.over_for(LEASE_LOST_AFTER).await;
     }
 
-    /// Pauses the rooms until a heartbeat that is sent from now on is acknowledged.
+    /// Pauses the rooms until a new heartbeat is sent and acknowledged.
     pub(crate) fn pause_until_confirmed(&self) {
         self.services.lease.revoke();
         self.heartbeat_now.notify_one();
@@ -158,7 +158,7 @@ impl LocalServer {
                 break;
             }
             match ask().await {
-                // This one was not sent, so the outcome is as unknown as before.
+                // The retry was not sent, so the outcome is still unknown.
                 Err(AdapterError::Unavailable(_)) => break,
                 known => answer = known,
             }

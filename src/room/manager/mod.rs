@@ -5,7 +5,7 @@
 //! rooms instead of one. The manager then carries out the result: it starts the room's task, or
 //! redirects the player. It never awaits while it holds a `parking_lot` lock.
 //!
-//! The manager itself only holds its parts. Each uses only those above it in this table.
+//! The manager itself only holds its parts. Each part uses only the parts above it in this table.
 //!
 //! | part | job |
 //! |---|---|
@@ -20,7 +20,7 @@
 //! | `room_messages` | passes messages from the cluster to their rooms |
 //! | `events` | reacts to the backend's events |
 //!
-//! The other files have public methods by subject: `lifecycle`, `players`, `operators`, `requests`, `dev`.
+//! The remaining files group the public methods by subject: `lifecycle`, `players`, `operators`, `requests`, `dev`.
 
 #[cfg(feature = "gateway")]
 mod dev;
@@ -96,7 +96,7 @@ use crate::{
     model::{PlayerId, RoomId, RoomQuery, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
 };
 
-/// How long a room that is to be parked waits for the work of its hooks at most.
+/// How long a room waits for its background work before it is parked.
 const WORK_PATIENCE: Duration = Duration::from_secs(5);
 
 /// Manages the rooms of one server. Cheap to clone.
@@ -116,7 +116,7 @@ struct Parts {
     groups: Arc<Groups>,
     lease: Arc<LeaseKeeper>,
     events: Arc<Events>,
-    /// Taken at the start.
+    /// Taken by `start`.
     release_writer: Mutex<Option<ReleaseWriter>>,
 }
 
@@ -141,7 +141,7 @@ impl DistributedRoomManager {
             standby: OnceLock::new(),
             dev: OnceLock::new(),
             snapshot_interval: options.snapshot_interval,
-            // The rest is for its last save.
+            // Leave half of the timeout for the room's final save.
             work_patience: WORK_PATIENCE.min(options.migration_timeout / 2),
         };
         let local = Arc::new(LocalServer {
@@ -189,7 +189,7 @@ impl DistributedRoomManager {
         self.define_as(name, config, Arc::new(move || Box::new(factory()))).map_err(invalid)
     }
 
-    /// `name`: the type under which the rooms are registered.
+    /// `name` is the type under which the rooms are registered.
     fn define_as(&self, name: RoomType, mut config: RoomConfig, factory: Factory) -> Result<(), String> {
         if config.flush_interval.is_zero() {
             config.flush_interval = self.options().flush_interval;
@@ -199,8 +199,8 @@ impl DistributedRoomManager {
         Ok(())
     }
 
-    /// Gives all rooms a value, such as a database; they get it with [`RoomContext::shared`](super::RoomContext::shared).
-    /// There is one for each type: a further one replaces it.
+    /// Shares a value, such as a database, with all rooms. Hooks read it with
+    /// [`RoomContext::shared`](super::RoomContext::shared). Replaces any earlier value of the same type.
     pub fn share<T: Send + Sync + 'static>(&self, value: T) {
         self.parts.local.services.shared.insert(value);
     }
@@ -215,12 +215,12 @@ impl DistributedRoomManager {
         &self.parts.local.adapter
     }
 
-    /// Whether this server takes new players: it is registered, its lease runs, and it is not draining.
+    /// Whether this server takes new players: it is registered, its lease is valid, and it is not draining.
     pub fn is_serving(&self) -> bool {
         self.parts.local.is_serving()
     }
 
-    /// Has the rooms stand still as if this process were stopped, or go on.
+    /// Pauses or resumes all rooms, to simulate a stopped process.
     pub(crate) fn hold(&self, held: bool) {
         self.parts.local.services.lease.hold(held);
     }
@@ -230,19 +230,19 @@ impl DistributedRoomManager {
         self.parts.local.registration()
     }
 
-    /// This server's registration and its changes; `None` while it has none.
+    /// Subscribes to this server's registration, which is `None` while the server is not registered.
     #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
     pub(crate) fn registrations(&self) -> watch::Receiver<Option<ServerEpoch>> {
         self.parts.local.registered.subscribe()
     }
 
-    /// Pauses the rooms until a heartbeat that is sent from now on is acknowledged.
+    /// Pauses the rooms until a new heartbeat is sent and acknowledged.
     #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
     pub(crate) fn pause_until_confirmed(&self) {
         self.parts.local.pause_until_confirmed();
     }
 
-    /// Has the rooms that start from now on copied. Only the first call counts.
+    /// Enables standby copies for rooms that start later. Only the first call has an effect.
     #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
     pub(crate) fn set_standby(&self, standby: Arc<dyn super::Standby>) {
         self.parts.local.services.standby.get_or_init(|| standby);
@@ -276,7 +276,7 @@ impl DistributedRoomManager {
     }
 
     /// The room of this server that a player is in. A seat that is [held beside others](Self::set_beside_other_seats)
-    /// counts only if it has no other.
+    /// is considered only if the player has no ordinary seat.
     pub fn player_room(&self, player_id: &PlayerId) -> Option<RoomHandle> {
         self.sessions().room(player_id).or_else(|| self.sessions().side_rooms(player_id).pop())
     }
@@ -297,7 +297,7 @@ impl DistributedRoomManager {
         single::send_to_room(self.parts.local.adapter.as_ref(), room_id, message_type, data, player_id).await
     }
 
-    /// The same for this crate's own messages, whose types and rooms are refused there.
+    /// Like `send_to_remote_room`, but allows internal message types and room ids.
     #[cfg(feature = "gateway")]
     pub(crate) async fn send_internal(&self, room_id: &RoomId, message_type: &str, data: Value) -> AdapterResult<()> {
         single::deliver(self.parts.local.adapter.as_ref(), room_id, message_type, data, None).await

@@ -1,10 +1,9 @@
-//! What operators want of rooms and players, wherever in the cluster they are.
+//! Cluster-wide operator commands for rooms and players.
 //!
-//! An order travels to the room's server as a message to the room, and this module carries it out there. That may fail
-//! silently, so whoever gives an order then waits until the registry shows what was ordered.
+//! An order is sent as a room message and executed on the room's owner. Delivery may fail silently, so the caller waits
+//! until the registry shows the result.
 //!
-//! A ban is a lock of the registry that nobody else takes: so it is kept as safely as all else, works on every backend, and
-//! ends by itself.
+//! A ban is stored as a registry lock, so it is durable, works on every backend and expires automatically.
 
 use std::{sync::Arc, time::Duration};
 
@@ -27,28 +26,28 @@ pub(super) const KICK: &str = "roomraft:kick";
 const ORDER_MAX: Duration = Duration::from_secs(5);
 /// How long to wait for a player to leave: if it is in a room, its server answers at once.
 const KICK_MAX: Duration = Duration::from_secs(2);
-/// How often a ban is tried while others set one for the same player, and the time between two attempts.
+/// Attempt limit and retry interval for a ban that races with other bans of the same player.
 const BAN_ATTEMPTS: usize = 20;
 const BAN_PAUSE: Duration = Duration::from_millis(50);
-/// Time between two looks at the registry if no event comes.
+/// Interval for polling the registry if no event arrives.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
-/// What an operator wants of a room.
+/// An operator's command to a room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RoomOrder {
-    /// It takes no new players.
+    /// Close the room to new players.
     Lock,
-    /// It takes new players again.
+    /// Open the room to new players again.
     Unlock,
-    /// It ends for good; its players are told the reason, and its state is deleted.
+    /// End the room permanently, notify its players and delete its state.
     Dispose {
-        /// Why, for its players.
+        /// The reason sent to the players.
         reason: String,
     },
-    /// It goes on on another server, with its players.
+    /// Migrate the room and its players to another server.
     Move {
-        /// That server.
+        /// The target server.
         to: ServerId,
     },
 }
@@ -60,7 +59,7 @@ pub enum OrderError {
     /// There is no such room.
     #[error("there is no room {0}: `roomraft rooms` lists them")]
     RoomUnknown(RoomId),
-    /// The registry does not show it yet. It may still happen.
+    /// The registry did not show the result in time. The order may still take effect.
     #[error("room {0} has not done it within {seconds} s: the log of its server may say why", seconds = ORDER_MAX.as_secs())]
     NotSeen(RoomId),
     /// The backend refuses or does not answer.
@@ -69,7 +68,7 @@ pub enum OrderError {
 }
 
 impl RoomOrder {
-    /// Whether a room's record shows that this was carried out; `None`: the room is gone.
+    /// Whether the record shows the order's result. `record` is `None` if the room is gone.
     fn is_done(&self, record: Option<&RoomRegistration>) -> bool {
         match (self, record) {
             (Self::Dispose { .. }, record) => record.is_none(),
@@ -82,10 +81,10 @@ impl RoomOrder {
 }
 
 impl DistributedRoomManager {
-    /// Has a room carry out an order, on whichever server it runs, and returns once the registry shows it.
+    /// Sends an order to a room on any server, and waits until the registry shows the result.
     ///
     /// # Errors
-    /// [`OrderError`]; after `NotSeen` and `Backend` it may still happen.
+    /// [`OrderError`]; after `NotSeen` and `Backend` the order may still take effect.
     pub async fn order(&self, room_id: &RoomId, order: &RoomOrder) -> Result<(), OrderError> {
         let adapter = self.adapter();
         let unknown = || OrderError::RoomUnknown(room_id.clone());
@@ -119,7 +118,7 @@ impl DistributedRoomManager {
             .ok_or_else(|| AdapterError::Unavailable("this server is not registered: ask another one".to_owned()))?;
         let claim = RoomClaim { claimant, room: record.room_epoch() };
         let claimed = match adapter.claim_room(claim.clone()).await {
-            // Only now: from then on others may try to restore it as well.
+            // Clear the failure only when needed, because that also lets other servers try to restore the room.
             Err(AdapterError::Rejected(Rejection::RoomFailed { .. })) => {
                 adapter.retry_room(&record.room_id).await?;
                 adapter.claim_room(claim).await?
@@ -130,8 +129,8 @@ impl DistributedRoomManager {
         adapter.unregister_room(&claimed.room_epoch(), reason).await
     }
 
-    /// Removes a player from its room, on whichever server that runs; `None` if it is in no room. It may join again: see
-    /// [`ban`](Self::ban).
+    /// Removes a player from its room on any server. Returns the room's id, or `None` if the player is in no room. The
+    /// player may join again: see [`ban`](Self::ban).
     ///
     /// # Errors
     /// The backend's error.
@@ -145,8 +144,8 @@ impl DistributedRoomManager {
         Ok(left.await)
     }
 
-    /// Lets no player with this id join a room, for a time; a further ban replaces it. The player stays in the room that it
-    /// is in: see [`kick`](Self::kick). It means something only where a login says who a player is.
+    /// Bans a player id from joining rooms for `length`, replacing any earlier ban. The player stays in its current
+    /// room: see [`kick`](Self::kick). A ban is only effective if player ids come from logins.
     ///
     /// # Errors
     /// The backend's error.
@@ -156,7 +155,7 @@ impl DistributedRoomManager {
             if self.adapter().acquire_lock(&ban_key(player_id), length).await?.is_some() {
                 return Ok(());
             }
-            // Somebody else has set one in between: the last one counts.
+            // Another caller set a ban meanwhile. Retry, so that the last ban wins.
             sleep(BAN_PAUSE).await;
         }
         Err(AdapterError::Unavailable(format!("others change the ban of {player_id} all the time: try again")))
@@ -174,7 +173,8 @@ impl DistributedRoomManager {
         }
     }
 
-    /// For how much longer a player may not join, as this server knows it; `None` if it may.
+    /// Returns the remaining time of a player's ban, or `None` if there is no ban. Uses a local read, which may be
+    /// stale.
     ///
     /// # Errors
     /// The backend's error.
@@ -188,7 +188,7 @@ fn ban_key(player_id: &PlayerId) -> String {
     format!("roomraft:ban:{player_id}")
 }
 
-/// The first thing that `find` makes of an event; `None` if there is none in time.
+/// Waits for the first event that `find` maps to `Some`. Returns `None` on timeout.
 pub(super) async fn wait_for<T>(
     events: &mut EventStream,
     limit: Duration,

@@ -9,21 +9,21 @@ use crate::{
     routing::{LoadBalancedRouter, Router},
 };
 
-/// The options of a [`DistributedRoomManager`](super::DistributedRoomManager): a server's part in its cluster.
+/// The options of a [`DistributedRoomManager`](super::DistributedRoomManager).
 #[derive(Debug, Clone)]
 pub struct ManagerOptions {
     /// This server's unique name. Default a random one.
     pub server_id: ServerId,
     /// The host that players are redirected to; a `ws://` or `wss://` prefix is kept. Default empty: a
-    /// [`Server`](crate::server::Server) takes the address on which it listens, or if it listens on all, the one by which
-    /// this machine reaches others. Without a `Server` it is `127.0.0.1`.
+    /// [`Server`](crate::server::Server) uses its listen address, or the machine's outbound address if it listens on
+    /// all interfaces. Without a `Server` it is `127.0.0.1`.
     pub server_address: String,
     /// The port that players are redirected to. Default 0: a [`Server`](crate::server::Server) takes the port on which
     /// it listens.
     pub server_port: u16,
     /// Time between heartbeats; shorter if the backend's lease requires it. Default 5 s.
     pub heartbeat_interval: Duration,
-    /// How long messages to players wait for others in rooms that say nothing else in
+    /// How long messages to players are buffered in rooms that do not set
     /// [`RoomConfig::flush_interval`](crate::room::RoomConfig::flush_interval). Default zero.
     pub flush_interval: Duration,
     /// Time between snapshots of a room whose state has changed; zero = none. Default 30 s.
@@ -32,12 +32,12 @@ pub struct ManagerOptions {
     pub migration_timeout: Duration,
     /// Whether this server takes over rooms that lost their server. Default true.
     pub enable_failover: bool,
-    /// The most rooms that this server runs. Default 100.
+    /// Maximum number of rooms on this server. Default 100.
     pub capacity: u32,
     /// Free-form attributes of the server. Default none.
     pub metadata: Metadata,
-    /// The release of the game: a room that older releases could not restore is tried again by a newer one. Added to the
-    /// attributes as `release`. Default the time at which this program was built, in seconds since 1970.
+    /// The game's release number. A newer release retries rooms that older releases could not restore. Added to the
+    /// metadata as `release`. Defaults to the executable's modification time, in seconds since 1970.
     pub release: u64,
     /// Where the server is; added to its attributes as `region`, `latitude` and `longitude`. Default unknown.
     pub place: Place,
@@ -81,7 +81,7 @@ impl ManagerOptions {
         Ok(Self { server_id, server_address, server_port, ..Self::default() })
     }
 
-    /// What the registry is told of this server; it serves no room types yet.
+    /// Builds this server's registration, without room types.
     pub(super) fn registration(&self) -> NewServer {
         let release = Metadata::EMPTY.with("release", Some(self.release.into()));
         let metadata = self.place.written_to(&self.metadata);

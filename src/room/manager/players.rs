@@ -27,15 +27,15 @@ impl DistributedRoomManager {
 
     /// Removes a player from its room, and returns when `on_leave` has run. Does nothing if it is in no room here.
     ///
-    /// The registry learns of it within about 50 ms; a join by id on this server waits for that.
+    /// The registry is updated within about 50 ms. A join by id on this server waits for that update.
     pub async fn leave(&self, player_id: &PlayerId, reason: &str) {
         if let Some(room) = self.player_room(player_id) {
             room.take_out(player_id, Leaver::Anybody, reason).await;
         }
     }
 
-    /// Removes a player that has come anew, by `connection`, from the room that it is in here, unless that is the room
-    /// `except`. If another connection had its seat, that is told.
+    /// Removes a player who is joining on `connection` from its current local room, unless that room is `except`.
+    /// Notifies the connection that had the seat, if it is a different one.
     #[cfg(feature = "gateway")]
     pub(crate) async fn displace(&self, player_id: &PlayerId, connection: ConnectionId, except: Option<&RoomId>) {
         if let Some(room) = self.sessions().room(player_id).filter(|room| Some(room.id()) != except) {
@@ -62,7 +62,8 @@ impl DistributedRoomManager {
         room.command(RoomCommand::Message { player_id: player_id.clone(), message: Box::new(message) }).await
     }
 
-    /// Sends something to a room that has moved; `false` if that fails. The room drops it if the player has come back.
+    /// Forwards an item to a migrated room; returns `false` on failure. The room drops the item if the player has
+    /// already reconnected.
     #[cfg(feature = "gateway")]
     pub(crate) async fn forward(&self, room_id: &RoomId, item: Forwarded) -> bool {
         forward(self.adapter().as_ref(), room_id, item).await

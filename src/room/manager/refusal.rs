@@ -29,7 +29,7 @@ pub(super) fn refusal(error: AdapterError) -> JoinError {
     }
 }
 
-/// With the text of `@esengine/server`.
+/// The error text matches `@esengine/server`.
 pub(super) fn room_not_open(room_id: &RoomId) -> JoinError {
     JoinError::NotFound(format!("room {room_id} not found or is full/locked"))
 }

@@ -12,11 +12,11 @@ use crate::{
     util::task::spawn,
 };
 
-/// The kind of the event that asks for it.
+/// Event kind of the request to free a seat.
 pub(super) const LEAVE: &str = "roomraft:leave";
 /// The kind of the event by which a server reports that it has freed the seat.
 const LEFT: &str = "roomraft:left";
-/// How long to wait for that report. None comes if the player has no seat.
+/// Timeout for the `LEFT` event. No event is sent if the player has no seat.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl DistributedRoomManager {
@@ -44,7 +44,7 @@ pub(super) fn carry_out(local: &Arc<LocalServer>, request: &EventPayload) {
     let Some(room) = local.services.sessions.room(&player_id) else { return };
     let (local, request) = (Arc::clone(local), request.clone());
     spawn(async move {
-        // Stands for the caller's connection, so that the one that has the seat gets `$left`.
+        // Use a placeholder connection for the caller, so that the seated connection gets `$left`.
         let (caller, _) = Connection::new(1);
         room.take_out(&player_id, Leaver::Newcomer(caller.id()), "left").await;
         local.services.releases.flush().await;

@@ -1,4 +1,4 @@
-//! Requests of the program to rooms.
+//! Requests to rooms from code outside any room.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ impl DistributedRoomManager {
     /// `timeout`, also while the room moves or fails over. A timeout of more than an hour counts as an hour.
     ///
     /// # Errors
-    /// [`RequestError`] says whether the room has handled the request. If the future is dropped, that is unknown.
+    /// [`RequestError`] says whether the room has handled the request. If the future is dropped, the outcome is
+    /// unknown.
     pub async fn request<T: DeserializeOwned>(
         &self,
         target: impl AsRef<str>,

@@ -14,7 +14,7 @@ use crate::{
     util::{log_limit::log_limited, task::spawn},
 };
 
-/// For how many rooms the registry is asked at once. Beyond that, all events wait.
+/// Maximum number of concurrent room lookups. At the limit, all event handling waits.
 const STARTS_MAX: usize = 256;
 
 pub(super) struct RoomMessages {
@@ -38,7 +38,7 @@ impl RoomMessages {
             }
             return log_limited!(warn, room = %room_id, message_type, "a remote message was dropped: the room is starting");
         }
-        // Servers may share a handle.
+        // Check the recipient, because several servers may share one adapter.
         let is_for_here = event.server_id.as_ref().is_none_or(|owner| *owner == self.hosting.local.options.server_id);
         if self.hand_over(room_id, message_type, data, player_id.as_ref()) || !is_for_here {
             return;
@@ -55,12 +55,13 @@ impl RoomMessages {
         });
     }
 
-    /// The sender may have given this server the room, or learnt of its claim, before this server has started it.
+    /// Starts the room for a message. A message can arrive before this server has noticed that it owns the room.
     async fn start(&self, room_id: &RoomId) -> AdapterResult<()> {
         let local = &self.hosting.local;
         let Some(record) = local.adapter.room(room_id, Consistency::Linearizable).await? else { return Ok(()) };
         match local.registration() {
-            // It has fallen asleep while the message was on its way. Sent again, the message could be too late every time.
+            // The room fell asleep while the message was in flight. Wake it here: a resend could lose the same race
+            // every time.
             Some(server) if record.is_asleep() && self.hosting.table.returns_messages(room_id) => {
                 self.hosting.claim(&server, record.room_epoch()).await.map(drop)
             }
@@ -78,7 +79,7 @@ impl RoomMessages {
         }
     }
 
-    /// `false` if the room does not run here.
+    /// Delivers a message; returns `false` if the room does not run here.
     fn hand_over(&self, room_id: &RoomId, message_type: &str, data: &Value, player_id: Option<&PlayerId>) -> bool {
         let Some(room) = self.hosting.table.room(room_id).filter(|room| !room.core().returns_messages()) else {
             return false;

@@ -27,14 +27,14 @@ pub(super) struct Definition {
 #[derive(Default)]
 pub(super) struct RoomTypes {
     types: RwLock<BTreeMap<RoomType, Definition>>,
-    /// Whether the registry has yet to be told of a change.
+    /// Whether a change still has to be written to the registry.
     pub(super) has_changed: AtomicBool,
-    /// The types that are open to queues alone.
+    /// The room types that are restricted to matchmaking queues.
     pub(super) queue_types: RwLock<BTreeSet<RoomType>>,
 }
 
 impl RoomTypes {
-    /// `name`: the type under which the rooms are registered.
+    /// `name` is the type under which the rooms are registered.
     pub(super) fn define(&self, name: RoomType, definition: Definition) -> Result<(), String> {
         if let Some(problem) = definition.config.problem() {
             return Err(problem);
@@ -64,7 +64,7 @@ impl RoomTypes {
         room_types.into_iter().flatten().find(|room_type| self.definition(room_type).is_some())
     }
 
-    /// Refuses a type that is open to queues alone.
+    /// Rejects a room type that is restricted to matchmaking queues.
     pub(super) fn check_open(&self, room_type: &RoomType) -> Result<(), JoinError> {
         let room_type = room_type.defined();
         if self.queue_types.read().contains(&room_type) {

@@ -1,4 +1,4 @@
-//! Takes, confirms and frees seats in the registry, also where the outcome of a command is unknown.
+//! Takes, confirms and frees seats in the registry, including after commands with an unknown outcome.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ use crate::{
 
 /// Time between attempts to find out whether a seat was granted.
 const SEAT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// How many seats are asked for at the same time. On Raft they share a commit.
+/// Maximum number of concurrent seat requests. On Raft they share a commit.
 const REQUESTS_MAX: usize = 128;
 
 /// Where a player's seat is.
@@ -130,7 +130,7 @@ impl Seats {
         answer
     }
 
-    /// The seats that were granted, and the first refusal.
+    /// Requests the seats. Returns the grants and the first error.
     pub(crate) async fn take_seats(&self, requests: &[SeatRequest]) -> (Vec<SeatGrant>, Option<AdapterError>) {
         let (mut grants, mut failure) = (Vec::new(), None);
         for requests in requests.chunks(REQUESTS_MAX) {
@@ -147,7 +147,8 @@ impl Seats {
         (grants, failure)
     }
 
-    /// Frees seats in a room of any server. Nobody must know their ids yet. If this fails, they expire.
+    /// Frees seats in a room on any server. Only for seats whose ids were not handed out yet. On failure the seats
+    /// expire.
     pub(crate) async fn free_unused_seats(&self, grants: &[SeatGrant]) {
         let Some(owner) = grants.first().and_then(|grant| grant.room.server_id.as_ref()) else { return };
         let Ok(Some(owner)) = self.local.adapter.server(owner).await else { return };
@@ -165,7 +166,7 @@ impl Seats {
         }
     }
 
-    /// Reads the record first, since a refused command costs a commit too.
+    /// Reserves a seat if the room is open. Reads the record first, because a rejected command also costs a commit.
     pub(crate) async fn reserve_if_open(
         &self,
         seat: &SeatRequest,

@@ -1,4 +1,4 @@
-//! Tells when to read the list of servers again, for those who keep a view of it.
+//! Schedules refreshes for components that cache the server list.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,14 +13,13 @@ use crate::{
     model::DistributedEvent,
 };
 
-/// The shortest time between two reads of the list, for each server in it. So the registry gets as many reads a second
-/// from a large fleet as from a small one.
+/// Minimum interval between reads, per listed server. Keeps the total read rate independent of the fleet's size.
 const PAUSE_PER_SERVER: Duration = Duration::from_millis(5);
-/// The time after a failed read.
+/// Retry delay after a failed read.
 const RETRY: Duration = Duration::from_millis(500);
 
 pub(crate) enum ServerChange {
-    /// A server has come, is draining, or has gone.
+    /// A server has joined, is draining, or has left.
     Event(Arc<DistributedEvent>),
     /// Read the list, then call [`ServerChanges::was_read`].
     ReadDue,
@@ -39,13 +38,13 @@ impl DistributedRoomManager {
 
     pub(crate) fn server_changes(&self) -> ServerChanges {
         let events = self.server_events();
-        // A manager that starts later reports that by an item.
+        // If the manager has not started yet, its start sends an item that triggers the first read.
         ServerChanges { events, is_outdated: self.server_epoch().is_some(), next_read: Instant::now() }
     }
 }
 
 impl ServerChanges {
-    /// All events that have arrived come before a read.
+    /// Waits for the next change. Returns all pending events before `ReadDue`.
     pub(crate) async fn next(&mut self) -> ServerChange {
         loop {
             tokio::select! {
@@ -61,7 +60,7 @@ impl ServerChanges {
         }
     }
 
-    /// `servers`: the length of the list.
+    /// Schedules the next read. `servers` is the length of the list that was read.
     pub(crate) fn was_read(&mut self, servers: AdapterResult<usize>) {
         let servers = servers.inspect_err(|error| tracing::debug!(%error, "the servers could not be read")).ok();
         let pause = servers.map_or(RETRY, |servers| PAUSE_PER_SERVER * u32::try_from(servers).unwrap_or(u32::MAX));

@@ -25,12 +25,12 @@ pub(crate) struct NewMatch {
     pub(crate) room_type: RoomType,
     pub(crate) options: Value,
     pub(crate) metadata: Metadata,
-    /// Those of each player.
+    /// One entry per player.
     pub(crate) preferences: Vec<Preferences>,
 }
 
 impl DistributedRoomManager {
-    /// Creates a room on the server that is best for all, with all these seats held; or leaves nothing behind.
+    /// Creates a room on the best server for the group and holds all the seats. Removes the room on failure.
     pub(crate) async fn create_match(
         &self,
         new: &NewMatch,
@@ -83,7 +83,7 @@ impl DistributedRoomManager {
         Err(error)
     }
 
-    /// Removes the player of a seat from a match on this server; `false` if the seat has none.
+    /// Kicks the player on a seat of a local match; returns `false` if the seat has no player.
     pub(crate) fn kick_from_seat(&self, room_id: &RoomId, seat_id: SeatId) -> bool {
         let Some(room) = self.room(room_id) else { return false };
         let player = room.core().player_on_seat(seat_id);
@@ -96,12 +96,12 @@ impl DistributedRoomManager {
         self.parts.groups.seats.free_held_seat(&room, seat_id).await
     }
 
-    /// The matches of a queue that start on this server from now on, new or restored.
+    /// Subscribes to a queue's matches that are created or restored on this server.
     pub(crate) fn watch_matches(&self, queue: &str) -> mpsc::UnboundedReceiver<StartedMatch> {
         self.parts.hosting.match_watchers.watch(queue)
     }
 
-    /// From now on, only queues create rooms of this type and give seats in them.
+    /// Restricts a room type: only matchmaking queues may create its rooms and assign their seats.
     pub(crate) fn keep_for_queues(&self, room_type: RoomType) {
         self.parts.local.types.queue_types.write().insert(room_type);
     }
@@ -111,7 +111,7 @@ impl DistributedRoomManager {
         Some(self.parts.local.types.definition(room_type)?.config.max_players)
     }
 
-    /// The address under which players know this server.
+    /// The address at which players reach this server.
     pub(crate) fn player_address(&self) -> String {
         self.options().registration().player_address()
     }

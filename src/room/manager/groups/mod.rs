@@ -1,8 +1,7 @@
-//! Rooms for people who know each other: private ones, and seats for a group.
+//! Private rooms and seat reservations for groups.
 //!
-//! A group gets all its seats or none. They are taken together in a room that has enough of them: if somebody else was
-//! faster, those that were granted are given back, and a new room is made. Each player then has a session token for a seat
-//! from which it seems to be away; so it comes to its room as everybody comes back to one.
+//! A group gets all its seats or none. If another join fills the room first, the granted seats are released and a new
+//! room is created. Each player gets a session token for its seat, and enters the room with an ordinary reconnect.
 
 #[cfg(feature = "gateway")]
 pub(super) mod matches;
@@ -35,22 +34,22 @@ use crate::{
 };
 
 impl DistributedRoomManager {
-    /// Takes seats for several players in one room, of this server or another one: for all of them or for none. If this
-    /// future is dropped, that still completes, and the seats fall free after their time.
+    /// Reserves seats for several players in one room on any server, either for all of them or for none. If this future
+    /// is dropped, the reservation still completes, and the seats expire after the hold time.
     ///
     /// A request that is repeated on this manager within its hold time gets the same seats. A player who is in the room
     /// already gets no second seat there.
     ///
     /// # Errors
-    /// [`JoinError::Invalid`] if the group is empty, names a player twice, is larger than the room, or is in it with
-    /// tokens that this server does not know; else as
-    /// [`join`](Self::join). After a timeout, seats on other servers may be held until their time is over.
+    /// [`JoinError::Invalid`] if the group is empty, names a player twice, is larger than the room, or is already in
+    /// the room with tokens that this server does not know; otherwise as [`join`](Self::join). After a timeout, seats
+    /// on other servers may be held until they expire.
     pub async fn reserve(&self, request: GroupRequest) -> Result<GroupSeats, JoinError> {
         self.reserve_near(request, Vec::new()).await
     }
 
-    /// The same on the server that is [best for all](crate::guide::routing#the-server-for-a-group) players, given the
-    /// preferences of each. A new room there is preferred to an open one further away.
+    /// Like `reserve`, but uses the server that is [best for all](crate::guide::routing#the-server-for-a-group)
+    /// players, given the preferences of each. A new room there is preferred to an open one further away.
     ///
     /// # Errors
     /// As [`reserve`](Self::reserve).
@@ -79,7 +78,7 @@ impl Groups {
         Self { seats: Seats { local: Arc::clone(&local) }, local, hosting, placement, recent: RecentGroups::default() }
     }
 
-    /// `request` has its players sorted. `earlier`: the response to an equal request.
+    /// The players in `request` must be sorted. `earlier` is the response to an identical earlier request.
     async fn reserve_group(
         &self,
         request: &GroupRequest,
@@ -102,7 +101,7 @@ impl Groups {
             servers.is_empty() || servers.iter().any(|near| room.server_id.as_ref() == Some(near))
         };
         for attempt in 0..ROOMS_TRIED_MAX {
-            // Groups that have collided would all find the same open room again, so each makes its own.
+            // Create a new room on a retry, or groups that collided would pick the same open room again.
             let open =
                 if request.private || attempt > 0 { None } else { self.placement.room_for(request, is_near).await? };
             let is_new = open.is_none();
@@ -134,8 +133,8 @@ impl Groups {
         Err(JoinError::Unavailable("every room that was found had just been filled: try again".to_owned()))
     }
 
-    /// Takes seats for those who are not in the room yet, and returns the tokens of all; `None` if the group needs another
-    /// room.
+    /// Reserves seats for the players not yet in the room. Returns all players' tokens, or `None` if the group needs
+    /// another room.
     async fn complete_group(
         &self,
         server: &ServerEpoch,
@@ -161,8 +160,8 @@ impl Groups {
         }
     }
 
-    /// The session tokens of all players; `None` if the room takes no more of them. A token in `issued` is used again, so that
-    /// the registry returns its seat if that is still held.
+    /// Reserves the seats and returns their session tokens, or `None` if the room cannot take all players. A token in
+    /// `issued` is used again, so that the registry returns its seat if that is still held.
     async fn seat_group(
         &self,
         server: &ServerEpoch,
@@ -192,13 +191,13 @@ impl Groups {
         if let Some(grant) = here.last() {
             self.hosting.ensure_running(server, &grant.room)?;
         }
-        // A seat on this server is joined at once; until its player comes, it is away.
+        // The registry marks local seats as joined at once. Mark them as away until their players connect.
         let away_ms = if failure.is_none() { millis(hold) } else { 0 };
         for grant in here {
             self.local.services.releases.release(room_id.clone(), grant.seat.seat_id, away_ms);
         }
         if failure.is_some() {
-            // A player who has a token already may be taking that seat.
+            // Keep seats whose tokens were issued earlier: their players may be joining right now.
             elsewhere.retain(|grant| !issued.contains_key(&grant.seat.player_id));
             self.seats.free_unused_seats(&elsewhere).await;
         }

@@ -1,4 +1,4 @@
-//! Keeps a repeated request for a group's seats from giving its players second seats.
+//! Deduplicates group reservations, so that a retry does not reserve a second set of seats.
 //!
 //! The registry has only hashes of session tokens. The tokens themselves are known to the server that has issued them, for
 //! as long as it holds the seats, and to the room's server once the players are in.
@@ -28,7 +28,7 @@ pub(super) type Tokens = BTreeMap<PlayerId, String>;
 pub(super) type RecentGroups = Mutex<HashMap<[u8; 32], Arc<tokio::sync::Mutex<Option<GroupSeats>>>>>;
 
 impl Groups {
-    /// Takes seats for a group, or returns those of an equal request whose hold time still runs.
+    /// Reserves seats for a group, or returns the seats of an identical request that are still held.
     pub(super) async fn reserve_once(
         self: &Arc<Self>,
         request: Public<GroupRequest>,
@@ -57,7 +57,7 @@ impl Groups {
         seats
     }
 
-    /// Those of `players` who are in a room, each with its token if the room runs here and knows it.
+    /// Returns the `players` that are in the room, with their tokens if the room is local and knows them.
     pub(super) async fn seated(
         &self,
         room_id: &RoomId,

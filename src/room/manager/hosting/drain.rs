@@ -26,14 +26,15 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// How many rooms move at the same time, at least and at most; the others keep running until their turn. With fewer at a
-/// time each is silent for a shorter while.
+/// Lower and upper bound on concurrent migrations. Other rooms keep running meanwhile. Lower concurrency shortens each
+/// room's pause.
 const PARALLEL: (usize, usize) = (2, 8);
-/// One more at a time for so many rooms, so that a full server is drained in time.
+/// Concurrency grows by one per this many rooms, so that a full server drains in time.
 const ROOMS_FOR_ONE_MORE: usize = 64;
-/// Then a room no longer waits for its turn: those before it wait for work of their hooks, or for a server that is silent.
+/// Timeout for a migration permit, after which the room moves anyway. The permit holders may be stuck on background
+/// work or an unresponsive server.
 const TURN_MAX: Duration = Duration::from_secs(1);
-/// To how many servers a room is offered, one after the other, before it is parked.
+/// Maximum number of servers that a room is offered to before it is parked.
 const ROUNDS: usize = 3;
 
 impl DistributedRoomManager {
@@ -137,7 +138,7 @@ impl Drain {
         }
     }
 
-    /// Saves and parks rooms, and notes what became of each.
+    /// Saves and parks rooms, and records each outcome.
     async fn park_rooms(&self, rooms: &[RoomHandle], drained: &mut BTreeMap<RoomId, DrainedRoom>) {
         for room in rooms {
             room.stop(Stop::Park);
@@ -160,7 +161,7 @@ impl Drain {
     }
 }
 
-/// What became of a room that has ended on this server.
+/// The drain outcome of a room that has ended on this server.
 fn fate(room: &RoomHandle) -> RoomFate {
     match room.core().ended.get() {
         Some(Ended::Parked | Ended::Asleep | Ended::GivenUp(_)) => RoomFate::Parked,

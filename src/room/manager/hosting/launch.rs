@@ -25,12 +25,12 @@ use crate::{
 };
 
 impl Hosting {
-    /// Returns the running room of a record that this server owns, and starts it if it does not run
-    /// yet. `None` if that ownership has ended here. `server`: the registration under which the record was asked for.
+    /// Returns the running room of a record that this server owns, and starts it if it does not run yet. `None` if that
+    /// ownership has ended here. `server` is the registration under which the record was requested.
     ///
     /// # Errors
-    /// If this server does not serve the type, or that registration is over: an answer that was long on its way must not
-    /// start a room that another server has by now.
+    /// If this server does not serve the type, or the registration has ended. A delayed reply must not start a room
+    /// that another server now owns.
     pub(crate) fn ensure_running(
         self: &Arc<Self>,
         server: &ServerEpoch,
@@ -39,7 +39,7 @@ impl Hosting {
         self.ensure_running_from(server, record, None)
     }
 
-    /// The same with the record's snapshot, if that was read already.
+    /// Like `ensure_running`, but can use a snapshot that was already read.
     pub(super) fn ensure_running_from(
         self: &Arc<Self>,
         server: &ServerEpoch,
@@ -51,7 +51,7 @@ impl Hosting {
             return Err(JoinError::Unavailable(unknown));
         };
         let admission = self.table.admit(&record.room_epoch(), |has_run| {
-            // Whoever ends a registration stops the rooms in the table after that, so none is missed.
+            // No room is missed: a registration is always cleared before the rooms in the table are stopped.
             let is_registered = self.local.registered.borrow().as_ref() == Some(server);
             is_registered.then(|| self.prepare(record, definition, how_to_start(record, snapshot, has_run)))
         });
@@ -130,8 +130,8 @@ impl Hosting {
     }
 }
 
-/// A room that has never run is created; any other one is restored. `has_run`: under this ownership, so the record may be
-/// older than its last save.
+/// Decides whether to create or restore a room. `has_run` means that the room already ran under this epoch, so the
+/// record may be older than its last save.
 fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, SavedLogins)>, has_run: bool) -> Start {
     let keeps_empty = record.seat_count == 0;
     if record.state != RoomState::Creating {
@@ -150,7 +150,7 @@ fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, Saved
     Start::Create { options, keeps_empty }
 }
 
-/// The options of a new room as its record has them, until it is created.
+/// Serializes a new room's options, which its record stores until the room is created.
 pub(crate) fn options_text(options: &Value) -> String {
     if options.is_null() { String::new() } else { options.to_string() }
 }

@@ -1,4 +1,4 @@
-//! Tells a queue of its matches that start on this server.
+//! Notifies a matchmaking queue when one of its matches starts on this server.
 
 use std::collections::HashMap;
 
@@ -13,7 +13,7 @@ use crate::{
 /// A match that has started on this server.
 pub(crate) struct StartedMatch {
     pub(crate) room: RoomHandle,
-    /// `false` if it was restored.
+    /// `false` if the match was restored.
     pub(crate) is_new: bool,
 }
 
@@ -31,7 +31,7 @@ impl MatchWatchers {
         if let Some(queue) = record.metadata.queue()
             && let Some(watcher) = self.0.lock().get(queue)
         {
-            // Nobody listens once the server has stopped.
+            // The receiver is gone once the server has stopped.
             let _ = watcher.send(StartedMatch { room: room.clone(), is_new: record.state == RoomState::Creating });
         }
     }

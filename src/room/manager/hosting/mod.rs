@@ -1,4 +1,4 @@
-//! The rooms that run on this server: starts them, takes them over, moves them, and keeps them in line with the registry.
+//! The rooms that run on this server: starts them, takes them over, moves them, and reconciles them with the registry.
 
 pub(super) mod drain;
 pub(super) mod launch;
@@ -28,12 +28,12 @@ pub(crate) struct Hosting {
     pub(super) table: Arc<RoomTable>,
     #[cfg(feature = "gateway")]
     pub(super) match_watchers: match_watchers::MatchWatchers,
-    /// Starts the next comparison with the registry at once.
+    /// Triggers an immediate reconciliation with the registry.
     pub(super) compare_now: Notify,
     /// Starts a claim of rooms that have no owner.
     pub(super) claim_now: Notify,
     comparison_due: AtomicBool,
-    /// Set from before this server reserves its places for rooms without an owner until after it has released them.
+    /// Set while this server may have capacity reserved for ownerless rooms.
     reserving: AtomicBool,
 }
 
@@ -51,7 +51,7 @@ impl Hosting {
         }
     }
 
-    /// Brings the next comparison forward, where they are rare.
+    /// Schedules an early reconciliation on backends that reconcile rarely.
     pub(super) fn compare_soon(&self) {
         self.comparison_due.store(true, Ordering::Release);
     }

@@ -1,4 +1,4 @@
-//! Finds out who owns a room, and acts on it: claims a parked room, starts an own one, stops a lost one.
+//! Looks up a room's owner, then claims the room if parked, starts it if owned, or stops it if lost.
 
 use std::sync::Arc;
 
@@ -55,7 +55,7 @@ impl Hosting {
     ) -> Result<Option<Owner>, JoinError> {
         let is_hopeless = |failure: &&RoomFailure| !may_try(failure, self.local.options.release, server.epoch);
         if let Some(failure) = record.failure.as_ref().filter(is_hopeless) {
-            // Its players ask again and again: the registry need not refuse each of them.
+            // Refuse locally, so that the players' repeated attempts do not load the registry.
             let failed = Rejection::RoomFailed { room_id: record.room_id.clone(), reason: failure.reason.clone() };
             return Err(refusal(AdapterError::Rejected(failed)));
         }
@@ -92,8 +92,8 @@ impl Hosting {
 
     /// Starts a room that was placed on this server, perhaps by another one.
     pub(crate) async fn start_if_placed_here(self: &Arc<Self>, record: &RoomRegistration) -> AdapterResult<()> {
-        // A room without a seat was placed by somebody who is about to take one. Started now, it would wait for its first
-        // player for ever; the next comparison starts it if need be.
+        // If the room has no seats yet, its creator is about to take one. Started now, the room would wait indefinitely
+        // for its first player. The next reconciliation starts it if needed.
         let is_wanted = record.seat_count > 0 || record.room_type.is_single() || record.has_sleep_note();
         match self.local.registration().filter(|server| record.server_id.as_ref() == Some(&server.server_id)) {
             Some(server) if is_wanted && !self.table.has_ended(&record.room_id, record.epoch) => {
@@ -103,8 +103,8 @@ impl Hosting {
         }
     }
 
-    /// Starts a room that this server owns. If it has already ended here, the registry is told so: after a failover Redis
-    /// may have forgotten it, and that another server has the room.
+    /// Starts a room that this server owns. If the room already ended here, parks or unregisters it instead: a Redis
+    /// failover may have lost the write that ended or moved the room.
     pub(crate) async fn start_or_clear(
         self: &Arc<Self>,
         server: &ServerEpoch,
@@ -113,7 +113,7 @@ impl Hosting {
         match self.ensure_running(server, record) {
             Ok(Some(_)) => Ok(()),
             Ok(None) => {
-                // The list may be older than the room's end.
+                // Read the record again: it may predate the room's end.
                 let present = self.local.adapter.room(&record.room_id, Consistency::Linearizable).await?;
                 let present = present.filter(|present| present.epoch == record.epoch && present.server_id.is_some());
                 let Some(room) = present.map(|present| present.room_epoch()) else { return Ok(()) };

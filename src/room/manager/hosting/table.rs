@@ -21,8 +21,7 @@ use crate::{
 /// How many ended rooms are remembered.
 const OVER_KEPT: usize = 4_096;
 
-/// The rooms of this server by id, and the ownerships that have ended here. So an outdated record
-/// does not start a room a second time.
+/// The local rooms by id. Also remembers ended ownerships, so that a stale record cannot start a room twice.
 #[derive(Debug, Default)]
 pub(crate) struct RoomTable {
     inner: Mutex<Inner>,
@@ -31,12 +30,12 @@ pub(crate) struct RoomTable {
 #[derive(Debug, Default)]
 struct Inner {
     rooms: HashMap<RoomId, Entry>,
-    /// Each with whether the room is kept, for this server or another one.
+    /// Ended ownerships. The value is `true` if the room itself still exists.
     over: HashMap<RoomEpoch, bool>,
     over_in_order: VecDeque<RoomEpoch>,
-    /// The last ones whose late messages are sent again.
+    /// Recently ended rooms whose late messages must be resent.
     returning: VecDeque<RoomId>,
-    /// The last ownerships that have stopped here and may start again.
+    /// Recently stopped ownerships that may restart here.
     interrupted: VecDeque<RoomEpoch>,
 }
 
@@ -44,7 +43,7 @@ struct Inner {
 struct Entry {
     handle: RoomHandle,
     waitlist: Arc<Waitlist>,
-    /// None until its task has been spawned.
+    /// `None` until the room's task is spawned.
     task: Option<AbortHandle>,
 }
 
@@ -56,14 +55,15 @@ pub(crate) enum Admission<T> {
     New(RoomHandle, T),
     /// This ownership has ended here.
     Over,
-    /// Nothing was prepared.
+    /// `prepare` returned `None`.
     Refused,
 }
 
 impl RoomTable {
-    /// Returns the running room of this ownership, or adds a new one that `prepare` makes, if it makes one. That is told whether
-    /// the ownership has run here before. The task must not be spawned under the table's lock: a runtime that is shutting down
-    /// drops the task at once, and a dropped task removes its room from the table, which takes the lock.
+    /// Returns the running room of this ownership, or adds the room that `prepare` returns. The argument of `prepare`
+    /// is whether the ownership has run here before. The task must not be spawned under the table's lock: a runtime
+    /// that is shutting down drops the task at once, and a dropped task removes its room from the table, which takes
+    /// the lock.
     pub(crate) fn admit<T>(
         &self,
         room: &RoomEpoch,
@@ -124,12 +124,12 @@ impl RoomTable {
         self.inner.lock().over.contains_key(&RoomEpoch { room_id: room_id.clone(), epoch })
     }
 
-    /// Whether this ownership has ended here, but not the room.
+    /// Whether this ownership has ended here while the room still exists.
     pub(crate) fn is_kept(&self, room: &RoomEpoch) -> bool {
         self.inner.lock().over.get(room).is_some_and(|is_kept| *is_kept)
     }
 
-    /// Whether [`RoomCore::returns_messages`] holds for a room that has ended here, or did so not long ago.
+    /// Whether [`RoomCore::returns_messages`] is true for a room that is ending or recently ended here.
     pub(crate) fn returns_messages(&self, room_id: &RoomId) -> bool {
         let inner = self.inner.lock();
         inner.rooms.get(room_id).is_some_and(|entry| entry.handle.core().returns_messages())
@@ -153,8 +153,8 @@ impl RoomTable {
             inner.returning.push_front(core.room_id.clone());
             inner.returning.truncate(OVER_KEPT);
         }
-        // A lost room is not remembered: it may start again under the same ownership, for example after its
-        // snapshot could not be read. Nor is one that a panic has ended.
+        // A lost or panicked room is not marked as ended. It may restart under the same epoch, for example after a
+        // failed snapshot read.
         if let Some(ended) = core.ended.get()
             && !matches!(ended, Ended::Lost(_) | Ended::Panicked(_))
         {

@@ -1,7 +1,7 @@
-//! Joins of a room that is full or locked in the registry, but perhaps not for long.
+//! Queues joins for a room that the registry shows as full or locked, but that may soon have a free seat.
 //!
-//! The registry counts a seat before `on_join` has accepted its player, and for a moment after the player has left. Only
-//! the room's own server knows better. There such joins wait in order, until a seat is free or the room is really closed.
+//! The registry counts a seat before `on_join` has accepted its player, and for a moment after the player has left.
+//! Only the owner knows the true count, so joins queue on the owner until a seat is free or the room is really closed.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,9 +19,9 @@ use crate::{
     },
 };
 
-/// How long a join waits in all.
+/// Total timeout for a queued join.
 const WAIT_MAX: Duration = Duration::from_secs(5);
-/// How long it waits for players who have seats but do not arrive.
+/// How long a join waits for players who have seats but do not arrive.
 const IDLE_MAX: Duration = Duration::from_secs(1);
 /// Time between two reads of the room's record. Only the first join in the queue reads it.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -29,9 +29,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The joins of one room that are not decided yet.
 #[derive(Debug, Default)]
 pub(crate) struct Waitlist {
-    /// How many have a seat and wait for `on_join`.
+    /// Number of joins that have a seat and wait for `on_join`.
     pending: Mutex<usize>,
-    /// The queue of those without a seat, with the time at which a join was last seen to make progress.
+    /// Joins without a seat queue on this mutex. The value is the last time any join made progress.
     queue: tokio::sync::Mutex<Option<Instant>>,
 }
 
@@ -57,14 +57,14 @@ impl Waitlist {
         *self.pending.lock() > 0
     }
 
-    /// Whether the room itself takes no players; `None` while `on_join` may still refuse one.
+    /// Whether the running room is full or locked; `None` while `on_join` may still refuse a player.
     fn is_closed(&self, room: &RoomHandle) -> Option<bool> {
         // The lock is held so that no join begins between the two checks.
         let pending = self.pending.lock();
         (*pending == 0).then(|| room.is_locked() || room.core().is_full())
     }
 
-    /// Takes a seat in a room of this server after the registry has refused one, if one becomes free.
+    /// Waits for a free seat in a local room after the registry has refused the join.
     pub(crate) async fn wait_for_seat(
         &self,
         seats: &Seats,

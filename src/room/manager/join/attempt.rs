@@ -1,4 +1,4 @@
-//! Joins: one attempt to get a seat in a room here, or a redirect.
+//! A single join attempt, which results in a local seat or a redirect.
 
 use serde_json::Value;
 
@@ -59,8 +59,8 @@ impl DistributedRoomManager {
         self.join(JoinRequest::new(target, player_id, connection)).await
     }
 
-    /// The same as [`join_or_create`](Self::join_or_create), under its name in `@esengine/server`:
-    /// every join searches the whole cluster.
+    /// Alias of [`join_or_create`](Self::join_or_create), under its name in `@esengine/server`: every join searches the
+    /// whole cluster.
     ///
     /// # Errors
     /// As [`join`](Self::join).
@@ -113,7 +113,7 @@ impl Joins {
             if let Some(token) = Box::pin(resumable_session(&room, &seat.player_id)).await {
                 return Box::pin(self.try_reconnect(&token, None, player, round)).await;
             }
-            // A player who has lost its seat in a match gets no other one.
+            // A player who lost its seat in a match does not get a new one.
             if join.request.reservation.and_then(SeatId::team).is_none() {
                 let waitlist = self.hosting.table.waitlist(room.id()).ok_or_else(|| room_not_open(room.id()))?;
                 found = Box::pin(waitlist.wait_for_seat(&self.seats, &seat, &room)).await;
@@ -151,7 +151,7 @@ impl Joins {
         attempt
     }
 
-    /// Lets a player watch a room, or the oldest one of a type.
+    /// Adds a spectator to the given room, or to the oldest room of a type.
     pub(super) async fn try_watch(&self, join: &mut Join, player: &Requester, server: &ServerEpoch) -> Attempt {
         const ENDED: &str = "the room has just ended here: try again";
         self.placement.resolve_single(&mut join.request.target).await?;
@@ -185,7 +185,7 @@ impl Joins {
         self.enter_room(&room, player, SessionToken::random(SeatId::random()), command, ENDED).await
     }
 
-    /// Another room for a player who wants any one of a type and was refused: an open one, or else a new one.
+    /// Finds or creates another room after a join by type was refused.
     pub(super) async fn other_room(&self, join: &mut Join, policy: &mut Policy) -> Option<RoomId> {
         let Some(JoinTarget::Type { room_type, options, metadata }) = join.wanted.as_deref() else { return None };
         let wanted = GroupRequest { metadata: metadata.clone(), ..GroupRequest::new(room_type.clone(), Vec::new()) };
@@ -201,8 +201,8 @@ impl Joins {
     }
 }
 
-/// The session token of a player who is in this full or locked room. A restored room lacks the tokens of those who have
-/// not come back yet: such a player is removed, unless the room is locked, so that it can take its own seat again.
+/// Returns the session token of a player who is already in this full or locked room. A restored room has no token for a
+/// player who has not reconnected. Unless the room is locked, that player is removed to free a seat for its new join.
 async fn resumable_session(room: &RoomHandle, player_id: &PlayerId) -> Option<String> {
     // A room that is being restored does not know its players yet.
     tokio::time::timeout(END_LIMIT, room.begun()).await.ok()?.ok()?;

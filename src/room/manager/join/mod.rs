@@ -1,7 +1,7 @@
-//! The one loop that brings a player into a room: to join, to watch or to reconnect, here or on another server.
+//! The retry loop for all joins, spectator joins and reconnects, to local and remote rooms.
 //!
-//! `attempt` and `reconnect` each make a single attempt, and [`Policy`] decides what follows one that fails. The player's
-//! gateway relays and waits.
+//! `attempt` and `reconnect` each make a single attempt, and [`Policy`] decides what to do after a failure. Relaying
+//! and waiting are delegated to the player's gateway.
 
 mod attempt;
 mod named;
@@ -52,20 +52,20 @@ pub(super) struct Joins {
     shortcut_pause: ShortcutPause,
 }
 
-/// Attempts in a row on this server. They go on even if it begins to drain: that may be why a room has ended.
+/// Consecutive attempts on this server. Attempts continue during a drain, because the drain may have ended the room.
 struct Round {
     server: ServerEpoch,
     began: Instant,
-    /// The seat in a room that has ended before it let the player in. The next attempt asks for the same one.
+    /// A seat in a room that ended before admitting the player. The next attempt requests the same seat.
     left_behind: Option<(RoomId, SessionToken)>,
     /// Keeps the player from joining twice at once.
     _joining: Option<Joining>,
-    /// Whether the player names the room that it is in.
+    /// Whether the player is joining the room that it is already in.
     is_rejoin: bool,
 }
 
 impl DistributedRoomManager {
-    /// Gets a player a seat, a redirect or a refusal. Only a reconnect or a watcher's request may be cancelled.
+    /// Seats, redirects or refuses a player. Cancel-safe only for reconnects and spectators.
     #[cfg(feature = "gateway")]
     pub(crate) async fn enter(
         &self,
@@ -75,7 +75,7 @@ impl DistributedRoomManager {
         self.parts.joins.enter(request, gateway).await
     }
 
-    /// The same without a gateway, in a task of its own: it completes even if this future is dropped.
+    /// Runs the join loop without a gateway in a spawned task, so that it completes even if this future is dropped.
     async fn enter_to_the_end(&self, request: EntryRequest) -> Result<JoinOutcome, JoinError> {
         let parts = Arc::clone(&self.parts);
         let task = spawn_detached(async move { parts.joins.enter(request, &mut NoGateway).await });
@@ -85,7 +85,7 @@ impl DistributedRoomManager {
         }
     }
 
-    /// Whether a join gives a seat that is held beside others.
+    /// Whether the join is for a side seat, which a player holds in addition to its other seats.
     #[cfg(feature = "gateway")]
     pub(crate) async fn gives_side_seat(
         &self,
@@ -144,7 +144,7 @@ impl Joins {
         }
     }
 
-    /// One attempt: by the shortcut to a distant room if that works, otherwise here, and then at the server of a redirect.
+    /// Makes one attempt: tries the shortcut first, then this server, then the redirect's target.
     async fn attempt(
         &self,
         request: &mut EntryRequest,
@@ -161,7 +161,7 @@ impl Joins {
         {
             return gateway.relay(&mut request.goal, redirect).await;
         }
-        // Routers and adapters may be the game's own, so it may panic.
+        // Catch panics: the game may supply its own router or adapter.
         let here = AssertUnwindSafe(self.attempt_here(request, round)).catch_unwind().await;
         let redirect = match here
             .unwrap_or_else(|_| Err(JoinError::Internal("the join has panicked".to_owned()).into()))
@@ -182,7 +182,7 @@ impl Joins {
         gateway.relay(&mut request.goal, redirect).await
     }
 
-    /// Leaves a round in `kept` if, and only if, a room has ended.
+    /// Makes one attempt on this server. Stores the round in `kept` only if the room ended during the attempt.
     async fn attempt_here(&self, request: &mut EntryRequest, kept: &mut Option<Round>) -> Attempt {
         let EntryRequest { goal, player, .. } = request;
         let mut round = match kept.take() {
@@ -204,7 +204,7 @@ impl Joins {
         attempt
     }
 
-    /// Asks a room to let a player in. `ended`: the error for the player if no room stays long enough.
+    /// Asks a room to admit a player. `ended` is the error text to use if the room ends first.
     async fn enter_room(
         &self,
         room: &RoomHandle,
@@ -299,7 +299,7 @@ impl Joins {
             _ if !sessions.has_side_types() => None,
             None => room_type.cloned(),
             Some(room_id) if let Some(room) = self.hosting.table.room(room_id) => Some(room.room_type().clone()),
-            // It may not exist yet.
+            // A single or named room may not exist yet.
             Some(room_id) if let Some(room_type) = self.local.types.type_by_name(room_id) => Some(room_type),
             Some(room_id) => {
                 let record = self.local.adapter.room(room_id, Consistency::Linearizable).await;

@@ -1,4 +1,4 @@
-//! Finds a seat for one attempt to join: a reserved one, one in a named room, or one in any room of a type.
+//! Finds a seat for one join attempt: by reservation, by room id or by room type.
 
 use serde_json::Value;
 
@@ -24,7 +24,7 @@ impl Joins {
     pub(super) async fn find_seat(&self, seat: &SeatRequest, join: &mut Join) -> Result<Found, JoinError> {
         match (&join.request.target, join.request.reservation) {
             (JoinTarget::Room(room_id), Some(seat_id)) => match self.take_reserved(seat, room_id, seat_id).await {
-                // If it has ended since the seat was reserved, it is created again.
+                // Recreate a single or named room that has ended since the reservation.
                 Ok(Err(_)) | Err(JoinError::NotFound(_))
                     if seat_id.team().is_none() && self.local.types.type_by_name(room_id).is_some() =>
                 {
@@ -59,7 +59,7 @@ impl Joins {
 
     /// Takes a seat in any open room of a type, or in a new one.
     async fn reserve_any(&self, seat: &SeatRequest, room_type: RoomType, join: &mut Join) -> Result<Found, JoinError> {
-        // Who was on its way to a private room gets into no other.
+        // A join for a private room never falls back to another room.
         if room_type.is_private() {
             return Err(JoinError::NotFound("the private room is full, locked or gone".to_owned()));
         }
@@ -111,8 +111,8 @@ impl Joins {
         }
     }
 
-    /// Takes the seat that was held when the player was redirected, or another one in that room if it is gone. The inner
-    /// error is the room's type, if the player needs another room.
+    /// Takes the seat that was held when the player was redirected, or another seat in that room if the reservation is
+    /// gone. The inner error is the room's type, if the player needs another room.
     async fn take_reserved(
         &self,
         seat: &SeatRequest,
@@ -150,7 +150,7 @@ impl Joins {
     }
 }
 
-/// What the registry is asked for; without candidate servers, since those are the router's.
+/// Converts a join target for the registry. The router adds the candidate servers later.
 pub(super) fn seat_target(target: &JoinTarget) -> SeatTarget {
     match target {
         JoinTarget::Room(room_id) => SeatTarget::Room(room_id.clone()),
@@ -170,8 +170,8 @@ fn with_plan(seat: SeatRequest, plan: Plan) -> SeatRequest {
     SeatRequest { target, ..seat }
 }
 
-/// The type in the id of a room that is gone, if a server serves it. Who was invited to a private room must not meet
-/// strangers elsewhere, so that has none.
+/// Derives a served room type from the id of a room that no longer exists. Returns `None` for a private room, so that
+/// invited players are not placed with strangers.
 fn served_type(room_id: &RoomId, servers: &[ServerRegistration]) -> Option<RoomType> {
     room_id.possible_types().find(|room_type| servers.iter().any(|server| server.room_types.contains_key(room_type)))
 }
@@ -182,7 +182,7 @@ mod tests {
     use crate::model::{Epoch, NewServer, RoomTypeSpec, ServerId};
 
     #[test]
-    fn the_id_of_a_room_that_is_gone_names_a_type_that_is_served() {
+    fn served_type_is_derived_from_the_room_id() {
         let room_type = |name: &str| RoomType::new(name).expect("a valid type");
         let room_types = ["arena", "race#1"].map(|name| (room_type(name), RoomTypeSpec::default())).into();
         let new = NewServer::new(ServerId::new("s1").expect("a valid id"), "127.0.0.1", 1);

@@ -1,8 +1,8 @@
 //! Saves a commit when a player is relayed to a distant server.
 //!
-//! Normally the gateway reserves a seat and the room's server confirms it: two commits. If the local registry shows which
-//! room the player would get, the gateway can relay it there at once, and that server takes the seat in one commit. A wrong
-//! guess costs more than a right one saves, so guessing pauses after each.
+//! Normally the gateway reserves a seat and the room's server confirms it: two commits. If the local registry shows
+//! which room the player would get, the gateway can relay it there at once, and that server takes the seat in one
+//! commit. A wrong guess costs more than a right one saves, so guessing pauses after a wrong guess.
 
 use std::time::Duration;
 
@@ -23,9 +23,9 @@ use crate::{
     routing::Plan,
 };
 
-/// Between servers that are nearer than this, a commit is not worth a guess.
+/// Below this round-trip time, saving a commit is not worth a guess.
 const ROUND_TRIP_MIN: Duration = Duration::from_millis(25);
-/// A guess scans the rooms of a type, so there is none in a cluster with more rooms than this.
+/// Guessing is disabled above this many rooms in the cluster, because a guess scans all rooms of a type.
 const ROOMS_MAX: u64 = 5_000;
 /// How many rooms with free seats a guess considers: the oldest may be parked, or on a draining server.
 const OPEN_ROOMS_MAX: usize = 32;
@@ -36,7 +36,7 @@ const PAUSE: Duration = Duration::from_secs(5);
 pub(super) type ShortcutPause = Mutex<Option<Instant>>;
 
 impl Joins {
-    /// Has the player relayed to its most likely room; `None` if the usual way must be taken.
+    /// Relays the player to its most likely room. Returns `None` to fall back to the normal join path.
     pub(super) async fn try_shortcut(
         &self,
         request: &mut EntryRequest,
@@ -89,7 +89,7 @@ impl Joins {
             preferences: preferences.clone(),
             ..RoutingRequest::new(player_id.clone())
         };
-        // A router that goes by nearness prefers a new room nearby to an open one far away.
+        // A proximity router prefers a new room nearby to an open one far away.
         if !matches!(self.placement.plan(routing, &servers), Plan::Anywhere(_)) {
             self.pause_shortcut();
             return None;

@@ -1,4 +1,4 @@
-//! Tells whether the rooms' threads still run tasks.
+//! Detects when the rooms' runtime stops running tasks.
 
 use std::time::Duration;
 
@@ -6,21 +6,21 @@ use tokio::{runtime::Handle, task::JoinHandle, time::Instant};
 
 use crate::util::task::boxed;
 
-/// How long the rooms' threads may do nothing before this server sends no more heartbeats.
+/// This server stops sending heartbeats once the rooms' runtime has stalled for this long.
 pub(super) const STUCK_AFTER: Duration = Duration::from_secs(5);
 
-/// What the rooms' threads have done since the last look.
+/// The health of the rooms' runtime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Threads {
-    /// They work, or have not been silent for long.
+    /// The runtime runs tasks, or has stalled only briefly.
     Turn,
-    /// They have done nothing for [`STUCK_AFTER`].
+    /// The runtime has stalled for [`STUCK_AFTER`].
     Stuck,
-    /// Their runtime was shut down.
+    /// The runtime was shut down.
     Gone,
 }
 
-/// Watches the runtime that the rooms run on: it is given an empty task, and the next one once that has run.
+/// Probes the rooms' runtime by spawning one empty task at a time.
 pub(super) struct Pulse {
     rooms: Handle,
     probe: JoinHandle<()>,
@@ -34,7 +34,7 @@ impl Pulse {
         Self { rooms, probe, looked: Instant::now(), silence: Duration::ZERO }
     }
 
-    /// Looks at the threads; called once in each `period`.
+    /// Checks the probe. Call once per `period`.
     pub(super) async fn look(&mut self, period: Duration) -> Threads {
         let passed = self.looked.elapsed();
         self.looked = Instant::now();
@@ -49,8 +49,8 @@ impl Pulse {
     }
 }
 
-/// The silence after `passed` more time without a sign. While the whole process was paused nobody could give one, so a
-/// long gap between two looks counts as two periods only.
+/// Adds `passed` to the stall time, capped at two periods, so that a pause of the whole process is not taken for a
+/// stall.
 fn longer(silence: Duration, passed: Duration, period: Duration) -> Duration {
     silence + passed.min(period * 2)
 }
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_paused_process_does_not_take_its_threads_for_stuck() {
+    fn process_pause_does_not_count_as_a_stall() {
         let period = Duration::from_millis(200);
         assert_eq!(longer(Duration::ZERO, Duration::from_mins(1), period), period * 2);
         let silence = (0..25).fold(Duration::ZERO, |silence, _| longer(silence, period, period));

@@ -19,9 +19,9 @@ use crate::{
     routing::{Plan, best_for_group},
 };
 
-/// Time between two attempts to remove a room that was placed in vain.
+/// Retry interval for removing an unused room.
 const TAKE_BACK_PAUSE: Duration = Duration::from_secs(1);
-/// How many open rooms are looked at for a group.
+/// Maximum number of open rooms considered for a group.
 const ROOMS_MAX: usize = 1_000;
 
 impl Placement {
@@ -39,7 +39,7 @@ impl Placement {
         Ok(servers)
     }
 
-    /// An open public room with enough free seats: one of this server, or else the oldest.
+    /// Finds an open public room with enough free seats. Prefers a local room, then the oldest.
     pub(crate) async fn room_for(
         &self,
         request: &GroupRequest,
@@ -73,7 +73,7 @@ impl Placement {
         let request = RoutingRequest {
             room_type: Some(registered.clone()),
             preferences: preferences.clone(),
-            // Nobody in particular: the router only looks at the preferences.
+            // Placeholder id: the router only uses the preferences.
             ..RoutingRequest::new(PlayerId::new("new-room").map_err(|error| JoinError::Internal(error.to_string()))?)
         };
         let room = NewRoom { options: options_text(options), ..NewRoom::new(registered, RoomTypeSpec::default()) };
@@ -112,8 +112,8 @@ impl Placement {
         Ok(None)
     }
 
-    /// Removes a room that was placed in vain. While the backend is away, it goes on trying in the background: a public room
-    /// waits for its first player without a limit.
+    /// Removes a room that was placed but not used. Retries in the background while the backend is unavailable, because
+    /// a public room would wait indefinitely for its first player.
     pub(crate) async fn take_back(&self, room: &RoomRegistration) {
         let (adapter, room) = (Arc::clone(&self.local.adapter), room.room_epoch());
         if adapter.unregister_room(&room, "nobody came").await.is_err_and(|error| error.is_temporary()) {
@@ -124,7 +124,7 @@ impl Placement {
                         Ok(Some(found)) if found.epoch == room.epoch && found.seat_count == 0 => {
                             adapter.unregister_room(&room, "nobody came").await
                         }
-                        // Somebody has come since.
+                        // The room is gone, or is in use after all.
                         found => found.map(drop),
                     };
                     if !removed.is_err_and(|error| error.is_temporary()) {
@@ -140,7 +140,7 @@ pub(crate) fn free_seats(room: &RoomRegistration) -> usize {
     usize::try_from(room.max_players.saturating_sub(room.seat_count)).unwrap_or(usize::MAX)
 }
 
-/// What makes the router choose the first of these servers.
+/// Builds preferences that make the router choose the first of these servers.
 pub(crate) fn preferring(servers: &[ServerId]) -> Preferences {
     Preferences { preferred_server_id: servers.first().cloned(), ..Preferences::default() }
 }

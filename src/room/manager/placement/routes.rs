@@ -1,4 +1,4 @@
-//! Says where a player should go, without reserving a seat.
+//! Routes a player without reserving a seat.
 
 use crate::{
     adapter::{AdapterResult, Consistency, Freshness, server_list},
@@ -8,7 +8,7 @@ use crate::{
 };
 
 impl DistributedRoomManager {
-    /// Says where a player should go. Nothing is reserved, so the seat may be taken when the player arrives.
+    /// Returns where a player should go. Nothing is reserved, so the seat may be taken when the player arrives.
     pub async fn route(&self, request: &RoutingRequest) -> AdapterResult<RoutingResult> {
         let (adapter, own) = (self.adapter(), &self.options().server_id);
         if let Some(room_id) = &request.room_id {
@@ -54,7 +54,6 @@ fn route_to_tier(
     route_to_open_room(&rooms, own).or_else(|| best.map(|server| route_to_new_room(Some(server), own)))
 }
 
-/// Where one room is.
 fn route_to_room(room: &RoomRegistration, own: &ServerId) -> RoutingResult {
     match &room.server_id {
         Some(owner) if owner == own => RoutingResult::Local { room_id: room.room_id.clone() },
@@ -65,13 +64,12 @@ fn route_to_room(room: &RoomRegistration, own: &ServerId) -> RoutingResult {
     }
 }
 
-/// An open room: one of this server, or else the oldest.
+/// Routes to an open room. Prefers a local room, then the oldest.
 fn route_to_open_room(rooms: &[RoomRegistration], own: &ServerId) -> Option<RoutingResult> {
     let here = rooms.iter().find(|room| room.server_id.as_ref() == Some(own));
     here.or_else(|| rooms.iter().find(|room| room.server_id.is_some())).map(|room| route_to_room(room, own))
 }
 
-/// A new room, on the best candidate.
 fn route_to_new_room(best: Option<&ServerRegistration>, own: &ServerId) -> RoutingResult {
     match best {
         Some(server) if server.server_id == *own => RoutingResult::Create,

@@ -49,7 +49,7 @@ impl DistributedRoomManager {
 }
 
 impl Placement {
-    /// The record of the single room of this name, which is registered now if there is none. `None` if no server defines it.
+    /// Returns a single room's record, registering the room if needed. Returns `None` if no server defines it.
     pub(crate) async fn ensure_single(&self, name: &RoomId) -> Result<Option<RoomRegistration>, JoinError> {
         let is_defined = self.local.types.defines_single(name);
         let freshness = if is_defined { Freshness::Current } else { Freshness::Cached };

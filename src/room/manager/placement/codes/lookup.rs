@@ -1,4 +1,4 @@
-//! Finds a private room by its code in any case, with spaces or dashes, with or without the room type.
+//! Finds a private room by its code. Ignores case, spaces and dashes; the room type is optional.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::{
 };
 
 impl DistributedRoomManager {
-    /// The id of the private room that `typed` stands for; `typed` itself if a room has that id, or none has that code.
+    /// Resolves a typed code to a private room's id. Returns `typed` unchanged if it is a room's id or matches no code.
     pub(crate) async fn resolve_code(&self, typed: &RoomId) -> AdapterResult<RoomId> {
         let Some((prefix, code)) = split(typed.as_str()) else { return Ok(typed.clone()) };
         let adapter = self.adapter().as_ref();
