@@ -1,8 +1,8 @@
-//! What becomes of a room after one of its hooks has panicked.
+//! Recovers a room after a hook has panicked.
 //!
-//! Its state may be half changed, so it goes on from its last snapshot: the room ends here, still owned by this server, and
-//! starts again as soon as a player comes back, or the server finds that it does not run. Its players come back as after a
-//! crash of the server. If that happens too often, the room is kept for a newer release of the game.
+//! The state may be inconsistent, so the room restarts from its last snapshot. The task ends, but this server keeps
+//! ownership. The next reconnect or reconciliation restarts the room, and players reconnect as after a server crash.
+//! After too many panics, the room is parked until a newer release of the game runs.
 
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -22,12 +22,12 @@ use crate::{
 };
 
 impl RoomActor {
-    /// Decides how the room ends here. `reason`: the panic.
+    /// Decides how the room ends here. `reason` is the panic message.
     pub(super) async fn after_panic(&mut self, reason: String) -> Ended {
         if !self.core().begun.is_cancelled() {
             return Ended::Failed(reason);
         }
-        // What the failed hook has sent is rolled back with the state.
+        // Discard the failed hook's output along with its state.
         while self.receivers.effects.try_recv().is_ok() {}
         self.gate.drop_last_hook();
         self.withdraw_copy();
@@ -55,7 +55,7 @@ impl RoomActor {
             },
             () = sleep(pause) => {}
         }
-        // This belongs to what was saved. If it fails, the room's next update comes too late for it, as after a crash.
+        // Write the record changes that match the saved state. On failure they are lost, as in a crash.
         let is_locked = Some(self.core().is_locked());
         let update = merged(RoomUpdate { is_locked, ..RoomUpdate::default() }, std::mem::take(&mut self.record.update));
         let room = self.core().room_epoch();
@@ -63,13 +63,13 @@ impl RoomActor {
         let _ = timeout_at(Instant::now() + LAST_MAX, told).await;
         let away_ms = millis(self.core().config.reconnect_grace.max(MOVE_GRACE));
         for player in self.core().players() {
-            // Otherwise nobody would free the seat of one who does not come back, and whom the snapshot does not know.
+            // Mark the seat as away, or it would leak if the player is not in the snapshot and never reconnects.
             self.release(player.seat_id(), away_ms);
         }
         Ended::Panicked(reason)
     }
 
-    /// Whether nobody would miss the room: it would have ended soon.
+    /// Whether the room is empty and would soon have been disposed of anyway.
     async fn is_unused(&mut self) -> bool {
         let waits =
             self.keep_empty.for_first_player || self.keep_empty.until.is_some_and(|until| until > Instant::now());
@@ -84,8 +84,8 @@ impl RoomActor {
         matches!(is_vacant(&self.services, self.handle.core()).await, Ok(Vacancy::Free))
     }
 
-    /// Waits for the snapshots that are being written: the room is to go on from the last one. What waits for a later one is
-    /// lost, with the state that it came from.
+    /// Waits for in-flight snapshots, so that the room restarts from the newest. Output held for a later save is
+    /// dropped.
     async fn finish_writing(&mut self) {
         let deadline = Instant::now() + LAST_MAX;
         while self.context.saves.is_writing() {

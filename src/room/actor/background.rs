@@ -1,4 +1,4 @@
-//! What a room waits for while it goes on.
+//! A room's background futures.
 
 use futures_util::{
     StreamExt,
@@ -12,7 +12,7 @@ type Futures = FuturesUnordered<BoxFuture<'static, Done>>;
 
 #[derive(Default)]
 pub(super) struct Background {
-    /// Calls to the registry, work of hooks, and connections that may close. They end with the room.
+    /// Registry calls, background work of hooks, and waits for connections to close. Dropped with the room.
     work: Futures,
     /// The room's requests, which outlive a room that is disposed of.
     pub(super) requests: Futures,
@@ -27,7 +27,7 @@ impl Background {
         self.work.is_empty() && self.requests.is_empty()
     }
 
-    /// Waits until something is done; `None` if nothing is under way. Cancel-safe.
+    /// Waits for the next future to complete; returns `None` if there are none. Cancel-safe.
     pub(super) async fn next(&mut self) -> Option<Done> {
         select(&mut self.work, &mut self.requests).next().await
     }

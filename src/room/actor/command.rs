@@ -1,4 +1,4 @@
-//! What a room's task receives: commands, outcomes of its background work, requests to end.
+//! Inputs of a room's task: commands, results of background work and stop requests.
 
 use std::any::Any;
 
@@ -21,9 +21,9 @@ use crate::{
 
 /// One item of a room's mailbox.
 pub(crate) enum RoomCommand {
-    /// A player joins. In the registry its seat is joined already.
+    /// A player joins. The registry already lists its seat as joined.
     Join(Box<PlayerJoin>),
-    /// Somebody wants to watch.
+    /// A spectator joins.
     Watch(Box<PlayerJoin>),
     /// A player reconnects.
     Reconnect(Box<SeatEntry>),
@@ -31,42 +31,41 @@ pub(crate) enum RoomCommand {
     Disconnected { player_id: PlayerId, connection: ConnectionId },
     /// A player leaves; `done` is answered after `on_leave`.
     Leave { player_id: PlayerId, leaver: Leaver, reason: String, done: oneshot::Sender<()> },
-    /// A player's message. In a box, since an empty mailbox has memory for 32 already.
+    /// A player's message. Boxed, because even an empty mailbox allocates 32 slots.
     Message { player_id: PlayerId, message: Box<PlayerMessage> },
     /// A message from elsewhere in the cluster.
     Remote { message_type: String, data: Value, player_id: Option<PlayerId> },
-    /// What reached the room's former server too late.
+    /// An item forwarded by the room's former owner.
     Forwarded(Forwarded),
-    /// Say when everything before it is done, and its messages are sent.
+    /// Reply once all earlier commands are handled and their messages are sent.
     Settle { done: oneshot::Sender<()> },
     /// Save the state now.
     Save { reply: oneshot::Sender<Result<u64, RoomError>> },
-    /// Say what a save would write now.
+    /// Reply with the state that a save would write now.
     #[cfg(feature = "gateway")]
     Inspect { reply: oneshot::Sender<Result<Option<Value>, RoomError>> },
     /// Move to another server.
     MoveOut(Box<MoveOrder>),
 }
 
-/// By whom a player leaves.
+/// The origin of a leave request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Leaver {
-    /// By whoever speaks for it.
+    /// Any caller: the request is not tied to a connection.
     Anybody,
-    /// By this connection. It means nothing once another one has the seat.
+    /// The seated connection. Ignored if another connection has taken the seat.
     Seated(ConnectionId),
-    /// By this connection, with which it has come anew. The one that has the seat is told.
+    /// A new connection of the same player. The seated connection is notified.
     Newcomer(ConnectionId),
 }
 
-/// A player that joins.
 pub(crate) struct PlayerJoin {
     pub(crate) player_id: PlayerId,
     pub(crate) data: Value,
     pub(crate) entry: SeatEntry,
 }
 
-/// A player's seat and connection, and who waits for the outcome.
+/// A player's seat and connection, and the reply channel for the join.
 pub(crate) struct SeatEntry {
     pub(crate) seat_id: SeatId,
     pub(crate) token: SessionToken,
@@ -75,25 +74,25 @@ pub(crate) struct SeatEntry {
     pub(crate) reply: oneshot::Sender<Result<JoinedRoom, JoinError>>,
 }
 
-/// An answer of the registry, or the end of a connection.
+/// The result of a background future.
 pub(super) enum Done {
     /// The answer to an update of the room's record.
     Updated { update: RoomUpdate, answer: AdapterResult<()> },
-    /// A snapshot that the backend has stored, or why it has not.
+    /// The result of a snapshot write.
     Written(Reason, AdapterResult<Box<Unsaved>>),
-    /// The answer to a player that reconnects.
+    /// The registry's reply to the seat confirmation for a reconnect.
     Returned(Box<Returned>),
     /// A player's connection is closed, or the player has left.
     Closed { player_id: PlayerId, connection: Connection },
     /// Whether every seat is free.
     Vacant(AdapterResult<Vacancy>),
-    /// What the work of a hook gave.
+    /// The output of a hook's background work.
     Worked(Result<Box<dyn Any + Send>, RoomError>),
     /// The outcome of one of the room's requests.
     Answered(Box<OpenRequest>, Asked),
 }
 
-/// The registry's answer to a player that reconnects.
+/// The registry's reply to the seat confirmation for a reconnect.
 pub(super) struct Returned {
     pub(super) entry: SeatEntry,
     /// Whether the room knew the player when the registry was asked.
@@ -103,21 +102,21 @@ pub(super) struct Returned {
 
 /// Whether a room's seats are free.
 pub(super) enum Vacancy {
-    /// All are, and none can be taken any more: the room is locked.
+    /// All seats are free, and the room is locked so that they stay free.
     Free,
-    /// Some are not.
+    /// At least one seat is taken.
     Taken,
-    /// Some are not, and the room is locked: they were taken just before that.
+    /// A seat was taken just before the check locked the room.
     TakenAndLocked,
 }
 
 /// How a room is to end.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Stop {
-    /// For good.
+    /// End the room permanently.
     Dispose(String),
-    /// Saved and given up, for another server to claim. A room without a state to save ends for good.
+    /// Save the room and release it for another server to claim. A room with no state to save is disposed of.
     Park,
-    /// This server no longer owns it: nothing more is written.
+    /// Stop without further writes, because this server no longer owns the room.
     Abandon(String),
 }

@@ -1,4 +1,4 @@
-//! Copies the room's state to its standby, and takes a copy over.
+//! Copies the room's state to its standby, and restores a room from a copy.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,10 +22,10 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// A room waits this many times as long as a copy takes before the next one: copies take 1 % of a core at most.
+/// Minimum copy interval, as a multiple of one copy's duration. Limits copying to 1 % of a core.
 const PAUSE_FACTOR: u32 = 100;
-/// How long a room that goes on from a copy must run before it is copied and saved again. If that state kills every server,
-/// the next one gets the snapshot.
+/// How long a room restored from a copy must run before it is copied or saved again. If the copied state crashes the
+/// server, the next owner falls back to the snapshot.
 const PROBATION: Duration = Duration::from_secs(1);
 
 /// The copies of a room that has a standby.
@@ -33,12 +33,12 @@ pub(super) struct Copying {
     standby: Arc<dyn Standby>,
     core: Arc<RoomCore>,
     period: Duration,
-    /// When the first hook ran since the last copy.
+    /// Time of the first hook call after the last copy.
     changed_at: Option<Instant>,
     not_before: Instant,
-    /// How long the last copies took. The shortest counts: the system may have paused the thread during the others.
+    /// Durations of the last copies. The shortest is used, because the others may include preemption.
     costs: [Duration; 3],
-    /// The size of the last one.
+    /// Size of the last copy.
     bytes: usize,
     is_on_probation: bool,
 }
@@ -67,7 +67,7 @@ impl Copying {
     }
 }
 
-/// Also when the room's task is aborted.
+/// Releases the copy even if the room's task is aborted.
 impl Drop for Copying {
     fn drop(&mut self) {
         self.standby.release(&self.core.room_epoch());
@@ -80,12 +80,12 @@ impl RoomActor {
         self.copying.as_ref().is_some_and(|copying| copying.standby.exists())
     }
 
-    /// Whether the room goes on from a copy, and has not run for long yet.
+    /// Whether the room was restored from a copy and is still within `PROBATION`.
     pub(super) fn is_from_copy(&self) -> bool {
         self.copying.as_ref().is_some_and(|copying| copying.is_on_probation)
     }
 
-    /// A hook runs, which may change the state.
+    /// Schedules a copy. Call whenever a hook may change the state.
     pub(super) fn copy_soon(&mut self) {
         let Some(copying) = self.copying.as_mut().filter(|copying| copying.changed_at.is_none()) else { return };
         if copying.is_on_probation || copying.standby.exists() {
@@ -94,10 +94,10 @@ impl RoomActor {
         }
     }
 
-    /// A copy is due.
+    /// Sends a copy to the standby when the copy timer fires.
     pub(super) async fn copy(&mut self) {
         let Some(copying) = &mut self.copying else { return };
-        // Nothing of a state may leave the room while its save is not done.
+        // Postpone the copy: no state may leave the room while a requested save is pending.
         if self.context.saves.is_holding() {
             return self.timers.copy = Some(copying.next_moment());
         }
@@ -127,20 +127,20 @@ impl RoomActor {
                     self.context.saves.copied();
                 }
             }
-            // The next snapshot fails as well, and tells the game why.
+            // No report here: the next snapshot fails too, and reports the error to the game.
             Ok(_) => {}
             Err(panic) => self.check(Err(panic)).await,
         }
     }
 
-    /// The copy is of no use any more, or must not be used.
+    /// Deletes the standby's copy.
     pub(super) fn withdraw_copy(&self) {
         if let Some(copying) = &self.copying {
             copying.standby.withdraw(&copying.core.room_epoch());
         }
     }
 
-    /// Only a room that this server has lost leaves its copy to the next owner.
+    /// Deletes the standby's copy unless ownership was lost, in which case the next owner needs it.
     pub(super) fn end_copying(&mut self, ended: &Ended) {
         if !matches!(ended, Ended::Lost(_)) {
             self.withdraw_copy();
@@ -160,7 +160,7 @@ impl RoomActor {
         copying.is_on_probation = true;
     }
 
-    /// The room is live.
+    /// Starts the `PROBATION` period. Call once the room is live.
     pub(super) fn begin_probation(&mut self) {
         if let Some(copying) = self.copying.as_mut().filter(|copying| copying.is_on_probation) {
             copying.not_before = Instant::now() + PROBATION;

@@ -1,6 +1,7 @@
 //! Ends a room for good.
 //!
-//! Until the registry has removed it, a crash would bring the room back. So output that waits for a save waits for that too.
+//! A crash can bring the room back until the registry has removed it. Output held for a save is therefore also held
+//! until the removal.
 
 use super::{Hook, RoomActor, ending::RETRY, is_loss, wait_for_abandon};
 use crate::{
@@ -9,16 +10,16 @@ use crate::{
 };
 
 impl RoomActor {
-    /// Stores the state that output waits for. An error if another server has the room, or may have it.
+    /// Saves the state if output is held for a save. Fails if this server may have lost the room.
     pub(super) async fn prepare_disposal(&mut self) -> Result<(), Ended> {
         self.wait_for_lease().await?;
         self.collect_last_output();
-        // The removal alone is no fence: it also succeeds if the room's next owner has ended it.
+        // Save to verify ownership. The removal is not fenced: it also succeeds if a later owner has ended the room.
         while self.gate.is_holding() && self.core().begun.is_cancelled() {
             match self.save_now().await {
                 Err(RoomError::Save(error)) if is_loss(&error) => return Err(Ended::Lost(error.to_string())),
                 Err(RoomError::Save(error)) if error.is_temporary() => {}
-                // A state that cannot be saved cannot come back either, once the room is removed.
+                // Proceed even if the state cannot be saved: a removed room is never restored.
                 Ok(_) | Err(_) => break,
             }
             tokio::select! {
@@ -29,7 +30,7 @@ impl RoomActor {
         self.wait_for_lease().await
     }
 
-    /// Calls the last hooks, removes the room from the registry, and lets out what has waited for that.
+    /// Calls the last hooks, removes the room from the registry, and releases the held output.
     pub(super) async fn dispose(&mut self, reason: &str) {
         let players = self.core().players();
         self.show_last_state().await;
@@ -54,7 +55,8 @@ impl RoomActor {
         }
     }
 
-    /// Calls the last hooks. After an `on_leave` that hangs or panics, the other players get none.
+    /// Calls `on_leave` for each player, then `on_dispose`. If an `on_leave` times out or panics, skips the remaining
+    /// players.
     async fn call_last_hooks(&mut self, reason: &str) {
         self.tell_players(reason, false);
         for player in self.core().players() {
@@ -72,7 +74,7 @@ impl RoomActor {
         }
     }
 
-    /// Takes the output of hooks to the gate. Nothing else that they have asked for matters any more.
+    /// Moves the hooks' output to the gate. Ignores effects that no longer matter, such as kicks.
     fn collect_last_output(&mut self) {
         while let Ok(effect) = self.receivers.effects.try_recv() {
             match effect {
@@ -89,7 +91,8 @@ impl RoomActor {
         }
     }
 
-    /// Removes the room from the registry; retries until the registry answers. `false` if that refuses.
+    /// Removes the room from the registry; retries until the registry answers. Returns `false` if the removal is
+    /// rejected.
     pub(super) async fn unregister(&mut self, reason: &str) -> bool {
         let room = self.core().room_epoch();
         loop {

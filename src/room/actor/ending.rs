@@ -27,7 +27,7 @@ impl RoomActor {
         }
         let mut ended = match ended {
             Ended::Parked => self.park().await,
-            // The copy is used up, so the next start is from the snapshot.
+            // The copy was consumed, so the next start uses the snapshot.
             Ended::Failed(reason) | Ended::Panicked(reason) if self.transfer.is_restoring && self.is_from_copy() => {
                 log_limited!(warn, room = %self.core().room_id, reason, "a room's copy cannot be restored: it goes on from its snapshot");
                 Ended::Panicked(reason)
@@ -39,7 +39,7 @@ impl RoomActor {
             Ended::Panicked(reason) => self.after_panic(reason).await,
             other => other,
         };
-        // A room that goes on elsewhere gets its last hooks there.
+        // Confirm ownership first: if the room has a new owner, the final hooks must run there.
         if matches!(ended, Ended::Disposed(_))
             && let Err(lost) = self.prepare_disposal().await
         {
@@ -47,14 +47,14 @@ impl RoomActor {
         }
         self.end_copying(&ended);
         if !matches!(ended, Ended::Disposed(_)) {
-            // What is not saved by now never happened, for whoever has the room next.
+            // Drop unsaved output: the next owner will not have the state that produced it.
             self.gate.drop_held();
-            // No further patch comes.
+            // No further patch will be sent, so stop holding messages for one.
             self.release_events();
         }
         tracing::debug!(room = %self.core().room_id, %ended, "a room has ended here");
         self.services.tally.ended(&ended);
-        // Set before the players are told, so that a player that asks at once gets the same answer.
+        // Set before notifying the players, so that an immediate retry sees that the room has ended.
         let _ = self.core().ended.set(ended.clone());
         match &ended {
             Ended::Disposed(reason) => self.dispose(reason).await,
@@ -68,7 +68,7 @@ impl RoomActor {
             Ended::Parked => self.tell_players("the room waits for another server", true),
             Ended::Asleep => {}
             Ended::Lost(reason) => {
-                // The messages of the last hook did not come from the room's owner.
+                // Drop the last hook's messages: this server was no longer the owner.
                 self.gate.drop_messages();
                 self.notify_players_of_loss(reason);
             }
@@ -78,11 +78,11 @@ impl RoomActor {
         self.forget_players();
     }
 
-    /// Gives the messages that the room has not come to back to those who can send them elsewhere.
+    /// Drains the mailbox and hands unhandled messages back for resending.
     async fn return_messages(&mut self) {
         self.receivers.mailbox.close();
         let mut late = Vec::new();
-        // Waits for those that are just being sent.
+        // `recv` also waits for sends that are in progress.
         while let Some(command) = self.receivers.mailbox.recv().await {
             match command {
                 RoomCommand::Message { message, .. } => _ = message.give_back(),
@@ -95,9 +95,9 @@ impl RoomActor {
         }
     }
 
-    /// Saves the room and gives it up.
+    /// Saves the room and releases ownership.
     async fn park(&mut self) -> Ended {
-        // The state of a room that has not begun is not the one that was saved.
+        // Do not save a room that never started: its state was not restored.
         if self.core().begun.is_cancelled()
             && let Err(error) = self.save_at_last().await
         {
@@ -107,10 +107,10 @@ impl RoomActor {
         self.give_up().await
     }
 
-    /// Gives the room up as it was saved last, or disposes of it if the registry refuses that. Retries until the registry
-    /// answers: the caller that ended the room limits the time.
+    /// Parks the room with its last snapshot, or disposes of it if the registry refuses that. Retries until the
+    /// registry answers: the caller that ended the room limits the time.
     pub(super) async fn give_up(&mut self) -> Ended {
-        // A change that is still on its way does not arrive any more.
+        // Include any pending lock change, which could not be applied after parking.
         let is_changing = self.record.is_busy || self.record.update.is_locked.is_some();
         let is_locked = is_changing.then(|| self.core().is_locked());
         let parked = RoomUpdate { state: Some(RoomState::Parked), is_locked, ..RoomUpdate::default() };
@@ -125,7 +125,7 @@ impl RoomActor {
         }
     }
 
-    /// Saves the last state.
+    /// Saves the final state, retrying after temporary errors.
     async fn save_at_last(&mut self) -> Result<(), RoomError> {
         loop {
             match self.save_now().await {
@@ -144,7 +144,7 @@ impl RoomActor {
 
     pub(super) fn tell_players(&self, reason: &str, can_reconnect: bool) {
         let told = left_message(&self.core().room_id, reason, can_reconnect);
-        // Who is brought back to the room by its gateway need not know that it was away.
+        // Skip players whose gateway reconnects them transparently.
         let players = self.core().players().into_iter().filter(|player| !(can_reconnect && player.is_carried()));
         for player in players {
             player.send_outgoing(&told);

@@ -1,4 +1,4 @@
-//! Tells a room's author of errors, by `on_error` or in the log.
+//! Reports room errors through `on_error` or the log.
 
 use std::{collections::BTreeSet, fmt::Display};
 
@@ -15,7 +15,7 @@ use crate::{
 };
 
 impl RoomActor {
-    /// Hands a hook's error to `on_error`; after a panic or a timeout the room ends.
+    /// Passes a hook's error to `on_error`. A panic or timeout ends the room's task.
     pub(super) async fn check(&mut self, outcome: Result<(), RoomError>) {
         let Err(error) = outcome else { return };
         if error.is_fatal() {
@@ -28,14 +28,14 @@ impl RoomActor {
             log_limited!(error, %room, %room_type, error = %fatal, "a hook has panicked");
             metrics::counter!("roomraft_room_panics_total").increment(1);
             self.context.saves.end();
-            // What has ended for good must not start again.
+            // A room that was disposed of must not restart.
             if !matches!(self.ending, Some(Ended::Disposed(_))) {
                 self.ending = Some(Ended::Panicked(fatal.to_string()));
             }
         }
     }
 
-    /// Like [`check`](Self::check), for a step that the room repeats by itself: after an error, the next is reported only after a success.
+    /// Like [`check`](Self::check), but for a recurring step: reports only the first of consecutive errors.
     pub(super) async fn check_once(&mut self, problem: Problem, outcome: Result<(), RoomError>) {
         match outcome {
             Ok(()) => self.core().effects.resolve(&problem),
@@ -54,7 +54,7 @@ impl RoomActor {
     }
 }
 
-/// Tells operators of a snapshot that has failed because of its content, so that trying again does not help.
+/// Logs and counts a snapshot failure that the state itself causes, so a retry cannot fix it.
 pub(super) fn report_unsavable(core: &RoomCore, error: &impl Display) {
     let (room, room_type) = (&core.room_id, &core.saved_type);
     log_limited!(error, %room, %room_type, %error, "a room's state cannot be saved: a crash or a move loses its progress");

@@ -7,13 +7,13 @@ use tokio::time::Instant;
 use super::{Hook, RoomActor};
 use crate::room::saved_timers::Now;
 
-/// The longest time between two looks at the wall clock, which may be set.
+/// Maximum interval between reads of the wall clock, which may be adjusted.
 const LOOK_MAX: Duration = Duration::from_mins(1);
-/// The same while a timer waits for the update of other servers.
+/// Poll interval while timers are blocked by a rolling upgrade.
 const ROLLOUT_PAUSE: Duration = Duration::from_secs(1);
 
 impl RoomActor {
-    /// What was due while nobody ran the room comes before all input: a late move must not beat its turn clock.
+    /// Schedules overdue timers ahead of all input, so that a late move cannot beat its turn timer.
     pub(super) fn start_game_timers(&mut self) {
         self.timers.overdue = self.context.timers.count_due(Now::of(&self.services.clock));
         self.plan_game_timer();

@@ -18,11 +18,10 @@ use crate::{
     util::log_limit::{LineLimit, PAUSE},
 };
 
-/// A hook that takes longer than this is reported: the room does nothing else meanwhile, and while the hook computes, a
-/// thread of this server is missing to all other rooms.
+/// Threshold for reporting a slow hook. A hook blocks its room, and also a shared worker thread while it computes.
 const SLOW: Duration = Duration::from_millis(100);
 
-/// A hook of a room type, for reports.
+/// A room type and hook name, for logs and metrics.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct HookOf<'a>(pub(super) &'a RoomType, pub(super) &'static str);
 
@@ -51,17 +50,17 @@ pub(super) async fn guard<T>(
     outcome.unwrap_or_else(|panic| Err(panicked(&*panic)))
 }
 
-/// Calls code of a game that is not async.
+/// Calls synchronous game code and catches its panics.
 pub(super) fn guard_call<T>(name: HookOf<'_>, call: impl FnOnce() -> T) -> Result<T, RoomError> {
     let _time = HookTime::begin(name);
     std::panic::catch_unwind(AssertUnwindSafe(call)).map_err(|panic| panicked(&*panic))
 }
 
-/// Measures one call of a hook. It reports when it is dropped, so also if the hook did not end in time.
+/// Times one hook call. Reports on drop, so that hooks that time out are included.
 struct HookTime<'a> {
     name: HookOf<'a>,
     begun: Instant,
-    /// How long the hook kept a thread busy, if it has also waited for something.
+    /// Time spent polling the hook; `None` if it completed on the first poll.
     computed: Option<Duration>,
 }
 

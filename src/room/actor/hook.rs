@@ -14,11 +14,11 @@ use crate::{
     room::{Player, RoomError},
 };
 
-/// How long a hook may take: until it returns, nobody can join, leave or end its room.
+/// Hook timeout. A running hook blocks joins, leaves and the room's shutdown.
 const LIMIT: Duration = Duration::from_mins(1);
-/// The same for `on_create` and `restore`.
+/// Timeout for `on_create` and `restore`.
 pub(super) const BEGIN_LIMIT: Duration = Duration::from_secs(30);
-/// The same while the room ends.
+/// Timeout for hooks while the room is ending.
 const END_LIMIT: Duration = Duration::from_secs(5);
 
 /// A hook with its arguments.
@@ -39,8 +39,8 @@ pub(super) enum Hook<'a> {
 }
 
 impl RoomActor {
-    /// Runs a hook once the lease runs; its output waits at the gate. `None` if the room is abandoned before that: it ends
-    /// after the current item.
+    /// Waits for a valid lease, then runs a hook with the gate closed. Returns `None` if the room is abandoned first;
+    /// the room then ends after the current item.
     pub(super) async fn run_hook(&mut self, hook: Hook<'_>) -> Option<Result<(), RoomError>> {
         if !self.is_still_owner().await {
             return None;

@@ -18,7 +18,7 @@ use crate::{
 };
 
 impl RoomActor {
-    /// A player joins. In the registry its seat is joined already.
+    /// A player joins. The registry already lists its seat as joined.
     pub(super) async fn join(&mut self, join: PlayerJoin) {
         let PlayerJoin { player_id, data, entry } = join;
         // If the player still has an older seat here, it left without notice and has joined again.
@@ -71,7 +71,8 @@ impl RoomActor {
         let present = self.core().player_on_seat(entry.seat_id);
         match (answer, present) {
             (Ok(_), Some(player)) => self.resume(player, entry).await,
-            // It joined after the last snapshot, so the restored room does not know it: it joins again on its seat.
+            // The player joined after the last snapshot, so the restored room does not know it. Rejoin on the same
+            // seat.
             (Ok(grant), None) if !was_here => {
                 self.include_in_rollback(entry.seat_id);
                 self.join(PlayerJoin { player_id: grant.seat.player_id, data: Value::Null, entry }).await;
@@ -82,7 +83,7 @@ impl RoomActor {
             }
             (Err(error), present) => {
                 if !was_here && matches!(error, AdapterError::Timeout(_)) {
-                    // The seat may have been confirmed, and here nobody has it.
+                    // Release the seat: the confirmation may have succeeded, but the room has no player on it.
                     let grace = millis(self.core().config.reconnect_grace).max(MOVE_GRACE_MS);
                     self.release(entry.seat_id, grace);
                 }
@@ -93,7 +94,7 @@ impl RoomActor {
 
     async fn resume(&mut self, player: Player, entry: SeatEntry) {
         if entry.connection.is_closed() && player.connection().is_some_and(|present| !present.is_closed()) {
-            // It ended while the registry was asked, and must not take the seat from the connection that lives.
+            // The new connection closed during the registry call, and must not replace the open one.
             let _ = entry.reply.send(Err(JoinError::Unavailable("the connection has ended".to_owned())));
             return;
         }
@@ -102,7 +103,8 @@ impl RoomActor {
         let older = player.connect(entry.connection.clone(), text);
         let is_new = older.as_ref().is_none_or(|older| older.id() != entry.connection.id());
         if let Some(older) = older.filter(|_| is_new) {
-            // The newest connection gets the seat. Without a word the client of the older one would take it back at once.
+            // The newest connection gets the seat. Notify the older client, or it would reconnect and take the seat
+            // back.
             self.core().outbox.discard(older.id());
             older.send(left_message(&self.core().room_id, "another connection has taken this seat", false));
             player.unseat(&older);
@@ -150,7 +152,7 @@ impl RoomActor {
         self.core().set_joined();
         self.keep_empty = KeepEmpty::default();
         if !self.is_still_owner().await {
-            // No answer is given: the caller then looks up where the room is now.
+            // Drop the reply channel, so that the caller looks up the room's new owner.
             return;
         }
         let joined = JoinedRoom {
@@ -166,8 +168,8 @@ impl RoomActor {
         let _ = entry.reply.send(Ok(joined));
     }
 
-    /// Has the room notice by itself that a player's connection ends: the code that closes it may not know the player's id
-    /// here yet. Once for each connection, however often the player resumes its session on it.
+    /// Watches for the connection to close, because the code that closes it may not know the player's id yet. Call only
+    /// once per connection, even if the player resumes its session on it again.
     pub(super) fn watch_connection(&self, player: &Player, connection: Connection) {
         let (player_id, closing) = (player.id().clone(), player.closing(connection.clone()));
         self.work.push(Box::pin(async move {

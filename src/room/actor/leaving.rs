@@ -43,13 +43,13 @@ impl RoomActor {
         }
     }
 
-    /// A player leaves.
     pub(super) async fn leave(&mut self, player_id: &PlayerId, leaver: Leaver, reason: &str) {
         let present = self.core().player(player_id).and_then(|player| player.connection()).map(|present| present.id());
         match leaver {
             Leaver::Seated(connection) if present.is_some_and(|present| present != connection) => {}
             Leaver::Seated(connection) => {
-                // It may join another room on the same connection, and must not take this room's state for that one's.
+                // Drop queued messages: the client may join another room on this connection and mistake them for that
+                // room's.
                 self.core().outbox.discard(connection);
                 self.remove(player_id, reason).await;
             }
@@ -58,7 +58,7 @@ impl RoomActor {
         }
     }
 
-    /// Has somebody no longer watch, and says why.
+    /// Removes the spectators with this id and sends them the reason.
     pub(super) fn dismiss_watching(&self, player_id: &PlayerId, reason: &str) {
         let told = left_message(&self.core().room_id, reason, false);
         for watcher in self.core().watchers().iter().filter(|watcher| watcher.id() == player_id) {
@@ -69,7 +69,7 @@ impl RoomActor {
         }
     }
 
-    /// Removes a player that did not ask for it, and tells it why. Where else it watches the room, it goes on watching.
+    /// Removes a player and sends it the reason. Spectator connections with the same id are not affected.
     pub(super) async fn kick(&mut self, player_id: &PlayerId, reason: &str) {
         if let Some(player) = self.core().player(player_id) {
             player.send_outgoing(&left_message(&self.core().room_id, reason, false));

@@ -28,19 +28,16 @@ struct ConnectedPlayer {
     session_token: String,
 }
 
-/// Where a lost room is, as the registry says.
+/// A lost room's location according to the registry.
 enum RoomLocation {
-    /// It has a new owner.
     Owned(Box<RoomRegistration>),
-    /// Its new owner is not known yet.
+    /// The new owner is not known yet.
     Unknown,
-    /// It no longer exists.
     Gone,
 }
 
 impl RoomActor {
-    /// Tells the players where the room is, once that is known. In the background: the room has ended
-    /// here already.
+    /// Spawns a task that sends players the room's new location once it is known. The task outlives the room.
     pub(super) fn notify_players_of_loss(&self, reason: &str) {
         let connected = |player: crate::room::Player| {
             let (connection, session_token) = player.connection().zip(player.session_token())?;
@@ -72,7 +69,7 @@ async fn notify_players(
         tokio::time::sleep(POLL_INTERVAL).await;
         found = locate_room(services, lost).await;
     }
-    // Not those that have joined another room meanwhile.
+    // Skip players who have joined another room meanwhile.
     for player in players.iter().filter(|player| is_side_seat || services.sessions.room(&player.player_id).is_none()) {
         let message = match &found {
             RoomLocation::Owned(owner) => redirect_message(owner, player.session_token.clone()),

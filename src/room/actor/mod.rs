@@ -80,7 +80,7 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// The most commands in a room's mailbox; while it is full, senders wait.
+/// Capacity of a room's mailbox. Senders wait while it is full.
 pub(crate) const MAILBOX_CAPACITY: usize = 1_024;
 
 /// The receiving ends of a room's channels.
@@ -113,16 +113,16 @@ pub(crate) struct RoomActor {
 /// The seats of players that are not connected.
 #[derive(Default)]
 struct AbsentPlayers {
-    /// With the end of their grace periods.
+    /// The end of each seat's grace period.
     away: BTreeMap<SeatId, Instant>,
-    /// Those that are reconnecting, while the registry checks their tokens.
+    /// Seats with a reconnect whose token the registry is checking.
     returning: BTreeSet<SeatId>,
-    /// Set if they come back to an earlier state than they have seen.
+    /// Set if the restored state may be older than the state that players last saw.
     rollback: Option<rollback::Rollback>,
 }
 
 impl AbsentPlayers {
-    /// When each seat is given up; not while its player is reconnecting.
+    /// The expiry time of each seat, except seats with a reconnect in progress.
     fn deadlines(&self) -> impl Iterator<Item = (SeatId, Instant)> {
         self.away.iter().map(|(seat, due)| (*seat, *due)).filter(|(seat, _)| !self.returning.contains(seat))
     }
@@ -132,22 +132,22 @@ impl AbsentPlayers {
 #[derive(Default)]
 struct KeepEmpty {
     for_first_player: bool,
-    /// Set for a restored room, so that players without a kept seat can find it again too.
+    /// Set for a restored room, so that players whose seats were not kept can also rejoin.
     until: Option<Instant>,
 }
 
-/// The room's way from or to another server.
+/// State of a restore or migration in progress.
 #[derive(Default)]
 struct Transfer {
-    /// Set until a room that comes from a snapshot runs: whatever goes wrong, the snapshot is kept.
+    /// True until a restored room is running. No failure in this phase deletes the snapshot.
     is_restoring: bool,
-    /// The server that it came from, until it is live here.
+    /// The source of the migration, until the room is live here.
     former_owner: Option<FormerOwner>,
-    /// A move that waits until the work of the hooks is done.
+    /// A migration that waits for background work to finish.
     postponed: Option<MoveOrder>,
 }
 
-/// What a room's loop handles next.
+/// The next input of the room's loop.
 enum Item {
     Stop(Stop),
     Effect(Effect),
@@ -165,7 +165,7 @@ impl RoomActor {
         receivers: RoomReceivers,
     ) -> Self {
         let core = handle.core();
-        // It is the game's code, which may panic.
+        // `saving` is game code and may panic.
         let saving = guard_call(HookOf(handle.room_type(), "saving"), || room.saving()).unwrap_or_default();
         Self {
             timers: Timers::new(core.config.tick_rate, saving.snapshot_interval.unwrap_or(services.snapshot_interval)),
@@ -190,7 +190,7 @@ impl RoomActor {
     /// Runs the room from its beginning to its end.
     pub(crate) async fn run(mut self, start: Start) {
         let is_new = matches!(start, Start::Create { .. });
-        // What is large and soon over is in a box, or each room would take twice the memory.
+        // Box the start and end futures to halve a room's memory.
         let ended = match Box::pin(self.begin(start)).await {
             Ok(()) => self.serve(is_new).await.map_or_else(|ended| ended, Ended::from),
             Err(ended) => ended,
@@ -198,11 +198,11 @@ impl RoomActor {
         Box::pin(self.end(ended)).await;
     }
 
-    /// Runs the room until it is told to stop; an error if it ends otherwise.
+    /// Runs the room's loop until a stop is requested. Returns an error if the room ends for another reason.
     async fn serve(&mut self, is_new: bool) -> Result<Stop, Ended> {
         self.timers.start(is_new, self.services.tick_origin);
         self.start_game_timers();
-        // One future for the whole time: to ask anew each time takes longer than most hooks.
+        // Reuse one future: creating it on each iteration costs more than most hooks.
         let mut stop = self.receivers.stop.clone();
         let mut stopped = pin!(wait_for_stop(&mut stop));
         loop {
@@ -222,7 +222,7 @@ impl RoomActor {
         }
     }
 
-    /// Handles what is still in the mailbox if the room is to be parked, and waits for what its hooks have begun.
+    /// Before parking, drains the mailbox and waits for background work.
     async fn finish(&mut self, stop: Stop) -> Result<Stop, Ended> {
         if stop == Stop::Park {
             // Commands from before the stop still count; new ones are refused.
@@ -241,7 +241,7 @@ impl RoomActor {
         Ok(stop)
     }
 
-    /// Carries out the effects of the last hook, and lets its output out.
+    /// Applies the last hook's effects and passes its output to the gate.
     async fn finish_hook(&mut self) -> Result<(), Ended> {
         if let Some(panicked) = self.ending.take_if(|ended| matches!(ended, Ended::Panicked(_))) {
             return Err(panicked);
@@ -253,7 +253,7 @@ impl RoomActor {
         Ok(())
     }
 
-    /// Waits until the server's lease runs; the room does nothing before that. An error if it is abandoned.
+    /// Pauses the room until the server's lease is valid. Returns an error if the room is abandoned.
     async fn wait_for_lease(&mut self) -> Result<(), Ended> {
         let mut stood_still = false;
         loop {
@@ -275,7 +275,8 @@ impl RoomActor {
         }
     }
 
-    /// The same within an item. `false` if the room is abandoned: it ends after the item.
+    /// Like `wait_for_lease`, for use while handling an item. Returns `false` if the room is abandoned; the room then
+    /// ends after the item.
     async fn is_still_owner(&mut self) -> bool {
         let Err(ended) = self.wait_for_lease().await else { return true };
         self.ending = Some(ended);
@@ -303,7 +304,7 @@ impl RoomActor {
             biased;
             stop = stopped => Item::Stop(stop),
             item = async {
-                // Not `biased`: none of these may keep the others waiting.
+                // Not `biased`, so that no branch starves the others.
                 tokio::select! {
                     Some(effect) = effects.recv() => Item::Effect(effect),
                     Some(done) = self.work.next(), if !self.work.is_empty() => Item::Done(done),
@@ -326,7 +327,7 @@ impl RoomActor {
         self.next_before_tick()
     }
 
-    /// What has arrived before the tick that is due, and then that tick.
+    /// Returns the items that arrived before the due tick, then the tick itself.
     fn next_before_tick(&mut self) -> Item {
         let Some(backlog) = self.timers.ticks.backlog(Instant::now()) else { return Item::Timer(Timer::Tick) };
         if let Some(done) = self.work.next().now_or_never().flatten() {
@@ -363,7 +364,7 @@ impl RoomActor {
         if !runs_no_hook {
             self.copy_soon();
         }
-        // Other items may take long, and seldom add to what waits.
+        // Flush sockets before any item but a player's message: other items may be slow, and rarely add to the batch.
         if matches!(item, Item::Command(RoomCommand::Message { .. })) {
             write_batch::write_if_due();
         } else {
@@ -384,7 +385,7 @@ impl RoomActor {
             Item::Timer(Timer::Copy) => self.copy().await,
             Item::Timer(Timer::Grace) => self.remove_expired().await,
             Item::Timer(Timer::Vacancy) => self.ask_vacancy(),
-            // After each item the state is shown and messages are sent, if it is time.
+            // These timers only wake the loop, which sends due patches and messages after every item.
             Item::Timer(Timer::Patch | Timer::Flush) => {}
             Item::Command(command) => self.handle_command(command).await,
         }
@@ -403,7 +404,7 @@ impl RoomActor {
             Done::Returned(returned) => self.finish_reconnect(*returned).await,
             // The player may have left, and have come back with the same connection.
             Done::Closed { player_id, connection } if connection.is_closed() => {
-                // Through the mailbox, so that the player's last messages are handled first.
+                // Go through the mailbox, so that the player's last messages are handled first.
                 self.handle.disconnected(&player_id, connection.id());
             }
             Done::Closed { .. } => {}
@@ -425,7 +426,7 @@ impl RoomActor {
 
     async fn handle_command(&mut self, command: RoomCommand) {
         if matches!(command, RoomCommand::Leave { .. } | RoomCommand::Settle { .. }) {
-            // A player that leaves gets nothing afterwards.
+            // Flush first: a player receives nothing after leaving.
             self.flush_events().await;
         }
         match command {
@@ -457,7 +458,7 @@ impl RoomActor {
             RoomCommand::Save { reply } => _ = reply.send(self.save_now().await),
             #[cfg(feature = "gateway")]
             RoomCommand::Inspect { reply } => _ = reply.send(self.state()),
-            // In a box, as in `run`.
+            // Boxed to keep the room's future small.
             RoomCommand::MoveOut(order) => Box::pin(self.move_out(*order)).await,
         }
     }
@@ -470,7 +471,7 @@ impl RoomActor {
         self.call_hook(Hook::Message(&player, message_type, data)).await;
     }
 
-    /// Applies all effects of the last hook. Afterwards the room has not ended, and the lease runs.
+    /// Applies all effects of the last hook. On success the room is still running and the lease is valid.
     async fn apply_effects(&mut self) -> Result<(), Ended> {
         while let Ok(effect) = self.receivers.effects.try_recv() {
             self.apply_effect(effect).await;

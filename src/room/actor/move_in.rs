@@ -20,7 +20,7 @@ use crate::{
 
 /// How long the room is offered back before it is parked.
 const OFFER: Duration = Duration::from_secs(5);
-/// Time between two reads of the room's record; an event causes one at once.
+/// Poll interval for the room's record. An event triggers an immediate read.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The server that a moved room came from.
@@ -32,7 +32,7 @@ pub(crate) struct FormerOwner {
 }
 
 impl RoomActor {
-    /// Handles what reached the room's former server too late.
+    /// Handles an item forwarded by the room's former owner.
     pub(super) async fn handle_forwarded(&mut self, item: Forwarded) {
         if self.core().player(item.player_id()).is_none_or(|player| player.connected()) {
             return;
@@ -44,8 +44,8 @@ impl RoomActor {
     }
 }
 
-/// Keeps a room that could not be restored here: for the server that it came from, if there is one, else for any other.
-/// `Failed` if it was never saved, so that there is nothing to keep, and under `dev`.
+/// Hands off a room that could not be restored here: offers it back to its former owner, or else parks it. Returns
+/// `Failed` if the room was never saved, or in `dev` mode.
 pub(crate) async fn leave_to_others(
     services: &Services,
     core: &RoomCore,
@@ -82,8 +82,8 @@ async fn give_back(services: &Services, core: &RoomCore, former_owner: &FormerOw
     }
 }
 
-/// Parks a room that cannot go on here, with the reason, for another server, or if `is_final` only for a newer release.
-/// Retries until the registry answers.
+/// Parks a failed room and records the reason. If `is_final`, only a newer release may restore the room. Retries until
+/// the registry answers.
 pub(super) async fn park_failed(services: &Services, core: &RoomCore, reason: String, is_final: bool) -> Ended {
     loop {
         let (adapter, room) = (&services.adapter, core.room_epoch());

@@ -29,13 +29,13 @@ use crate::{
     util::{crash_point::crash_point, log_limit::log_limited},
 };
 
-/// Time between two reads of the room's record; an event causes one at once.
+/// Poll interval for the room's record. An event triggers an immediate read.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// How long a frozen room waits for what it has begun. If the work of its hooks takes longer, it goes on and moves afterwards.
+/// How long a frozen room waits for background work. After that, the room resumes and the migration is postponed.
 const FROZEN_FOR_WORK_MAX: Duration = Duration::from_millis(500);
-/// The same for the one attempt halfway to the deadline, for rooms whose hooks always have work under way.
+/// The longer wait of the forced attempt halfway to the deadline, for rooms that always have background work.
 const FROZEN_AT_LAST_MAX: Duration = Duration::from_secs(2);
-/// How long it waits for the answers to its requests. It moves without them, and sends the requests again.
+/// How long a frozen room waits for answers to its requests. Unanswered requests are resent after the migration.
 const FROZEN_FOR_ANSWERS_MAX: Duration = Duration::from_millis(400);
 
 /// A request to move a room to another server.
@@ -43,9 +43,9 @@ pub(crate) struct MoveOrder {
     /// This server.
     pub(crate) server: ServerEpoch,
     pub(crate) target: ServerId,
-    /// After it the room continues here, if it still can.
+    /// After this deadline the room resumes here, if it still can.
     pub(crate) deadline: Instant,
-    /// When the room freezes whatever is under way; set once it went on for that.
+    /// When to freeze the room despite running work. Set when the migration is postponed.
     pub(crate) forced_at: Option<Instant>,
     pub(crate) reply: oneshot::Sender<Result<Duration, MigrationError>>,
 }
@@ -57,7 +57,7 @@ impl MoveOrder {
 }
 
 impl RoomActor {
-    /// The order to move that has waited for what was under way, once nothing is, or it has waited for long.
+    /// Takes the postponed migration once the room is idle or `forced_at` has passed.
     pub(super) fn due_move(&mut self) -> Option<MoveOrder> {
         let is_idle = self.is_idle();
         self.transfer.postponed.take_if(|order| is_idle || order.is_forced())
@@ -67,7 +67,7 @@ impl RoomActor {
         !self.record.is_busy && !self.context.saves.is_writing() && self.gate.running_work == 0
     }
 
-    /// Moves the room; returns when it is decided where the room continues, or that it moves later.
+    /// Migrates the room. Returns once its owner is decided or the migration is postponed.
     pub(super) async fn move_out(&mut self, mut order: MoveOrder) {
         let frozen = Instant::now();
         if order.deadline <= frozen {
@@ -79,7 +79,7 @@ impl RoomActor {
         }
         let saves = &self.context.saves;
         if order.forced_at.is_none() && saves.is_writing() && !saves.is_holding() && self.gate.running_work == 0 {
-            // A periodic save may be waiting for its turn: the room plays on until that is done.
+            // A periodic save may be throttled. Keep the room running until the save completes.
             order.forced_at = Some(frozen + (order.deadline - frozen) / 2);
             self.transfer.postponed = Some(order);
             return;
@@ -118,7 +118,7 @@ impl RoomActor {
         Ok(owner)
     }
 
-    /// Waits for the calls to the registry that are under way, so that none of them comes after the offer.
+    /// Waits for background work and in-flight registry calls, so that no call arrives after the offer.
     pub(super) async fn wait_until_idle(&mut self, deadline: Instant) -> Result<(), MigrationError> {
         let answers_deadline = deadline.min(Instant::now() + FROZEN_FOR_ANSWERS_MAX);
         loop {
@@ -236,17 +236,18 @@ impl RoomActor {
         let claim = RoomClaim { claimant: order.server.clone(), room: room.clone() };
         match self.services.adapter.claim_room(claim).await {
             Ok(kept) if kept.snapshot_version == Some(version) => Ok(Some(kept)),
-            // This server owns the room, but must restore it from the other one's newer snapshot.
+            // This server owns the room, but must restore it from the other server's newer snapshot.
             Ok(_) => Err(self.lost("another server has saved a newer state of the room".to_owned())),
             Err(error) if error.is_temporary() => Ok(None),
             Err(AdapterError::Rejected(Rejection::RoomOwned(_))) => Ok(None),
-            // Another server will take it.
+            // Another server will claim the room.
             Err(AdapterError::Rejected(Rejection::ServerDraining(_) | Rejection::ServerFull(_))) if !late => Ok(None),
             Err(error) => Err(self.lost(error.to_string())),
         }
     }
 
-    /// The room continues here, under a new epoch. `was_elsewhere`: its players' seats are marked as away by now.
+    /// Resumes the room under a new epoch. If `was_elsewhere`, the seats are marked as away and must be confirmed
+    /// again.
     async fn continue_here(&mut self, kept: &RoomRegistration, was_elsewhere: bool) {
         self.core().set_epoch(kept.epoch);
         tracing::debug!(room = %kept.room_id, epoch = %kept.epoch, "a room that was offered continues here");
@@ -294,15 +295,14 @@ impl RoomActor {
         let forwarded = match command {
             RoomCommand::Message { player_id, message } => match message.give_back() {
                 Some(RoomMessage { message_type, data }) => Forwarded::Message { player_id, message_type, data },
-                // Its gateway sends it to the new owner.
+                // The player's gateway resends the message to the new owner.
                 None => return,
             },
             RoomCommand::Remote { message_type, data, player_id } => {
                 return self.send_to_new_owner(&message_type, data, player_id.as_ref()).await;
             }
-            // Callers that wait for an answer ask again, and are redirected to the room's new server.
-            // That server finds out by itself which players are no longer connected. A gateway tells it who gives its seat up,
-            // after what that player has said.
+            // These commands need no forwarding. Waiting callers retry and are redirected. The new owner detects
+            // disconnected players itself. Gateways resend a player's leave after that player's messages.
             RoomCommand::Leave { leaver: Leaver::Seated(_), .. }
             | RoomCommand::Join(_)
             | RoomCommand::Watch(_)
@@ -335,8 +335,8 @@ impl RoomActor {
     }
 }
 
-/// Follows the room's record by local reads, one after each event, which cost no request to the leader. Returns the record
-/// once the room is live elsewhere; `None` if anything but the usual happens, which needs a linearizable read.
+/// Reads the local record after each event, which needs no request to the leader. Returns the record once the room is
+/// live elsewhere. Returns `None` on any other outcome, which the caller must confirm with a linearizable read.
 async fn moved_by_events<'a>(
     services: &Services,
     core: &'a RoomCore,

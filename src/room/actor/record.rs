@@ -1,4 +1,4 @@
-//! Keeps the room's record in the registry up to date, and asks whether its seats are free. The room does not wait for either.
+//! Updates the room's registry record and checks whether its seats are free, both in the background.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,14 +21,14 @@ const RETRY: Duration = Duration::from_millis(250);
 /// How long to wait before the registry is asked again whether every seat is free.
 const VACANCY_RETRY: Duration = Duration::from_secs(1);
 
-/// The room's record in the registry, as this server wants it.
+/// The desired state of the room's registry record.
 #[derive(Debug, Default)]
 pub(super) struct Record {
     /// Changes that are not sent yet.
     pub(super) update: RoomUpdate,
-    /// Whether it is locked for everybody outside: without what a hook has asked for and is not let out yet.
+    /// The externally visible lock state. Excludes changes that the gate still holds.
     pub(super) is_locked: bool,
-    /// Whether an update or a count of the seats is in flight; both may change the lock, so they take turns.
+    /// Whether an update or a count of the seats is in flight; both may change the lock, so only one runs at a time.
     pub(super) is_busy: bool,
 }
 
@@ -98,12 +98,12 @@ impl RoomActor {
     }
 }
 
-/// Runs calls in a task of their own. They go on while a hook of this room runs, so that a slow room does not keep the
-/// others from their turns.
+/// Runs registry calls in a separate task, so that a slow hook cannot delay the release of a permit that other rooms
+/// need.
 pub(super) async fn in_own_task<T: Send + 'static>(
     calls: impl Future<Output = AdapterResult<T>> + Send + 'static,
 ) -> AdapterResult<T> {
-    // Ended together with the room.
+    // The task is aborted when the room ends.
     let task = spawn_attached(calls);
     task.await.unwrap_or_else(|error| Err(AdapterError::Unavailable(format!("a task of the room has failed: {error}"))))
 }
@@ -129,7 +129,7 @@ async fn seats_free(services: &Services, core: &RoomCore) -> AdapterResult<bool>
     }
 }
 
-/// Merges two updates; if both set a field, the newer one counts.
+/// Merges two updates; if both set a field, the newer one wins.
 pub(super) fn merged(older: RoomUpdate, newer: RoomUpdate) -> RoomUpdate {
     RoomUpdate {
         is_locked: newer.is_locked.or(older.is_locked),
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_two_updates_the_newer_counts_field_by_field() {
+    fn merge_prefers_the_newer_value_of_each_field() {
         let older = RoomUpdate { is_locked: Some(true), max_players: Some(4), ..RoomUpdate::default() };
         let newer = RoomUpdate { is_locked: Some(false), ..RoomUpdate::default() };
         let both = merged(older, newer);

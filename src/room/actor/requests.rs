@@ -1,4 +1,4 @@
-//! Sends the room's requests and its answers to other rooms, once they may leave the room.
+//! Sends the room's requests and answers once the gate has released them.
 
 use std::{mem::take, sync::Arc};
 
@@ -26,7 +26,7 @@ impl RoomActor {
         }
     }
 
-    /// Fails requests that have waited for a save in vain.
+    /// Fails requests that were held for a save that failed.
     pub(super) fn drop_requests(&self, requests: Vec<OpenRequest>) {
         for open in requests {
             let asked = Asked::unanswered(open.is_restored(), "the room's state could not be saved".to_owned());
@@ -40,14 +40,14 @@ impl RoomActor {
         self.work_done(Ok(self.context.close_request(open, asked.outcome))).await;
     }
 
-    /// Sends the receipts for the requests that the stored snapshot no longer has.
+    /// Sends receipts for the requests that are no longer open in the stored snapshot.
     pub(super) fn send_receipts(&mut self) {
         let stored = self.context.saves.stored_version().unwrap_or(0);
         let due = self.receipts.take_due(stored, |target| self.context.is_waiting_for(target));
         self.services.dispatcher.send_receipts(due);
     }
 
-    /// The same for all requests, once they have ended. The registry has removed the room.
+    /// Sends all remaining receipts once the open requests finish. Call after the registry has removed the room.
     pub(super) fn send_last_receipts(&mut self) {
         let (mut requests, mut receipts) = (take(&mut self.work.requests), take(&mut self.receipts));
         if requests.is_empty() && receipts.is_empty() {
@@ -83,7 +83,8 @@ impl RoomActor {
     }
 }
 
-/// Returns once the room has ended here, unless it has ended for good: else its next start sends its requests again.
+/// Resolves once the room has ended here, since its next start resends its requests. Never resolves for a disposed
+/// room.
 async fn has_left(core: &RoomCore) {
     core.gone.cancelled().await;
     if matches!(core.ended.get(), Some(Ended::Disposed(_))) {

@@ -1,4 +1,4 @@
-//! Tells players that their room has gone back to a copy or snapshot.
+//! Notifies players that their room was rolled back to a copy or snapshot.
 
 use std::collections::BTreeSet;
 
@@ -12,10 +12,10 @@ use crate::{
     room::{Connection, Outgoing, Player},
 };
 
-/// Of a room that was restored, and not handed over by a running server.
+/// Pending notifications for a room that was restored other than by a migration.
 pub(super) struct Rollback {
     at: Instant,
-    /// The seats from before, until their players are told.
+    /// Seats from before the rollback whose players are not notified yet.
     untold: BTreeSet<SeatId>,
 }
 
@@ -26,14 +26,14 @@ impl RoomActor {
         self.absent.rollback = Some(Rollback { at: Instant::now(), untold });
     }
 
-    /// Adds a player who has had its seat before the rollback, though the restored state does not know it.
+    /// Adds a player who was seated before the rollback but is missing from the restored state.
     pub(super) fn include_in_rollback(&mut self, seat_id: SeatId) {
         if let Some(rollback) = &mut self.absent.rollback {
             rollback.untold.insert(seat_id);
         }
     }
 
-    /// Tells a player who is back for the first time. Call between the response and the room's first message.
+    /// Notifies a player on its first reconnect. Call after the join response and before the room's first message.
     pub(super) fn tell_player_of_rollback(&mut self, seat_id: SeatId, connection: &Connection) {
         let epoch = self.core().epoch();
         if let Some(Rollback { untold, .. }) = &mut self.absent.rollback
@@ -44,14 +44,14 @@ impl RoomActor {
         }
     }
 
-    /// The room does not know its former spectators, so it tells all who come while those may return.
+    /// Notifies every spectator who joins within `MOVE_GRACE`, because the room does not know its former spectators.
     pub(super) fn tell_watcher_of_rollback(&self, connection: &Connection) {
         if self.absent.rollback.as_ref().is_some_and(|rollback| rollback.at.elapsed() < MOVE_GRACE) {
             connection.send(Outgoing::message(RESTORED, json!({ "epoch": self.core().epoch() })));
         }
     }
 
-    /// Tells everybody that the room stops with all saved. Its next owner cannot tell that snapshot from any other.
+    /// Notifies all clients that the final state is saved. The next owner cannot know that the snapshot was final.
     pub(super) fn tell_of_last_save(&self) {
         let saved = Outgoing::message(SAVED, json!({}));
         for player in self.core().players().into_iter().chain(self.core().watchers()) {

@@ -1,4 +1,4 @@
-//! A room's messages to other rooms. Those to one room go one after the other, and hold up none to others.
+//! Sends messages to other rooms, with one ordered queue per target.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -10,10 +10,10 @@ use crate::{
     util::{log_limit::log_limited, task::spawn},
 };
 
-/// The most messages that wait for the same room.
+/// Maximum number of queued messages per target.
 const WAITING_MAX: usize = 1_000;
 
-/// What is on its way to each room.
+/// The send queues, by target room.
 #[derive(Debug, Default)]
 pub(super) struct RoomMessages {
     under_way: HashMap<RoomId, Queue>,
@@ -26,7 +26,7 @@ struct Queue {
 }
 
 impl RoomMessages {
-    /// Sends them in their order, whatever becomes of this room.
+    /// Sends the messages in order, even if this room ends meanwhile.
     pub(super) fn send(&mut self, room_messages: Vec<MessageToRoom>, effects: &Effects) {
         self.under_way.retain(|_, queue| !queue.last.is_finished());
         for MessageToRoom { to, send } in room_messages {
@@ -44,7 +44,7 @@ impl RoomMessages {
             };
             let last = spawn(async move {
                 if let Some(before) = before {
-                    // Whether that one has arrived changes nothing for this one.
+                    // Send this message even if the previous one failed.
                     let _ = before.last.await;
                 }
                 send.await;
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_message_that_takes_long_holds_up_only_those_to_the_same_room() {
+    async fn slow_message_blocks_only_its_own_target() {
         let (tell, mut told) = mpsc::unbounded_channel();
         let message = |to: &str, text: &'static str, gate: Option<oneshot::Receiver<()>>| {
             let tell = tell.clone();

@@ -1,10 +1,10 @@
-//! Those who only watch the room. They have no seats: neither the registry nor the room's hooks know of them.
+//! Spectators. A spectator has no seat, is not in the registry and triggers no hooks.
 
 use super::{PlayerJoin, RoomActor, SeatEntry};
 use crate::room::{JoinError, JoinedRoom, core::Ended, output::packets::left_message};
 
 impl RoomActor {
-    /// Lets somebody watch, if there is a place.
+    /// Adds a spectator unless the limit is reached.
     pub(super) fn let_watch(&mut self, join: PlayerJoin) {
         let PlayerJoin { player_id, data, entry } = join;
         let SeatEntry { seat_id, connection, respond, reply, .. } = entry;
@@ -14,7 +14,7 @@ impl RoomActor {
         if !core.insert_watcher(connection.id(), watcher.clone()) {
             let refusal = match core.config.spectators {
                 0 => JoinError::NotFound("nobody can watch this room".to_owned()),
-                // Perhaps by a connection that is lost, and whose owner is coming back.
+                // Retryable: a slot may be held by this spectator's own dead connection.
                 most => JoinError::Unavailable(format!("{most} are watching this room already: try again later")),
             };
             let _ = reply.send(Err(refusal));
@@ -34,7 +34,7 @@ impl RoomActor {
         self.watch_connection(&watcher, connection);
     }
 
-    /// Tells those who watch that the room has ended here, except those whose gateways follow it to its next server.
+    /// Notifies spectators that the room has ended here, unless their gateway reconnects them to its next owner.
     pub(super) fn dismiss_watchers(&self, ended: &Ended) {
         let goes_on = ended.goes_on();
         for watcher in self.core().watchers() {

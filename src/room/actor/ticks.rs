@@ -1,19 +1,19 @@
-//! Decides when a tick that is due begins, and notices ticks that are skipped. Pure: time is passed in.
+//! Schedules ticks and counts skipped ones. Pure: time is passed in.
 //!
-//! What has arrived by the time that a tick is due is handled first, or slow ticks would keep all input waiting. That gets
-//! as much time as a tick has or takes, or a flood of input would stop the ticks.
+//! Input that arrived before a tick was due is handled first, so that slow ticks cannot starve input. That backlog gets
+//! one tick period or the last tick's duration, whichever is longer, so that input cannot starve ticks.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A warning is due when so many of [`WINDOW`] ticks have come after a skipped one. A single stall is not enough.
+/// Warn when this many of [`WINDOW`] ticks follow a skipped tick. A single stall causes no warning.
 const LATE_TICKS_MAX: u32 = 10;
 const WINDOW: u32 = 100;
-/// How late a timer is on an idle machine.
+/// Typical timer delay on an idle machine.
 const TIMER_DELAY: Duration = Duration::from_millis(2);
 
-/// Rooms tick in groups that are at least this far apart: waking a thread for each of them costs as much as a small tick.
+/// Rooms tick in groups that are at least this far apart: waking a thread for each room costs as much as a small tick.
 const SLOT: Duration = Duration::from_millis(5);
 
 /// The first time from `now` on at which a group of rooms with this period ticks.
@@ -30,24 +30,23 @@ pub(super) struct Ticks {
     last_start: Instant,
     last_duration: Duration,
     backlog: Option<Backlog>,
-    /// How far the ticks are behind their times, below one period.
+    /// Accumulated lag behind the tick schedule; less than one tick.
     behind: Duration,
     /// The ticks of the current window, and how many of them were late.
     window: (u32, u32),
 }
 
-/// What comes before the tick that is due.
+/// Input to handle before the due tick.
 #[derive(Debug)]
 pub(super) struct Backlog {
-    /// How many commands of the mailbox.
+    /// Number of mailbox commands left to handle.
     pub(super) commands: usize,
     until: Instant,
 }
 
-/// A tick that begins.
 #[derive(Debug)]
 pub(super) struct Tick {
-    /// The time since the last one.
+    /// The time since the previous tick.
     pub(super) dt: Duration,
     pub(super) skipped: u32,
     pub(super) needs_warning: bool,
@@ -59,12 +58,12 @@ impl Ticks {
         Self { period, last_start: now, last_duration, backlog: None, behind, window: (0, 0) }
     }
 
-    /// Whether the room may have had no pause since its last tick.
+    /// Whether the room may have been busy ever since its last tick.
     pub(super) fn is_overdue(&self, now: Instant) -> bool {
         self.last_duration >= self.period || now > self.last_start + self.period + TIMER_DELAY
     }
 
-    /// A tick is due, and so many commands have arrived.
+    /// Marks a tick as due. `commands` is the current length of the mailbox.
     pub(super) fn set_due(&mut self, commands: usize, now: Instant) {
         self.backlog = Some(Backlog { commands, until: now + self.period.max(self.last_duration) });
     }
@@ -94,7 +93,7 @@ impl Ticks {
         self.last_duration
     }
 
-    /// The room goes on after it has stood still. For its game no time has passed: the next tick is one like any other.
+    /// Resumes after a pause. The paused time is excluded from the next tick's `dt`.
     pub(super) fn go_on(&mut self, now: Instant) {
         self.last_start = self.last_start.max(now.checked_sub(self.period).unwrap_or(now));
     }
@@ -105,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rooms_of_one_rate_share_few_times_to_tick_and_start_less_than_two_slots_later() {
+    fn rooms_with_equal_rates_share_tick_slots() {
         let origin = Instant::now();
         for (rate, groups) in [(1, 200), (20, 10), (60, 3), (128, 1), (1_000, 1)] {
             let (period, mut phases) = (Duration::from_secs(1) / rate, std::collections::BTreeSet::new());
@@ -118,7 +117,7 @@ mod tests {
         }
     }
 
-    /// The skipped ticks and the warnings, for ticks of 30 ms that begin after these pauses.
+    /// Counts skipped ticks and warnings for a 30 ms period, given the intervals between ticks.
     fn count(pauses_ms: impl IntoIterator<Item = u64>) -> (u32, usize) {
         let mut now = Instant::now();
         let mut ticks = Ticks::new(Duration::from_millis(30), now);
@@ -130,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn skipped_ticks_are_counted_and_only_a_lasting_delay_gives_a_warning() {
+    fn skipped_ticks_warn_only_under_sustained_lag() {
         assert_eq!(count([50, 10].repeat(100)), (0, 0), "jitter");
         assert_eq!(count([30, 3_030, 30]), (100, 0), "one stall");
         assert_eq!(count([45; 200]), (100, 2), "once in each window");

@@ -7,20 +7,19 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::ticks::{Ticks, next_slot};
 
-/// How soon a new room saves for the first time, and any room after a player has joined: until then the room, or what the
-/// player came with, is lost with the server.
+/// Maximum delay of the snapshot after a room's creation or a join. Until that snapshot, a crash loses the room or the
+/// player's data.
 const SOON: Duration = Duration::from_secs(1);
 
-/// Ticks and snapshots that come later than this are counted: the processor has too much to do.
+/// Ticks and snapshots delayed by this much are recorded as a sign of CPU overload.
 const LATE: Duration = Duration::from_millis(10);
 
-/// A timer that is no later than this has missed nothing, however short its period is.
+/// A delay up to this long never skips a period, however short the period is.
 const JITTER: Duration = Duration::from_millis(5);
 
 /// The timer that has fired.
 #[derive(Clone, Copy)]
 pub(super) enum Timer {
-    /// A tick is due.
     Tick,
     /// A snapshot may be due.
     Snapshot,
@@ -30,9 +29,9 @@ pub(super) enum Timer {
     Grace,
     /// The room may be empty.
     Vacancy,
-    /// Players may be shown what has changed.
+    /// A state patch may be due.
     Patch,
-    /// Messages have waited for others long enough.
+    /// The flush interval has ended.
     Flush,
     /// A timer of the game may be due.
     Game,
@@ -40,28 +39,26 @@ pub(super) enum Timer {
     Sleep,
 }
 
-/// A room's timers. Those that are off are `None`.
+/// A room's timer deadlines. `None` means that the timer is off.
 pub(super) struct Timers {
-    /// Until the earliest of them. It stays registered while the room handles other items.
+    /// Sleeps until the earliest deadline. Stays registered while the room handles other items.
     sleep: Option<Pin<Box<Sleep>>>,
     tick: Option<Instant>,
     pub(super) ticks: Ticks,
     snapshot: Option<Instant>,
     /// Whether the next snapshot comes earlier than usual.
     saves_soon: bool,
-    /// When the next copy is due.
     pub(super) copy: Option<Instant>,
-    /// When the next grace period ends.
     pub(super) grace: Option<Instant>,
     /// When to ask whether every seat is free.
     pub(super) vacancy: Option<Instant>,
-    /// When to show players what has changed.
+    /// When to send the next state patch.
     pub(super) patch: Option<Instant>,
-    /// When to send the messages that wait for others.
+    /// When to flush buffered messages.
     pub(super) flush: Option<Instant>,
-    /// When to look at the game's timers.
+    /// When to check the game's timers.
     pub(super) game: Option<Instant>,
-    /// How many of those were overdue when the room started, and have yet to fire.
+    /// Number of game timers that were overdue at the room's start and have not fired yet.
     pub(super) overdue: usize,
     /// When the room may fall asleep.
     pub(super) sleep_at: Option<Instant>,
@@ -91,7 +88,7 @@ impl Timers {
         }
     }
 
-    /// Starts ticks and snapshots, once the room is live. `is_new`: it was not restored from a snapshot.
+    /// Starts ticks and snapshots, once the room is live. `is_new` is `false` for a restored room.
     pub(super) fn start(&mut self, is_new: bool, origin: Instant) {
         if let Some(period) = self.tick_period {
             let start = next_slot(origin, Instant::now(), period);
@@ -115,14 +112,14 @@ impl Timers {
         }
     }
 
-    /// Regular snapshots, from a random moment on, so that rooms that started together do not save together.
+    /// Picks a random time for the first periodic snapshot, so that rooms that started together do not save together.
     fn snapshots(&self, first_within: Duration) -> Option<Instant> {
         let period = self.snapshot_period?;
         let first = period.min(first_within).mul_f64(rand::rng().random_range(0.0..=1.0));
         Some(Instant::now() + first)
     }
 
-    /// The room goes on after it has stood still.
+    /// Resumes the ticks after a pause.
     pub(super) fn go_on(&mut self) {
         self.ticks.go_on(Instant::now());
     }
@@ -162,8 +159,8 @@ impl Timers {
     }
 }
 
-/// The next time of a periodic timer that has just fired. Missed ones are skipped: to repeat them would delay a slow room
-/// even more.
+/// The next time of a periodic timer that has just fired. Missed periods are skipped, because catching up would delay a
+/// slow room even more.
 fn repeat(planned: Instant, period: Duration) -> Instant {
     let late = planned.elapsed();
     if late >= LATE {

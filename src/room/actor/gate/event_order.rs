@@ -1,8 +1,8 @@
-//! Decides how long a hook's messages wait for the state. Pure: time is passed in.
+//! Decides how long a hook's messages are held for the next state patch. Pure: time is passed in.
 //!
-//! Only a comparison of the views tells whether a hook has changed them. If it has, messages wait for the next patch, and
-//! no further comparison is needed. If not, they leave at once. Comparisons have a CPU budget: beyond it, the messages of
-//! several hooks share one. The answer to a request brings the patch forward, within a budget of its own.
+//! Only a comparison of the views tells whether a hook has changed them. If it has, messages wait for the next patch,
+//! and no further comparison is needed. If not, they are sent at once. Comparisons have a CPU budget: beyond it, the
+//! messages of several hooks share one. The answer to a request brings the patch forward, within a budget of its own.
 
 use std::time::Duration;
 
@@ -12,25 +12,26 @@ use crate::{room::StateCheck, util::rate::Budget};
 
 /// The longest wait for a patch. After it the patch is sent early.
 const WAIT_MAX: Duration = Duration::from_millis(100);
-/// What one node of the state takes of the budget: some 20 times its CPU time, so comparisons use about 5% of a core.
+/// Budget cost of one state node. About 20 times its CPU time, so comparisons use about 5% of a core.
 const NODE_COST: Duration = Duration::from_nanos(50);
-/// Limits views that compute much and return little to a quarter of a core. It is low, since preemption is measured too.
+/// Limits expensive views with small output to a quarter of a core. The factor is low because elapsed time includes
+/// preemption.
 const ELAPSED_FACTOR: u32 = 4;
 /// How much of the budget may be spent in advance.
 const BURST: Duration = Duration::from_millis(50);
-/// What an early patch takes of its budget at least: there are 100 a second at most, whatever clients do.
+/// Minimum budget cost of an early patch. Limits early patches to 100 per second.
 const EARLY_COST: Duration = Duration::from_millis(10);
-/// What it takes for each receiver, so that a large room sends 1,000 more messages a second at most.
+/// Budget cost of an early patch per recipient. Limits a large room to 1,000 extra messages per second.
 const RECEIVER_COST: Duration = Duration::from_millis(1);
 const EARLY_BURST: Duration = Duration::from_millis(250);
 
-/// What to do about waiting messages.
+/// The next action for the queued messages.
 #[derive(Debug)]
 pub(super) enum Step {
     Compare,
     WaitUntil(Instant),
     Show,
-    /// Show, and call [`EventOrder::shown_early`].
+    /// Send the patch, then call [`EventOrder::shown_early`].
     ShowEarly,
 }
 
@@ -39,7 +40,7 @@ pub(super) struct EventOrder {
     /// Set while messages wait.
     deadline: Option<Instant>,
     has_changed: bool,
-    /// Whether one of them answers a request.
+    /// Whether a queued message is the answer to a request.
     has_answer: bool,
     comparisons: Budget,
     early_patches: Budget,
@@ -75,7 +76,7 @@ impl EventOrder {
         self.early_patches.spend(now, EARLY_COST.max(sending).max(self.view_cost).max(elapsed * ELAPSED_FACTOR));
     }
 
-    /// No messages wait any more.
+    /// Resets the state after the queued messages were sent.
     pub(super) fn released(&mut self) {
         (self.deadline, self.has_changed, self.has_answer) = (None, false, false);
     }
@@ -86,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_view_is_not_compared_for_every_message_however_small_it_is() {
+    fn slow_small_view_is_not_compared_per_message() {
         let (mut order, now) = (EventOrder::default(), Instant::now());
         order.compared(now, &StateCheck { has_changed: false, has_new_viewers: false, weight: 1 }, BURST);
         order.released();

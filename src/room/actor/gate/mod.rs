@@ -38,18 +38,18 @@ use crate::{
 pub(super) struct Gate {
     outbox: Arc<Outbox>,
     last_hook: Batch,
-    /// What waits for saves, oldest first.
+    /// Batches held for a save, oldest first.
     held: VecDeque<Batch>,
     schedule: PatchSchedule,
     event_order: EventOrder,
-    /// Whether players may have missed changes of the state that they were to be shown.
+    /// Whether players may have missed a patch.
     needs_full_state: bool,
     room_messages: RoomMessages,
-    /// How much work of hooks is running.
+    /// Number of running background tasks started by hooks.
     pub(super) running_work: usize,
 }
 
-/// What hooks let out, except messages to players.
+/// The output of hooks, except messages to players.
 #[derive(Debug, Default)]
 struct Batch {
     work: Vec<HookWork>,
@@ -57,7 +57,7 @@ struct Batch {
     requests: Vec<OpenRequest>,
     answers: Vec<RemoteAnswer>,
     update: RoomUpdate,
-    /// Told when the batch's messages are out.
+    /// Notified when the batch's messages are sent.
     settled: Vec<oneshot::Sender<()>>,
 }
 
@@ -78,7 +78,7 @@ impl Gate {
         }
     }
 
-    /// Messages to players wait from now on.
+    /// Starts buffering messages to players.
     pub(super) fn close(&self) {
         self.outbox.cork();
     }
@@ -88,7 +88,7 @@ impl Gate {
         self.outbox.uncork();
     }
 
-    /// Adds an effect to the last hook's output. Those that are no output are ignored.
+    /// Adds an effect to the last hook's output. Ignores effects that are not output.
     pub(super) fn add(&mut self, effect: Effect) {
         let batch = &mut self.last_hook;
         match effect {
@@ -105,7 +105,7 @@ impl Gate {
         self.schedule.ticked();
     }
 
-    /// The last hook's output, and all after it, waits for one more save.
+    /// Holds the last hook's output, and all later output, for one more save.
     pub(super) fn hold(&mut self) {
         self.outbox.wait_for_save();
         self.held.push_back(Batch::default());
@@ -116,7 +116,7 @@ impl Gate {
         self.outbox.unsaved_bytes()
     }
 
-    /// Tells somebody when all messages that were sent by now are out.
+    /// Notifies `done` once all messages queued so far are sent.
     pub(super) fn settle(&mut self, done: oneshot::Sender<()>) {
         if let Some(last) = self.held.back_mut() {
             return last.settled.push(done);
@@ -136,7 +136,7 @@ impl Gate {
         self.last_hook = Batch::default();
     }
 
-    /// Drops what waits for a save.
+    /// Drops the output that is held for a save.
     pub(super) fn drop_held(&mut self) {
         self.outbox.drop_unsaved();
         self.held.clear();
@@ -147,14 +147,14 @@ impl Gate {
         self.outbox.clear();
     }
 
-    /// Takes the first hook's changes of the record out of its output: the room goes live with them.
+    /// Takes the record changes of the first hook, so that they are written when the room goes live.
     pub(super) fn take_update(&mut self) -> RoomUpdate {
         std::mem::take(&mut self.last_hook.update)
     }
 }
 
 impl RoomActor {
-    /// Takes the last hook's output through the gate. Its effects are applied, and the lease runs.
+    /// Sends or holds the last hook's output. The caller has applied the hook's effects and checked the lease.
     pub(super) async fn pass_gate(&mut self) {
         let steps = self.context.saves.hook_returned(Instant::now);
         self.perform(steps).await;
@@ -165,7 +165,7 @@ impl RoomActor {
         }
     }
 
-    /// Sends the messages of the last hook, or leaves them for others to go with them.
+    /// Sends the last hook's messages, or buffers them until the flush interval ends.
     fn send_messages(&mut self) {
         let interval = self.core().config.flush_interval;
         if interval.is_zero() {
@@ -181,7 +181,7 @@ impl RoomActor {
         self.timers.flush = None;
     }
 
-    /// Lets the last hook's other output out, or adds it to the last batch.
+    /// Releases the last hook's `Batch`, or appends it to the newest held batch.
     pub(super) fn queue_output(&mut self) {
         self.context.saves.output_queued();
         self.context.answers_queued();
@@ -194,14 +194,14 @@ impl RoomActor {
         last.update = merged(std::mem::take(&mut last.update), newer.update);
     }
 
-    /// Lets the oldest batch out: its save is stored.
+    /// Releases the oldest batch after its save is stored.
     pub(super) fn release_batch(&mut self) {
         self.gate.outbox.saved();
         let batch = self.gate.held.pop_front().unwrap_or_default();
         self.let_out(batch);
     }
 
-    /// Drops all batches, since their save has failed. The room goes on.
+    /// Drops all batches after a failed save. The room keeps running.
     pub(super) fn discard_batches(&mut self, with_last_hook: bool) {
         if with_last_hook {
             self.queue_output();
@@ -211,7 +211,7 @@ impl RoomActor {
         self.context.forget_answers();
         for Batch { update, settled, requests, .. } in std::mem::take(&mut self.gate.held) {
             self.drop_requests(requests);
-            // The room goes on as it is now, and its record with it.
+            // The room keeps its current state, so its record updates still apply.
             self.let_out(Batch { update, settled, ..Batch::default() });
         }
         self.gate.needs_full_state = true;
@@ -224,7 +224,7 @@ impl RoomActor {
         self.record.change(batch.update);
         self.gate.room_messages.send(batch.room_messages, &self.handle.core().effects);
         self.send_requests_and_answers(batch.requests, batch.answers);
-        // Work ends together with the room.
+        // Start no background work once the room has ended.
         if self.core().ended.get().is_none() {
             batch.work.into_iter().for_each(|work| self.start_work(work));
         }

@@ -6,14 +6,14 @@ use tokio::time::Instant;
 
 use crate::room::RoomConfig;
 
-/// When the state is shown next.
 #[derive(Debug)]
 pub(super) enum PatchSchedule {
-    /// The room shows none.
+    /// The room does not send its state.
     Never,
-    /// After ticks, since that is when things move. Each earns `patch_rate`, and a patch costs `tick_rate`.
+    /// Patches follow ticks, which cause most changes. Each tick earns `patch_rate` credits, and a patch costs
+    /// `tick_rate`.
     AfterTicks { patch_rate: u32, tick_rate: u32, earned: u32 },
-    /// After a change, but not before this time.
+    /// A patch follows a change, but not before `next`.
     From { every: Duration, next: Instant },
 }
 
@@ -35,7 +35,7 @@ impl PatchSchedule {
         }
     }
 
-    /// Whether it is time; if it will be at a certain time, that is put into `timer`.
+    /// Whether a patch is due. If the patch is due at a known later time, stores that time in `timer`.
     pub(super) fn is_due(&mut self, now: Instant, timer: &mut Option<Instant>) -> bool {
         match self {
             Self::Never => false,
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_room_with_ticks_shows_its_state_after_them_and_any_other_at_its_rate() {
+    fn patch_rate_holds_with_and_without_ticks() {
         let now = Instant::now();
         let mut timer = None;
         for tick_rate in 20..=128 {

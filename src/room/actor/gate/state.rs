@@ -1,4 +1,4 @@
-//! Shows players what has changed in their room's state, ahead of the messages of the hooks that have changed it.
+//! Sends state patches to players, ahead of the messages of the hooks that changed the state.
 
 use tokio::time::Instant;
 
@@ -12,7 +12,7 @@ use crate::room::{
 };
 
 impl RoomActor {
-    /// Shows players what the last hooks have changed, if it is time. The messages are held back like those of a hook.
+    /// Sends a patch if one is due. The gate holds patches like any other message.
     pub(super) async fn show_state(&mut self) {
         if matches!(self.gate.schedule, PatchSchedule::Never) {
             return;
@@ -22,7 +22,7 @@ impl RoomActor {
             self.gate.event_order.answered();
         }
         if self.context.saves.is_holding() && !self.context.saves.is_fresh() {
-            // The answer of the save leads here again.
+            // This function runs again when the save completes.
             return self.gate.outbox.set_awaiting_state(true);
         }
         let now = Instant::now();
@@ -46,7 +46,7 @@ impl RoomActor {
             || self.gate.outbox.is_full()
     }
 
-    /// Releases the events if the players have the current state, and otherwise has them wait.
+    /// Releases the events if the players have the current state, and otherwise holds them for a patch.
     async fn order_events(&mut self, now: Instant) {
         loop {
             match self.gate.event_order.next_step(now) {
@@ -74,7 +74,7 @@ impl RoomActor {
         }
     }
 
-    /// Sends the events that wait for a patch now, behind that patch.
+    /// Sends a patch now, followed by the events that were held for it.
     pub(in crate::room::actor) async fn flush_events(&mut self) {
         if self.room.shows_state() && self.gate.outbox.has_events() {
             self.show_now().await;
@@ -98,10 +98,10 @@ impl RoomActor {
         self.check_once(Problem::View, shown.and_then(|shown| shown)).await;
     }
 
-    /// Shows players how it has ended, such as who has won, when the room is over.
+    /// Sends the final state, such as the result of the match, when the room ends.
     pub(in crate::room::actor) async fn show_last_state(&mut self) {
         if self.room.shows_state() {
-            // What was shown last may have been dropped with what could not be saved.
+            // The last patch may have been dropped after a failed save.
             self.gate.needs_full_state = true;
             self.show_now().await;
         }
