@@ -1,8 +1,8 @@
-//! Which requests a room has handled, and their answers. Pure: time is passed in.
+//! Deduplicates a room's incoming requests and caches their answers. Pure: time is passed in.
 //!
-//! Each sender numbers its requests. An answer may be dropped, but not the fact that its id was used, and an id counts as
-//! used only if it has arrived or its sender has given it up. So a limit can cost an answer or delay a request, but it
-//! neither causes a second handling nor prevents the first.
+//! Each sender numbers its requests. An id is marked as used only when its request arrives or the sender abandons it.
+//! Answers may be evicted, but their ids stay marked. Reaching a limit can therefore lose an answer or delay a request,
+//! but never causes a request to be handled twice or skipped.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,24 +15,25 @@ use super::{
 };
 use crate::{model::PlayerId, protocol::json_bytes};
 
-/// The most that all answers take. Beyond it, the sender whose answers take the most loses its oldest.
+/// Size limit of all cached answers, in bytes. Above it, the sender that uses the most space loses its oldest answer.
 const ANSWERS_BYTES_MAX: usize = 128 * 1024;
-/// What the ids of a player may take whatever others do: those of several clients, or of a dozen open requests.
+/// Space guaranteed for each player's request ids. Enough for several clients or a dozen open requests.
 const PLAYER_BYTES_MIN: usize = 320;
-/// What all players share beyond that.
+/// Additional space for request ids, shared by all players.
 const SHARED_BYTES_MAX: usize = 64 * 1024;
-/// The most for the ids of one player, room or program.
+/// Size limit of the request ids of one player, room or program.
 const SENDER_BYTES_MAX: usize = 16 * 1024;
-/// How long a player's earlier client is kept after its last request, while there is place.
+/// How long a player's earlier client is remembered after its last request, if space allows.
 const CLIENT_KEEP: Duration = Duration::from_mins(10);
-/// So many are kept for that time in any case. Further ones give way, or others could keep a player from reloading.
+/// Number of clients per player that are always kept for `CLIENT_KEEP`. Older clients can be evicted, so that a player
+/// can reload even if others have used up the shared space.
 const CLIENTS_KEPT: usize = 4;
-/// How long an id is kept beyond its last sending: for delays on the way, and for the clocks of the sender's servers.
+/// Extra retention time for an id after its last possible retry, to allow for network delay and clock skew.
 pub(super) const KEEP_MARGIN: Duration = Duration::from_secs(30);
-/// The most senders that are rooms or programs.
+/// Maximum number of senders that are rooms or programs.
 pub(super) const REMOTE_SENDERS_MAX: usize = 4_096;
 
-/// Whose ids they are: a player's client, or with no player that of a room or program.
+/// A request's sender: player id and client name. The player id is `None` for a room or program.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Sender(pub(super) Option<PlayerId>, pub(super) String);
 
@@ -43,31 +44,31 @@ pub(super) struct RequestKey {
     pub(super) id: u64,
 }
 
-/// One sending of a request.
+/// One delivery of a request, which may be a retry.
 #[derive(Debug)]
 pub(super) struct Arrival {
     pub(super) key: RequestKey,
-    /// The lowest id that the sender still waits for; 0 if it does not say.
+    /// The lowest id that the sender still waits for; 0 if not given.
     pub(super) oldest: u64,
-    /// The highest such id below this one, if the sender says it.
+    /// The highest id below this request's that the sender still waits for, if given.
     pub(super) previous: Option<u64>,
-    /// Whether it may ask for lower ones all the same, as a room does after a rollback.
+    /// Whether the sender may retry ids that it has acknowledged, as a room does after a rollback.
     pub(super) may_roll_back: bool,
-    /// For how long the sender may repeat it. Players are kept until they leave.
+    /// How long the sender may retry the request. A player's ids are kept until the player leaves.
     pub(super) keep: Duration,
     pub(super) address: Option<ReturnAddress>,
 }
 
-/// What to do with a request.
+/// The action to take for an incoming request.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Admission {
     Handle,
     /// The room will answer later.
     Wait,
     Repeat(Outcome),
-    /// It may have been handled, and its answer is not kept.
+    /// The request may have been handled, but its answer is not cached.
     Forgotten,
-    /// Its sender has used up its share: it is left to a repetition.
+    /// The sender is over its quota. Ignore the request and let the sender retry.
     Postpone,
     TooManySenders,
 }
@@ -77,7 +78,7 @@ pub(super) struct HandledRequests {
     senders: BTreeMap<Sender, History>,
     remote_senders: usize,
     answer_bytes: usize,
-    /// What the ids of players take beyond [`PLAYER_BYTES_MIN`] each.
+    /// Total size of the players' ids in excess of [`PLAYER_BYTES_MIN`] per player.
     shared_bytes: usize,
 }
 
@@ -90,7 +91,7 @@ impl HandledRequests {
         self.remote_senders > 0
     }
 
-    /// Decides about a request. One that is to be handled is open from now on.
+    /// Decides whether to handle a request, and marks it as open if so.
     pub(super) fn admit(&mut self, arrival: &Arrival, now: Duration) -> Admission {
         let (sender, id) = (&arrival.key.sender, arrival.key.id);
         let is_new = !self.senders.contains_key(sender);
@@ -109,7 +110,8 @@ impl HandledRequests {
         self.change(sender, |history| admit_to(history, arrival, has_place)).unwrap_or(Admission::Postpone)
     }
 
-    /// Records the answer to an open request. `None` if it is not open; else the address of a room or program that waits.
+    /// Records the answer to an open request. Returns `None` if the request is not open. The inner value is the return
+    /// address if the sender is a room or program.
     #[expect(clippy::option_option, reason = "a request can be open without an address")]
     pub(super) fn answer(&mut self, key: &RequestKey, outcome: &Outcome) -> Option<Option<ReturnAddress>> {
         let address = self.change(&key.sender, |history| {
@@ -160,7 +162,7 @@ impl HandledRequests {
         }
     }
 
-    /// Removes the rooms and programs that repeat nothing any more.
+    /// Removes the rooms and programs whose retry period has ended.
     pub(super) fn expire(&mut self, now: Duration) {
         let remote = self.senders.iter().take(self.remote_senders);
         let over: Vec<Sender> =
@@ -170,11 +172,11 @@ impl HandledRequests {
         }
     }
 
-    /// Call after it was read from a snapshot. The times to keep start again, so no two clocks are compared.
+    /// Call after a restore. Restarts the retention periods, to avoid comparing the clocks of two servers.
     pub(super) fn restart(&mut self, now: Duration) {
         for history in self.senders.values_mut() {
             history.expires = now.saturating_add(history.keep);
-            // That is not saved.
+            // This flag is not saved, so assume that retries are in flight.
             history.has_repetitions = true;
         }
     }
@@ -195,7 +197,7 @@ impl HandledRequests {
         Ok(())
     }
 
-    /// Makes place for a new client of a player. The one before it always stays.
+    /// Evicts a player's old clients to make space for a new one. Always keeps the most recent client.
     fn remove_old_clients(&mut self, new: &Sender, player: &PlayerId, now: Duration) {
         let mut clients: Vec<_> = self.clients_of(player).map(|(it, history)| (history.expires, it.clone())).collect();
         clients.sort_unstable();
@@ -207,7 +209,7 @@ impl HandledRequests {
         }
     }
 
-    /// The sender whose answers take the most. A player's clients count together.
+    /// The sender whose answers use the most space. A player's clients count together.
     fn with_most_answers(&self) -> Option<Sender> {
         let senders: Vec<_> = self.senders.iter().map(|(sender, history)| (sender, history.answer_bytes())).collect();
         let owners = senders.chunk_by(|(one, _), (next, _)| one.0.is_some() && one.0 == next.0);
@@ -215,7 +217,7 @@ impl HandledRequests {
         clients.iter().max_by_key(|(_, bytes)| *bytes).map(|(sender, _)| (*sender).clone())
     }
 
-    /// Whether more may be kept of a sender's ids.
+    /// Whether the sender's quota has space for more ids.
     fn has_place(&self, sender: &Sender) -> bool {
         let Some(player) = &sender.0 else {
             return self.senders.get(sender).is_none_or(|history| history.id_bytes() < SENDER_BYTES_MAX);
@@ -250,7 +252,7 @@ impl HandledRequests {
         self.counted(sender, |senders| senders.get_mut(sender).map(change))
     }
 
-    /// Changes what is kept of one sender, and the totals with it.
+    /// Applies a change to one sender's history and updates the size totals.
     fn counted<T>(&mut self, sender: &Sender, change: impl FnOnce(&mut BTreeMap<Sender, History>) -> T) -> T {
         let before = self.counts(sender);
         let result = change(&mut self.senders);
@@ -281,7 +283,7 @@ fn admit_to(history: &mut History, arrival: &Arrival, has_place: bool) -> Admiss
         return Admission::Forgotten;
     }
     let grows = history.open_count() > 0 || !history.used().adjoins(id);
-    // Such a sender would never make place.
+    // A sender that never acknowledges never frees space, so postponing would block it forever.
     let never_acknowledges = arrival.previous.is_none() && (arrival.oldest == 0 || arrival.may_roll_back);
     if grows && !has_place && !never_acknowledges {
         return Admission::Postpone;
@@ -294,7 +296,7 @@ fn admit_to(history: &mut History, arrival: &Arrival, has_place: bool) -> Admiss
     Admission::Handle
 }
 
-/// A list of pairs: JSON has only texts as keys.
+/// Serialized as a list of pairs, because JSON keys must be strings.
 impl Serialize for HandledRequests {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(&self.senders)

@@ -33,7 +33,7 @@ fn repeat(answer: &str) -> Admission {
 }
 
 #[test]
-fn the_same_id_of_another_player_or_client_is_another_request() {
+fn request_ids_are_scoped_to_player_and_client() {
     let mut handled = HandledRequests::default();
     handle(&mut handled, &from_player("ada", "a", 1, 1), "1");
     handle(&mut handled, &from_player("bob", "a", 1, 1), "2");
@@ -43,7 +43,7 @@ fn the_same_id_of_another_player_or_client_is_another_request() {
 }
 
 #[test]
-fn a_player_who_floods_loses_only_its_own_answers_and_takes_bounded_memory() {
+fn flooding_player_evicts_only_its_own_answers() {
     let mut handled = HandledRequests::default();
     let large = "7".repeat(ANSWER_BYTES_MAX);
     handle(&mut handled, &from_player("ada", "a", 1, 1), &large);
@@ -89,14 +89,14 @@ fn new_rooms_are_refused_at_the_limit_until_others_expire() {
 }
 
 #[test]
-fn a_players_third_client_does_not_evict_the_ids_of_the_first() {
+fn new_clients_do_not_evict_recent_request_ids() {
     let mut handled = HandledRequests::default();
     (0..20).for_each(|client| handle(&mut handled, &from_player("ada", &client.to_string(), 1, 1), "1"));
     assert_eq!(handled.admit(&from_player("ada", "0", 1, 1), START), repeat("1"));
 }
 
 #[test]
-fn a_player_can_reload_for_ever() {
+fn repeated_reloads_keep_the_sender_count_bounded() {
     let mut handled = HandledRequests::default();
     for minute in 0..1_000 {
         let arrival = from_player("ada", &minute.to_string(), 1, 1);
@@ -107,7 +107,7 @@ fn a_player_can_reload_for_ever() {
 }
 
 #[test]
-fn a_thousand_greedy_players_neither_fill_a_snapshot_nor_keep_another_from_asking() {
+fn mass_flood_is_bounded_and_blocks_no_other_player() {
     for says_oldest in [false, true] {
         let mut handled = HandledRequests::default();
         for (player, number) in (0..1_000).flat_map(|player| (0..40).map(move |number| (player, number))) {
@@ -127,7 +127,7 @@ fn a_thousand_greedy_players_neither_fill_a_snapshot_nor_keep_another_from_askin
 }
 
 #[test]
-fn a_client_that_skips_ids_and_names_no_oldest_is_never_postponed() {
+fn client_without_acks_is_never_postponed() {
     let mut handled = HandledRequests::default();
     for id in (1..5_000).map(|number| number * 1_000) {
         assert_eq!(handled.admit(&from_player("ada", "a", id, 0), START), Admission::Handle);
@@ -136,7 +136,7 @@ fn a_client_that_skips_ids_and_names_no_oldest_is_never_postponed() {
 }
 
 #[test]
-fn a_receipt_ends_a_room_unless_it_is_overtaken_or_repetitions_may_come() {
+fn receipt_evicts_sender_unless_retries_may_arrive() {
     let receipt = |last_id, has_repetitions| Receipt { client: "match".to_owned(), last_id, has_repetitions };
     let mut handled = HandledRequests::default();
     handle(&mut handled, &from_room("match", 2), "1");
@@ -154,7 +154,7 @@ fn a_receipt_ends_a_room_unless_it_is_overtaken_or_repetitions_may_come() {
 }
 
 #[test]
-fn ids_are_read_as_servers_without_ranges_write_them_and_the_other_way_round() {
+fn saved_ids_are_compatible_with_the_older_format() {
     let ids = serde_json::json!({ "7": { "answered": { "Ok": "1" } }, "8": "forgotten", "10": { "open": null } });
     let saved = serde_json::json!([[["ada", "a"], { "floor": 5, "ids": ids, "keep": 0 }]]);
     let mut handled: HandledRequests = serde_json::from_value(saved).unwrap();
@@ -168,9 +168,10 @@ fn ids_are_read_as_servers_without_ranges_write_them_and_the_other_way_round() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
-    /// A room asks this one and others. Its sendings are lost or overtake each other, and one request stays open throughout.
+    /// A room sends requests to several targets. Deliveries are lost or reordered, and one request stays open
+    /// throughout.
     #[test]
-    fn every_request_that_is_repeated_is_handled_once(
+    fn retried_requests_are_handled_exactly_once(
         steps in prop::collection::vec((0..3_u8, any::<prop::sample::Index>(), 0..100_u8), 0..3_000)
     ) {
         let mut handled = HandledRequests::default();

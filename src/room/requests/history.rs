@@ -1,4 +1,4 @@
-//! What a room knows of one sender's requests. Pure.
+//! The request history of one sender. Pure.
 
 use std::{borrow::Cow, collections::BTreeMap, ops::Range, time::Duration};
 
@@ -8,21 +8,21 @@ use crate::protocol::json_bytes;
 
 use super::{Outcome, ReturnAddress, id_set::IdSet, outcome_bytes};
 
-/// The most answers that are kept for one sender.
+/// Maximum number of cached answers per sender.
 const ANSWERS_MAX: usize = 256;
-/// A larger answer is sent, but not kept.
+/// A larger answer is sent, but not cached.
 pub(super) const ANSWER_BYTES_MAX: usize = 32 * 1024;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(from = "Saved<'static>")]
 pub(super) struct History {
-    /// The ids that were handled, or that the sender has given up. One that has never arrived is not among them.
+    /// Ids that were handled, or abandoned by the sender. Excludes ids that may still arrive.
     used: IdSet,
     entries: BTreeMap<u64, Entry>,
-    /// The longest time for which a request was to be kept.
+    /// The longest retention time of any of the sender's requests.
     pub(super) keep: Duration,
     pub(super) expires: Duration,
-    /// Whether a receipt has said that repetitions may still be on their way.
+    /// Whether a receipt reported that retries may still be in flight.
     pub(super) has_repetitions: bool,
     answers: usize,
     answer_bytes: usize,
@@ -43,9 +43,9 @@ struct Saved<'a> {
     /// For servers that do not read `used`: a lower id without an entry may have been handled.
     floor: u64,
     ids: Cow<'a, BTreeMap<u64, Entry>>,
-    /// In seconds.
+    /// Retention time, in seconds.
     keep: u64,
-    /// Left out if `floor` and `ids` say the same.
+    /// Omitted if `floor` and `ids` imply it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     used: Option<Cow<'a, IdSet>>,
 }
@@ -71,12 +71,12 @@ impl History {
         self.entries.len() - self.answers
     }
 
-    /// What the answers take in a snapshot.
+    /// Size of the answers in a snapshot.
     pub(super) fn answer_bytes(&self) -> usize {
         self.answer_bytes
     }
 
-    /// What the rest takes there, without return addresses.
+    /// Size of this history in a snapshot, excluding answers and return addresses.
     pub(super) fn id_bytes(&self) -> usize {
         let digits = digits(self.used.end());
         r#"{"floor":,"ids":{},"keep":0,"used":[]}"#.len()
@@ -101,7 +101,7 @@ impl History {
         }
     }
 
-    /// The sender no longer waits for these ids.
+    /// Records that the sender no longer waits for these ids.
     pub(super) fn acknowledge(&mut self, ids: Range<u64>, keeps_answers: bool) {
         if ids.is_empty() {
             return;
@@ -114,7 +114,8 @@ impl History {
         }
     }
 
-    /// Assumes that the sender no longer waits for its oldest gaps, and then for its oldest open requests but one.
+    /// Shrinks the history to `id_bytes`. First marks the oldest gaps as used, then drops the oldest open requests
+    /// except `stays_open`.
     pub(super) fn shrink_to(&mut self, id_bytes: usize, stays_open: u64) {
         while self.id_bytes() > id_bytes && self.used.ranges().len() > 1 {
             self.used.fill_lowest_gap();

@@ -1,15 +1,15 @@
-//! A set of request ids. Senders count up, so it is one range unless requests overtake each other.
+//! A set of request ids. Ids are sequential, so the set is one range unless requests are reordered.
 
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-/// Ranges from a first id to one after the last: ascending, and with a gap between any two.
+/// Sorted half-open ranges that neither overlap nor touch.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct IdSet(Vec<(u64, u64)>);
 
 impl IdSet {
-    /// The highest id fits into no range, so it always counts as used.
+    /// No half-open range can contain `u64::MAX`, so that id always counts as used.
     pub(super) fn contains(&self, id: u64) -> bool {
         id == u64::MAX || self.ranges().any(|range| range.contains(&id))
     }

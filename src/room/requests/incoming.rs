@@ -1,4 +1,4 @@
-//! From a request that arrives in a room to its answer.
+//! Handles a room's incoming requests and sends their answers.
 
 use std::time::Duration;
 
@@ -35,17 +35,17 @@ pub struct Reply(Option<RequestKey>);
 /// The requests that the running hook deals with.
 #[derive(Debug, Default)]
 pub(super) struct CurrentHook {
-    /// The one that the hook's result answers.
+    /// The request that the hook's return value answers.
     request: Option<RequestKey>,
     is_deferred: bool,
-    /// Their answers have not left yet.
+    /// Requests whose answers are not sent yet.
     answered: Vec<(RequestKey, Option<ReturnAddress>)>,
 }
 
 impl RoomContext {
-    /// In `on_request` or `on_remote_request`: leaves the request open until [`answer`](Self::answer) is called, for example
-    /// after [`wait_for`](Self::wait_for) or [`request`](Self::request). An `Ok` of the hook is ignored; an error still
-    /// refuses the request. Anywhere else it returns a reply that answers nobody.
+    /// In `on_request` or `on_remote_request`: leaves the request open until [`answer`](Self::answer) is called, for
+    /// example after [`wait_for`](Self::wait_for) or [`request`](Self::request). An `Ok` of the hook is ignored; an
+    /// error still refuses the request. In any other hook, answering the returned reply has no effect.
     pub fn answer_later(&self) -> Reply {
         self.with_requests(|requests| {
             requests.hook.is_deferred = true;
@@ -67,7 +67,7 @@ impl RoomContext {
         }
     }
 
-    /// Handles the content of a player's `$request`. `hook` gets its type and data, unless it is a repetition.
+    /// Handles a player's `$request`. Calls `hook` with the type and data unless the request is a duplicate.
     pub(crate) fn handle_request(
         &mut self,
         player: &Player,
@@ -85,7 +85,7 @@ impl RoomContext {
         self.handle(arrival, |ctx| hook(ctx, &request_type, data));
     }
 
-    /// The same for a request of a room or program.
+    /// Like `handle_request`, for a request from a room or program.
     pub(crate) fn handle_remote_request(
         &mut self,
         message: Value,
@@ -107,12 +107,12 @@ impl RoomContext {
         self.handle(arrival, |ctx| hook(ctx, request.for_hook(sender)));
     }
 
-    /// Answers a player's `$request` in a room that is no `game::Room`.
+    /// Rejects a player's `$request` in a room that is not a `game::Room`.
     pub(in crate::room) fn reject_request(player: &Player, message: &Value) {
         reject(player, message, NO_GAME_ROOM);
     }
 
-    /// The same for a request of a room or program.
+    /// Like `reject_request`, for a request from a room or program.
     pub(in crate::room) fn reject_remote_request(&self, message: Value) {
         if let Some(RemoteRequest { address, .. }) = self.read_remote(message) {
             let outcome = Err(RequestError::Refused(NO_GAME_ROOM.to_owned()));
@@ -132,12 +132,12 @@ impl RoomContext {
         }
     }
 
-    /// Whether it keeps the ids of requests that a room or program may repeat.
+    /// Whether the room holds ids of requests that a room or program may retry.
     pub(in crate::room) fn keeps_remote_requests(&mut self) -> bool {
         self.requests.get_mut().as_ref().is_some_and(|requests| requests.handled.has_remote_senders())
     }
 
-    /// A requested save has failed, and its output is dropped: a repetition must not get those answers either.
+    /// Drops the cached answers after a requested save has failed, so that a retry cannot get a discarded answer.
     pub(in crate::room) fn forget_answers(&mut self) {
         if let Some(requests) = self.requests.get_mut() {
             requests.handled.forget_answers();
@@ -150,15 +150,15 @@ impl RoomContext {
         requests.is_some_and(|requests| requests.hook.answered.iter().any(|(_, address)| address.is_none()))
     }
 
-    /// The last hook's answers are on their way.
+    /// Records that the last hook's answers were queued for sending.
     pub(crate) fn answers_queued(&mut self) {
         if let Some(requests) = self.requests.get_mut() {
             requests.hook.answered.clear();
         }
     }
 
-    /// Fails the requests that may have caused a panic, so that their repetition does not cause the next one. Players are
-    /// told at once; the answers to others are returned.
+    /// Fails the requests that may have caused a panic, so that a retry does not cause another. Answers players
+    /// directly, and returns the answers for rooms and programs.
     pub(in crate::room) fn fail_requests_after_panic(&mut self) -> Vec<RemoteAnswer> {
         let Some(requests) = self.requests.get_mut() else { return Vec::new() };
         let outcome = Err(RequestError::TimedOut("the room has failed, and goes back to its saved state".to_owned()));
@@ -205,7 +205,7 @@ impl RoomContext {
 
     fn outcome(&self, key: &RequestKey, answer: Result<Value, RoomError>) -> Outcome {
         let answer = answer.map_err(|error| match error {
-            // The room has passed the request on, and does not know the outcome either.
+            // The room forwarded the request to another room, and the outcome there is unknown.
             RoomError::Request(RequestError::TimedOut(cause) | RequestError::BadAnswer(cause)) => {
                 RequestError::TimedOut(cause)
             }

@@ -1,7 +1,7 @@
 //! Requests: messages that are answered, and handled once however often they are sent.
 //!
-//! A sender repeats a request until it has the answer. The room keeps recent answers as a part of its saved state, so they
-//! are copied, moved and rolled back together with what the requests have changed. Answers are output like any other: they
+//! A sender retries a request until it has the answer. The room keeps recent answers as a part of its saved state, so
+//! they are copied, moved and rolled back together with the requests' effects. Answers are output like any other: they
 //! wait for a requested save.
 //!
 //! | to understand | read |
@@ -10,7 +10,7 @@
 //! | from a request to its answer | `incoming` |
 //! | a room's own requests | `outgoing`, `actor::requests` |
 //! | when their targets may forget them | `receipts` |
-//! | the way between servers, and repetition | `dispatcher` |
+//! | transport between servers, and retries | `dispatcher` |
 
 mod dispatcher;
 mod handled;
@@ -35,11 +35,10 @@ pub use room_request::RoomRequest;
 use super::{RoomContext, RoomError};
 use crate::protocol::{RequestError, read_answer};
 
-/// The JSON text of an answer, or why there is none. As text it is cheap to measure and copy, and cannot nest a snapshot too
-/// deep.
+/// An answer as JSON text, or the error. Text is cheap to measure and copy, and adds no nesting depth to a snapshot.
 pub(crate) type Outcome = Result<String, RequestError>;
 
-/// The requests of one room. It exists from the first request on.
+/// The request state of one room. Allocated on the first request.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Requests {
     #[serde(default)]
@@ -51,13 +50,13 @@ pub(crate) struct Requests {
 }
 
 impl RoomContext {
-    /// Gives access to what is saved with the room's state, if there is anything.
+    /// Calls `read` with the request state to save, or with `None` if it is empty.
     pub(crate) fn with_saved_requests<T>(&self, read: impl FnOnce(Option<&Requests>) -> T) -> T {
         let requests = self.requests.lock();
         read(requests.as_deref().filter(|requests| !requests.handled.is_empty() || !requests.sent.is_empty()))
     }
 
-    /// Continues from what was saved, and sends the unanswered requests again.
+    /// Restores the saved request state and resends the unanswered requests.
     pub(crate) fn restore_requests(&self, saved: Value) -> Result<(), RoomError> {
         let mut requests: Requests = serde_json::from_value(saved)?;
         requests.handled.restart(self.clock().boot());

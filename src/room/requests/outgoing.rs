@@ -13,15 +13,16 @@ use crate::{
     room::{Effect, RoomContext, Then},
 };
 
-/// Longer than a failover takes with the default lease of any backend.
+/// Default request timeout. Longer than a failover with the default lease of any backend.
 const TIMEOUT: Duration = Duration::from_mins(1);
 pub(super) const TIMEOUT_MAX: Duration = Duration::from_hours(1);
-/// The largest type and data of a request.
+/// Size limit of a request's type and data together.
 const REQUEST_BYTES_MAX: usize = 64 * 1024;
-/// The most unanswered requests of a room, and their size.
+/// Per-room limits on the number and total size of unanswered requests.
 const OPEN_MAX: usize = 256;
 const OPEN_BYTES_MAX: usize = 128 * 1024;
-/// One player can cause that many. So whoever has caused fewer than this, the room itself included, may use twice the limits.
+/// A player (or the room itself) with fewer open requests than this gets twice the room's limits, so that one player
+/// cannot block all others.
 const RESERVED: usize = 4;
 const RESERVED_BYTES: usize = 4 * 1024;
 
@@ -32,8 +33,8 @@ pub(crate) struct Request {
     pub(super) id: u64,
     /// The lowest id that the client still waited for from this target when it made the request.
     pub(super) oldest: u64,
-    /// The highest such id below this one, or 0. A room's ids count up over all targets, so the target needs it to tell
-    /// which ones may still come.
+    /// The highest id below `id` that the client still waited for from this target, or 0. A room uses one id sequence
+    /// for all targets, so the target needs this to know which ids may still arrive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) previous: Option<u64>,
     pub(super) target: RoomId,
@@ -41,7 +42,7 @@ pub(crate) struct Request {
     kind: String,
     /// JSON text.
     data: String,
-    /// The player whose message has caused it.
+    /// The player whose message caused the request.
     #[serde(skip)]
     cause: Option<PlayerId>,
 }
@@ -49,9 +50,9 @@ pub(crate) struct Request {
 /// A room's unanswered requests.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Sent {
-    /// With their deadlines by the wall clock, the only one that the room's next server shares.
+    /// Requests with their deadlines. Deadlines use the wall clock, the only clock shared with the room's next owner.
     open: Vec<(Request, u64)>,
-    /// The client's name and its last id. After a rollback the same id could mean another request, so they are not saved.
+    /// The client name and last id. Not saved, because after a rollback an id could be reused for a different request.
     #[serde(skip)]
     client: Option<(String, u64)>,
 }
@@ -64,17 +65,17 @@ pub(crate) struct OpenRequest {
     then: Option<Callback>,
 }
 
-/// Makes what `on_work_done` gets.
+/// Converts an outcome into the argument of `on_work_done`.
 type Callback = Box<dyn FnOnce(Outcome) -> Box<dyn Any + Send> + Send>;
 
-/// What `on_work_done` gets for a request without a callback.
+/// The argument of `on_work_done` for a restored request, which has no callback.
 pub(crate) struct RestoredAnswer(pub(crate) RoomRequest, pub(crate) Result<Value, RequestError>);
 
 impl RoomContext {
-    /// Sends a [request](crate::guide::requests) to a room on any server, whose `on_remote_request` gets it once. `target` is
-    /// a [`RoomId`] or the name of a single room. The request is repeated for a minute, also while that room moves or fails
-    /// over. Then, or with the answer, `then` is called like a hook. Only for a [`game::Room`](crate::game::Room), whose type
-    /// is that of the closure's first argument.
+    /// Sends a [request](crate::guide::requests) to a room on any server, whose `on_remote_request` gets it once.
+    /// `target` is a [`RoomId`] or the name of a single room. The request is retried for a minute, even while that room
+    /// moves or fails over. On an answer or a timeout, `then` is called like a hook. Only for a
+    /// [`game::Room`](crate::game::Room); `R` must be the room's type.
     ///
     /// An unanswered request is saved with this room. If the room is restored, the request is sent again, and its outcome goes
     /// to `on_restored_answer` instead of `then`. If the room is disposed of, the request is still repeated, but nothing is
@@ -124,7 +125,7 @@ impl RoomContext {
         requests.as_ref().is_some_and(|requests| requests.sent.requests().any(|open| open.target == *target))
     }
 
-    /// Removes a request from the saved state. Returns what `on_work_done` gets.
+    /// Removes a request from the saved state. Returns the argument for `on_work_done`.
     pub(crate) fn close_request(&self, open: OpenRequest, outcome: Outcome) -> Box<dyn Any + Send> {
         let Request { client, id, .. } = &open.request;
         self.with_requests(|requests| requests.sent.open.retain(|(sent, _)| (&sent.client, &sent.id) != (client, id)));
@@ -172,7 +173,7 @@ impl Request {
     }
 
     pub(super) fn for_hook(&self, sender: Option<RoomId>) -> RoomRequest {
-        // `new` has checked that it can be read.
+        // `new` has checked that the data parses.
         let data = serde_json::from_str(&self.data).unwrap_or_default();
         RoomRequest { sender, target: self.target.clone(), request_type: self.kind.clone(), data }
     }
@@ -221,7 +222,7 @@ fn size<'a>(requests: impl Iterator<Item = &'a Request>) -> (usize, usize) {
 }
 
 impl OpenRequest {
-    /// Whether it was made before the room was restored, and so may have been sent already.
+    /// Whether the request was made before the room was restored, and so may have been sent already.
     pub(crate) fn is_restored(&self) -> bool {
         self.then.is_none()
     }
@@ -237,7 +238,7 @@ impl fmt::Debug for OpenRequest {
     }
 }
 
-/// A name under which requests are numbered.
+/// Generates a random client name, which scopes a sequence of request ids.
 pub(super) fn new_client() -> String {
     format!("{:016x}", rand::random::<u64>())
 }

@@ -1,7 +1,7 @@
-//! Tells the targets of a room's requests that none of them will come again, so that they need not keep the ids until the
+//! A receipt tells a target that a room will not retry its requests, so the target can drop their ids before the
 //! timeout. Pure.
 //!
-//! A room can repeat a request for as long as a snapshot or a copy has it open. So its receipt is due once a later
+//! A room may retry a request as long as a snapshot or copy lists it as open. The receipt is therefore due once a later
 //! snapshot is stored, or the room is removed from the registry. A receipt may be lost.
 
 use std::collections::BTreeMap;
@@ -11,24 +11,24 @@ use serde::{Deserialize, Serialize};
 use super::{Asked, Request};
 use crate::model::RoomId;
 
-/// The most targets that wait for a receipt.
+/// Maximum number of targets with a pending receipt.
 const TARGETS_MAX: usize = 256;
 
-/// Says that a client's requests up to an id will not be sent again.
+/// Confirms that a client's requests up to an id will not be sent again.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Receipt {
     pub(super) client: String,
     pub(super) last_id: u64,
-    /// Whether a sending may still be on its way.
+    /// Whether a retry may still be in flight.
     pub(super) has_repetitions: bool,
 }
 
-/// The receipts that a room owes.
+/// A room's pending receipts.
 #[derive(Debug, Default)]
 pub(crate) struct Receipts {
     owed: BTreeMap<(RoomId, String), Owed>,
-    /// Whether a repeated request is missing here, because of the limit.
+    /// Whether a retried request went unrecorded because of `TARGETS_MAX`.
     is_incomplete: bool,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct Receipts {
 struct Owed {
     last_id: u64,
     has_repetitions: bool,
-    /// Servers that do not say so would log it as a malformed request.
+    /// Whether the target asked for a receipt. Older servers would log a receipt as a malformed request.
     is_wanted: bool,
     /// The newest snapshot that may have a request open.
     version: u64,
@@ -47,7 +47,7 @@ impl Receipts {
         self.owed.is_empty()
     }
 
-    /// A request has its outcome. `version`: of the newest snapshot that was taken before.
+    /// Records a finished request. `version` is the newest snapshot taken before it finished.
     pub(in crate::room) fn closed(&mut self, request: &Request, asked: &Asked, version: u64) {
         let key = (request.target.clone(), request.client.clone());
         if self.owed.len() >= TARGETS_MAX && !self.owed.contains_key(&key) {
@@ -61,7 +61,8 @@ impl Receipts {
         owed.version = version;
     }
 
-    /// Takes those that are due once this snapshot is stored. `is_waiting`: whether a request to a target is open.
+    /// Takes the receipts that are due once snapshot `stored` is durable. `is_waiting` returns whether a request to a
+    /// target is still open.
     pub(crate) fn take_due(&mut self, stored: u64, is_waiting: impl Fn(&RoomId) -> bool) -> Vec<(RoomId, Receipt)> {
         let is_incomplete = self.is_incomplete;
         let due = self.owed.extract_if(.., |(target, _), owed| owed.version < stored && !is_waiting(target));

@@ -14,22 +14,22 @@ pub struct RoomRequest {
 }
 
 impl RoomRequest {
-    /// The room that asks; `None` for a program.
+    /// The room that sent the request; `None` if it came from outside a room.
     pub fn sender(&self) -> Option<&RoomId> {
         self.sender.as_ref()
     }
 
-    /// The room that is asked.
+    /// The room that receives the request.
     pub fn target(&self) -> &RoomId {
         &self.target
     }
 
-    /// Its type.
+    /// The request's type.
     pub fn request_type(&self) -> &str {
         &self.request_type
     }
 
-    /// Its data.
+    /// The request's data.
     pub fn data(&self) -> &Value {
         &self.data
     }
