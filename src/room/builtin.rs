@@ -16,21 +16,20 @@ use crate::{
     util::gather::Gather,
 };
 
-/// The largest state: the size of its JSON text, in bytes.
+/// Size limit of the state's JSON text, in bytes.
 const STATE_BYTES_MAX: usize = 64 * 1024;
 
 const SET: &str = "$set";
-/// Message types that begin with this are the server's own.
+/// Prefix of the message types that are reserved for the server.
 const OWN: char = '$';
 
 /// A room that relays: a player's message `{type, data}` goes to the other players as
 /// `{type, data: {from, data}}`.
 ///
-/// `$set {key, value}` writes the shared state, 64 KiB in all, and all players get
-/// `$state {key: value}`; a null value deletes the key. A player that joins or reconnects gets the
-/// whole state as `$state` with `"whole": true` beside its content. If a `$set` is malformed or does not fit, only its sender gets
-/// `$error {message}`, and so it is with every other type that begins with `$`: those are the server's
-/// own. Snapshots save the state.
+/// `$set {key, value}` writes the shared state, 64 KiB in all, and all players get `$state {key: value}`; a null value
+/// deletes the key. A player that joins or reconnects gets the whole state as `$state` with `"whole": true` beside its
+/// content. If a `$set` is malformed or does not fit, only its sender gets `$error {message}`. Any other type that
+/// begins with `$` is reserved for the server, and also causes `$error`. Snapshots save the state.
 #[derive(Debug, Default)]
 pub struct RelayRoom {
     state: BTreeMap<String, Value>,
@@ -46,7 +45,7 @@ struct Setting {
     value: Value,
 }
 
-/// What the others get of a player's message.
+/// A player's message as the other players receive it.
 #[derive(Serialize)]
 struct Relayed<'a> {
     data: Value,
@@ -54,7 +53,7 @@ struct Relayed<'a> {
 }
 
 impl RelayRoom {
-    /// An empty room that is copied and saved as often as `saving` says.
+    /// Creates an empty room with the given copy and snapshot settings.
     pub fn new(saving: SaveConfig) -> Self {
         Self { saving, ..Self::default() }
     }
@@ -64,7 +63,7 @@ impl RelayRoom {
         let freed = self.state.get(&key).map_or(0, |present| pair_bytes(&key, present));
         let added = if value.is_null() { 0 } else { pair_bytes(&key, &value) };
         let bytes = self.bytes - freed + added;
-        // 2 for the braces. A change that shrinks the state is always allowed.
+        // Add 2 bytes for the braces. A change that shrinks the state is always allowed.
         if bytes + 2 > STATE_BYTES_MAX && added > freed {
             return Err(format!(
                 "the room's state would have {} bytes, at most {STATE_BYTES_MAX} are allowed: delete keys or send less",
@@ -123,7 +122,7 @@ impl RoomHooks for RelayRoom {
         let setting = serde_json::from_value(data)
             .map_err(|error| format!("$set needs {{key, value}} with a string as key: {error}"));
         match setting.and_then(|setting| self.set(setting)) {
-            // Who is away gets the whole state when it is back.
+            // Disconnected players get the full state when they reconnect.
             Ok(change) => {
                 let connections = ctx.audience().into_iter().map(|member| member.connection).collect();
                 ctx.send_to(connections, &room_message(STATE, &change));
@@ -161,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn the_state_has_a_limit_and_deleting_makes_room() {
+    fn deleting_a_key_frees_space_in_a_full_state() {
         let mut room = RelayRoom::default();
         let half = "x".repeat(STATE_BYTES_MAX / 2);
         assert!(set(&mut room, "a", json!(half)).is_ok());
@@ -174,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_set_anew_counts_once() {
+    fn overwritten_key_counts_once_toward_the_limit() {
         let mut room = RelayRoom::default();
         for round in 0..1_000 {
             assert!(set(&mut room, "tick", json!(round)).is_ok());

@@ -8,11 +8,11 @@ use crate::{
     registry::limits,
 };
 
-/// The most seats that a room may have.
+/// Maximum number of seats in a room.
 pub const MAX_PLAYERS_LIMIT: u32 = 100_000;
-/// The most ticks per second that a room may have, and the most times that it shows its state.
+/// Maximum tick rate and patch rate, per second.
 pub const TICK_RATE_LIMIT: u32 = 1_000;
-/// The longest time that messages to players wait for others.
+/// Maximum time for which messages to players are buffered.
 pub const FLUSH_INTERVAL_LIMIT: Duration = Duration::from_secs(1);
 /// The longest time that a seat is kept for a player whose connection ended.
 pub const RECONNECT_GRACE_LIMIT: Duration = Duration::from_hours(24);
@@ -28,25 +28,25 @@ pub struct RoomConfig {
     /// its grace period ends; spectators do not count. A restored or private room first waits a minute for a player.
     /// A public room that was created without a player waits for its first one indefinitely. Default true.
     pub auto_dispose: bool,
-    /// How long a seat is kept for a player whose connection ended, up to [`RECONNECT_GRACE_LIMIT`];
-    /// zero = not at all. After the loss of its server, and when the room moves, a seat is kept for 15 s at least. Default 20 s by [`new`](Self::new), zero by
+    /// How long a seat is kept for a player whose connection ended, up to [`RECONNECT_GRACE_LIMIT`]; zero = not at all.
+    /// After a failover or migration, a seat is kept for 15 s at least. Default 20 s by [`new`](Self::new), zero by
     /// `default()` as in `@esengine/server`.
     pub reconnect_grace: Duration,
     /// Attributes of each new room. Default none.
     pub metadata: Metadata,
-    /// How many may watch at the same time, beside the seats, up to [`MAX_PLAYERS_LIMIT`]. Watchers see and hear what all
-    /// players do, and cannot say anything. Default 0.
+    /// Maximum number of spectators, up to [`MAX_PLAYERS_LIMIT`]. Spectators take no seats. They receive the public
+    /// state and broadcasts, and cannot send messages. Default 0.
     pub spectators: u32,
-    /// How many times a second players are shown what has changed in the state of a [`game::Room`](crate::game::Room), at
-    /// most; 1 to [`TICK_RATE_LIMIT`]. Where the room has at least as many ticks, always right after a tick. Default 20.
+    /// Maximum number of state patches that a [`game::Room`](crate::game::Room) sends per second, 1 to
+    /// [`TICK_RATE_LIMIT`]. If the tick rate is at least as high, patches are sent right after a tick. Default 20.
     pub patch_rate: u32,
-    /// How long messages to players wait for others, up to [`FLUSH_INTERVAL_LIMIT`]; what a player gets in this time is
-    /// written at once. Reduces CPU use at high message rates, at the price of this delay. Default zero: as long as
-    /// [`ManagerOptions::flush_interval`](super::ManagerOptions::flush_interval) says.
+    /// How long messages to players are buffered, up to [`FLUSH_INTERVAL_LIMIT`]. A player's buffered messages are sent
+    /// in one write. Reduces CPU use at high message rates, at the price of this delay. Default zero, which uses
+    /// [`ManagerOptions::flush_interval`](super::ManagerOptions::flush_interval).
     pub flush_interval: Duration,
     /// The version of the state that a [`game::Room`](crate::game::Room) saves. Default 1.
     pub state_version: u32,
-    /// The oldest version of the room's program that can read this state. Default: that which writes it.
+    /// The oldest `state_version` whose code can read this state. Defaults to the current `state_version`.
     pub readable_by: Option<u32>,
 }
 
@@ -62,7 +62,7 @@ impl Default for RoomConfig {
 pub struct InvalidRoomType {
     /// The type's name, as it was given.
     pub room_type: String,
-    /// What is wrong, and what is allowed.
+    /// Describes the invalid value and the allowed values.
     pub problem: String,
 }
 
@@ -83,7 +83,7 @@ impl RoomConfig {
         }
     }
 
-    /// Sets the field [`max_players`](Self::max_players), and so do the others for theirs.
+    /// Sets [`max_players`](Self::max_players).
     #[must_use]
     pub const fn max_players(mut self, seats: u32) -> Self {
         self.max_players = seats;
@@ -146,7 +146,7 @@ impl RoomConfig {
         self
     }
 
-    /// Which option is out of its range, if any.
+    /// Validates the options. Returns a description of the first invalid one, if any.
     pub fn problem(&self) -> Option<String> {
         if !(1..=MAX_PLAYERS_LIMIT).contains(&self.max_players) {
             return Some(format!("max_players is {}, it must be 1 to {MAX_PLAYERS_LIMIT}", self.max_players));
@@ -173,7 +173,7 @@ impl RoomConfig {
         check_metadata(&self.metadata).err()
     }
 
-    /// What the registry stores of the type.
+    /// Returns the options that the registry stores for this room type.
     pub(crate) fn spec(&self) -> RoomTypeSpec {
         RoomTypeSpec {
             max_players: self.max_players,
@@ -186,7 +186,7 @@ impl RoomConfig {
 /// Checks that the registry accepts a room's metadata, and that it can be parsed wherever it is sent.
 pub(super) fn check_metadata(metadata: &Metadata) -> Result<(), String> {
     limits::metadata("the metadata", metadata).map_err(|rejection| rejection.to_string())?;
-    // The response to `ListRooms` adds four levels.
+    // The response to `ListRooms` adds four levels of nesting.
     let listed = serde_json::to_vec(&[[[[metadata]]]]).map_err(|error| error.to_string())?;
     check_readable(&listed).map_err(|problem| format!("the metadata cannot be listed: {problem}"))
 }
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_is_checked_and_named() {
+    fn out_of_range_errors_name_the_option() {
         assert_eq!(RoomConfig::default().problem(), None);
         let none = RoomConfig { max_players: 0, ..RoomConfig::default() };
         assert!(none.problem().is_some_and(|problem| problem.contains("max_players")));

@@ -33,13 +33,13 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// What is done in a room when its work is done.
+/// Callback that runs in the room when background work finishes.
 pub(crate) type Then<R> = Box<dyn FnOnce(&mut R, &mut RoomContext) + Send>;
 
 /// A room's view of itself, its players and its place in the cluster; given to every hook.
 ///
 /// Changes of the room itself (a kick, a lock, disposal) take effect when the hook has returned. Messages are sent then
-/// too, or with the next patch if the state that players see has changed. `on_error` is told of a call that exceeds a
+/// too, or with the next patch if the state that players see has changed. `on_error` is called if a call exceeds a
 /// [limit](crate::guide::rooms#limits).
 #[derive(Debug)]
 pub struct RoomContext {
@@ -48,7 +48,7 @@ pub struct RoomContext {
     pub(super) saves: Saves,
     pub(super) requests: Mutex<Option<Box<Requests>>>,
     pub(crate) timers: SavedTimers,
-    /// Only in a room with steps.
+    /// `None` unless the room uses steps.
     pub(crate) steps: Option<Box<Steps>>,
     /// Why a hook has disposed of the room, if one has.
     pub(crate) disposal: OnceLock<String>,
@@ -79,7 +79,7 @@ impl RoomContext {
         &self.core.room_id
     }
 
-    /// Its type.
+    /// The room's type.
     pub fn room_type(&self) -> &RoomType {
         &self.core.room_type
     }
@@ -89,53 +89,53 @@ impl RoomContext {
         self.id().type_and_key().filter(|_| self.core.saved_type.is_named()).map(|(_, key)| key)
     }
 
-    /// Its players in order of their ids, including those that are disconnected and may still reconnect.
+    /// The room's players in order of their ids, including those that are disconnected and may still reconnect.
     pub fn players(&self) -> Vec<Player> {
         self.core.players()
     }
 
-    /// One player.
+    /// Returns the player with this id, if it is in the room.
     pub fn player(&self, player_id: &PlayerId) -> Option<Player> {
         self.core.player(player_id)
     }
 
-    /// Those who only watch it, without a seat.
+    /// The room's spectators. Spectators have no seats.
     pub fn watchers(&self) -> Vec<Player> {
         self.core.watchers()
     }
 
-    /// How many players it has.
+    /// The number of players in the room.
     pub fn player_count(&self) -> usize {
         self.core.player_count()
     }
 
-    /// How many seats it has.
+    /// The number of seats in the room.
     pub fn max_players(&self) -> u32 {
         self.core.max_players()
     }
 
-    /// Whether it has as many players as seats. Held seats are not counted.
+    /// Whether the room has as many players as seats. Held seats are not counted.
     pub fn is_full(&self) -> bool {
         self.core.is_full()
     }
 
-    /// Whether it takes no new players.
+    /// Whether the room is closed to new players.
     pub fn is_locked(&self) -> bool {
         self.core.is_locked()
     }
 
-    /// Its attributes.
+    /// The room's metadata.
     pub fn metadata(&self) -> Metadata {
         self.core.metadata()
     }
 
-    /// The [queue](crate::guide::matchmaking) that has made this room; `None` for any other room. Unlike the options of
+    /// The [queue](crate::guide::matchmaking) that created this room; `None` for any other room. Unlike the options of
     /// `on_create`, no client can choose it.
     pub fn queue(&self) -> Option<String> {
         self.core.metadata().queue().map(str::to_owned)
     }
 
-    /// The clock to take time from.
+    /// The room's source of time.
     pub fn clock(&self) -> &Clock {
         &self.core.clock
     }
@@ -146,18 +146,18 @@ impl RoomContext {
         self.steps.as_ref().map_or(0, |steps| steps.tick())
     }
 
-    /// Sends a `RoomMessage` to all players except `exclude`, as [`Player::send`] does, and to all who watch.
+    /// Sends a `RoomMessage` to all players except `exclude`, as [`Player::send`] does, and to all spectators.
     pub fn broadcast(&self, message_type: &str, data: &(impl Serialize + ?Sized), exclude: Option<&PlayerId>) {
         self.core.broadcast(&game_message(self.effects(), message_type, data), exclude);
     }
 
-    /// Sends a raw binary message to all players except `exclude`, and to all who watch.
+    /// Sends a raw binary message to all players except `exclude`, and to all spectators.
     pub fn broadcast_binary(&self, data: Bytes, exclude: Option<&PlayerId>) {
         self.core.broadcast(&binary_message(self.effects(), data), exclude);
     }
 
-    /// Sends a `RoomMessage` to one player; `false` if it is not here, or misses it because it is not connected: see
-    /// [`Player::send`].
+    /// Sends a `RoomMessage` to one player. Returns `false` if the player is not in the room, or if the message is
+    /// dropped because the player is disconnected: see [`Player::send`].
     pub fn send(&self, player_id: &PlayerId, message_type: &str, data: &(impl Serialize + ?Sized)) -> bool {
         self.send_outgoing(player_id, &game_message(self.effects(), message_type, data))
     }
@@ -167,23 +167,23 @@ impl RoomContext {
         self.send_outgoing(player_id, &binary_message(self.effects(), data))
     }
 
-    /// Removes a player, or one who watches, and tells it why; its session token is no longer valid.
+    /// Removes a player or spectator and sends it the reason. The player's session token becomes invalid.
     pub fn kick(&self, player_id: &PlayerId, reason: &str) {
         self.core.ask(Effect::Remove { player_id: player_id.clone(), reason: reason.to_owned() });
     }
 
-    /// Takes no new players from now on. A player whose seat was reserved before can still join.
+    /// Closes the room to new players. A player whose seat is already reserved can still join.
     pub fn lock(&self) {
         self.core.lock(true);
     }
 
-    /// Takes new players again.
+    /// Opens the room to new players again.
     pub fn unlock(&self) {
         self.core.lock(false);
     }
 
-    /// Replaces its attributes, here and in the registry. Above 16 KiB of JSON the old ones stay, and `on_error` is called.
-    /// The key `$match` belongs to queues: it is neither set, changed nor removed.
+    /// Replaces the room's metadata, locally and in the registry. If the JSON exceeds 16 KiB, the metadata is unchanged
+    /// and `on_error` is called. The key `$match` is reserved for queues, and this call never changes it.
     pub fn set_metadata(&self, mut metadata: Metadata) {
         metadata = metadata.with_match_label(self.core.metadata().value(MATCH_LABEL).cloned());
         if let Err(problem) = check_metadata(&metadata) {
@@ -194,19 +194,20 @@ impl RoomContext {
         self.core.ask(Effect::Update(RoomUpdate { metadata: Some(metadata), ..RoomUpdate::default() }));
     }
 
-    /// Ends the room for good, once the current hook has returned. A crash right afterwards can bring the room back: with
-    /// [`save`](Self::save), the hook's output waits until that is no longer possible.
+    /// Ends the room permanently, once the current hook has returned. A crash right afterwards can bring the room back.
+    /// Also call [`save`](Self::save) to hold the hook's output until the disposal is durable.
     pub fn dispose(&self, reason: &str) {
         self.disposal.get_or_init(|| reason.to_owned());
         self.core.ask(Effect::Dispose { reason: reason.to_owned() });
     }
 
-    /// Saves the room's state as it is when the hook returns. So a purchase or a score that a player hears of is never lost.
+    /// Saves the room's state when the hook returns, so that a purchase or score confirmed to a player is never lost.
     ///
-    /// The room does not wait for it, but everybody outside does: what this hook and later ones send, write into the room's
-    /// record or hand over as work goes out once the state is saved, on the raft backend by a majority. If that takes more
-    /// than 2 s, or 4 MiB wait, the room pauses. If this server loses the room meanwhile, nothing of it goes out. If the
-    /// state cannot be saved at all, for example since it is too large, `on_error` hears of it, and what has waited is dropped.
+    /// The room keeps running, but its output is held until the state is stored (by a majority on the raft backend).
+    /// Output means the messages, record updates and background work of this hook and later ones. The room pauses if
+    /// the save takes more than 2 s, or more than 4 MiB are held. If this server loses the room meanwhile, the held
+    /// output is dropped. If the state cannot be saved at all, for example because it is too large, the held output is
+    /// dropped and `on_error` is called.
     pub fn save(&self) {
         self.core.ask(Effect::Save);
     }
@@ -215,19 +216,19 @@ impl RoomContext {
     /// the same name. Timers are saved with the state, and their time also passes while no server runs the room. Only for
     /// a [`game::Room`](crate::game::Room).
     ///
-    /// Beyond 1,000 timers, or 128 KiB of names and data, it is not set, and `on_error` is called.
+    /// Beyond 1,000 timers, or 128 KiB of names and data, the timer is not set, and `on_error` is called.
     pub fn set_timer(&mut self, name: &str, after: Duration, data: &(impl Serialize + ?Sized)) {
         self.add_timer(name, Kind::After(millis(after)), serde_json::to_string(data));
     }
 
-    /// Like [`set_timer`](Self::set_timer), but it fires after each `period` until it is cancelled. However many periods it
-    /// has missed, it fires once for them.
+    /// Like [`set_timer`](Self::set_timer), but it fires after each `period` until it is cancelled. If several periods
+    /// were missed, it fires only once.
     pub fn set_repeating_timer(&mut self, name: &str, period: Duration, data: &(impl Serialize + ?Sized)) {
         self.add_timer(name, Kind::Every(millis(period)), serde_json::to_string(data));
     }
 
     /// Like [`set_timer`](Self::set_timer), for a time of the wall clock: milliseconds since 1970, as in
-    /// `ctx.clock().wall_ms()`. Unlike the others, it follows a clock that is set.
+    /// `ctx.clock().wall_ms()`. Unlike other timers, this one is affected by adjustments of the system clock.
     pub fn set_timer_at(&mut self, name: &str, wall_ms: u64, data: &(impl Serialize + ?Sized)) {
         self.add_timer(name, Kind::At(wall_ms), serde_json::to_string(data));
     }
@@ -242,12 +243,12 @@ impl RoomContext {
         self.timers.left(name, Now::of(self.clock()))
     }
 
-    /// Waits for something, such as an answer of a database, while the room goes on. Then `then` is called like a hook, with
-    /// the outcome. Only for a [`game::Room`](crate::game::Room), whose type is that of the closure's first argument.
+    /// Runs `work`, such as a database query, in the background. When it finishes, `then` is called like a hook with
+    /// its output. Only for a [`game::Room`](crate::game::Room); `R` must be the room's type.
     ///
-    /// If the room ends before that, the work ends too, and `then` is not called. The same holds if the room starts again from
-    /// what was saved, after a crash. A room that moves waits for the work, but no longer than some 15 s while its server
-    /// stops. So save what the room waits for, and begin it again in `on_restore`.
+    /// If the room ends first or is restored after a crash, the work is cancelled and `then` is not called. A migration
+    /// waits for the work, but for at most about 15 s during a server shutdown. To survive these cases, record the
+    /// pending operation in the saved state and restart it in `on_restore`.
     pub fn wait_for<R: 'static, T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
@@ -261,9 +262,9 @@ impl RoomContext {
         self.core.ask(Effect::Work(HookWork(Box::pin(work))));
     }
 
-    /// Sends a message to another room, wherever it runs; its `on_remote_message` gets it at most once, and after
-    /// those that this room has sent it before, unless one of the two moves meanwhile. Each waits for the one before it, for
-    /// about a round trip to the cluster's leader. Of more than 1,000 that wait for one room, the newest are dropped.
+    /// Sends a message to a room on any server. The target's `on_remote_message` receives it at most once. Messages to
+    /// one target arrive in order unless either room migrates. They are sent one at a time, and each takes about one
+    /// round trip to the cluster's leader. If 1,000 messages are queued for a target, further ones are dropped.
     pub fn send_to_room(&self, room_id: &RoomId, message_type: &str, data: &(impl Serialize + ?Sized)) {
         let (adapter, room_id, message_type) = (Arc::clone(&self.adapter), room_id.clone(), message_type.to_owned());
         let (effects, attempt) = (self.effects().clone(), self.core.outbox.join_attempt());
@@ -283,10 +284,10 @@ impl RoomContext {
         self.core.ask(Effect::SendToRoom(MessageToRoom { to, send: Box::pin(send) }));
     }
 
-    /// What the program has given all rooms with [`share`](super::DistributedRoomManager::share), such as a database.
+    /// Returns a value registered with [`share`](super::DistributedRoomManager::share), such as a database.
     ///
     /// # Panics
-    /// If it has given nothing of this type. The room then ends.
+    /// If no value of this type was shared.
     pub fn shared<T: Send + Sync + 'static>(&self) -> Arc<T> {
         let name = std::any::type_name::<T>();
         self.core
@@ -325,12 +326,12 @@ impl RoomContext {
         Ok(())
     }
 
-    /// The players who are connected, then the watchers.
+    /// The connected players, followed by the spectators.
     pub(crate) fn audience(&self) -> Vec<Connected> {
         self.core.audience()
     }
 
-    /// The connections for which the hooks' messages wait.
+    /// The connections that have queued messages from hooks.
     pub(crate) fn event_receivers(&self) -> HashSet<ConnectionId> {
         self.core.outbox.event_receivers()
     }
@@ -347,7 +348,7 @@ impl RoomContext {
         self.timers.next_in(Now::of(&self.core.clock))
     }
 
-    /// The name and data of a timer that fires now.
+    /// Takes the next due timer and returns its name and data.
     pub(crate) fn take_due_timer(&mut self) -> Option<(String, Value)> {
         self.timers.take_due(Now::of(&self.core.clock))
     }
@@ -371,10 +372,10 @@ impl RoomContext {
     }
 }
 
-/// The data of a message to another room, if that room's server can parse it.
+/// Serializes the data of a message to another room, and checks that the receiver can parse it.
 fn remote_data(data: &(impl Serialize + ?Sized)) -> AdapterResult<Value> {
     let data = serde_json::to_value(data).map_err(|error| Rejection::Invalid(error.to_string()))?;
-    // The event and its payload add two levels.
+    // The event and its payload add two levels of nesting.
     check_readable(format!("[[{data}]]").as_bytes()).map_err(Rejection::Invalid)?;
     Ok(data)
 }

@@ -25,7 +25,7 @@ use crate::{
     model::{Epoch, Metadata, PlayerId, RoomEpoch, RoomId, RoomRegistration, RoomType, RoomUpdate, SeatId},
 };
 
-/// How many of a match's former players are known.
+/// Maximum number of former players that a match remembers.
 pub(crate) const FORMER_PLAYERS_MAX: usize = 128;
 
 /// The shared state of one room on this server.
@@ -33,13 +33,13 @@ pub(crate) const FORMER_PLAYERS_MAX: usize = 128;
 pub(crate) struct RoomCore {
     pub(crate) room_id: RoomId,
     pub(crate) room_type: RoomType,
-    /// Whether players find it only by its id.
+    /// Whether players can find the room only by its id.
     pub(crate) is_private: bool,
-    /// The type in its snapshots, by which the backend knows those of a single room.
+    /// The room type written to snapshots. The backend uses it to recognize snapshots of single rooms.
     pub(crate) saved_type: RoomType,
-    /// The epoch of the current ownership: a new one after the room was offered and claimed back.
+    /// The current ownership epoch. Changes when the room is offered and then claimed back.
     epoch: AtomicU64,
-    /// Whether it is frozen, to move to another server. Only its own task then acts on its record.
+    /// True while the room is frozen for a migration. Only the room's task acts on the record in that time.
     moving: AtomicBool,
     /// Notified when the room's record may have changed.
     pub(crate) stirred: Notify,
@@ -50,34 +50,34 @@ pub(crate) struct RoomCore {
     pub(crate) effects: Effects,
     /// The version of the newest snapshot that the backend has acknowledged; 0 if there is none.
     saved_version: AtomicU64,
-    /// Cancelled when it has started: created or restored, and live in the registry.
+    /// Cancelled once the room is created or restored, and live in the registry.
     pub(crate) begun: CancellationToken,
-    /// Why it ended, once it has.
+    /// Why the room ended; unset while it runs.
     pub(crate) ended: OnceLock<Ended>,
-    /// Cancelled when its task has ended.
+    /// Cancelled when the room's task has ended.
     pub(crate) gone: CancellationToken,
     pub(crate) stats: Mutex<RoomStats>,
     state: Mutex<State>,
 }
 
-/// For operators.
+/// Room statistics shown to operators.
 #[derive(Debug, Clone, Copy, Default, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RoomStats {
-    /// How long its last `on_tick` took.
+    /// Duration of the last `on_tick`.
     pub(crate) tick_ms: Option<f64>,
-    /// The size of its last copy or periodic snapshot, with its players.
+    /// Size of the last copy or periodic snapshot, including the players.
     pub(crate) state_bytes: Option<usize>,
 }
 
 #[derive(Debug)]
 struct State {
     players: BTreeMap<PlayerId, Player>,
-    /// Those who only watch. They have no seats, and only this server knows of them.
+    /// Spectators have no seats and are not in the registry.
     watchers: BTreeMap<ConnectionId, Player>,
-    /// The last players who had a seat from a queue and are gone, the newest last.
+    /// Recently departed players whose seats came from a matchmaking queue, newest last.
     former: VecDeque<(PlayerId, SeatId)>,
-    /// Whether it has ever had a player, also on other servers.
+    /// Whether a player has ever joined the room, on any server.
     was_joined: bool,
     max_players: u32,
     is_locked: bool,
@@ -87,26 +87,26 @@ struct State {
 /// How a room ended on this server.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Ended {
-    /// It could not be created or restored.
+    /// The room could not be created or restored.
     Failed(String),
-    /// It was disposed of.
+    /// The room was disposed of.
     Disposed(String),
-    /// One of its hooks has panicked: this server starts it again from its last snapshot.
+    /// A hook panicked. This server restarts the room from its last snapshot.
     Panicked(String),
-    /// Its hooks have panicked too often: it is kept for a newer release of the game.
+    /// Hooks panicked too often. The room is parked until a newer release of the game runs.
     GivenUp(String),
-    /// It was saved and given up, for another server to claim.
+    /// The room was saved and released for another server to claim.
     Parked,
-    /// It was saved and given up, until something wakes it.
+    /// The room was saved and released until something wakes it.
     Asleep,
-    /// Another server runs it; with its new record.
+    /// The room migrated to another server. Holds the new record.
     Moved(Box<RoomRegistration>),
-    /// This server no longer owns it.
+    /// This server no longer owns the room.
     Lost(String),
 }
 
 impl Ended {
-    /// Whether the room goes on, here or on another server.
+    /// Whether the room continues, here or on another server.
     pub(crate) fn goes_on(&self) -> bool {
         matches!(self, Self::Panicked(_) | Self::Parked | Self::Asleep | Self::Moved(_) | Self::Lost(_))
     }
@@ -194,7 +194,7 @@ impl RoomCore {
         self.saved_version.fetch_max(version, Ordering::AcqRel);
     }
 
-    /// Whether it has fallen asleep, or could not be restored here. Messages that it has not handled are sent again then.
+    /// Whether unhandled messages must be resent, because the room fell asleep or could not be restored here.
     pub(crate) fn returns_messages(&self) -> bool {
         match self.ended.get() {
             Some(Ended::Asleep) => true,
@@ -227,7 +227,7 @@ impl RoomCore {
         self.state.lock().players.len()
     }
 
-    /// A player or spectator of this room. It is not connected, and not in the room yet.
+    /// Creates a player or spectator, without connecting it or adding it to the room.
     pub(crate) fn new_player(&self, id: PlayerId, seat_id: SeatId, data: Value) -> Player {
         Player::new(id, seat_id, data, self.room_id.clone(), Arc::clone(&self.outbox), self.effects.clone())
     }
@@ -240,7 +240,7 @@ impl RoomCore {
         self.state.lock().was_joined
     }
 
-    /// Somebody was let in, here or on another server.
+    /// Records that a player has joined, on this server or an earlier owner.
     pub(crate) fn set_joined(&self) {
         self.state.lock().was_joined = true;
     }
@@ -273,7 +273,7 @@ impl RoomCore {
         self.state.lock().watchers.values().cloned().collect()
     }
 
-    /// The players who are connected, then the watchers.
+    /// The connected players, followed by the spectators.
     pub(crate) fn audience(&self) -> Vec<Connected> {
         let state = self.state.lock();
         let mut audience = Vec::with_capacity(state.players.len() + state.watchers.len());
@@ -286,7 +286,7 @@ impl RoomCore {
         self.state.lock().watchers.get(&connection).cloned()
     }
 
-    /// Adds somebody who watches; `false` if there is no place for one more.
+    /// Adds a spectator; returns `false` if the spectator limit is reached.
     pub(crate) fn insert_watcher(&self, connection: ConnectionId, watcher: Player) -> bool {
         let mut state = self.state.lock();
         let has_place = u32::try_from(state.watchers.len()).is_ok_and(|watchers| watchers < self.config.spectators);
@@ -320,7 +320,7 @@ impl RoomCore {
         self.state.lock().metadata.clone()
     }
 
-    /// Locks or unlocks the room, and has the registry told if that changes anything.
+    /// Locks or unlocks the room, and queues a registry update if the value changed.
     pub(crate) fn lock(&self, locked: bool) {
         let changed = std::mem::replace(&mut self.state.lock().is_locked, locked) != locked;
         if changed {
@@ -328,7 +328,7 @@ impl RoomCore {
         }
     }
 
-    /// Has the room's task do something.
+    /// Sends an effect to the room's task.
     pub(crate) fn ask(&self, effect: Effect) {
         self.effects.send(effect);
     }
@@ -337,7 +337,7 @@ impl RoomCore {
         self.state.lock().metadata = metadata;
     }
 
-    /// Sends one message to every connected player except `exclude`, and to all who watch.
+    /// Sends one message to every connected player except `exclude`, and to all spectators.
     pub(crate) fn broadcast(&self, message: &Outgoing, exclude: Option<&PlayerId>) {
         let connections: Vec<Connection> = {
             let state = self.state.lock();

@@ -1,4 +1,4 @@
-//! What rooms and managers of different servers send each other, for tests that feed it with bytes of any kind.
+//! Decoders of the room messages between servers, for fuzz tests.
 
 use super::{
     Forwarded, RoomOrder,
@@ -7,7 +7,6 @@ use super::{
 };
 use crate::codec::{Decoder, json_decoder};
 
-/// The names and the functions.
 pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("room-request", json_decoder::<RemoteRequest>),
     ("room-answer", json_decoder::<RemoteAnswer>),

@@ -1,4 +1,4 @@
-//! What a hook asks of its room's task.
+//! Effects: actions that a hook requests from its room's task.
 
 use std::{any::Any, collections::BTreeSet, fmt, sync::Arc};
 
@@ -12,51 +12,51 @@ use super::{
 };
 use crate::model::{PlayerId, RoomId, RoomUpdate};
 
-/// The most problems that a room remembers: players may choose the types of messages.
+/// Limit on remembered problems. Needed because players may choose message types, which are part of the key.
 const REPORTED_MAX: usize = 64;
 
 /// A change that a hook has asked for; carried out once the hook has returned.
 #[derive(Debug)]
 pub(crate) enum Effect {
-    /// A player is removed from the room, and told so.
+    /// Remove a player and send it the reason.
     Remove { player_id: PlayerId, reason: String },
     /// This server no longer owns the room.
     Lost { reason: String },
-    /// The room ends for good.
+    /// End the room permanently.
     Dispose { reason: String },
-    /// The room's record changes.
+    /// Update the room's record.
     Update(RoomUpdate),
-    /// The state is saved, and nothing leaves the room before that is done.
+    /// Save the state, and hold all output until it is stored.
     Save,
-    /// Something is done beside the room.
+    /// Run a future in the background.
     Work(HookWork),
-    /// A message goes to another room, even if this one has ended.
+    /// Send a message to another room, even if this room has ended.
     SendToRoom(MessageToRoom),
-    /// A request goes to another room, even if this one has ended.
+    /// Send a request to another room, even if this room has ended.
     Request(Box<OpenRequest>),
-    /// An answer goes to another room or a program.
+    /// Send an answer to another room or a program.
     Answer(RemoteAnswer),
-    /// The room's author is told of a problem.
+    /// Report a problem through `on_error` or the log.
     Report(Problem, RoomError),
-    /// The backend has lost the last snapshot.
+    /// Save again, because the backend has lost the last snapshot.
     SaveAgain,
 }
 
-/// What is reported once, however often it happens.
+/// Deduplication key for error reports: each problem is reported once until it is resolved.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Problem {
-    /// With messages of this type to players.
+    /// A message of this type to players is invalid or too large.
     Message(String),
     BinaryMessage,
-    /// With messages of this type to other rooms.
+    /// A message of this type to another room is invalid or too large.
     RemoteMessage(String),
-    /// Too many messages wait for another room.
+    /// The send queue to another room is full.
     RemoteQueue,
-    /// Too many messages wait for this room.
+    /// This room's mailbox is full.
     Mailbox,
     /// Too many rooms and programs have made requests.
     RequestSenders,
-    /// Too many messages wait for a player's return.
+    /// The buffer for a reconnecting player is full.
     ReturnQueue,
     Metadata,
     Timer,
@@ -104,7 +104,7 @@ impl Effects {
     }
 }
 
-/// Work that a hook hands over. The room's `on_work_done` gets the outcome.
+/// Background work started by a hook. The output is passed to `on_work_done`.
 pub(crate) struct HookWork(pub(crate) BoxFuture<'static, Box<dyn Any + Send>>);
 
 impl fmt::Debug for HookWork {
@@ -113,7 +113,7 @@ impl fmt::Debug for HookWork {
     }
 }
 
-/// A message to another room, whose outcome the sender does not need.
+/// A fire-and-forget message to another room.
 pub(crate) struct MessageToRoom {
     pub(crate) to: RoomId,
     pub(crate) send: BoxFuture<'static, ()>,

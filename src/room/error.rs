@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{adapter::AdapterError, model::RoomId, protocol::RequestError, registry::Rejection};
 
-/// An error of a room: what its hooks return, and what [`on_error`](super::RoomHooks::on_error) gets.
+/// The error type that hooks return and [`on_error`](super::RoomHooks::on_error) receives.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum RoomError {
@@ -14,10 +14,10 @@ pub enum RoomError {
     /// A hook panicked: the room starts again from its last snapshot.
     #[error("the room panicked: {0}")]
     Panicked(String),
-    /// A hook did not return in time: the room ends.
+    /// A hook did not return in time. The room is treated as after a panic.
     #[error("{hook} took longer than {seconds} s")]
     TimedOut {
-        /// Which hook.
+        /// The hook's name.
         hook: &'static str,
         /// The time limit, in seconds.
         seconds: u64,
@@ -31,7 +31,7 @@ pub enum RoomError {
     /// The room saves no state.
     #[error("this room has no state to save: its `save` gives none")]
     NothingToSave,
-    /// The snapshot could not be kept.
+    /// The snapshot could not be stored.
     #[error("the snapshot could not be kept: {0}")]
     Save(AdapterError),
     /// The player is in no room of this server.
@@ -46,7 +46,7 @@ pub enum RoomError {
 }
 
 impl RoomError {
-    /// Whether it ends the room.
+    /// Whether this error stops the running room: a panic or a hook timeout.
     pub fn is_fatal(&self) -> bool {
         matches!(self, Self::Panicked(_) | Self::TimedOut { .. })
     }
@@ -85,12 +85,12 @@ pub enum JoinError {
     /// An internal error of this server.
     #[error("{0}")]
     Internal(String),
-    /// The room does not want this player. Another one may.
+    /// The room refused this player. Another room may accept it.
     #[error("{reason}")]
     Refused {
         /// The room.
         room_id: RoomId,
-        /// What it says.
+        /// The reason that the room gave.
         reason: String,
     },
 }

@@ -36,72 +36,72 @@ impl RoomHandle {
         Self { core, mailbox, stop }
     }
 
-    /// Its id.
+    /// The room's id.
     pub fn id(&self) -> &RoomId {
         &self.core.room_id
     }
 
-    /// Its type.
+    /// The room's type.
     pub fn room_type(&self) -> &RoomType {
         &self.core.room_type
     }
 
-    /// The epoch under which this server owns it.
+    /// The epoch under which this server owns the room.
     pub fn epoch(&self) -> Epoch {
         self.core.epoch()
     }
 
-    /// Its players, including those that are disconnected and may still reconnect.
+    /// The room's players, including those that are disconnected and may still reconnect.
     pub fn players(&self) -> Vec<Player> {
         self.core.players()
     }
 
-    /// One player.
+    /// Returns the player with this id, if it is in the room.
     pub fn player(&self, player_id: &PlayerId) -> Option<Player> {
         self.core.player(player_id)
     }
 
-    /// How many players it has.
+    /// The number of players in the room.
     pub fn player_count(&self) -> usize {
         self.core.player_count()
     }
 
-    /// How many seats it has.
+    /// The number of seats in the room.
     pub fn max_players(&self) -> u32 {
         self.core.max_players()
     }
 
-    /// Whether it takes no new players.
+    /// Whether the room is closed to new players.
     pub fn is_locked(&self) -> bool {
         self.core.is_locked()
     }
 
-    /// Sets whether it takes new players.
+    /// Locks or unlocks the room. A locked room accepts no new players.
     pub fn set_locked(&self, locked: bool) {
         self.core.lock(locked);
     }
 
-    /// Removes a player or one who watches, who is told the reason. Does nothing if it is not here.
+    /// Removes a player or spectator and sends it the reason. Does nothing if the id is not in the room.
     pub fn kick(&self, player_id: &PlayerId, reason: &str) {
         self.core.ask(Effect::Remove { player_id: player_id.clone(), reason: reason.to_owned() });
     }
 
-    /// Its attributes.
+    /// The room's metadata.
     pub fn metadata(&self) -> Metadata {
         self.core.metadata()
     }
 
-    /// Whether it has ended on this server.
+    /// Whether the room has ended on this server.
     pub fn has_ended(&self) -> bool {
         self.core.gone.is_cancelled()
     }
 
-    /// Returns once it has ended on this server.
+    /// Returns once the room has ended on this server.
     pub async fn wait_until_ended(&self) {
         self.core.gone.cancelled().await;
     }
 
-    /// Returns once it has started; the error says how it ended before that.
+    /// Waits until the room has started. Returns an error if the room ends first.
     pub(crate) async fn begun(&self) -> Result<(), Ended> {
         tokio::select! {
             biased;
@@ -112,7 +112,7 @@ impl RoomHandle {
         }
     }
 
-    /// Saves its current state; returns the snapshot's version once the backend has stored it.
+    /// Saves the room's current state; returns the snapshot's version once the backend has stored it.
     ///
     /// # Errors
     /// [`RoomError::NothingToSave`], [`RoomError::Save`], [`RoomError::Ended`].
@@ -122,7 +122,7 @@ impl RoomHandle {
         answer.await.unwrap_or(Err(RoomError::Ended))
     }
 
-    /// Ends it for good: its players are told, its snapshot is deleted.
+    /// Ends the room permanently, notifies its players and deletes its snapshot.
     pub fn dispose(&self, reason: &str) {
         self.stop(Stop::Dispose(reason.to_owned()));
     }
@@ -135,25 +135,24 @@ impl RoomHandle {
         &self.core
     }
 
-    /// Puts a command into the mailbox; waits while that is full.
+    /// Sends a command to the room; waits while the mailbox is full.
     pub(crate) async fn command(&self, command: RoomCommand) -> Result<(), RoomError> {
         self.mailbox.send(command).await.map_err(|_| RoomError::Ended)
     }
 
-    /// Takes a player out of it; returns once `on_leave` has run, or the room has ended here.
+    /// Removes a player; returns once `on_leave` has run, or the room has ended here.
     pub(crate) async fn take_out(&self, player_id: &PlayerId, leaver: Leaver, reason: &str) {
         let (done, left) = oneshot::channel();
         let (player_id, reason) = (player_id.clone(), reason.to_owned());
         match self.command(RoomCommand::Leave { player_id, leaver, reason, done }).await {
             // No reply means that the room has ended, so the player is no longer in it.
             Ok(()) => _ = left.await,
-            // It is just ending, and still has its players.
+            // The room is shutting down, but has not removed its players yet.
             Err(_) => self.wait_until_ended().await,
         }
     }
 
-    /// Puts a player's message into the mailbox; waits while that is full. Returns the message if the room takes none any
-    /// more.
+    /// Sends a player's message; waits while the mailbox is full. Returns the message if the mailbox is closed.
     pub(crate) async fn say(&self, player_id: PlayerId, message: PlayerMessage) -> Option<PlayerMessage> {
         match self.mailbox.send(RoomCommand::Message { player_id, message: Box::new(message) }).await {
             Err(mpsc::error::SendError(RoomCommand::Message { message, .. })) => Some(*message),
@@ -161,7 +160,7 @@ impl RoomHandle {
         }
     }
 
-    /// Puts a player's message into the mailbox; returns it if that is full, or the room takes none any more.
+    /// Sends a player's message without waiting. Returns the message if the mailbox is full or closed.
     pub(crate) fn try_say(&self, player_id: PlayerId, message: PlayerMessage) -> Option<PlayerMessage> {
         match self.mailbox.try_send(RoomCommand::Message { player_id, message: Box::new(message) }) {
             Err(
@@ -172,7 +171,7 @@ impl RoomHandle {
         }
     }
 
-    /// Returns once all is done that the room has begun, and the messages are sent; or the room has ended here.
+    /// Waits until the room has handled all earlier commands and sent their messages, or has ended here.
     pub(crate) async fn settled(&self) {
         let (done, settled) = oneshot::channel();
         if self.command(RoomCommand::Settle { done }).await.is_err() || settled.await.is_err() {
@@ -180,7 +179,7 @@ impl RoomHandle {
         }
     }
 
-    /// Asks it to end. The first request counts; only [`Stop::Abandon`] replaces an earlier one.
+    /// Asks the room to stop. The first request wins; only [`Stop::Abandon`] replaces an earlier one.
     pub(crate) fn stop(&self, stop: Stop) {
         self.stop.send_if_modified(|present| {
             let counts = present.is_none() || matches!(stop, Stop::Abandon(_));
@@ -191,7 +190,8 @@ impl RoomHandle {
         });
     }
 
-    /// Passes on a message from elsewhere in the cluster; drops it if the mailbox is full. `false` if it is to be sent again.
+    /// Delivers a message from elsewhere in the cluster; drops it if the mailbox is full. Returns `false` if the caller
+    /// must resend it.
     pub(crate) fn remote_message(&self, message_type: &str, data: &Value, player_id: Option<&PlayerId>) -> bool {
         let command = RoomCommand::Remote {
             message_type: message_type.to_owned(),
@@ -212,8 +212,8 @@ impl RoomHandle {
         true
     }
 
-    /// Passes on a message that reached its former server too late. Drops it if the mailbox is full: it was never
-    /// acknowledged.
+    /// Delivers a message forwarded by the room's former owner. Drops it if the mailbox is full, which is allowed
+    /// because it was never acknowledged.
     pub(crate) fn forwarded(&self, item: &Value) {
         let item = serde_json::from_value::<Forwarded>(item.clone());
         let sent = item.is_ok_and(|item| self.mailbox.try_send(RoomCommand::Forwarded(item)).is_ok());
@@ -227,7 +227,7 @@ impl RoomHandle {
         let command = RoomCommand::Disconnected { player_id: player_id.clone(), connection };
         if let Err(mpsc::error::TrySendError::Full(command)) = self.mailbox.try_send(command) {
             let mailbox = self.mailbox.clone();
-            // It must not be lost: the player would never leave.
+            // Wait for mailbox space: if this command were dropped, the player would never leave.
             spawn(async move { drop(mailbox.send(command).await) });
         }
     }

@@ -12,9 +12,8 @@ type Handler<R> = Box<dyn Fn(&mut R, &mut RoomContext, &Player, Value) -> Result
 
 /// The message handlers of a room `R`, by message type.
 ///
-/// Made once per room type and shared by its rooms; `on_message` calls
-/// [`dispatch`](Self::dispatch). Handlers are not async: code that must await (for example a
-/// [`save`](RoomContext::save)) belongs in `on_message` itself.
+/// Made once per room type and shared by its rooms; `on_message` calls [`dispatch`](Self::dispatch). Handlers are not
+/// async: code that must await (for example [`save_now`](RoomContext::save_now)) belongs in `on_message` itself.
 ///
 /// ```
 /// # use roomraft::room::{MessageHandlers, Player, RoomContext, RoomError};

@@ -13,27 +13,28 @@ use crate::{
 
 /// The hooks of a room. Every one has a default: implement only those that the room needs.
 ///
-/// This is what lies below [`game::Room`](crate::game::Room), which most games implement instead: there messages have types,
-/// and players see the state by themselves. Here a hook can wait, and handles all messages and snapshots itself.
+/// Most games implement [`game::Room`](crate::game::Room) instead, which is built on this trait and adds typed messages
+/// and automatic state synchronization. With this trait, hooks are async, and the room handles messages and snapshots
+/// itself.
 ///
 /// The hooks of one room never run at the same time: each room is one task. While a hook runs, the
 /// room does nothing else, so a hook should await only short operations. Messages that a hook sends leave after it has
 /// returned.
 ///
-/// A hook that panics harms no other room. Its own goes on from its last snapshot, with a new value of this type; it ends if
-/// it has none yet, or if nobody is in it. After the fourth panic within ten minutes it is kept for a newer release of the
-/// game.
+/// A panic in a hook does not affect other rooms. The room restarts from its last snapshot with a new value of this
+/// type, or ends if it has no snapshot or no players. After the fourth panic within ten minutes, the room is parked
+/// until a newer release of the game runs.
 #[async_trait]
 #[expect(unused_variables, reason = "the defaults use none of their arguments, whose names are the documentation")]
 pub trait RoomHooks: Send + 'static {
-    /// Decides whether a player may create the [named room](crate::guide::named_rooms) with this key. It is called on a new
-    /// value, which is then dropped. An error refuses the player, who gets its text.
+    /// Decides whether a player may create the [named room](crate::guide::named_rooms) with this key. Called on a
+    /// temporary instance. An error refuses the player, who gets its text.
     fn check_create(&self, key: &str, player_id: &PlayerId, login: &Login) -> Result<(), RoomError> {
         Ok(())
     }
 
-    /// The room was created; `options` come from the call that created it. Not called for a restored
-    /// room. An error removes the room again, and the callers that wait for it are told.
+    /// The room was created; `options` come from the call that created it. Not called for a restored room. An error
+    /// removes the room, and is reported to the waiting callers.
     async fn on_create(&mut self, ctx: &mut RoomContext, options: Value) -> Result<(), RoomError> {
         Ok(())
     }
@@ -45,7 +46,7 @@ pub trait RoomHooks: Send + 'static {
         Ok(())
     }
 
-    /// A player has left for good: by itself, by a kick, or by not reconnecting in time. Called once per player.
+    /// A player has left permanently: voluntarily, by a kick, or by not reconnecting in time. Called once per player.
     async fn on_leave(&mut self, ctx: &mut RoomContext, player: &Player, reason: &str) -> Result<(), RoomError> {
         Ok(())
     }
@@ -56,7 +57,7 @@ pub trait RoomHooks: Send + 'static {
     }
 
     /// A player has reconnected within its grace period. Messages sent to it here arrive after the response to its
-    /// reconnect, and after [those that have waited](Player::send) for it.
+    /// reconnect, and after [any messages buffered](Player::send) for it.
     async fn on_player_reconnected(&mut self, ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
         Ok(())
     }
@@ -83,9 +84,9 @@ pub trait RoomHooks: Send + 'static {
         Ok(())
     }
 
-    /// Called `tick_rate` times per second; `dt` is the time since the last call, in seconds. Ticks
-    /// that could not run in time are skipped, not repeated later. Time in which the room stands
-    /// still, for example since its server is cut off, does not count.
+    /// Called `tick_rate` times per second; `dt` is the time since the last call, in seconds. Ticks that could not run
+    /// in time are skipped, not repeated later. `dt` excludes time in which the room was paused, for example by a
+    /// network partition.
     async fn on_tick(&mut self, ctx: &mut RoomContext, dt: f32) -> Result<(), RoomError> {
         Ok(())
     }
@@ -107,7 +108,7 @@ pub trait RoomHooks: Send + 'static {
         None
     }
 
-    /// How often the room is copied to its standby, and saved. Asked once, when the room starts.
+    /// How often the room is copied to its standby, and saved. Called once, when the room starts.
     fn saving(&self) -> SaveConfig {
         SaveConfig::new()
     }
@@ -119,7 +120,7 @@ pub trait RoomHooks: Send + 'static {
         Ok(())
     }
 
-    /// Whether the room shows its state to its players, for [`game::Room`](crate::game::Room).
+    /// Whether the room sends its state to its players, for [`game::Room`](crate::game::Room).
     #[doc(hidden)]
     fn shows_state(&self) -> bool {
         false
@@ -131,25 +132,25 @@ pub trait RoomHooks: Send + 'static {
         false
     }
 
-    /// Sends players what has changed since the last call; `anew`: everything.
+    /// Sends players the state changes since the last call, or the full state if `anew` is set.
     #[doc(hidden)]
     fn show_state(&mut self, ctx: &mut RoomContext, anew: bool) -> Result<(), RoomError> {
         Ok(())
     }
 
-    /// Compares the state with what the receivers of the waiting messages have.
+    /// Checks whether the recipients of the queued messages have the current state.
     #[doc(hidden)]
     fn check_state(&mut self, ctx: &RoomContext) -> StateCheck {
         StateCheck::default()
     }
 
-    /// Like `save`, with the reason of a failure.
+    /// Like `save`, but can return an error.
     #[doc(hidden)]
     fn try_save(&self, ctx: &RoomContext) -> Result<Option<Value>, RoomError> {
         Ok(self.save())
     }
 
-    /// Appends the JSON text of what `try_save` gives.
+    /// Appends the result of `try_save` as JSON text.
     #[doc(hidden)]
     fn write_copy(&self, ctx: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
         write_json(&self.try_save(ctx)?.ok_or(RoomError::NothingToSave)?, bytes)?;
@@ -162,7 +163,7 @@ pub trait RoomHooks: Send + 'static {
         Err(format!("timer {name:?} is lost: only a `game::Room` has timers").into())
     }
 
-    /// Work that a hook has handed over is done; `outcome` is what it gave.
+    /// Called when background work finishes; `outcome` is its output.
     #[doc(hidden)]
     fn on_work_done(&mut self, ctx: &mut RoomContext, outcome: Box<dyn Any + Send>) -> Result<(), RoomError> {
         Ok(())
@@ -173,8 +174,8 @@ pub trait RoomHooks: Send + 'static {
 #[derive(Debug, Default)]
 pub struct StateCheck {
     pub(crate) has_changed: bool,
-    /// Whether somebody has no state yet.
+    /// Whether a recipient has not received any state yet.
     pub(crate) has_new_viewers: bool,
-    /// The work that the comparison took, counted in nodes of a tape.
+    /// The cost of the comparison, as a number of state nodes.
     pub(crate) weight: usize,
 }

@@ -16,7 +16,7 @@
 //! | rooms that exist once in the cluster | `single` |
 //! | the built-in room | `builtin` |
 //! | hooks that panic | `actor::after_panic`, `services::restarts` |
-//! | what all rooms of a server share: the lease, the standby, turns to save | `services` |
+//! | what all rooms of a server share: the lease, the standby, save throttling | `services` |
 
 mod actor;
 mod builtin;

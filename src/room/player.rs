@@ -23,10 +23,10 @@ use crate::{
     protocol::lenient,
 };
 
-/// The most bytes that wait for a player who comes back to a room that has moved or started again. If there are more, it gets
-/// none of them.
+/// Size limit of the messages buffered for a player after a migration or restart, in bytes. On overflow the whole
+/// buffer is dropped.
 const WAITING_BYTES_MAX: usize = 64 * 1024;
-/// What a waiting message counts besides its content, so that a send queue of the usual length has place for all of them.
+/// Overhead counted for each buffered message, so that a full buffer fits into a send queue of the default length.
 const MESSAGE_BYTES: usize = 128;
 
 /// A player as its room sees it. Cheap to clone; all clones are the same player.
@@ -41,7 +41,7 @@ struct Inner {
     seat_id: SeatId,
     outbox: Arc<Outbox>,
     effects: Effects,
-    /// Cancelled when it has left the room.
+    /// Cancelled when the player has left the room.
     left: CancellationToken,
     state: Mutex<State>,
 }
@@ -49,29 +49,29 @@ struct Inner {
 struct State {
     connection: Option<Connection>,
     session_token: Option<String>,
-    /// How often it has joined or reconnected.
+    /// Number of joins and reconnects.
     connects: u64,
     data: Value,
     login: KeptLogin,
-    /// What waits for it, if anything does.
+    /// `Some` while messages are buffered for the player's reconnect.
     waiting: Option<Waiting>,
     takeovers: Takeovers,
     /// See [`Player::unseated`].
     unseated: CancellationToken,
 }
 
-/// What a room has said to a player since it goes on here, until the player is back for the first time.
+/// Messages buffered between the room's restore and the player's first reconnect.
 #[derive(Default)]
 struct Waiting {
     messages: Vec<(Outgoing, Option<JoinAttempt>)>,
     bytes: usize,
 }
 
-/// A player or a watcher, and the connection that it has now.
+/// A player or spectator with its current connection.
 pub(crate) struct Connected {
     pub(crate) player: Player,
     pub(crate) connection: Connection,
-    /// How often it has connected, also by the same connection.
+    /// Number of joins and reconnects, including those on the same connection.
     pub(crate) connects: u64,
     pub(crate) is_watching: bool,
 }
@@ -100,42 +100,42 @@ impl Player {
         Self { inner: Arc::new(Inner { id, room_id, seat_id, outbox, effects, left, state }) }
     }
 
-    /// Its id; it stays the same when the player reconnects or the room moves.
+    /// The player's id, which is stable across reconnects and migrations.
     pub fn id(&self) -> &PlayerId {
         &self.inner.id
     }
 
-    /// Its room.
+    /// The id of the player's room.
     pub fn room_id(&self) -> &RoomId {
         &self.inner.room_id
     }
 
-    /// Its seat.
+    /// The id of the player's seat.
     pub fn seat_id(&self) -> SeatId {
         self.inner.seat_id
     }
 
-    /// Its team, counted from 0, if a [queue](crate::guide::matchmaking) has given it its seat.
+    /// The player's team, counted from 0, if a [queue](crate::guide::matchmaking) assigned the seat.
     pub fn team(&self) -> Option<usize> {
         self.inner.seat_id.team()
     }
 
-    /// Its session token, a secret; `None` if it has not reconnected since its room was restored.
+    /// The player's secret session token; `None` if the player has not reconnected since the room was restored.
     pub fn session_token(&self) -> Option<String> {
         self.inner.state.lock().session_token.clone()
     }
 
-    /// Whether it is connected now.
+    /// Whether the player is connected.
     pub fn connected(&self) -> bool {
         self.inner.state.lock().connection.is_some()
     }
 
-    /// A copy of its data.
+    /// A copy of the player's data.
     pub fn data(&self) -> Value {
         self.inner.state.lock().data.clone()
     }
 
-    /// Its data as the game's own type. It is read like an input, and missing data counts as `{}`.
+    /// Deserializes the player's data, with the same rules as for inputs. Missing data counts as `{}`.
     ///
     /// # Errors
     /// [`RoomError::Malformed`], which names the field. Return it from `check_join` or `on_join` to refuse the player.
@@ -147,24 +147,24 @@ impl Player {
             .map_err(|problem| RoomError::Malformed(format!("playerData: {problem}")))
     }
 
-    /// Replaces its data.
+    /// Replaces the player's data.
     pub fn set_data(&self, data: Value) {
         self.inner.state.lock().data = data;
     }
 
-    /// Changes its data in place. `change` must not call this player's methods: that can deadlock.
+    /// Changes the player's data in place. `change` must not call this player's methods: that can deadlock.
     pub fn update_data<T>(&self, change: impl FnOnce(&mut Value) -> T) -> T {
         change(&mut self.inner.state.lock().data)
     }
 
-    /// The [login](crate::guide::logins) with which it has joined. Unlike its data, the client cannot choose it. No other
-    /// player sees it unless the game shows it.
+    /// The [login](crate::guide::logins) with which the player joined. Unlike player data, the login cannot be chosen
+    /// by the client. Other players see it only if the game sends it.
     pub fn login(&self) -> Login {
         let login = self.inner.state.lock().login.clone();
         login.read()
     }
 
-    /// The profile of its login, such as the claims of a JWT, as the game's own type. It is read like an input.
+    /// Deserializes the player's login profile, such as the claims of a JWT, with the same rules as for inputs.
     ///
     /// # Errors
     /// [`RoomError::Game`] if the login is anonymous or unknown; [`RoomError::Malformed`], which names the field. Return
@@ -181,9 +181,9 @@ impl Player {
 
     /// Sends a `RoomMessage` with anything that serde can write as JSON.
     ///
-    /// Does nothing while the player is not connected, except in a room that has moved or started again: until the player is
-    /// back there for the first time, up to 64 KiB wait for it. A message of 32 MiB or more reaches no relayed player, and
-    /// `on_error` is called.
+    /// Messages to a disconnected player are dropped, with one exception: after a migration or restart, up to 64 KiB
+    /// are buffered until the player first reconnects. A message of 32 MiB or more is not delivered to relayed players,
+    /// and `on_error` is called.
     pub fn send(&self, message_type: &str, data: &(impl Serialize + ?Sized)) {
         self.send_outgoing(&game_message(&self.inner.effects, message_type, data));
     }
@@ -193,23 +193,23 @@ impl Player {
         self.send_outgoing(&binary_message(&self.inner.effects, data));
     }
 
-    /// Removes it from the room, once the current hook has returned.
+    /// Removes the player from the room, once the current hook has returned.
     pub fn leave(&self, reason: &str) {
         let effect = Effect::Remove { player_id: self.inner.id.clone(), reason: reason.to_owned() };
         self.inner.effects.send(effect);
     }
 
-    /// Sends a message, or has it wait; `false` if the player misses it.
+    /// Sends or buffers a message; returns `false` if it is dropped.
     pub(crate) fn send_outgoing(&self, message: &Outgoing) -> bool {
         let Some(connection) = self.connection_for(message) else { return self.inner.state.lock().waiting.is_some() };
         self.inner.outbox.send(connection, message);
         true
     }
 
-    /// The connection to which a message must be sent; `None` if it waits until the player is back, or the player misses it.
+    /// Returns the connection to send `message` to, if any. Buffers the message if the player's reconnect is pending.
     pub(crate) fn connection_for(&self, message: &Outgoing) -> Option<Connection> {
         let mut state = self.inner.state.lock();
-        // Waiting messages are still there if the player has come back on a connection that had already ended.
+        // The buffer also remains active if the player reconnected on a connection that was already closed.
         if let Some(waiting) = &mut state.waiting {
             waiting.bytes += message.bytes() + MESSAGE_BYTES;
             waiting.messages.push((message.clone(), self.inner.outbox.join_attempt()));
@@ -225,12 +225,12 @@ impl Player {
         state.connection.clone()
     }
 
-    /// Has messages wait until the player is back: the room goes on here, and the player is only on its way.
+    /// Starts buffering messages until the player reconnects to the restored room.
     pub(crate) fn await_return(&self) {
         self.inner.state.lock().waiting = Some(Waiting::default());
     }
 
-    /// Drops what waits for the player.
+    /// Drops the buffered messages.
     pub(crate) fn forget_waiting(&self) {
         self.inner.state.lock().waiting.as_mut().map(std::mem::take);
     }
@@ -239,14 +239,14 @@ impl Player {
         self.inner.state.lock().connection.clone()
     }
 
-    /// `None` while it is away.
+    /// Returns `None` while the player is disconnected.
     pub(super) fn as_connected(&self, is_watching: bool) -> Option<Connected> {
         let state = self.inner.state.lock();
         let connection = state.connection.clone()?;
         Some(Connected { player: self.clone(), connection, connects: state.connects, is_watching })
     }
 
-    /// Whether its gateway brings it back to its room by itself, wherever that is.
+    /// Whether the gateway reconnects this player automatically after a migration or failover.
     pub(crate) fn is_carried(&self) -> bool {
         self.connection().is_some_and(|connection| connection.is_carried())
     }
@@ -259,12 +259,12 @@ impl Player {
         self.inner.state.lock().login = login;
     }
 
-    /// What is saved of these players' logins.
+    /// Returns these players' logins in their saved form.
     pub(crate) fn logins(players: &[Self]) -> SavedLogins {
         SavedLogins::new(players.iter().map(|player| (player.seat_id(), player.inner.state.lock().login.clone())))
     }
 
-    /// Sets its connection, and sends what has waited for it; returns the previous one. A login that is known stays.
+    /// Sets the connection and sends the buffered messages. Returns the previous connection. Keeps a known login.
     pub(crate) fn connect(&self, connection: Connection, session_token: String) -> Option<Connection> {
         let mut state = self.inner.state.lock();
         state.session_token = Some(session_token);
@@ -272,7 +272,7 @@ impl Player {
         if state.login == KeptLogin::Unknown {
             state.login = connection.login().of_player(self.id());
         }
-        // Under the lock, so that no other message overtakes these.
+        // Send under the lock, so that no other message overtakes the buffered ones.
         let waiting = state.waiting.take_if(|_| !connection.is_closed());
         for (message, attempt) in waiting.unwrap_or_default().messages {
             if !attempt.is_some_and(|attempt| attempt.is_refused()) {
@@ -286,12 +286,13 @@ impl Player {
         self.inner.state.lock().connection = None;
     }
 
-    /// Whether it only watches: then it has no session.
+    /// Whether this is a spectator. Spectators have an empty session token.
     pub(crate) fn is_watching(&self) -> bool {
         self.inner.state.lock().session_token.as_deref() == Some("")
     }
 
-    /// Cancelled when it has left the room, the room has ended here, or this connection has lost the seat but stays open.
+    /// Returns a token that is cancelled when the player leaves, the room ends here, or `connection` loses the seat
+    /// without being closed.
     pub(crate) fn unseated(&self, connection: ConnectionId) -> CancellationToken {
         let state = self.inner.state.lock();
         if state.connection.as_ref().is_none_or(|present| present.id() == connection) {
@@ -312,7 +313,7 @@ impl Player {
         }
     }
 
-    /// Marks it as out of the room.
+    /// Marks the player as having left the room.
     pub(crate) fn set_left(&self) {
         self.inner.left.cancel();
     }

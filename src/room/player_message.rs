@@ -1,4 +1,4 @@
-//! A player's message on its way through its room's mailbox, and what its sender learns of it.
+//! A player's message in a room's mailbox, and tracking of whether it was handled.
 
 use std::{sync::Arc, time::Instant};
 
@@ -10,17 +10,16 @@ use crate::protocol::RoomMessage;
 
 static SAMPLING: Sampling = Sampling::new();
 
-/// What a player says to its room.
 pub(crate) struct PlayerMessage {
     pub(crate) content: RoomMessage,
-    /// Its number from 1, if its player is relayed.
+    /// Sequence number, starting at 1. Only set for relayed players.
     pub(crate) number: u64,
-    /// The part of its sender's memory that it takes until the room has handled it; `None` if the sender has no limit.
+    /// Counts against the sender's memory limit until the message is handled; `None` if the sender has no limit.
     #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only players of gateways have a limit"))]
     pub(crate) memory: Option<OwnedSemaphorePermit>,
-    /// `None` if nobody sends it again: a room that moves forwards it.
+    /// `None` if no gateway resends the message. A migrating room then forwards the message itself.
     tracker: Option<Arc<Unhandled>>,
-    /// When it came to this server, if its time is measured.
+    /// Arrival time, if this message is sampled for the latency metric.
     came: Option<Instant>,
 }
 
@@ -33,7 +32,7 @@ impl PlayerMessage {
         Self { tracker, ..self }
     }
 
-    /// The room has handled it.
+    /// Records the latency and acknowledges the message to the gateway.
     pub(crate) fn set_handled(self) {
         if let Some(came) = self.came {
             metrics::histogram!("roomraft_message_seconds").record(came.elapsed());
@@ -43,7 +42,8 @@ impl PlayerMessage {
         }
     }
 
-    /// The room has ended here before it came to this message. Returns its content if the room must forward it.
+    /// Hands an unhandled message back to its gateway after the room has ended here. Returns the content if the room
+    /// must forward it instead.
     pub(crate) fn give_back(mut self) -> Option<RoomMessage> {
         match self.tracker.take() {
             Some(tracker) if tracker.is_sent_again() => tracker.keep(self),
@@ -53,9 +53,9 @@ impl PlayerMessage {
     }
 }
 
-/// The messages of one connection that its room has given back, in order.
+/// One connection's messages that the room did not handle before it ended, in order.
 ///
-/// After a move, the gateway of an open connection sends them again, and the room forwards those of a closed one.
+/// After a migration, the gateway resends them if the connection is open. Otherwise the room forwards them.
 pub(super) struct Unhandled {
     connection: Connection,
     kept: Mutex<Vec<PlayerMessage>>,
@@ -66,7 +66,7 @@ impl Unhandled {
         Arc::new(Self { connection, kept: Mutex::default() })
     }
 
-    /// After the first message that was kept all are, so that they stay in order.
+    /// Once one message is kept for resending, all later messages are kept too, to preserve their order.
     fn is_sent_again(&self) -> bool {
         !self.connection.is_closed() || !self.is_empty()
     }
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_player_has_said_who_is_gone_stays_with_the_room_that_moves() {
+    fn room_forwards_messages_of_closed_connections() {
         let unhandled = Unhandled::new(Connection::shared(Arc::new(OtherGateway)));
         assert_eq!(give_back(&unhandled), None, "its gateway has it still, and sends it again");
         unhandled.connection.close();
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_that_has_got_one_message_back_gets_the_rest_too() {
+    fn messages_after_a_kept_message_are_also_kept() {
         let unhandled = Unhandled::new(Connection::new(1).0);
         assert_eq!(give_back(&unhandled), None);
         unhandled.connection.close();

@@ -1,14 +1,13 @@
-//! Measures the time of some of many: to take the time of every message would cost more than most of them do.
+//! Times one event in 64, because reading the clock costs more than handling a typical message.
 
 use std::{
     sync::atomic::{AtomicU32, Ordering},
     time::Instant,
 };
 
-/// One in so many is measured.
 const EVERY: u32 = 64;
 
-/// Counts the events of one kind, and says when to measure one.
+/// Counts events of one kind and selects the ones to time.
 #[derive(Debug, Default)]
 pub(crate) struct Sampling(AtomicU32);
 

@@ -1,7 +1,7 @@
 //! The timers that a game sets. They are a part of the room's saved state. Time is passed in.
 //!
-//! Deadlines are times of the wall clock, the only one that the room's next server shares. While a room runs, it notices
-//! when that clock is set, and moves the timers that count a duration.
+//! Deadlines use the wall clock, the only clock shared with the room's next owner. A running room detects clock
+//! adjustments and shifts its relative timers to compensate.
 
 use std::time::Duration;
 
@@ -10,19 +10,19 @@ use serde_json::Value;
 
 use crate::clock::{Clock, millis};
 
-/// The most timers of a room, and the size of their names and data.
+/// Per-room limits on the number of timers and on the total size of their names and data.
 const TIMERS_MAX: usize = 1_000;
 const BYTES_MAX: usize = 128 * 1024;
-/// If the wall clock gains or loses more than this, it was set.
+/// A larger jump of the wall clock counts as a clock adjustment.
 const JUMP_MS: u64 = 1_000;
 
 /// The timers of one room.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct SavedTimers {
-    /// In the order in which they fire.
+    /// Sorted by deadline.
     timers: Vec<Timer>,
-    /// When the machine has started, by the wall clock that the deadlines refer to.
+    /// The machine's boot time by the wall clock. A change in this value reveals a clock adjustment.
     #[serde(skip)]
     booted_ms: Option<u64>,
     #[serde(skip)]
@@ -35,7 +35,7 @@ struct Timer {
     name: String,
     due_ms: u64,
     kind: Kind,
-    /// JSON text, which cannot nest a snapshot too deep.
+    /// Stored as JSON text, so that the data adds no nesting depth to the snapshot.
     data: String,
 }
 
@@ -66,12 +66,12 @@ impl SavedTimers {
         self.timers.is_empty()
     }
 
-    /// Changes whenever the timer is set, repeats or ends.
+    /// Returns a timer's deadline, which changes whenever the timer is set, repeats or ends.
     pub(crate) fn deadline_ms(&self, name: &str) -> Option<u64> {
         self.find(name).map(|timer| timer.due_ms)
     }
 
-    /// Sets a timer in place of the one with its name. After an error nothing has changed.
+    /// Sets a timer, replacing any timer of the same name. Changes nothing on error.
     pub(super) fn set(&mut self, name: &str, kind: Kind, data: String, now: Now) -> Result<(), String> {
         let others = || self.timers.iter().filter(|timer| timer.name != name);
         let bytes: usize = others().map(|timer| timer.name.len() + timer.data.len()).sum();
@@ -84,7 +84,7 @@ impl SavedTimers {
             Kind::After(ms) | Kind::Every(ms) => now.wall_ms.saturating_add(ms),
             Kind::At(wall_ms) => wall_ms,
         };
-        // Not at once: a timer that sets itself again would keep the room from everything else.
+        // Wait at least 1 ms, or a timer that sets itself again would starve the room.
         self.insert(Timer { name: name.to_owned(), due_ms: due_ms.max(now.wall_ms + 1), kind, data });
         Ok(())
     }
@@ -100,7 +100,7 @@ impl SavedTimers {
         Some(Duration::from_millis(due_ms.saturating_sub(now.wall_ms)))
     }
 
-    /// The time until the next one fires.
+    /// The time until the next timer fires.
     pub(super) fn next_in(&mut self, now: Now) -> Option<Duration> {
         self.follow_clock(now);
         self.timers.first().map(|timer| Duration::from_millis(timer.due_ms.saturating_sub(now.wall_ms)))
@@ -111,7 +111,8 @@ impl SavedTimers {
         self.timers.partition_point(|timer| timer.due_ms <= now.wall_ms)
     }
 
-    /// The name and data of the first timer that is due. One that repeats is set to its next time that has not passed.
+    /// Takes the first due timer and returns its name and data. A repeating timer is rescheduled, skipping missed
+    /// periods.
     pub(super) fn take_due(&mut self, now: Now) -> Option<(String, Value)> {
         let mut timer = (self.count_due(now) > 0).then(|| self.timers.remove(0))?;
         self.has_changed = true;
@@ -124,7 +125,7 @@ impl SavedTimers {
         Some(fired)
     }
 
-    /// Whether any was set, has fired or was cancelled since the last call.
+    /// Whether any timer was set, has fired or was cancelled since the last call.
     pub(super) fn take_change(&mut self) -> bool {
         std::mem::take(&mut self.has_changed)
     }
@@ -139,7 +140,7 @@ impl SavedTimers {
         self.has_changed = true;
     }
 
-    /// By how much the wall clock was set since the deadlines were computed.
+    /// By how much the wall clock was adjusted since the deadlines were computed.
     fn jump_ms(&self, now: Now) -> i64 {
         let booted_ms = now.wall_ms.wrapping_sub(now.boot_ms);
         let jump_ms = booted_ms.wrapping_sub(self.booted_ms.unwrap_or(booted_ms)).cast_signed();
@@ -171,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_timer_for_a_time_of_day_follows_a_clock_that_is_set() {
+    fn clock_jump_affects_only_absolute_timers() {
         let (mut timers, start) = (SavedTimers::default(), Now { wall_ms: 100_000, boot_ms: 0 });
         for (name, kind) in [("after", Kind::After(5_000)), ("every", Kind::Every(6_000)), ("at", Kind::At(150_000))] {
             timers.set(name, kind, "null".to_owned(), start).unwrap();

@@ -1,8 +1,8 @@
-//! Registers a single room when it is first needed, and wakes a room for a message. A named room is a single one, of a type that
-//! has many.
+//! Registers a single room when it is first needed, and wakes a room for a message. Named rooms count as single rooms
+//! here.
 //!
-//! A single room's id is its name, so the registry refuses a second one. Servers announce the single rooms that they can run among
-//! their room types, so a server that does not define one finds it too.
+//! A single room's id is its name, so the registry refuses a second one. Servers list their single rooms among their
+//! room types, so any server can find a single room without defining it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,17 +20,17 @@ use crate::{
     util::{log_limit::log_limited, task::spawn},
 };
 
-/// How often one message wakes its room: only a sender that is held up finds it asleep again.
+/// Maximum wake attempts for one message. The room is only asleep again on a retry if the sender was delayed.
 const WAKINGS_MAX: usize = 3;
-/// How long a message that is sent again waits for its room to get a server, and the pause between its attempts.
+/// Timeout and retry interval for resending a message to a room that has no owner.
 const OWNER_WAIT_MAX: Duration = Duration::from_secs(10);
 const OWNER_PAUSE: Duration = Duration::from_millis(250);
 
 /// A message to a room: its type, its data and its player.
 pub(super) type Message = (String, Value, Option<PlayerId>);
 
-/// The record of the single room of this name, which is registered now if there is none. `None` if no server defines its type.
-/// `freshness`: that of the server list which decides this.
+/// Returns a single room's record, registering the room if needed. Returns `None` if no server defines its type.
+/// `freshness` applies to the server list used for that check.
 pub(super) async fn ensure(
     adapter: &dyn DistributedAdapter,
     name: &RoomId,
@@ -46,7 +46,7 @@ pub(super) async fn ensure(
     Ok((record.room_type == room_type).then_some(record))
 }
 
-/// Sends a game's message to a room on any server. The game may pass on an id that a player has chosen.
+/// Sends a game's message to a room on any server. Rejects internal room ids, because the id may come from a player.
 pub(super) async fn send_to_room(
     adapter: &dyn DistributedAdapter,
     room_id: &RoomId,
@@ -58,7 +58,7 @@ pub(super) async fn send_to_room(
     deliver(adapter, room_id, message_type, data, player_id).await
 }
 
-/// Sends a message to any room, which is registered first if it is a single one.
+/// Sends a message to any room. Registers a single room first if it does not exist.
 pub(super) async fn deliver(
     adapter: &dyn DistributedAdapter,
     room_id: &RoomId,
@@ -95,7 +95,7 @@ pub(super) async fn send_or_wake(
     Err(Rejection::RoomOrphaned(room_id.clone()).into())
 }
 
-/// Sends messages that came while their room fell asleep or failed to wake, in the background.
+/// Resends, in the background, messages that arrived while their room fell asleep or failed to wake.
 pub(super) fn send_again(adapter: &Arc<dyn DistributedAdapter>, room_id: &RoomId, messages: Vec<Message>) {
     let (adapter, room_id) = (Arc::clone(adapter), room_id.clone());
     spawn(async move {
@@ -123,12 +123,12 @@ async fn wake(adapter: &dyn DistributedAdapter, room_id: &RoomId) -> AdapterResu
     match claim_for_any_server(adapter, &record).await {
         Ok(_) | Err(AdapterError::Rejected(Rejection::RoomOwned(_))) => Ok(true),
         Err(error) if record.is_asleep() => Err(error),
-        // It has failed to wake, and waits for a server like any such room.
+        // The room failed to wake, and waits for an owner like any other failed room.
         Err(_) => Ok(false),
     }
 }
 
-/// Claims a room without an owner in the name of a server that has its type and a free place, and may try.
+/// Claims an ownerless room on behalf of a server that serves its type, has capacity and is allowed to restore it.
 pub(super) async fn claim_for_any_server(
     adapter: &dyn DistributedAdapter,
     record: &RoomRegistration,
@@ -137,7 +137,7 @@ pub(super) async fn claim_for_any_server(
     let is_suited =
         |server: &&ServerRegistration| server.room_types.contains_key(&record.room_type) && may_restore(server, record);
     let mut servers: Vec<&ServerRegistration> = servers.iter().filter(is_suited).collect();
-    // By the counts of a cached list, a crowd would go to one server.
+    // Pick at random: cached room counts would send a burst of claims to the same server.
     servers.shuffle(&mut rand::rng());
     for server in servers {
         match adapter.claim_room(RoomClaim { claimant: server.server_epoch(), room: record.room_epoch() }).await {

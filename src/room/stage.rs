@@ -1,4 +1,4 @@
-//! A room's surroundings without a server, a task or a clock of its own, for tests of a game's rules.
+//! Runs a room's hooks without a server or task, for testing game rules.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::{
     },
 };
 
-/// What the hooks of one room need, and what they ask for.
+/// A room's context, and the effects that its hooks have requested.
 #[derive(Debug)]
 pub(crate) struct Stage {
     pub(crate) context: RoomContext,
@@ -31,7 +31,7 @@ pub(crate) struct Stage {
 }
 
 impl Stage {
-    /// `key`: that of a named room.
+    /// Pass a `key` to create a named room.
     pub(crate) fn new(
         config: RoomConfig,
         key: Option<&str>,
@@ -46,7 +46,7 @@ impl Stage {
         let owner = ServerRegistration::new(&NewServer::new(ServerId::new("test")?, "", 0), Epoch(1), 0);
         let record = RoomRegistration::new(room_id, &room, &owner, Epoch(1), 0);
         let (asked, effects) = unbounded_channel();
-        // There is no lease, so that it never ends.
+        // A deadline that is never set never expires.
         let outbox = Arc::new(Outbox::new(Arc::new(LeaseDeadline::new(clock.clone()))));
         let core = Arc::new(RoomCore::new(&record, config, clock, shared, outbox, asked));
         let context = RoomContext::new(Arc::clone(&core), Arc::new(MemoryAdapter::default()));
@@ -58,7 +58,7 @@ impl Stage {
         self.core.set_metadata(metadata);
     }
 
-    /// Puts a player into the room. The queue has what it is sent.
+    /// Adds a player to the room. The returned queue receives the messages sent to the player.
     pub(crate) fn enter(&mut self, id: PlayerId, data: Value, team: Option<usize>) -> (Player, SendQueue) {
         self.seats += 1;
         let seat_id = team.map_or(SeatId(self.seats), |team| SeatId(self.seats).with_team(team));
@@ -85,7 +85,7 @@ impl Stage {
         !self.effects.is_empty()
     }
 
-    /// The next thing that a hook has asked for.
+    /// Takes the next effect that a hook has requested.
     pub(crate) fn effect(&mut self) -> Option<Effect> {
         self.effects.try_recv().ok()
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How many takeovers in a row close the older connection. Even, so that the client that came last keeps the seat.
+/// Number of consecutive takeovers that close the older connection. An even number lets the newer client keep the seat.
 const CLOSING_MAX: u32 = 2;
 /// After this time without a takeover, counting starts again.
 const QUIET_PERIOD: Duration = Duration::from_mins(1);
@@ -20,7 +20,7 @@ pub(crate) struct Takeovers {
 }
 
 impl Takeovers {
-    /// Counts a takeover; returns whether the seat goes back and forth.
+    /// Records a takeover; returns `true` if two clients appear to be competing for the seat.
     pub(crate) fn record(&mut self, now: Instant) -> bool {
         let is_recent = self.last.replace(now).is_some_and(|last| now - last < QUIET_PERIOD);
         self.count = if is_recent { self.count.saturating_add(1) } else { 1 };
