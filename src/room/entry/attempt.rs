@@ -1,4 +1,4 @@
-//! What a gateway hands to the manager to bring a player into a room, and what comes of it.
+//! The requests that a gateway passes to the manager's join loop, and their results.
 
 use std::sync::Arc;
 
@@ -20,13 +20,12 @@ use crate::{
 pub(crate) struct EntryRequest {
     pub(in crate::room) goal: Goal,
     pub(in crate::room) player: Requester,
-    /// Whether the gateway brings the player back to a room that it was in.
+    /// Whether the gateway is reconnecting the player automatically.
     pub(crate) is_return: bool,
-    /// The server that has just let the player go because its room goes on elsewhere.
+    /// The room's former owner, if the player's session there just ended because the room moved.
     pub(crate) moved_from: Option<ServerId>,
 }
 
-/// What the player asks for.
 pub(crate) enum Goal {
     Join(Box<Join>),
     /// `unreachable`: the address of a server to which the player could not connect.
@@ -36,67 +35,68 @@ pub(crate) enum Goal {
     },
 }
 
-/// A join, with what its attempts have found out so far.
+/// A join and the state kept between its attempts.
 pub(crate) struct Join {
-    /// Its target and reservation are those of the next attempt.
+    /// Holds the target and reservation for the next attempt.
     pub(crate) request: JoinRequest,
-    /// Whether the player may name the room that it is in: it gets a new seat there in place of its old one, or resumes
-    /// its session if the room is full or locked.
+    /// Whether the player may join the room that it is already in. The player then gets a new seat, or resumes its
+    /// session if the room is full or locked.
     pub(crate) may_rejoin: bool,
-    /// Whether the seat is held beside others, if the gateway has found that out. It holds for the first target only.
+    /// Whether this is a side seat, if the gateway has already checked. Valid for the first target only.
     pub(crate) is_side_seat: Option<bool>,
     pub(crate) budget: RoomBudget,
-    /// The kind of room that will do if the first one refuses the player or ends with its server.
+    /// The fallback target if the first room refuses the player or is lost with its server.
     pub(crate) wanted: Option<Public<JoinTarget>>,
     names_room: bool,
 }
 
-/// Who gets the response.
+/// The recipient of the join response.
 pub(in crate::room) struct Requester {
     pub(in crate::room) connection: Connection,
-    /// If a room ends before it has used it, the next room does.
+    /// Shared between attempts, so that the next room can respond if a room ends first.
     pub(in crate::room) respond: Arc<Mutex<Option<Responder>>>,
 }
 
-/// Where a request has led.
+/// The result of a successful request.
 pub(crate) enum Entered {
-    /// The room sends the response.
+    /// The player is seated. The room sends the response.
     Seated(JoinedRoom, Arc<dyn Session>),
     /// The player must connect to another server.
     Redirected(Redirect),
 }
 
-/// Where one attempt has led.
+/// The result of one attempt.
 pub(crate) type Attempt = Result<Entered, Setback>;
 
-/// What the manager needs from a player's gateway.
+/// The gateway operations that the join loop uses.
 #[async_trait]
 pub(crate) trait PlayerGateway: Send {
-    /// Relays the player to the server of a redirect, unless it must follow that itself. `goal` is only read, but not `Sync`.
+    /// Relays the player to the redirect's server, unless the client must follow the redirect itself. `goal` is `&mut`
+    /// only because it is not `Sync`.
     async fn relay(&mut self, _goal: &mut Goal, redirect: Redirect) -> Attempt {
         Ok(Entered::Redirected(redirect))
     }
 
-    /// The redirect to the server of a room that is full or locked in the registry, if the player can use it. Only that
-    /// server knows whether the player is in the room, or a seat is about to be free.
+    /// Returns a redirect to the owner of a room that is full or locked in the registry, if the player can use it. Only
+    /// that server knows whether the player is in the room, or a seat is about to be free.
     async fn ask_owner(&mut self, _room_id: &RoomId) -> Option<Redirect> {
         None
     }
 
-    /// Waits until another attempt at a room without a reachable server makes sense; `false` if the player gets the error.
-    /// `deadline` holds only for a call.
+    /// Waits before retrying a room whose owner is unreachable. Returns `false` to give up. `deadline` applies to
+    /// client calls, but not to automatic reconnects.
     async fn wait_to_retry(&mut self, _room_id: &RoomId, _deadline: Instant) -> bool {
         false
     }
 }
 
-/// For players who follow redirects and try again by themselves, or whose gateway is another server's.
+/// No-op gateway for players who follow redirects and retry themselves, or who are relayed by another server.
 pub(crate) struct NoGateway;
 
 impl PlayerGateway for NoGateway {}
 
 impl Join {
-    /// The only way to make one, so no join names anything internal, whichever way it comes.
+    /// Rejects internal names. This is the only constructor, so every join is checked.
     pub(crate) fn parse(request: JoinRequest) -> Result<Self, JoinError> {
         request.target.check_names()?;
         let names_room = request.target.room_id().is_some();
@@ -147,7 +147,7 @@ impl EntryRequest {
         self.kind() == Kind::Join
     }
 
-    /// The room of the next attempt, if that names one.
+    /// The target room of the next attempt; `None` for a join by type.
     pub(crate) fn room_id(&self) -> Option<RoomId> {
         match &self.goal {
             Goal::Join(join) => join.request.target.room_id().cloned(),
@@ -155,7 +155,7 @@ impl EntryRequest {
         }
     }
 
-    /// Sets the room of the next attempt. A session token names its room anyway.
+    /// Sets the room of the next attempt. Does nothing for a reconnect, whose token names the room.
     pub(in crate::room) fn aim_at(&mut self, room_id: RoomId, reservation: Option<SeatId>) {
         if let Goal::Join(join) = &mut self.goal {
             (join.request.target, join.request.reservation) = (JoinTarget::Room(room_id), reservation);
@@ -163,7 +163,7 @@ impl EntryRequest {
         }
     }
 
-    /// The room has ended with its server. Only the original request has the options and the filter for another one.
+    /// Restores the original target, with its options and filter, after the room was lost with its server.
     pub(in crate::room) fn start_over(&mut self) {
         if let Goal::Join(join) = &mut self.goal
             && let Some(wanted) = join.wanted.clone().filter(|_| !join.names_room)

@@ -11,9 +11,9 @@ use crate::{model::RoomId, room::JoinError};
 #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways know addresses"))]
 pub(crate) enum RoomBudget {
     Unlimited,
-    /// It may, and lists the room here.
+    /// The join may create rooms, and records them in this list.
     Counted(Arc<Mutex<Vec<RoomId>>>),
-    /// It may only enter existing rooms: its address has reached this limit.
+    /// The join may only enter existing rooms, because the client's address has reached this limit.
     Exhausted(usize),
 }
 

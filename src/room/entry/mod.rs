@@ -21,24 +21,24 @@ use crate::model::{
 
 /// A player's request to join a room.
 pub struct JoinRequest {
-    /// Which room it wants to join.
+    /// The room to join.
     pub target: JoinTarget,
-    /// The reservation that it got with a redirect.
+    /// The reservation from a redirect, if any.
     pub reservation: Option<SeatId>,
-    /// Its id. With a reservation, the player id of the reserved seat is used instead.
+    /// The player's id. With a reservation, the player id of the reserved seat is used instead.
     pub player_id: PlayerId,
-    /// The initial value of its [`data`](super::Player::data) in the room.
+    /// The initial value of the player's [`data`](super::Player::data) in the room.
     pub player_data: Value,
-    /// Its connection.
+    /// The player's connection.
     pub connection: Connection,
     /// Builds the response packet.
     pub respond: Responder,
-    /// A hash of its network address. It identifies an old client that lost its reservation in a
-    /// redirect. 0 for a client that keeps its reservations, and if the address is unknown.
+    /// A hash of the player's network address. Identifies an old client that lost its reservation in a redirect. 0 for
+    /// a client that keeps its reservations, and if the address is unknown.
     pub address_hash: u64,
-    /// Which server it prefers.
+    /// The player's server preferences.
     pub preferences: Preferences,
-    /// Whether it only wants to watch. It then takes no seat, and its session token is empty.
+    /// Whether to join as a spectator. A spectator takes no seat, and its session token is empty.
     pub watches: bool,
 }
 
@@ -73,7 +73,7 @@ pub enum JoinTarget {
     },
     /// The room with this id.
     Room(RoomId),
-    /// A new private room: it is in no list, and other players find it only by its id, which ends in eight random letters
+    /// A new private room: it is unlisted, and other players find it only by its id, which ends in eight random letters
     /// and digits.
     Private {
         /// The room type.
@@ -86,12 +86,10 @@ pub enum JoinTarget {
 }
 
 impl JoinTarget {
-    /// The room, if it names one.
     pub(crate) fn room_id(&self) -> Option<&RoomId> {
         if let Self::Room(room_id) = self { Some(room_id) } else { None }
     }
 
-    /// The type, if it names no room.
     pub(crate) fn room_type(&self) -> Option<&RoomType> {
         if let Self::Type { room_type, .. } | Self::Private { room_type, .. } = self { Some(room_type) } else { None }
     }
@@ -129,7 +127,7 @@ impl From<InternalName> for JoinError {
 pub struct GroupRequest {
     /// The room type.
     pub room_type: RoomType,
-    /// The players, each once.
+    /// The players, without duplicates.
     pub players: Vec<PlayerId>,
     /// Passed to `on_create` of a new room; at most 16 KiB of JSON.
     #[serde(default)]
@@ -137,7 +135,7 @@ pub struct GroupRequest {
     /// Only rooms with these attributes; a new room gets them.
     #[serde(default)]
     pub metadata: Metadata,
-    /// Whether the group gets a new room in which nobody else is let, unless somebody tells its id.
+    /// Whether to create a new private room, which others can join only by its id.
     #[serde(default)]
     pub private: bool,
     /// How long the seats are kept for players who have not come yet, in milliseconds; up to 10 minutes. Default 30 s.
@@ -163,7 +161,7 @@ impl GroupRequest {
 pub struct GroupSeats {
     /// The room.
     pub room_id: RoomId,
-    /// Each player's session token: with it the player takes its seat by `ReconnectRoom`, through any server.
+    /// Each player's session token. The player passes it to `ReconnectRoom` on any server to take its seat.
     pub players: BTreeMap<PlayerId, String>,
 }
 
@@ -178,10 +176,10 @@ pub struct JoinedRoom {
     pub room_id: RoomId,
     /// The player's id in the room.
     pub player_id: PlayerId,
-    /// The session token, to reconnect with; valid until the player leaves or its grace period is over. Empty for a player
-    /// who only watches.
+    /// The session token, to reconnect with; valid until the player leaves or its grace period is over. Empty for a
+    /// spectator.
     pub session_token: String,
-    /// Whether the room shows its state to its players; not known of rooms on other servers.
+    /// Whether the room sends its state to its players. Only known for rooms on this server.
     #[serde(skip)]
     pub shows_state: bool,
 }
@@ -204,7 +202,7 @@ pub struct Redirect {
 }
 
 impl Redirect {
-    /// To the server in a room's record.
+    /// Creates a redirect to the owner in a room's record.
     pub(crate) fn to(record: &RoomRegistration, reservation: Option<SeatId>) -> Self {
         Self {
             server_id: record.server_id.clone(),
@@ -237,7 +235,7 @@ impl fmt::Debug for JoinRequest {
 }
 
 impl JoinedRoom {
-    /// Whether the player only watches.
+    /// Whether this is a spectator.
     pub(crate) fn is_watching(&self) -> bool {
         self.session_token.is_empty()
     }

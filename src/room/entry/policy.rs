@@ -1,40 +1,40 @@
-//! Decides what follows an attempt to enter a room that has failed. Pure. All limits on a join's attempts are here.
+//! The retry policy for joins, including all limits on attempts. Pure.
 
 use std::time::Duration;
 
 use super::Redirect;
 use crate::{model::RoomId, room::JoinError};
 
-/// How many rooms in a row may end or fill up before they let a player or a group in.
+/// Maximum consecutive attempts when rooms end or fill up before admitting a player or group.
 pub(crate) const ROOMS_TRIED_MAX: usize = 4;
-/// How many times another server may say that the room has moved on.
+/// Limit on redirects for a room that keeps moving.
 const HOPS_MAX: usize = 7;
-/// How many rooms may refuse a player who wants any room of a type, before it is told so.
+/// Maximum number of other rooms to try after a join by type is refused.
 const REFUSALS_MAX: usize = 3;
-/// How many times one command is sent to the registry without a final answer.
+/// Maximum attempts for a registry command whose outcome is unknown.
 pub(crate) const SENDINGS_MAX: usize = 3;
-/// No attempt for a call begins later than this, so that the response beats the 30 s timeout of ESEngine's client.
+/// Deadline for starting another attempt, so that the response beats the 30 s timeout of ESEngine's client.
 pub(crate) const CALL_MAX: Duration = Duration::from_secs(20);
-/// The same while this server takes no players itself: longer than an election.
+/// Replaces `CALL_MAX` while this server is not serving. Longer than an election.
 const OWN_OUTAGE_MAX: Duration = Duration::from_secs(5);
 
-/// Who wants to enter.
+/// The kind of entry request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// A player calls to join or watch. It has no seat yet that is worth a wait.
+    /// A client joins as a player or spectator. It has no seat yet, so it rarely waits for a room.
     Join,
-    /// A player calls to get its seat back.
+    /// A client reconnects to its seat.
     Reconnect,
-    /// The gateway brings a player back to its room, and no client waits for a response.
+    /// The gateway reconnects a player automatically. No client waits for a response.
     Return,
 }
 
-/// Why an attempt has led to neither a seat nor a redirect for the player.
+/// Why an attempt failed.
 #[derive(Debug)]
 pub(crate) enum Setback {
-    /// The room has ended here before it let the player in. With the error for the player if that goes on.
+    /// The room ended here before admitting the player. Holds the error to return if the retries run out.
     RoomEnded(JoinError),
-    /// Another server says that the room is not there.
+    /// Another server reports that the room has moved.
     Moved(Box<Redirect>),
     /// The server of this redirect cannot be reached.
     NotReached(Box<Redirect>),
@@ -47,23 +47,23 @@ impl From<JoinError> for Setback {
     }
 }
 
-/// The next step, with the error for the player if that is not possible.
+/// The action after a failed attempt. The player gets the contained error if the action is not possible.
 #[derive(Debug)]
 pub(crate) enum Next {
     /// Try again on this server, for the same seat.
     Repeat,
     /// Try where the room has moved to.
     Follow,
-    /// Try another room of the type, if the player takes any.
+    /// Try another room, if the join is by type.
     OtherRoom(JoinError),
     /// Let the gateway wait for the room, then try again.
     Wait(JoinError),
-    /// The same if the room waits for a new owner.
+    /// Like `Wait`, but only if the room is orphaned.
     WaitIfOrphaned(JoinError),
     Fail(JoinError),
 }
 
-/// The setbacks of one request so far.
+/// The retry state of one request.
 #[derive(Debug)]
 pub(crate) struct Policy {
     kind: Kind,
@@ -106,7 +106,7 @@ impl Policy {
 
     fn after_error(&mut self, error: JoinError) -> Next {
         match &error {
-            // If a room that was made for the player refuses it, so would any other.
+            // If a room created for the player refuses it, any other room would too.
             JoinError::Refused { room_id, .. } if self.refused_by.len() < REFUSALS_MAX && !self.has_made_room => {
                 self.refused_by.push(room_id.clone());
                 Next::OtherRoom(error)
@@ -117,7 +117,7 @@ impl Policy {
         }
     }
 
-    /// Whether a request that has waited for so long gets its error. A gateway limits a return by itself.
+    /// Whether the request has timed out. The gateway enforces its own timeout for `Kind::Return`.
     pub(crate) fn is_too_late(&self, waited: Duration, is_serving: bool) -> bool {
         self.kind != Kind::Return && waited >= if is_serving { CALL_MAX } else { OWN_OUTAGE_MAX }
     }
@@ -126,7 +126,7 @@ impl Policy {
         self.refused_by.contains(room_id)
     }
 
-    /// A room was made for the player after a refusal.
+    /// Records that a room was created for the player after a refusal.
     pub(crate) fn made_room(&mut self) {
         self.has_made_room = true;
     }
@@ -150,7 +150,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn attempts_without_a_wait_are_limited_and_only_a_new_player_fails_for_a_moving_room(
+        fn retries_are_bounded_and_only_new_joins_give_up(
             kind in proptest::sample::select(&[Kind::Join, Kind::Reconnect, Kind::Return][..]),
             setbacks in proptest::collection::vec(0_u8..5, 0..100),
         ) {

@@ -1,5 +1,5 @@
-//! A player's time in a room: the gateway has a session for each of its players, the relay's host for those of other
-//! gateways. [`Unhandled`] has the rule for what is sent again after a move.
+//! A player's session in a room. The gateway holds the sessions of its own players, and the relay host those of relayed
+//! players. See [`Unhandled`] for which messages are resent after a migration.
 
 use std::sync::Arc;
 
@@ -27,9 +27,9 @@ use crate::{
 pub(crate) enum SeatEnd {
     /// The player is out of the room.
     Left,
-    /// Another connection has the seat. Only relayed sessions end so: a room closes a connection of its own server itself.
+    /// Another connection took the seat. Only for relayed sessions: the room closes a local connection directly.
     Replaced,
-    /// The room goes on elsewhere, or waits for another server. The player's seat is kept for a while.
+    /// The room has moved, or waits for another server. The player's seat is kept for a while.
     RoomMoved,
     /// The room's server cannot be reached any more.
     Lost,
@@ -38,23 +38,23 @@ pub(crate) enum SeatEnd {
 /// A player in a room, of this server or another one.
 #[async_trait]
 pub(crate) trait Session: Send + Sync {
-    /// Sends a message to the room if nothing has to be waited for; else returns it.
+    /// Sends a message without waiting; returns the message if that is not possible.
     fn try_send(&self, message: PlayerMessage) -> Option<PlayerMessage>;
 
     /// Sends a message to the room; waits while its mailbox is full. The error says why the message may be lost.
     async fn send(&self, message: PlayerMessage) -> Result<(), SeatEnd>;
 
-    /// Gives the seat up, if no other connection has it by now. Returns once it is free, or the room has moved before that.
+    /// Releases the seat unless another connection has taken it. Returns once the seat is free or the room has moved.
     async fn leave(&self, reason: &str) -> SeatEnd;
 
-    /// Returns once the session is over; never if the room itself tells the player where to go. By then the room has sent
-    /// the player everything. Cancel-safe.
+    /// Waits until the session has ended and the room has sent all its messages. Never returns if the room redirects
+    /// the player itself. Cancel-safe.
     async fn ended(&self) -> SeatEnd;
 
     /// Whether there are messages that may have to be sent again.
     fn has_unhandled(&self) -> bool;
 
-    /// Returns `None` once there are no such messages, or how the session has ended before that.
+    /// Waits until no messages are unhandled. Returns `Some` if the session ends first.
     async fn drained(&self) -> Option<SeatEnd> {
         if self.has_unhandled() { Some(self.ended().await) } else { None }
     }
@@ -66,10 +66,9 @@ pub(crate) trait Session: Send + Sync {
     fn set_reentering(&self, _is_reentering: bool) {}
 }
 
-/// A player in a room of this server. It stays with the task that has let the player in, even if that ends and the room
-/// is on this server again.
+/// A session in a local room. Bound to the room task that admitted the player, even if the room later restarts here.
 pub(in crate::room) struct LocalSession {
-    /// `None` if the room had left this server, or let the player go, as soon as the player was in.
+    /// `None` if the room ended here or removed the player right after the join.
     place: Option<Place>,
     /// `None` if the player is redirected when its room moves.
     unhandled: Option<Arc<Unhandled>>,
@@ -84,7 +83,7 @@ struct Place {
 }
 
 impl LocalSession {
-    /// Begins the session of a player whom a room has just let in. `running`: the room of that id on this server.
+    /// Starts the session of a player who was just admitted. `running` is the local room with that id.
     pub(in crate::room) fn enter(
         services: &Arc<Services>,
         running: Option<RoomHandle>,
@@ -115,7 +114,7 @@ impl Session for LocalSession {
         }
         let Some(message) = place.unless_watching(message.tracked_by(self.unhandled.clone())) else { return Ok(()) };
         let Some(refused) = place.room.say(place.player.id().clone(), message).await else { return Ok(()) };
-        // Those that the room has taken go back first.
+        // Wait until the room has returned its queued messages, to preserve their order.
         place.out_of_room().await;
         let Some(message) = refused.give_back() else { return Ok(()) };
         place.forward(message).await;
@@ -132,7 +131,7 @@ impl Session for LocalSession {
         let place = match (&self.place, &self.unhandled) {
             (Some(place), Some(_)) => place,
             (Some(_), None) => return std::future::pending().await,
-            // The gateway finds out whether the room goes on elsewhere.
+            // The gateway checks whether the room has a new owner.
             (None, Some(_)) => return SeatEnd::RoomMoved,
             (None, None) => return SeatEnd::Left,
         };
@@ -185,7 +184,8 @@ impl Place {
         }
     }
 
-    /// A watcher may be a player too, by another connection: the room must not take this for the player's message.
+    /// Rejects a spectator's message. The same id may have a seat on another connection, and the room would attribute
+    /// the message to that player.
     fn unless_watching(&self, message: PlayerMessage) -> Option<PlayerMessage> {
         if !self.player.is_watching() {
             return Some(message);
@@ -199,7 +199,8 @@ impl Place {
         if self.player.is_watching() {
             let core = self.room.core();
             core.remove_watcher(self.connection);
-            // It may join another room on the same connection, and must not take this room's state for that one's.
+            // Drop queued messages: the client may join another room on this connection and mistake them for that
+            // room's.
             if !core.players().iter().any(|player| player.is_on(self.connection)) {
                 core.outbox.discard(self.connection);
             }
@@ -216,18 +217,18 @@ impl Place {
         }
     }
 
-    /// What has become of the player's place, once that is over.
+    /// How the session ended. Only meaningful after the end.
     fn end(&self) -> SeatEnd {
         match self.room.core().ended.get() {
             Some(ended) if ended.goes_on() => SeatEnd::RoomMoved,
-            // Its task was ended from outside: whether the room goes on, the registry knows.
+            // The room's task was aborted. Only the registry knows whether the room still exists.
             None if self.room.has_ended() => SeatEnd::RoomMoved,
             _ => SeatEnd::Left,
         }
     }
 }
 
-/// Sends something to a room that has moved; `false` if that fails.
+/// Forwards an item to a migrated room; returns `false` on failure.
 pub(crate) async fn forward(adapter: &dyn DistributedAdapter, room_id: &RoomId, item: Forwarded) -> bool {
     let sent = single::deliver(adapter, room_id, FORWARDED, json!(item), None).await;
     sent.inspect_err(|error| tracing::debug!(room = %room_id, %error, "a message could not be forwarded")).is_ok()

@@ -25,7 +25,7 @@ impl SessionToken {
 
     /// Parses a token's text; `None` if it is not a token.
     pub(crate) fn parse(text: &str) -> Option<(RoomId, Self)> {
-        // From the right, since room ids may contain dots.
+        // Split from the right, because room ids may contain dots.
         let (rest, secret) = text.rsplit_once('.')?;
         let (room_id, seat_id) = rest.rsplit_once('.')?;
         if secret.len() != SECRET_CHARACTERS {
@@ -35,12 +35,11 @@ impl SessionToken {
         Some((RoomId::new(room_id).ok()?, token))
     }
 
-    /// The same secret for another seat.
+    /// Moves the token to another seat, keeping its secret.
     pub(crate) fn on_seat(self, seat_id: SeatId) -> Self {
         Self { seat_id, ..self }
     }
 
-    /// The seat that it is for.
     pub(crate) fn seat_id(&self) -> SeatId {
         self.seat_id
     }
@@ -61,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_survives_its_text_also_with_dots_in_the_room_id() {
+    fn token_round_trips_with_dots_in_the_room_id() {
         let room_id = RoomId::new("arena.eu.1-4f").expect("a valid id");
         let token = SessionToken::random(SeatId(7));
         let (room, parsed) = SessionToken::parse(&token.text(&room_id)).expect("its own text");
@@ -69,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_token_is_refused() {
+    fn malformed_tokens_are_rejected() {
         let short = format!("arena-1.{}.abc", SeatId(7));
         for text in ["", ".", "..", "a.b.c", short.as_str(), "x.00000000000000000000000000000007"] {
             assert!(SessionToken::parse(text).is_none(), "{text:?} was taken");

@@ -8,8 +8,8 @@ use crate::model::PlayerId;
 /// The type of the room message that carries one forwarded item. The game's hooks never get it.
 pub(crate) const FORWARDED: &str = "$forwarded";
 
-/// One item of the old owner's mailbox, which the new owner handles like one of its own. It is
-/// dropped if the player has already reconnected there: the player's new messages are newer.
+/// An item from the former owner's mailbox. The new owner drops it if the player has already reconnected, because it
+/// would arrive out of order.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", tag = "kind")]
 pub(crate) enum Forwarded {
@@ -22,7 +22,6 @@ pub(crate) enum Forwarded {
 }
 
 impl Forwarded {
-    /// The player that it comes from.
     pub(crate) fn player_id(&self) -> &PlayerId {
         match self {
             Self::Message { player_id, .. } | Self::Leave { player_id, .. } => player_id,
@@ -37,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_item_survives_the_wire() {
+    fn forwarded_item_round_trips_through_json() {
         let player_id = PlayerId::new("ann").expect("a valid id");
         let message = Forwarded::Message { player_id, message_type: "$set".to_owned(), data: json!({ "key": "a" }) };
         let wire = serde_json::to_value(&message).expect("JSON");

@@ -1,8 +1,8 @@
-//! Decides, from a room's record, what the server that has frozen the room does next. Pure.
+//! Decides the next step of a migration's source from the room's record. Pure.
 
 use crate::model::{MigrationStage, RoomEpoch, RoomRegistration, RoomState, ServerId};
 
-/// What the source knows about its room's migration.
+/// The source's view of a migration.
 #[derive(Debug)]
 pub(crate) struct FrozenRoom<'a> {
     /// The source's id.
@@ -15,7 +15,7 @@ pub(crate) struct FrozenRoom<'a> {
     pub(crate) late: bool,
 }
 
-/// What the source does next.
+/// The source's next action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum NextStep {
     /// Nothing is decided yet.
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn it_waits_while_the_offer_stands_and_while_the_target_restores() {
+    fn source_waits_during_offer_and_restore() {
         let offered = record(Some("source"), 3, Some(MigrationStage::Offered));
         let claimed = record(Some("target"), 5, Some(MigrationStage::Claimed));
         for record in [&offered, &claimed] {
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn it_claims_what_is_its_own_and_what_is_given_back() {
+    fn source_reclaims_owned_returned_or_parked_rooms() {
         let over = record(Some("source"), 3, None);
         let anew = record(Some("source"), 8, None);
         let back = record(Some("target"), 5, Some(MigrationStage::Returned));
@@ -113,14 +113,14 @@ mod tests {
     }
 
     #[test]
-    fn an_orphan_is_left_to_the_others_for_a_while() {
+    fn orphan_is_reclaimed_only_after_the_deadline() {
         let orphan = RoomRegistration { state: RoomState::Orphaned, ..record(None, 5, None) };
         assert_eq!(next_step(Some(&orphan), false), NextStep::Wait);
         assert_eq!(next_step(Some(&orphan), true), NextStep::Reclaim(orphan.room_epoch()));
     }
 
     #[test]
-    fn a_room_that_lives_elsewhere_has_moved_and_one_that_is_gone_is_gone() {
+    fn source_detects_moved_and_removed_rooms() {
         assert_eq!(next_step(Some(&record(Some("target"), 5, None)), false), NextStep::Moved);
         assert_eq!(next_step(Some(&record(Some("third"), 9, Some(MigrationStage::Offered))), false), NextStep::Moved);
         assert!(matches!(next_step(None, false), NextStep::Gone(_)));

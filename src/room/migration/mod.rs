@@ -44,13 +44,13 @@ use crate::{
 pub struct RoomMoved {
     /// The room.
     pub room_id: RoomId,
-    /// Its type.
+    /// The room's type.
     pub room_type: RoomType,
-    /// Where it runs now.
+    /// The room's new owner.
     pub to: ServerId,
-    /// How many players it had.
+    /// The number of players in the room.
     pub players: usize,
-    /// How long it was paused: from its last action here until it ran on the other server.
+    /// How long the room was paused: from its last action here until it ran on the other server.
     pub frozen: Duration,
 }
 
@@ -58,27 +58,27 @@ pub struct RoomMoved {
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum MigrationError {
-    /// It does not run on this server, or it ended first.
+    /// The room does not run on this server, or it ended first.
     #[error("room {0} does not run on this server")]
     NotHere(RoomId),
     /// This server is not registered, or its lease is over.
     #[error("this server is not registered in its cluster at the moment: try again")]
     NotServing,
-    /// It has no state to save, so no other server could continue it.
+    /// The room has no state to save, so no other server could continue it.
     #[error("room {0} has no state to save, so it cannot move to another server")]
     NothingToSave(RoomId),
-    /// Its state could not be saved.
+    /// The room's state could not be saved.
     #[error(transparent)]
     Save(RoomError),
     /// The registry refused the offer: the target is full, draining, gone, or does not serve the type.
     #[error("the offer was refused: {0}")]
     Refused(AdapterError),
-    /// The target did not take it in time, or could not restore it and gave it back.
+    /// The target did not claim the room in time, or could not restore it and gave it back.
     #[error("server {target} did not take the room: {reason}")]
     NotTaken {
         /// The target.
         target: ServerId,
-        /// What happened, as a text for people.
+        /// A human-readable cause.
         reason: String,
     },
     /// The room was not ready in time: a hook is still running, or the registry does not answer.

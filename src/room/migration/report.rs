@@ -1,4 +1,4 @@
-//! The report of a drain: what became of each room.
+//! The report of a drain, with the outcome for each room.
 
 use std::time::Duration;
 
@@ -6,30 +6,30 @@ use serde::Serialize;
 
 use crate::model::{RoomId, RoomType, ServerId};
 
-/// What became of one room.
+/// The outcome of a drain for one room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase", tag = "fate")]
 #[non_exhaustive]
 pub enum RoomFate {
-    /// Another server runs it.
+    /// The room migrated to another server.
     #[serde(rename_all = "camelCase")]
     Moved {
         /// The other server.
         to: ServerId,
-        /// How long it was paused: from its last action here until it ran on the other server.
+        /// How long the room was paused: from its last action here until it ran on the other server.
         #[serde(rename = "frozenMs", serialize_with = "as_ms")]
         frozen: Duration,
     },
-    /// No server could take it. It is saved, and runs again once a server can take it or somebody joins it.
+    /// No server could take the room. The room is saved, and resumes when a server can take it or a player joins.
     Parked,
-    /// It was disposed of.
+    /// The room was disposed of.
     Disposed {
-        /// Why.
+        /// Why the room was disposed of.
         reason: String,
     },
-    /// It is still on this server, or this server does not know what became of it.
+    /// The room is still on this server, or its outcome is unknown.
     Stayed {
-        /// Why.
+        /// Why the room did not move.
         reason: String,
     },
 }
@@ -40,20 +40,20 @@ pub enum RoomFate {
 pub struct DrainedRoom {
     /// The room.
     pub room_id: RoomId,
-    /// Its type.
+    /// The room's type.
     pub room_type: RoomType,
-    /// How many players it had.
+    /// The number of players in the room.
     pub players: usize,
-    /// What became of it.
+    /// The outcome for this room.
     #[serde(flatten)]
     pub fate: RoomFate,
 }
 
-/// What became of the rooms of a server that drained.
+/// The result of draining a server.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DrainReport {
-    /// Every room that it had, in order of their ids.
+    /// All rooms that the server had, in order of their ids.
     pub rooms: Vec<DrainedRoom>,
     /// How long the drain took.
     #[serde(rename = "tookMs", serialize_with = "as_ms")]

@@ -31,7 +31,7 @@ struct Host {
     server: ServerEpoch,
     up: bool,
     copy: Copy,
-    /// The room and epoch that it has read and will claim; the record may have changed by then.
+    /// The room and epoch that this host has read and will claim; the record may have changed by then.
     about_to_claim: Option<RoomEpoch>,
 }
 
@@ -86,7 +86,7 @@ impl World {
         RoomEpoch { room_id: self.room_id.clone(), epoch }
     }
 
-    /// Whether a server's lease runs: it ends before the registry marks the server as offline.
+    /// Whether a server's lease is valid. The lease expires before the registry marks the server as offline.
     fn may_act(&self, host: usize) -> bool {
         let Host { server, up, .. } = &self.hosts[host];
         let present = self.registry.server(&server.server_id);
@@ -299,7 +299,7 @@ impl World {
         self.check();
     }
 
-    /// There is one owner: a server that runs the room and has a lease is the one in the registry.
+    /// Asserts that any server that runs the room with a valid lease is its registered owner.
     fn check(&self) {
         for host in (0..HOSTS).filter(|host| self.may_act(*host)) {
             if let Copy::Running { epoch, .. } = self.hosts[host].copy {
@@ -332,7 +332,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_room_has_one_owner_and_loses_nothing_whatever_dies(
+    fn crashes_leave_one_owner_and_lose_no_saved_state(
         steps in prop::collection::vec((0..20_u8, 0..HOSTS, 0..HOSTS, any::<bool>()), 0..120)
     ) {
         let mut world = World::new();

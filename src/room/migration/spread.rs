@@ -7,14 +7,13 @@ use crate::model::{RoomType, ServerId, ServerRegistration, ServerStatus};
 /// A room that needs another server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RoomToMove {
-    /// Its type.
     pub(crate) room_type: RoomType,
     /// Servers that the room must not be offered to.
     pub(crate) excluded: BTreeSet<ServerId>,
 }
 
-/// Returns a target for each room, `None` if no server can take it. Each room goes to the server
-/// that has the fewest by then, so that the servers end up with similar numbers of rooms.
+/// Returns a target for each room, `None` if no server can take it. Each room goes to the server with the fewest rooms
+/// so far, so that the servers end up with similar numbers of rooms.
 pub(crate) fn spread(rooms: &[RoomToMove], servers: &[ServerRegistration], own: &ServerId) -> Vec<Option<ServerId>> {
     let others = servers.iter().filter(|server| server.server_id != *own && server.status == ServerStatus::Online);
     let mut room_counts: Vec<(u32, &ServerRegistration)> = others.map(|server| (server.room_count, server)).collect();
@@ -68,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_gets_more_than_it_can_run_or_what_it_does_not_serve() {
+    fn targets_respect_capacity_and_room_types() {
         let mut draining = server("d", 0, 9, &["x"]);
         draining.status = ServerStatus::Draining;
         let servers = [server("a", 0, 1, &["x"]), server("b", 0, 9, &["y"]), draining];
@@ -76,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_did_not_take_a_room_is_not_asked_again() {
+    fn excluded_servers_are_not_chosen() {
         let servers = [server("a", 0, 9, &["x"]), server("b", 5, 9, &["x"])];
         let mut rooms = rooms(&["x"]);
         rooms[0].excluded.insert(servers[0].server_id.clone());

@@ -27,7 +27,7 @@ use crate::{model::KeptLogin, protocol::Packet};
 /// How many bytes a send queue holds, unless configured otherwise.
 pub const SEND_QUEUE_BYTES: usize = 4 * 1024 * 1024;
 
-/// What is sent to a player.
+/// A message to a player.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outgoing {
     /// A text message: one JSON packet.
@@ -65,22 +65,22 @@ pub struct Connection(Arc<Inner>);
 struct Inner {
     id: ConnectionId,
     queue: Queue,
-    /// Whether `closed` is cancelled: to ask that takes a lock, and this is asked for each message.
+    /// Mirrors `closed`. Read for every message, and checking the token would take a lock.
     is_closed: AtomicBool,
     closed: CancellationToken,
-    /// Set by a gateway that has kept messages of the player back; cancelled when it has passed on the last one.
+    /// Set if the gateway has buffered messages from the player; cancelled once all are delivered.
     drained: OnceLock<CancellationToken>,
     /// See [`Connection::reads_compact`].
     reads_compact: AtomicBool,
     login: Mutex<KeptLogin>,
 }
 
-/// Where a player's messages wait.
+/// The queue for messages to a player.
 #[derive(Debug)]
 enum Queue {
-    /// In a queue of its own, up to its socket.
+    /// A dedicated queue for a local socket.
     Own { messages: mpsc::Sender<Queued>, load: Arc<Load> },
-    /// In one for all players of a gateway elsewhere.
+    /// A queue shared by all players of a remote gateway.
     #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only players of gateways are relayed"))]
     Shared(Arc<dyn SharedQueue>),
 }
@@ -95,31 +95,32 @@ pub(crate) trait SharedQueue: fmt::Debug + Send + Sync {
 
 /// A socket to which messages can be written without its connection's task.
 pub(crate) trait DirectSocket: fmt::Debug + Send + Sync {
-    /// Adds a message to what the next [`flush`](Self::flush) writes.
+    /// Buffers a message for the next [`flush`](Self::flush).
     fn buffer(&self, message: &Outgoing) -> Buffered;
-    /// Writes what the player takes at once. If the connection's task must flush a rest, returns the size of the whole.
+    /// Writes as much as possible without blocking. If data remains for the connection's task to flush, returns the
+    /// size of the whole batch.
     fn flush(&self) -> Option<usize>;
 }
 
-/// What a socket has done with a message.
+/// The result of buffering a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only players of gateways have sockets"))]
 pub(crate) enum Buffered {
-    /// It is this thread's first since the last flush.
+    /// The message is this thread's first since the last flush.
     First,
-    /// It follows others.
+    /// The message was appended to earlier ones.
     Later,
-    /// It has filled the buffer, which must be flushed now.
+    /// The buffer is full and must be flushed now.
     Full,
-    /// The player has not taken earlier messages yet: this one must be queued.
+    /// Earlier messages are still unwritten, so the caller must queue this one.
     Refused,
 }
 
-/// What waits in a player's own queue.
+/// An item in a player's own queue.
 #[derive(Debug)]
 pub(crate) enum Queued {
     Message(Outgoing),
-    /// The rest of messages of so many bytes, which the socket keeps.
+    /// The socket holds the unwritten remainder of a batch of this many bytes.
     Rest(usize),
 }
 
@@ -164,7 +165,8 @@ impl Connection {
         Self::with_bytes(capacity, SEND_QUEUE_BYTES)
     }
 
-    /// A connection whose queue holds `capacity` messages of `bytes_max` bytes in all. One larger message may wait besides.
+    /// A connection whose queue holds `capacity` messages of `bytes_max` bytes in all. One message larger than
+    /// `bytes_max` may be queued in addition.
     pub fn with_bytes(capacity: usize, bytes_max: usize) -> (Self, SendQueue) {
         let (queue, messages) = mpsc::channel(capacity.max(1));
         let load = Arc::new(Load {
@@ -180,7 +182,7 @@ impl Connection {
         (Self::on(Queue::Own { messages: queue, load }), sends)
     }
 
-    /// The connection of a player of another server's gateway.
+    /// Creates the connection of a relayed player.
     #[cfg(feature = "gateway")]
     pub(crate) fn shared(queue: Arc<dyn SharedQueue>) -> Self {
         Self::on(Queue::Shared(queue))
@@ -202,7 +204,7 @@ impl Connection {
         }))
     }
 
-    /// Its id.
+    /// The connection's id.
     pub fn id(&self) -> ConnectionId {
         self.0.id
     }
@@ -242,7 +244,7 @@ impl Connection {
         }
     }
 
-    /// Whether its messages do not share a queue with those to others.
+    /// Whether the connection has a dedicated queue, which means that it is not relayed.
     pub(crate) fn has_own_queue(&self) -> bool {
         self.load().is_some()
     }
@@ -256,12 +258,12 @@ impl Connection {
         }
     }
 
-    /// Whether it was closed because its own queue was full.
+    /// Whether the connection was closed because its own queue was full.
     pub fn is_overrun(&self) -> bool {
         self.load().is_some_and(|load| load.overrun.load(Ordering::Acquire))
     }
 
-    /// Sets whether the gateway brings this player back to its room by itself.
+    /// Sets whether the gateway reconnects this player automatically.
     #[cfg(feature = "gateway")]
     pub(crate) fn set_carried(&self, carried: bool) {
         if let Some(load) = self.load() {
@@ -269,8 +271,8 @@ impl Connection {
         }
     }
 
-    /// Whether its gateway brings the player back to its room by itself when that has moved or has lost its server. The
-    /// room then tells the player nothing of it.
+    /// Whether the gateway reconnects the player automatically after a migration or failover. If so, the room does not
+    /// notify the player.
     pub(crate) fn is_carried(&self) -> bool {
         self.load().is_none_or(|load| load.carried.load(Ordering::Acquire))
     }
@@ -286,7 +288,7 @@ impl Connection {
         self.0.reads_compact.load(Ordering::Acquire)
     }
 
-    /// Sets the login with which the player asks for its next seat.
+    /// Sets the login for the player's next join.
     pub(crate) fn set_login(&self, login: KeptLogin) {
         *self.0.login.lock() = login;
     }
@@ -322,12 +324,12 @@ impl Connection {
         self.0.close();
     }
 
-    /// Whether it was closed.
+    /// Whether the connection was closed.
     pub fn is_closed(&self) -> bool {
         self.0.is_closed.load(Ordering::Acquire)
     }
 
-    /// Returns once it is closed.
+    /// Returns once the connection is closed.
     pub async fn closed(&self) {
         self.0.closed.cancelled().await;
     }
@@ -346,7 +348,7 @@ impl Connection {
         }
     }
 
-    /// Returns once it is closed, and its gateway keeps no messages back.
+    /// Waits until the connection is closed and the gateway has delivered the player's buffered messages.
     pub(crate) async fn drained(&self) {
         self.closed().await;
         if let Some(drained) = self.0.drained.get() {
@@ -374,7 +376,7 @@ impl Flush for Inner {
 }
 
 impl Load {
-    /// `false` if the queue is full, or nobody reads it any more.
+    /// Queues an item; returns `false` if the queue is full or closed.
     fn queue(&self, queue: &mpsc::Sender<Queued>, queued: Queued) -> bool {
         let bytes = queued.bytes();
         let oversized = self.oversized.load(Ordering::Acquire);
@@ -397,14 +399,14 @@ impl Load {
         false
     }
 
-    /// Only while nothing is queued, so that messages stay in order.
+    /// Returns the socket for direct writes, but only while nothing is queued, so that messages stay in order.
     fn socket(&self) -> Option<Arc<dyn DirectSocket>> {
         self.direct.get().filter(|_| self.bytes.load(Ordering::Acquire) == 0)?.upgrade()
     }
 }
 
 impl SendQueue {
-    /// The next message; `None` once nobody can send any more. The message before it then counts as written.
+    /// Receives the next message, or `None` once all senders are dropped. Marks the previous message as written.
     pub async fn recv(&mut self) -> Option<Outgoing> {
         loop {
             if let Queued::Message(message) = self.next().await? {
@@ -413,7 +415,7 @@ impl SendQueue {
         }
     }
 
-    /// The same, for a socket that messages are written to directly.
+    /// Like `recv`, but also returns the `Queued::Rest` items of direct writes.
     pub(crate) async fn next(&mut self) -> Option<Queued> {
         self.count_written();
         let next = self.messages.recv().await;
@@ -426,10 +428,10 @@ impl SendQueue {
         self.messages.is_empty()
     }
 
-    /// The next message, if one is queued. The message before it then counts as written.
+    /// Receives the next message without waiting. Marks the previous message as written.
     ///
     /// # Errors
-    /// If none is queued, or nobody can send any more.
+    /// If the queue is empty, or all senders are dropped.
     pub fn try_recv(&mut self) -> Result<Outgoing, TryRecvError> {
         loop {
             self.count_written();
@@ -464,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_is_full_by_its_bytes_too() {
+    fn exceeding_the_byte_limit_closes_the_connection() {
         let (connection, mut queue) = Connection::with_bytes(100, 1000);
         assert!(connection.send(text(600)) && connection.send(text(400)));
         queue.try_recv().unwrap();
@@ -487,7 +489,7 @@ mod tests {
     }
 
     #[test]
-    fn one_can_wait_until_enough_is_written() {
+    fn unwritten_at_most_waits_for_the_queue_to_drain() {
         let (connection, mut queue) = Connection::new(100);
         connection.send(text(60));
         connection.send(text(50));

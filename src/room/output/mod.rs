@@ -1,4 +1,4 @@
-//! What a room sends: its packets, the outbox that holds them back, and the connections of its players.
+//! A room's output: packets, the outbox that buffers them, and player connections.
 
 pub(super) mod connection;
 pub(super) mod join_output;

@@ -1,5 +1,5 @@
-//! A room's outgoing messages, held back until its hook has returned, until the state that the hook has changed is sent,
-//! and until that state is saved if the hook has asked for it.
+//! Buffers a room's outgoing messages until the hook has returned, its state patch is sent, and any requested save is
+//! stored.
 //!
 //! ```text
 //! on_join ─► joining ─┐   state ─┐
@@ -16,12 +16,12 @@ use parking_lot::Mutex;
 use super::join_output::JoinAttempt;
 use crate::room::{Connection, ConnectionId, Outgoing, services::lease_deadline::LeaseDeadline};
 
-/// The most messages that wait for a hook to return. If a hook sends more, they are sent while it still runs; in a room
-/// with a state, as soon as it has returned.
+/// Maximum number of messages buffered during a hook. Above it, messages are sent while the hook still runs. A room
+/// with synchronized state sends them as soon as the hook returns.
 const HELD_MAX: usize = 65_536;
 
-/// The send queue of one room. While it is corked, messages wait in order. They are sent only while
-/// the server's lease runs, so that a room that another server has taken over sends nothing.
+/// The send queue of one room. While it is corked, messages wait in order. They are sent only while the server's lease
+/// is valid, so that a room that another server has taken over sends nothing.
 #[derive(Debug)]
 pub(crate) struct Outbox {
     lease: Arc<LeaseDeadline>,
@@ -34,17 +34,18 @@ struct Queue {
     order: Order,
     /// The running `on_join`, and what it has sent.
     joining: Option<(JoinAttempt, Messages)>,
-    /// Messages that the state may still overtake.
+    /// Messages from hooks. A state patch may still be sent ahead of them.
     events: Messages,
     /// The size of `events`.
     event_bytes: usize,
     /// How many of `events` are from hooks before the last one.
     earlier: usize,
-    /// For each part of `unsaved`, copies of the events of earlier hooks that waited for a patch. They do not depend on its save.
+    /// For each batch in `unsaved`, a copy of the earlier hooks' events that were held for a patch. These events are
+    /// still sent if the save fails.
     before_save: VecDeque<Messages>,
     /// Messages in their final order.
     held: Messages,
-    /// What waits for a save: each part for one of its own, the first one for that which is being written.
+    /// Messages held for saves, one batch per save. The first batch belongs to the save in flight.
     unsaved: VecDeque<Messages>,
     /// The size of `unsaved`.
     unsaved_bytes: usize,
@@ -57,7 +58,7 @@ enum Order {
     Stateless,
     /// The room's task decides after each hook.
     StateFirst,
-    /// They wait for the next patch.
+    /// Events are held until the next patch.
     AwaitingState,
 }
 
@@ -109,7 +110,7 @@ impl Outbox {
         !self.queue.lock().events.is_empty()
     }
 
-    /// The connections for which events wait.
+    /// The connections that have queued events.
     pub(crate) fn event_receivers(&self) -> HashSet<ConnectionId> {
         self.queue.lock().events.iter().map(|(connection, _)| connection.id()).collect()
     }
@@ -119,12 +120,12 @@ impl Outbox {
         self.queue.lock().events.len() >= HELD_MAX
     }
 
-    /// Sets aside what the calling task sends, until [`end_join`](Self::end_join).
+    /// Buffers the calling task's messages separately, until [`end_join`](Self::end_join).
     pub(crate) fn begin_join(&self) {
         self.queue.lock().joining = Some((JoinAttempt::begin(), Messages::new()));
     }
 
-    /// The `on_join` that the caller is in.
+    /// Returns the current join attempt if called from within `on_join`.
     pub(crate) fn join_attempt(&self) -> Option<JoinAttempt> {
         self.queue.lock().joining.as_ref().map(|(attempt, _)| attempt.clone()).filter(JoinAttempt::is_caller)
     }
@@ -141,20 +142,20 @@ impl Outbox {
         }
     }
 
-    /// Holds back what is sent from now on.
+    /// Starts buffering messages.
     pub(crate) fn cork(&self) {
         self.queue.lock().corked = true;
     }
 
-    /// Sends what was held back, unless it waits for a patch or a save. The caller has just checked the lease.
+    /// Sends the buffered messages, except those held for a patch or a save. The caller has just checked the lease.
     pub(crate) fn uncork(&self) {
         let mut queue = self.queue.lock();
         queue.corked = false;
         queue.flush();
     }
 
-    /// Like [`uncork`](Self::uncork), but leaves what was held back for a later call, or for the next message that is sent
-    /// outside a hook. Returns whether anything waits for that. What waits for a save is not mixed with it.
+    /// Like [`uncork`](Self::uncork), but keeps the messages buffered until a later call, or the next send outside a
+    /// hook. Returns whether any remain buffered. While a save is pending, they move to its batch instead.
     pub(crate) fn uncork_later(&self) -> bool {
         let mut queue = self.queue.lock();
         queue.corked = false;
@@ -165,7 +166,7 @@ impl Outbox {
         !queue.held.is_empty()
     }
 
-    /// What is held back now, and all that comes after it, waits for one more save.
+    /// Holds the buffered messages, and all later ones, for one more save.
     pub(crate) fn wait_for_save(&self) {
         let mut queue = self.queue.lock();
         let earlier = queue.events.iter().take(queue.earlier).cloned().collect();
@@ -173,7 +174,7 @@ impl Outbox {
         queue.unsaved.push_back(Messages::new());
     }
 
-    /// Sends what has waited for the save that is done now. The caller has just checked the lease.
+    /// Sends the batch whose save has completed. The caller has just checked the lease.
     pub(crate) fn saved(&self) {
         let mut queue = self.queue.lock();
         queue.before_save.pop_front();
@@ -182,13 +183,13 @@ impl Outbox {
         send(&mut messages);
     }
 
-    /// The size of what waits for a save.
+    /// Size of the messages held for a save or a patch.
     pub(crate) fn unsaved_bytes(&self) -> usize {
         let queue = self.queue.lock();
         queue.unsaved_bytes + queue.event_bytes
     }
 
-    /// Drops what waits for a save; nothing waits for one any more.
+    /// Drops the messages held for saves, and stops holding new ones.
     pub(crate) fn drop_unsaved(&self) {
         let mut queue = self.queue.lock();
         if let Some(earlier) = std::mem::take(&mut queue.before_save).pop_front() {
@@ -213,7 +214,7 @@ impl Outbox {
         queue.unsaved_bytes = queue.unsaved.iter().map(bytes).sum();
     }
 
-    /// Drops what was held back and waits for no save, except the events of earlier hooks that wait for a patch.
+    /// Drops the buffered messages. Keeps those held for a save, and earlier hooks' events that are held for a patch.
     pub(crate) fn drop_held(&self) {
         let Queue { held, events, event_bytes, earlier, .. } = &mut *self.queue.lock();
         held.clear();

@@ -22,7 +22,7 @@ use crate::{
     state::Patch,
 };
 
-/// The largest message to a relayed player: a frame between servers, less room for its list of recipients.
+/// Size limit of a message to a relayed player: the relay's frame limit minus space for the recipient list.
 const RELAYED_BYTES_MAX: usize = 32 * 1024 * 1024 - 16 * 1024;
 
 /// A `RoomMessage` packet of the game. Problems are reported to the room.
@@ -43,7 +43,7 @@ pub(crate) fn game_message(effects: &Effects, message_type: &str, data: &(impl S
     message
 }
 
-/// The same for a binary message.
+/// Builds a binary message. Problems are reported to the room.
 pub(crate) fn binary_message(effects: &Effects, data: Bytes) -> Outgoing {
     let message = Outgoing::Binary(data);
     if let Err(problem) = check_relayable(&message) {
@@ -52,7 +52,7 @@ pub(crate) fn binary_message(effects: &Effects, data: Bytes) -> Outgoing {
     message
 }
 
-/// The error continues a sentence that begins with the message's name.
+/// Checks the size limit for relayed messages. The caller prefixes the error text with the message's name.
 pub(in crate::room) fn check_relayable(message: &Outgoing) -> Result<(), String> {
     match message.bytes() {
         0..=RELAYED_BYTES_MAX => Ok(()),
@@ -60,7 +60,7 @@ pub(in crate::room) fn check_relayable(message: &Outgoing) -> Result<(), String>
     }
 }
 
-/// A message type for an error message.
+/// Truncates a message type for use in an error text.
 pub(in crate::room) fn short_name(message_type: &str) -> String {
     message_type.chars().take(64).collect()
 }
@@ -91,13 +91,13 @@ pub(in crate::room) fn written_message(message_type: &str, data: &str, fields: &
     )
 }
 
-/// The message to a player that is out of its room. `can_reconnect`: its session token may still be valid elsewhere.
+/// Builds the `$left` message. `can_reconnect` means that the session token may still be valid elsewhere.
 pub(crate) fn left_message(room_id: &RoomId, reason: &str, can_reconnect: bool) -> Outgoing {
     let data = json!({ "roomId": room_id, "reason": reason, "canReconnect": can_reconnect });
     room_message(LEFT, &data)
 }
 
-/// The answer to a player's `JoinRoom` or `ReconnectRoom`: it is in the room.
+/// Builds the success response to `JoinRoom` or `ReconnectRoom`.
 #[cfg(feature = "gateway")]
 pub(crate) fn joined_response(call: CallId, joined: &JoinedRoom, relayed: bool) -> Outgoing {
     let JoinedRoom { room_id, player_id, session_token, shows_state: state } = joined.clone();
@@ -123,7 +123,7 @@ mod tests {
     use crate::protocol::Packet;
 
     #[test]
-    fn a_room_message_is_a_packet_of_the_protocol() {
+    fn room_message_decodes_as_a_protocol_packet() {
         let data = json!({ "text": "\"quoted\"\n" });
         let Outgoing::Text(text) = room_message("a \"type\"", &data) else { panic!("not a text") };
         let name = ROOM_MESSAGE.to_owned();

@@ -1,4 +1,4 @@
-//! Notices integers that JavaScript rounds while a message is serialized, without a second pass.
+//! Detects integers that JavaScript would round. The check runs during serialization, without a second pass.
 
 use std::io::{self, Write};
 
@@ -10,7 +10,7 @@ use serde_json::{
 
 use crate::state::SAFE_INTEGER_MAX;
 
-/// The JSON text of a value, and whether it has such an integer.
+/// Returns a value's JSON text, and whether it contains an integer that JavaScript would round.
 pub(in crate::room) fn to_json(value: &(impl Serialize + ?Sized)) -> Result<(String, bool), Error> {
     let (mut text, mut detector) = (Vec::with_capacity(128), Detector::default());
     value.serialize(&mut Serializer::with_formatter(&mut text, &mut detector))?;

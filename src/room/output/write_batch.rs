@@ -1,8 +1,8 @@
-//! Writes to each socket once, when its thread has nothing else to do.
+//! Batches socket writes until the thread is idle.
 //!
-//! A system call costs more than all the rest of a message. So messages are put into their sockets' buffers, and a task
-//! writes those once the tasks that are ready have run. On an idle server that is at once; a busy one makes fewer calls.
-//! Each thread has a batch of its own, so that all threads write.
+//! The system call dominates the cost of a message. Messages are therefore buffered per socket, and flushed after all
+//! ready tasks have run. An idle server flushes at once; a busy one makes fewer calls. Each thread has its own batch,
+//! to spread the writes over all threads.
 
 use std::{
     sync::Arc,
@@ -14,9 +14,10 @@ use tokio::task::{self, yield_now};
 
 use crate::util::task::spawn;
 
-/// How long a batch grows on a thread that always has work. A hook that has begun by then returns first.
+/// Maximum age of a batch on a busy thread. A running hook can delay the flush further.
 const WAIT_MAX: Duration = Duration::from_millis(4);
-/// Tokio ends a yield after some sixty tasks, even if more are ready. That is likely if so many sockets came meanwhile.
+/// Tokio resumes a yielded task after about 60 tasks, even if more are ready. If this many sockets were added during a
+/// yield, assume that the thread is still busy.
 const BUSY_SOCKETS: usize = 32;
 
 thread_local! {
@@ -25,7 +26,7 @@ thread_local! {
 
 /// A socket with buffered messages.
 pub(super) trait Flush: Send + Sync {
-    /// Writes them. Does not wait.
+    /// Writes the buffered messages without blocking.
     fn flush(&self);
 }
 
@@ -35,12 +36,12 @@ struct Batch(Mutex<Waiting>);
 #[derive(Default)]
 struct Waiting {
     sockets: Vec<Arc<dyn Flush>>,
-    /// When the first of them came.
+    /// When the first socket was added.
     since: Option<Instant>,
     has_writer: bool,
 }
 
-/// Has a socket flushed soon. Outside a task that is now: the runtime of a `block_on` may not run again.
+/// Schedules a flush of the socket. Outside a task, flushes at once: the runtime of a `block_on` may not run again.
 pub(super) fn add(socket: Arc<dyn Flush>) {
     let Some(batch) = task::try_id().and_then(|_| BATCH.try_with(Arc::clone).ok()) else { return socket.flush() };
     let mut waiting = batch.0.lock();
@@ -58,7 +59,7 @@ pub(in crate::room) fn write() {
     BATCH.with(|batch| batch.write());
 }
 
-/// The same if it has waited long enough.
+/// Writes this thread's batch if it is older than `WAIT_MAX`.
 pub(in crate::room) fn write_if_due() {
     BATCH.with(|batch| {
         if batch.is_due() {
@@ -88,14 +89,14 @@ impl Batch {
     }
 }
 
-/// Writes a batch when it is dropped, so also if its runtime ends first.
+/// Writes a batch on drop, so that the batch is flushed even if the runtime shuts down.
 struct Writer(Arc<Batch>);
 
 impl Writer {
     async fn run(self) {
-        // The first yield returns ahead of the tasks whose sockets have become readable meanwhile.
+        // Yield twice: the first yield resumes before the tasks whose sockets just became readable.
         let mut yields = 2;
-        // On another thread it would wait for that thread's work, which does not write this batch first.
+        // Stop if this task moved to another thread, which would not flush this batch before slow work.
         while yields > 0 && BATCH.with(|batch| Arc::ptr_eq(batch, &self.0)) {
             let before = self.0.len();
             yield_now().await;
@@ -119,7 +120,7 @@ mod tests {
 
     use super::*;
 
-    /// Counts its writes.
+    /// A mock socket that counts its flushes.
     #[derive(Default)]
     struct Socket(AtomicUsize);
 
@@ -142,7 +143,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_socket_is_written_after_the_tasks_that_are_ready_and_before_time_passes() {
+    async fn socket_is_flushed_right_after_ready_tasks_run() {
         for _ in 0..2 {
             let (report, mut reports) = tokio::sync::mpsc::unbounded_channel();
             spawn(async move {
@@ -163,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_socket_is_written_at_once_outside_a_task_and_at_the_latest_when_the_runtime_ends() {
+    fn socket_is_flushed_outside_tasks_and_on_shutdown() {
         assert_eq!(Socket::added().writes(), 1);
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         assert_eq!(runtime.block_on(async { Socket::added() }).writes(), 1);

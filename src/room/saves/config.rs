@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The most copies per second.
+/// Maximum number of copies per second.
 const COPY_RATE_MAX: u32 = 100;
 
 /// How often the rooms of one type are copied to their standby, and saved in the registry, and when they sleep: [`Room::SAVING`] or
@@ -72,7 +72,7 @@ impl SaveConfig {
         self
     }
 
-    /// `None` without copies.
+    /// The interval between copies; `None` if copies are disabled.
     pub(in crate::room) fn copy_period(self) -> Option<Duration> {
         Duration::from_secs(1).checked_div(self.copy_rate.min(COPY_RATE_MAX))
     }

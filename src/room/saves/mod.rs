@@ -1,4 +1,4 @@
-//! Decides when a room's snapshots are written, and what may leave the room meanwhile.
+//! Decides when a room's snapshots are written, and which output is held meanwhile.
 //!
 //! Pure: `actor::saving` passes in states, answers and the time, and performs the steps that it gets back.
 //!
@@ -26,12 +26,12 @@ use crate::{
     registry::Rejection,
 };
 
-/// The largest snapshot that is written more often than usual.
+/// Only rooms with snapshots up to this size are saved early, such as after a join.
 const SMALL_BYTES: usize = 64 * 1024;
-/// The room pauses when so much output is held, or for so long.
+/// The room pauses when its held output exceeds this size or age.
 const HELD_BYTES_MAX: usize = 4 * 1024 * 1024;
 const HELD_MAX: Duration = Duration::from_secs(2);
-/// The most snapshots that a copy names.
+/// Maximum number of snapshots that a copy lists as its possible base.
 const POSSIBLY_STORED_MAX: usize = 4;
 
 /// The saves of one room.
@@ -41,13 +41,13 @@ pub(super) struct Saves {
     version: u64,
     /// The newest snapshot that the backend has stored: its version and its content.
     stored: Option<(u64, Vec<u8>)>,
-    /// That one, and those that were handed to the backend after it.
+    /// The stored snapshot and all snapshots submitted after it.
     possibly_stored: Vec<SnapshotId>,
-    /// The newest version on top of which a standby may have a copy. A takeover would prefer that to the snapshot.
+    /// The newest snapshot version that a standby's copy may be based on. A failover prefers the copy to that snapshot.
     copied_after: Option<u64>,
-    /// At most one of each. Awaited saves are not listed: their callers may cancel them.
+    /// The writes in flight, at most one per reason. Excludes awaited saves, because their callers may cancel them.
     in_flight: Vec<Reason>,
-    /// Since when each batch of output is held.
+    /// The start time of each held batch of output.
     held: VecDeque<Instant>,
     /// Whether the last hook has asked for a save.
     is_requested: bool,
@@ -57,7 +57,7 @@ pub(super) struct Saves {
     is_over: bool,
 }
 
-/// Why a snapshot is written while the room goes on.
+/// Why a snapshot is written in the background.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reason {
     Periodic,
@@ -68,27 +68,27 @@ pub(super) enum Reason {
 #[derive(Debug)]
 pub(super) struct Unsaved {
     pub(super) snapshot: RoomSnapshot,
-    /// What is compared to find changes.
+    /// The serialized content, used to detect changes.
     pub(super) content: Vec<u8>,
     is_retry: bool,
 }
 
-/// What the room's task does next.
+/// The next action for the room's task.
 #[derive(Debug)]
 pub(super) enum Step {
     /// Take the state and call [`Saves::taken`].
     Take(Reason),
-    /// Write it in the background and call [`Saves::written`].
+    /// Write the snapshot in the background and call [`Saves::written`].
     Write(Reason, Box<Unsaved>),
     /// Begin a new batch, with the last hook's output.
     Hold,
-    /// Let the first batch out.
+    /// Release the oldest batch.
     Release,
-    /// Drop all batches and tell the game: they would not be true after a restore.
+    /// Drop all batches and report the error. Their output describes state that a restore would lose.
     Discard { error: RoomError, with_last_hook: bool },
     /// Bring the next periodic save forward.
     Postpone,
-    /// Tell the game how a periodic save has ended.
+    /// Report the result of a periodic save to the game.
     Report(Result<(), RoomError>),
     /// Log the failure; the next periodic save tries again.
     Warn(AdapterError),
@@ -96,18 +96,18 @@ pub(super) enum Step {
     Lost(AdapterError),
 }
 
-/// What an awaited save does next.
+/// The next step of an awaited save.
 #[derive(Debug)]
 pub(super) enum Awaited {
     /// Nothing has changed, but Redis may have lost the snapshot in a failover: read the record and call [`Saves::verified`].
     Verify(Box<Unsaved>),
-    /// Write it and call [`Saves::written_now`].
+    /// Write the snapshot and call [`Saves::written_now`].
     Write(Box<Unsaved>),
     Stored(u64),
 }
 
 impl Saves {
-    /// `version`: of the snapshot that the room's record names; 0 if there is none.
+    /// `version` is the snapshot version in the room's record, or 0 if there is none.
     pub(super) fn new(version: u64) -> Self {
         Self { version, ..Self::default() }
     }
@@ -119,17 +119,18 @@ impl Saves {
         self.possibly_stored = vec![SnapshotId::of(snapshot)];
     }
 
-    /// The snapshots of which the backend has one, if it has any.
+    /// The candidates for the snapshot that the backend currently holds.
     pub(super) fn possibly_stored(&self) -> &[SnapshotId] {
         &self.possibly_stored
     }
 
-    /// A standby may have a copy. Only a write makes it void, so the next save that somebody waits for is not skipped.
+    /// Records that a standby may have a copy. Only a write invalidates the copy, so the next requested or awaited save
+    /// is never skipped.
     pub(super) fn copied(&mut self) {
         self.copied_after = Some(self.version);
     }
 
-    /// The stored content under the next version, filled into `snapshot`; `None` if the room has never had a copy.
+    /// Fills `snapshot` with the stored content and the next version. Returns `None` if the room was never copied.
     pub(super) fn stored_again(&mut self, mut snapshot: RoomSnapshot) -> Option<RoomSnapshot> {
         let (_, content) = self.stored.as_ref().filter(|_| self.copied_after.is_some())?;
         read_copy(content, &mut snapshot).ok()?;
@@ -171,22 +172,22 @@ impl Saves {
         self.held.front().is_some_and(|since| now() > *since + HELD_MAX || held_bytes() > HELD_BYTES_MAX)
     }
 
-    /// A hook has called `ctx.save()`.
+    /// Records a call of `ctx.save()`.
     pub(super) fn request(&mut self) {
         self.is_requested = true;
     }
 
-    /// Whether a save was asked for since the last call. For a room that ends for good, and takes no further steps.
+    /// Whether a save was requested since the last call. Used during disposal, when no further steps run.
     pub(super) fn take_request(&mut self) -> bool {
         std::mem::take(&mut self.is_requested)
     }
 
-    /// A hook has panicked.
+    /// Disables saving after a hook has panicked.
     pub(super) fn end(&mut self) {
         self.is_over = true;
     }
 
-    /// A hook has returned, and nothing of its output has left yet.
+    /// Call after a hook has returned, before any of its output is sent.
     pub(super) fn hook_returned(&mut self, now: impl FnOnce() -> Instant) -> Vec<Step> {
         match (std::mem::take(&mut self.is_requested), self.held.len()) {
             (true, 0) => vec![Step::Take(Reason::Requested)],
@@ -198,14 +199,14 @@ impl Saves {
         }
     }
 
-    /// The last hook's output has left, or is in the last batch. The state may change from now on.
+    /// Call once the last hook's output is sent or held. The state may change afterwards.
     pub(super) fn output_queued(&mut self) {
         self.is_fresh = false;
     }
 
-    /// A periodic save is due.
+    /// Call when a periodic save is due.
     pub(super) fn interval_passed(&self) -> Vec<Step> {
-        // What is in flight may be older than the state.
+        // Postpone instead of skipping: the snapshot in flight may be older than the state.
         vec![if self.is_writing() { Step::Postpone } else { Step::Take(Reason::Periodic) }]
     }
 
@@ -215,7 +216,7 @@ impl Saves {
         self.interval_passed()
     }
 
-    /// The answer to [`Step::Take`]. The snapshot gets its version here.
+    /// Handles the result of [`Step::Take`]. The snapshot gets its version here.
     pub(super) fn taken(
         &mut self,
         reason: Reason,
@@ -241,7 +242,7 @@ impl Saves {
         begins_batch.then_some(Step::Hold).into_iter().chain([step]).collect()
     }
 
-    /// The answer to [`Step::Write`].
+    /// Handles the result of [`Step::Write`].
     pub(super) fn written(&mut self, reason: Reason, answer: AdapterResult<Box<Unsaved>>) -> Vec<Step> {
         self.in_flight.retain(|other| *other != reason);
         let step = match (reason, answer.map(|unsaved| self.store(*unsaved))) {
@@ -250,7 +251,7 @@ impl Saves {
             (Reason::Requested, Err(error)) if self.skip_outdated(&error) => None,
             (Reason::Requested, Err(error)) => Some(self.discard(RoomError::Save(error), false)),
             (Reason::Periodic, Ok(_)) => Some(Step::Report(Ok(()))),
-            // A later one is stored already.
+            // A newer snapshot is already stored.
             (Reason::Periodic, Err(AdapterError::Rejected(Rejection::SnapshotOutdated { .. }))) => None,
             (Reason::Periodic, Err(error)) => Some(match error {
                 AdapterError::TooLarge { .. } | AdapterError::Rejected(Rejection::Invalid(_)) => {
@@ -263,7 +264,7 @@ impl Saves {
         step.into_iter().chain(next).collect()
     }
 
-    /// The present state is stored: everything may leave.
+    /// Releases all held output. Call once the current state is stored.
     pub(super) fn release_all(&mut self) -> Vec<Step> {
         self.held.drain(..).map(|_| Step::Release).collect()
     }
@@ -275,7 +276,7 @@ impl Saves {
         Ok(if is_changed { Awaited::Write(self.numbered(unsaved)) } else { Awaited::Verify(unsaved) })
     }
 
-    /// The answer to [`Awaited::Verify`]: the version that the room's record names.
+    /// Handles the result of [`Awaited::Verify`]. `recorded` is the snapshot version in the room's record.
     pub(super) fn verified(&mut self, unsaved: Box<Unsaved>, recorded: Option<u64>) -> Awaited {
         match self.stored_as(&unsaved) {
             Some(version) if recorded == Some(version) => Awaited::Stored(version),
@@ -283,7 +284,7 @@ impl Saves {
         }
     }
 
-    /// The answer to [`Awaited::Write`].
+    /// Handles the result of [`Awaited::Write`].
     pub(super) fn written_now(
         &mut self,
         mut unsaved: Box<Unsaved>,
@@ -308,7 +309,7 @@ impl Saves {
 
     /// The version under which the same content is stored; `None` if the state is dirty.
     fn stored_as(&self, unsaved: &Unsaved) -> Option<u64> {
-        // What was handed to the backend after it may be stored as well, and would then be newer.
+        // Also compare versions: a snapshot submitted later may have replaced the stored one.
         let (version, stored) = self.stored.as_ref()?;
         (*version == self.version && *stored == unsaved.content).then_some(*version)
     }
@@ -321,7 +322,7 @@ impl Saves {
         self.version += 1;
         unsaved.snapshot.version = self.version;
         if self.possibly_stored.len() == POSSIBLY_STORED_MAX {
-            // The first is stored for certain, and the last ones may be in flight.
+            // Keep the first entry, which is known to be stored, and the newest, which may be in flight.
             self.possibly_stored.remove(1);
         }
         self.possibly_stored.push(SnapshotId::of(&unsaved.snapshot));
@@ -337,7 +338,8 @@ impl Saves {
         version
     }
 
-    /// Whether the backend has a newer version, perhaps an earlier owner's. The next one is then numbered above it.
+    /// If the backend has a newer version, perhaps from an earlier owner, continues numbering above it and returns
+    /// `true`.
     fn skip_outdated(&mut self, error: &AdapterError) -> bool {
         let AdapterError::Rejected(Rejection::SnapshotOutdated { kept, .. }) = error else { return false };
         self.version = self.version.max(*kept);

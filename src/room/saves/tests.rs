@@ -24,8 +24,8 @@ fn outdated(kept: u64, offered: u64) -> AdapterError {
     AdapterError::Rejected(Rejection::SnapshotOutdated { room_id: room_id(), offered, kept })
 }
 
-/// A room whose state is a number, with a backend that stores only rising versions. Each hook's output is the state that
-/// it leaves.
+/// A room whose state is a number, with a backend that stores only rising versions. Each hook's output is the resulting
+/// state.
 #[derive(Default)]
 struct Room {
     saves: Saves,
@@ -33,7 +33,7 @@ struct Room {
     /// The backend's version and state.
     backend: (u64, u64),
     in_flight: Vec<(Reason, Box<Unsaved>)>,
-    /// The output of hooks, each with whether it has asked for a save.
+    /// The output of each hook, and whether the hook requested a save.
     held: VecDeque<Vec<(u64, bool)>>,
     sent: Vec<u64>,
     dropped: usize,
@@ -116,7 +116,7 @@ fn failure() -> AdapterError {
 }
 
 #[test]
-fn an_unchanged_state_is_not_written_again_and_holds_nothing_back() {
+fn unchanged_state_skips_the_write_and_sends_output() {
     let mut room = Room::default();
     assert_eq!(room.save_now().ok(), Some(1));
     room.interval();
@@ -126,7 +126,7 @@ fn an_unchanged_state_is_not_written_again_and_holds_nothing_back() {
 }
 
 #[test]
-fn requests_during_a_write_share_the_next_one() {
+fn saves_requested_during_a_write_are_coalesced() {
     let mut room = Room::default();
     for asks in [true, false, true, true] {
         room.hook(1, asks);
@@ -139,7 +139,7 @@ fn requests_during_a_write_share_the_next_one() {
 }
 
 #[test]
-fn a_periodic_save_waits_for_a_write_in_flight_and_a_requested_one_does_not() {
+fn only_periodic_saves_wait_for_a_write_in_flight() {
     let mut room = Room::default();
     room.interval();
     room.interval();
@@ -148,7 +148,7 @@ fn a_periodic_save_waits_for_a_write_in_flight_and_a_requested_one_does_not() {
 }
 
 #[test]
-fn a_state_that_changes_back_is_written_while_another_may_be_stored() {
+fn reverted_state_is_rewritten_after_a_failed_write() {
     let mut room = Room::default();
     room.save_now().expect("stored");
     room.state = 1;
@@ -183,7 +183,7 @@ fn saves_continue_above_the_version_of_an_earlier_owner() {
 }
 
 #[test]
-fn nothing_leaves_a_room_that_is_lost_during_a_write() {
+fn ownership_loss_during_a_write_releases_no_output() {
     let mut room = Room::default();
     room.hook(1, true);
     let steps = room.saves.written(Reason::Requested, Err(AdapterError::Disconnected));
@@ -191,7 +191,7 @@ fn nothing_leaves_a_room_that_is_lost_during_a_write() {
 }
 
 #[test]
-fn after_a_panic_nothing_is_saved_and_the_output_is_dropped() {
+fn panic_disables_saves_and_drops_output() {
     let mut saves = Saves::new(0);
     saves.end();
     assert!(matches!(saves.save_now(snapshot(1)), Err(RoomError::Ended)));
@@ -201,7 +201,7 @@ fn after_a_panic_nothing_is_saved_and_the_output_is_dropped() {
 }
 
 #[test]
-fn the_room_pauses_when_output_is_held_for_too_long_or_too_much_of_it() {
+fn room_pauses_when_held_output_exceeds_a_limit() {
     let (mut saves, now) = (Saves::new(0), Instant::now());
     assert!(!saves.must_pause(|| now, || usize::MAX));
     saves.taken(Reason::Requested, Ok(snapshot(1)), now);
@@ -213,7 +213,7 @@ fn the_room_pauses_when_output_is_held_for_too_long_or_too_much_of_it() {
 proptest! {
     /// Hooks, periodic and awaited saves, and answers in any order. `Room::send` checks that nothing leaves too early.
     #[test]
-    fn output_leaves_in_order_and_only_after_the_save_that_it_has_asked_for(
+    fn output_is_sent_in_order_after_its_save(
         events in prop::collection::vec((0_u8..8, 0_u64..2, any::<bool>()), 0..80),
     ) {
         let (mut room, mut hooks) = (Room::default(), 0);
@@ -239,7 +239,7 @@ proptest! {
             prop_assert_eq!(room.saves.stored_version().unwrap_or(0), room.backend.0);
             prop_assert!(room.held.len() <= 2 && room.in_flight.len() <= 2);
         }
-        // The two in flight, one of them again if it is outdated, and the second batch's.
+        // At most four writes remain: two in flight, one retry of an outdated write, and one for the second batch.
         for _ in 0..4 {
             if !room.in_flight.is_empty() {
                 room.answer(0, None);

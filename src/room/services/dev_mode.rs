@@ -1,5 +1,5 @@
-//! Under `dev`, a saved room that cannot be restored is dropped. Elsewhere it is kept for a newer release, and its players
-//! wait for that.
+//! In `dev` mode, a saved room that cannot be restored is dropped. In production, the room and its players wait for a
+//! newer release.
 
 use parking_lot::Mutex;
 
@@ -12,7 +12,7 @@ pub(crate) struct DevMode {
 }
 
 impl DevMode {
-    /// Tells the author why a room is dropped; its players learn it when they ask for their seats.
+    /// Logs why a room is dropped, and stores the reason for players who reconnect.
     pub(crate) fn note_dropped(&self, room: RoomEpoch, reason: &str) {
         let advice = "a new field needs `#[serde(default)]`";
         tracing::warn!(room = %room.room_id, reason, "dropped a saved room that this build cannot restore ({advice})");

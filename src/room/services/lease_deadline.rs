@@ -13,18 +13,18 @@ use crate::clock::Clock;
 /// The longest time between two checks of the clock while waiting for the lease to end.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The deadline of a server's lease, on a clock that also counts suspended time. A room checks it
-/// before each action. No timer sets a flag, so a process that resumes after a pause notices the end
-/// of its lease before it acts. Only one action that has passed its check can still come too late.
+/// The deadline of a server's lease, on a clock that also counts suspended time. A room checks it before each action.
+/// No timer sets a flag, so a process that resumes after a pause notices the end of its lease before it acts. Only an
+/// action that has already passed the check can run after expiry.
 #[derive(Debug)]
 pub(crate) struct LeaseDeadline {
     clock: Clock,
     /// In nanoseconds; [`NO_LEASE`] until the first lease: no room runs before that.
     deadline: AtomicU64,
     extended: Notify,
-    /// Heartbeats that were sent before this time extend nothing. Held while the deadline is changed.
+    /// Heartbeats sent before this time do not extend the lease. The mutex also guards changes of `deadline`.
     revoked_at: Mutex<Duration>,
-    /// Whether this server stands still, as in a test of a process that is stopped.
+    /// Whether the rooms are paused to simulate a stopped process.
     is_held: AtomicBool,
 }
 
@@ -36,12 +36,12 @@ impl LeaseDeadline {
         Self { clock, deadline: AtomicU64::new(NO_LEASE), extended, revoked_at, is_held }
     }
 
-    /// Whether the lease still runs.
+    /// Whether the lease is still valid.
     pub(crate) fn may_act(&self) -> bool {
         !self.is_held.load(Ordering::Acquire) && self.deadline().is_none_or(|deadline| self.clock.boot() < deadline)
     }
 
-    /// Has this server's rooms stand still, or go on if its lease still runs.
+    /// Pauses or resumes this server's rooms. Resuming also needs a valid lease.
     pub(crate) fn hold(&self, held: bool) {
         self.is_held.store(held, Ordering::Release);
         self.extended.notify_waiters();
@@ -70,20 +70,20 @@ impl LeaseDeadline {
         }
     }
 
-    /// Returns once there has been a lease and it has been over for `patience`.
+    /// Waits until the lease has been expired for `patience`. Never returns before the first lease.
     pub(crate) async fn over_for(&self, patience: Duration) {
         loop {
             let extended = self.extended.notified();
             match self.deadline().map(|end| (end + patience).saturating_sub(self.clock.boot())) {
                 Some(left) if left.is_zero() => return,
-                // In short steps: a timer may not count suspended time.
+                // Sleep in short steps, because a timer may not count suspended time.
                 Some(left) => tokio::time::sleep(left.min(POLL_INTERVAL)).await,
                 None => extended.await,
             }
         }
     }
 
-    /// Returns once the lease runs.
+    /// Waits until the lease is valid.
     pub(crate) async fn renewed(&self) {
         loop {
             let extended = self.extended.notified();
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lease_ends_at_nine_tenths_after_the_heartbeat_was_sent() {
+    fn lease_expires_after_90_percent_of_its_duration() {
         let clock = Clock::manual(10_000);
         let lease = LeaseDeadline::new(clock.clone());
         assert!(lease.may_act());

@@ -29,7 +29,7 @@ use crate::{adapter::DistributedAdapter, clock::Clock};
 pub(crate) struct Services {
     pub(crate) adapter: Arc<dyn DistributedAdapter>,
     pub(crate) clock: Clock,
-    /// From when the times of all rooms' ticks are counted.
+    /// The common origin of all rooms' tick schedules.
     pub(crate) tick_origin: tokio::time::Instant,
     pub(crate) lease: Arc<LeaseDeadline>,
     pub(crate) sessions: Arc<Sessions>,
@@ -46,6 +46,6 @@ pub(crate) struct Services {
     pub(crate) dev: OnceLock<DevMode>,
     /// Time between periodic snapshots; zero = none.
     pub(crate) snapshot_interval: Duration,
-    /// How long a room that is to be parked waits for the work of its hooks.
+    /// How long a room waits for its background work before it is parked.
     pub(crate) work_patience: Duration,
 }

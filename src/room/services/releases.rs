@@ -23,9 +23,9 @@ use crate::{
 
 /// How long releases are collected before they are written.
 const GATHER: Duration = Duration::from_millis(50);
-/// How long to wait after a failure before they are written again.
+/// Retry delay after a failed write.
 const RETRY: Duration = Duration::from_millis(500);
-/// The most releases in one write: consensus does nothing else while it applies them.
+/// Maximum number of releases per write. Applying a batch blocks consensus.
 const BATCH_MAX: usize = 512;
 
 #[derive(Debug)]
@@ -56,9 +56,8 @@ impl Releases {
         let _ = self.orders.send(Order::Release(SeatRelease { room_id, seat_id, away_ms }));
     }
 
-    /// Before a player gets its seat back: cancels a queued release that marks the seat as away, and
-    /// returns when no release of this seat is being written. `false` if the player has left for
-    /// good, which is not cancelled.
+    /// Call before a reconnect. Cancels a queued release that marks the seat as away, and waits for any in-flight
+    /// release of the seat. Returns `false`, without cancelling, if the player has left permanently.
     pub(crate) async fn cancel(&self, seat_id: SeatId) -> bool {
         self.order(|done| Order::Cancel(seat_id, done)).await.unwrap_or(false)
     }
@@ -79,11 +78,11 @@ impl Releases {
 /// The releases that are not written yet, oldest first.
 #[derive(Debug, Default)]
 struct Queue {
-    /// By number; a newer release of a seat takes the place of the older one.
+    /// Keyed by sequence number. A newer release of a seat replaces the older one in place.
     releases: BTreeMap<u64, SeatRelease>,
     numbers: HashMap<SeatId, u64>,
     next: u64,
-    /// Those who wait until every release with a lower number than theirs is written.
+    /// Pending flushes. Each completes when all releases with a lower sequence number are written.
     flushes: VecDeque<(u64, oneshot::Sender<()>)>,
 }
 
@@ -119,7 +118,7 @@ impl Queue {
         self.numbers.clear();
     }
 
-    /// Answers those whose releases are written.
+    /// Completes the flushes whose releases are written.
     fn answer_flushed(&mut self) {
         let oldest = self.releases.first_key_value().map_or(u64::MAX, |(number, _)| *number);
         while self.flushes.front().is_some_and(|(before, _)| *before <= oldest)
@@ -130,7 +129,7 @@ impl Queue {
         }
     }
 
-    /// Answers all, since an attempt to write has failed.
+    /// Completes all flushes after a failed write.
     fn answer_all(&mut self) {
         for (_, done) in self.flushes.drain(..) {
             let _ = done.send(());
@@ -159,7 +158,7 @@ impl ReleaseWriter {
                 },
                 () = until(self.due) => {}
             }
-            // When a crowd leaves, each of its rooms asks for a flush: together they need few writes.
+            // Drain the channel, so that flushes from many rooms share one write.
             while let Ok(order) = self.received.try_recv() {
                 self.take(order);
             }
@@ -213,7 +212,7 @@ impl ReleaseWriter {
         self.due = (!self.queue.releases.is_empty()).then(Instant::now);
     }
 
-    /// Writes what is left, until a write fails.
+    /// Writes the remaining releases; stops if a write fails.
     async fn write_rest(&mut self) {
         self.due = Some(Instant::now());
         while self.due.is_some_and(|due| due <= Instant::now()) {
@@ -231,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flush_is_answered_once_everything_before_it_is_written() {
+    fn flush_completes_after_all_earlier_releases() {
         let mut queue = Queue::default();
         let [first, second, third] = [(); 3].map(|()| SeatId::random());
         queue.put(release(first, 0));
@@ -250,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_player_that_may_return_gets_its_release_cancelled() {
+    fn only_away_releases_can_be_cancelled() {
         let mut queue = Queue::default();
         let [away, gone] = [(); 2].map(|()| SeatId::random());
         queue.put(release(away, 5));

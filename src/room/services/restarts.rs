@@ -1,4 +1,4 @@
-//! How often a server starts a room again whose hooks panic.
+//! Limits the restarts of a room whose hooks panic.
 
 use std::{
     collections::{HashMap, HashSet, VecDeque},
@@ -10,12 +10,11 @@ use tokio::time::Instant;
 
 use crate::model::RoomId;
 
-/// How long a room waits before it starts again, for each time within [`PERIOD`]: what its code depends on, such as a
-/// database, may be away for a moment.
+/// Backoff before each restart within [`PERIOD`]. A dependency such as a database may be briefly unavailable.
 const PAUSES: [Duration; 3] = [Duration::ZERO, Duration::from_secs(2), Duration::from_secs(10)];
 const PERIOD: Duration = Duration::from_mins(10);
 
-/// The rooms of a server that were started again after a panic, as long as that counts.
+/// This server's room restarts within the last `PERIOD`.
 #[derive(Debug, Default)]
 pub(crate) struct Restarts(Mutex<Recent>);
 
@@ -23,12 +22,12 @@ pub(crate) struct Restarts(Mutex<Recent>);
 struct Recent {
     in_order: VecDeque<(Instant, RoomId)>,
     by_room: HashMap<RoomId, usize>,
-    /// Those that have yet to start again.
+    /// Rooms whose restart is allowed but has not happened yet.
     admitted: HashSet<RoomId>,
 }
 
 impl Restarts {
-    /// How long a room waits before it starts again; `None` if it must not.
+    /// Records a restart and returns its backoff, or `None` if the restart limit is reached.
     pub(crate) fn admit(&self, room_id: &RoomId, now: Instant) -> Option<Duration> {
         let mut recent = self.0.lock();
         recent.forget_until(now);
@@ -40,7 +39,7 @@ impl Restarts {
         Some(pause)
     }
 
-    /// Whether this start of a room is the one that was admitted.
+    /// Whether this start is a restart that `admit` allowed. Clears the mark.
     pub(crate) fn take_admission(&self, room_id: &RoomId) -> bool {
         self.0.lock().admitted.remove(room_id)
     }
@@ -66,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_room_starts_again_three_times_in_ten_minutes() {
+    fn restarts_are_limited_to_three_in_ten_minutes() {
         let (restarts, start) = (Restarts::default(), Instant::now());
         let [bad, rare] = ["bad", "rare"].map(|id| RoomId::new(id).expect("a valid id"));
         let admitted = |id, minute: u64| restarts.admit(id, start + Duration::from_mins(minute)).is_some();

@@ -1,4 +1,5 @@
-//! Tells whether all servers have timers, named rooms and sleep. These wait for that during an update.
+//! Checks whether all servers support timers, named rooms and sleep. During a rolling upgrade, these features stay off
+//! until then.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -8,10 +9,10 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// The attribute of a server that has them. Its value is for later features.
+/// The metadata key that announces support for these features. The value is reserved for later features.
 const FEATURES: &str = "$features";
 
-/// A server's attributes, with the one that announces the features.
+/// Adds the `FEATURES` key to a server's metadata.
 pub(in crate::room) fn announced(metadata: &Metadata) -> Metadata {
     metadata.with(FEATURES, Some(1.into()))
 }
@@ -26,7 +27,7 @@ pub(in crate::room) fn is_complete(servers: &[ServerRegistration]) -> bool {
     older.is_none()
 }
 
-/// Remembers that the update is complete, so that rooms need not ask again.
+/// Caches the fact that all servers are upgraded.
 #[derive(Debug, Default)]
 pub(crate) struct Rollout(AtomicBool);
 

@@ -12,11 +12,11 @@ use crate::{
     room::{RoomHandle, core::RoomCore},
 };
 
-/// The players of this server. Each one is in one room, or has one join under way, apart from its side seats.
+/// The players on this server. Apart from side seats, each player is in one room or has one join in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     players: Mutex<HashMap<PlayerId, PlayerState>>,
-    /// The types whose seats are held beside others.
+    /// Room types with side seats, which a player holds in addition to its other seats.
     side_types: RwLock<BTreeSet<RoomType>>,
     side_seats: Mutex<HashMap<PlayerId, Vec<RoomHandle>>>,
 }
@@ -30,7 +30,7 @@ enum PlayerState {
 /// Why a player cannot begin a join.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Occupied {
-    /// It is joining a room, perhaps by a connection that it has lost since.
+    /// Another join is in progress, perhaps on a connection that has since been lost.
     Joining,
     InRoom(RoomId),
 }

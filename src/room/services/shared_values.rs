@@ -1,4 +1,4 @@
-//! What a program gives all its rooms, such as a database: one value for each type.
+//! Values shared with all rooms, such as a database. Holds one value per type.
 
 use std::{
     any::{Any, TypeId},
@@ -9,7 +9,6 @@ use std::{
 
 use parking_lot::RwLock;
 
-/// Values by their types.
 #[derive(Default)]
 pub(crate) struct SharedValues(RwLock<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>);
 

@@ -1,6 +1,6 @@
-//! What rooms know of their standby: another server that has a copy of each room's state.
+//! The rooms' interface to their standby, another server that keeps a copy of each room's state.
 //!
-//! A copy counts only on top of a snapshot that it names. So any later save makes it void, whoever has made that.
+//! A copy is valid only on top of a snapshot that it lists, so any later save by any server invalidates it.
 
 use std::{fmt, time::Duration};
 
@@ -15,16 +15,16 @@ use crate::{
     room::Player,
 };
 
-/// Carries the copies of this server's rooms to their standby, and fetches those of rooms that it takes over.
+/// Sends copies of local rooms to the standby, and fetches the copies of rooms that this server takes over.
 #[async_trait]
 pub(crate) trait Standby: fmt::Debug + Send + Sync {
     /// Whether there is another server to keep copies.
     fn exists(&self) -> bool;
-    /// When a room that makes a copy in each `period` makes the next one. Rooms share these moments, and so a write.
+    /// Returns the time of a room's next copy. Times are aligned across rooms, so that their copies share a write.
     fn next_moment(&self, room_id: &RoomId, period: Duration, earliest: Instant) -> Instant;
     /// Replaces a room's copy. Returns `false` if it is the same as the last one.
     fn put(&self, room: &RoomEpoch, copy: NewCopy) -> bool;
-    /// Has the standby delete a room's copy.
+    /// Deletes a room's copy from the standby.
     fn withdraw(&self, room: &RoomEpoch);
     /// This server no longer runs the room. The copy stays for a while, for the next owner.
     fn release(&self, room: &RoomEpoch);
@@ -35,16 +35,16 @@ pub(crate) trait Standby: fmt::Debug + Send + Sync {
 /// A room's state at one moment.
 #[derive(Debug, Clone)]
 pub(crate) struct NewCopy {
-    /// The snapshots that are older than it, one of which the registry has.
+    /// The snapshots that this copy may be based on. The registry holds one of them.
     pub(crate) follows: Vec<SnapshotId>,
     /// The JSON array `[state, players, wasJoined]`.
     pub(crate) content: Bytes,
-    /// When the first hook ran whose changes the last copy lacks.
+    /// Time of the first hook call after the previous copy.
     pub(crate) changed_at: Instant,
 }
 
-/// Identifies a snapshot. The version alone does not: a fenced owner and its successor may both use the next one, and so
-/// does a new room with the same id.
+/// Identifies a snapshot. The version alone is ambiguous: a fenced owner, its successor and a new room with the same id
+/// may all use the same version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SnapshotId {
     pub(crate) version: u64,
@@ -83,14 +83,15 @@ impl CopiedPlayer {
     }
 }
 
-/// Replaces a snapshot's content by that of a copy. After an error it is unchanged.
+/// Replaces a snapshot's content with a copy's. Leaves the snapshot unchanged on error.
 pub(crate) fn read_copy(content: &[u8], snapshot: &mut RoomSnapshot) -> serde_json::Result<()> {
     let read: (Value, Vec<PlayerSnapshot>, bool) = serde_json::from_slice(content)?;
     (snapshot.state, snapshot.players, snapshot.was_joined) = read;
     Ok(())
 }
 
-/// Appends the JSON text of what `serde_json::to_value` would give, without building that. Returns whether it has a null.
+/// Appends the same JSON as `serde_json::to_value` would produce, without building a `Value`. Returns whether the JSON
+/// contains a null.
 pub(crate) fn write_json(value: &impl Serialize, bytes: &mut Vec<u8>) -> serde_json::Result<bool> {
     let mut has_null = false;
     value.serialize(&mut serde_json::Serializer::with_formatter(bytes, AsValue { has_null: &mut has_null }))?;
@@ -107,7 +108,7 @@ impl Formatter for AsValue<'_> {
         writer.write_all(b"null")
     }
 
-    /// It is read as an `f64`, which would round the shorter text of an `f32` a second time.
+    /// Writes an `f64`: the reader parses `f64`, and would round the shorter text of an `f32` a second time.
     fn write_f32<W: ?Sized + std::io::Write>(&mut self, writer: &mut W, value: f32) -> std::io::Result<()> {
         self.write_f64(writer, value.into())
     }

@@ -1,4 +1,4 @@
-//! One log line for all rooms that began and ended on this server; what happens to a single one is logged at DEBUG.
+//! Summarizes room starts and ends in one log line. Individual rooms are logged at DEBUG.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

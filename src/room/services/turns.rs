@@ -1,8 +1,8 @@
-//! Limits how much of the work that can wait a server gives to the registry at once.
+//! Throttles a server's low-priority registry calls.
 //!
-//! When thousands of rooms save or end in the same moment, their calls would fill consensus for seconds, and joins,
-//! heartbeats and elections with them. So these calls take turns. Periodic snapshots also wait for each other, so that
-//! they share commits: a commit costs more than what is in it.
+//! Thousands of rooms that save or end at once would saturate consensus for seconds, and delay joins, heartbeats and
+//! elections. These calls therefore need a permit. Periodic snapshots are also aligned in time to share commits,
+//! because a commit's fixed cost dominates.
 
 use std::time::Duration;
 
@@ -11,30 +11,29 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-/// The longest time between the moments at which periodic snapshots are written, and the least part of a room's interval
-/// between snapshots that this is.
+/// Periodic snapshots are written in slots at most `MOMENTS_MAX` apart, with at least `MOMENTS_EACH` slots per snapshot
+/// interval.
 const MOMENTS_MAX: Duration = Duration::from_millis(200);
 const MOMENTS_EACH: u32 = 10;
-/// The most KiB of periodic snapshots under way. A save that a game asks for does not wait for a turn.
+/// Size limit of the periodic snapshots in flight, in KiB. Saves requested by the game are not throttled.
 const SNAPSHOTS_KIB: u32 = 1_024;
-/// A smaller snapshot counts as one of this size: each also costs a command.
+/// Minimum size charged for a snapshot, to cover the fixed cost of its command.
 const SNAPSHOT_KIB_MIN: u32 = 4;
-/// The most rooms that are checked for players or taken out of the registry at a time. On a disk that takes 400 ms for a
-/// commit, so many still end in each of them.
+/// Maximum number of concurrent vacancy checks and room removals. This many rooms can end per commit, even on a disk
+/// that takes 400 ms to commit.
 const ENDINGS_MAX: usize = 128;
 
-/// The turns of one server's rooms.
+/// The permits shared by one server's rooms.
 #[derive(Debug)]
 pub(crate) struct Turns {
     began: Instant,
-    /// Time between the moments at which periodic snapshots are written.
+    /// Interval between the write slots for periodic snapshots.
     pause: Duration,
     snapshots: Semaphore,
     endings: Semaphore,
 }
 
 impl Turns {
-    /// For rooms that save in this interval.
     pub(crate) fn new(snapshot_interval: Duration) -> Self {
         Self {
             began: Instant::now(),
@@ -44,11 +43,11 @@ impl Turns {
         }
     }
 
-    /// Waits for the turn to write a periodic snapshot of this size.
+    /// Waits for a permit to write a periodic snapshot of this size.
     pub(crate) async fn snapshot(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
         sleep_until(self.next_moment(Instant::now())).await;
         let kib = u32::try_from(bytes / 1_024).unwrap_or(u32::MAX).clamp(SNAPSHOT_KIB_MIN, SNAPSHOTS_KIB);
-        // An error means that the semaphore was closed, and nobody closes it.
+        // Cannot fail: the semaphore is never closed.
         self.snapshots.acquire_many(kib).await.ok()
     }
 
@@ -57,7 +56,7 @@ impl Turns {
         now + self.pause - Duration::from_nanos(u64::try_from(since).unwrap_or_default())
     }
 
-    /// Waits for the turn to end a room. Hold it for single calls only, not while a call is repeated.
+    /// Waits for a permit to end a room. Do not hold the permit across retries.
     pub(crate) async fn ending(&self) -> Option<SemaphorePermit<'_>> {
         self.endings.acquire().await.ok()
     }
@@ -70,7 +69,7 @@ mod tests {
 
     use super::*;
 
-    /// How many of so many snapshots get their turn at the next moment.
+    /// Returns how many of the snapshots get a permit in the next slot.
     async fn at_once(turns: &Turns, snapshots: usize, bytes: usize) -> usize {
         let mut waiting: FuturesUnordered<_> = (0..snapshots).map(|_| turns.snapshot(bytes)).collect();
         let mut held = Vec::new();
@@ -81,14 +80,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn large_snapshots_go_one_after_another_and_small_ones_together() {
+    async fn snapshot_concurrency_is_limited_by_size() {
         let turns = Turns::new(Duration::from_secs(30));
         assert_eq!(at_once(&turns, 3, 50_000_000).await, 1);
         assert_eq!(at_once(&turns, 1_000, 10).await, 256);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn snapshots_of_different_moments_are_written_together() {
+    async fn snapshots_in_one_slot_are_written_together() {
         let turns = Turns::new(Duration::from_secs(30));
         let turn = async |after: u64| {
             tokio::time::sleep(Duration::from_millis(after)).await;

@@ -3,7 +3,7 @@
 //! ```text
 //! client ─ `$step` 7, 8, 9 ─► queue ─ one for each tick ─► `on_step` ─► state, then `$tick`: "7 is applied, 2 wait"
 //! ```
-//! All of it is saved with the room, so a restored state says which inputs it includes. The client repeats the others.
+//! Ticks and queues are saved, so a restored state records which inputs it includes. The client resends the others.
 
 mod queue;
 #[cfg(test)]
@@ -26,15 +26,15 @@ pub struct Step {
 }
 
 impl Step {
-    /// The tick at which the player saw the others when it made this input, with a fraction. It is the current tick if the
-    /// client does not interpolate, and never later. A client can claim any earlier one: a
-    /// [`History`](crate::game::History) sets the limit.
+    /// The fractional tick at which the client displayed the other players when it made this input. Equals the current
+    /// tick if the client does not interpolate, and is never later. A client can claim any earlier tick; a
+    /// [`History`](crate::game::History) limits how far back.
     pub fn seen(&self) -> f64 {
         self.seen
     }
 
-    /// Whether the client has sent it again, after a rollback or a lost connection. It is still applied only once in this
-    /// history of the room, but it is late: keep its movement, and drop its shot.
+    /// Whether the client resent this input after a rollback or a lost connection. The room's state still includes the
+    /// input only once. A resent input is late, so a game might apply its movement but ignore its shot.
     pub fn is_repeated(&self) -> bool {
         self.is_repeated
     }
@@ -44,7 +44,7 @@ impl Step {
 pub(crate) struct Steps {
     tick: u64,
     queues: BTreeMap<PlayerId, Queue>,
-    /// How far the ticks are behind their times, below one tick.
+    /// Accumulated lag behind the tick schedule; less than one tick.
     #[serde(skip)]
     behind: f32,
 }
@@ -54,7 +54,7 @@ impl Steps {
         self.tick
     }
 
-    /// Takes the data of a `$step`. `rate`: ticks a second.
+    /// Queues the input of a `$step` message. `rate` is in ticks per second.
     pub(crate) fn receive(&mut self, player: &PlayerId, data: Value, rate: u32, now_ms: u64) -> Result<(), String> {
         match self.queues.get_mut(player) {
             Some(queue) => queue.receive(data, rate, now_ms),
@@ -100,12 +100,13 @@ impl Steps {
         self.queues.remove(player);
     }
 
-    /// Drops a player's inputs up to this number, also those that it would repeat. Its client then snaps to the state.
+    /// Drops a player's inputs up to this number, including any that are resent. The client then snaps to the server's
+    /// state.
     pub(crate) fn skip_to(&mut self, player: &PlayerId, number: u64) {
         self.queues.insert(player.clone(), Queue::after(number));
     }
 
-    /// The room was restored: its clients are about to repeat what it has lost.
+    /// Allows a burst of inputs after a restore, when clients resend the inputs that were lost.
     pub(crate) fn allow_catching_up(&mut self, rate: u32) {
         self.queues.values_mut().for_each(|queue| queue.allow_burst(rate));
     }

@@ -1,4 +1,4 @@
-//! One player's inputs: each number is applied once and in order, and no faster than time passes.
+//! One player's input queue. Inputs are applied once, in order, and no faster than real time.
 
 use std::collections::{VecDeque, vec_deque::Drain};
 
@@ -7,13 +7,13 @@ use serde_json::Value;
 
 use crate::protocol::json_bytes;
 
-/// So many inputs may stay in the queue after a tick, to even out jitter. Clients slow down when they do.
+/// Number of inputs that may stay queued after a tick, as a jitter buffer. Clients slow down while inputs are queued.
 pub(super) const SLACK: usize = 2;
-/// Ticks without an input are made up for later, up to this part of a second.
+/// A player can catch up on ticks without input, for at most `1 / CREDIT_DIVISOR` seconds.
 pub(super) const CREDIT_DIVISOR: u32 = 4;
 /// The seconds of input that clients keep, and may repeat at once after a restore.
 pub(super) const BURST_SECONDS: u32 = 2;
-/// Waiting inputs are saved, so they must not fill the snapshot.
+/// Size limit of one input. Queued inputs are saved, and must not fill the snapshot.
 const INPUT_BYTES_MAX: usize = 256;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -23,7 +23,7 @@ pub(super) struct Sent {
     pub(super) seen: Option<f64>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_repeated: bool,
-    /// By this server's clock.
+    /// Arrival time by this server's clock.
     #[serde(skip)]
     arrived_ms: Option<u64>,
 }
@@ -33,11 +33,11 @@ pub(super) struct Queue {
     /// The number of the last input that was applied. The waiting ones follow it without a gap.
     applied: u64,
     waiting: VecDeque<Sent>,
-    /// The last one received, which a bare number stands for.
+    /// The last input received. A step with only a number repeats this input.
     last: Sent,
-    /// How many inputs may be applied beyond one for each coming tick.
+    /// Number of extra inputs that may be applied, beyond one per tick.
     credit: u32,
-    /// How many more inputs bring their own credit.
+    /// Remaining burst allowance after a restore. Each input received converts one unit into `credit`.
     #[serde(skip)]
     burst: u32,
     #[serde(skip)]
@@ -61,8 +61,8 @@ impl Queue {
         self.burst = rate * BURST_SECONDS;
     }
 
-    /// Takes `[number]` or `[number, input, seen?, repeated?]`. It ignores all but the next number, and that too while a
-    /// second of input waits: the client sends again what the reports do not count.
+    /// Queues `[number]` or `[number, input, seen?, repeated?]`. Ignores the step if it is out of sequence, or a second
+    /// of input is already queued. The client resends unacknowledged steps.
     pub(super) fn receive(&mut self, mut data: Value, rate: u32, now_ms: u64) -> Result<(), String> {
         let number = data[0].as_u64().ok_or("a step is [number, input, seen, repeated]")?;
         if number != self.received() + 1 || self.waiting.len() >= (rate + self.credit) as usize {
@@ -73,7 +73,7 @@ impl Queue {
             self.last.input = input.take();
             self.last.seen = data[2].as_f64();
             if !json_bytes(&self.last.input).is_ok_and(|bytes| bytes <= INPUT_BYTES_MAX) {
-                // It still counts, or the client would send it again and again.
+                // Acknowledge the oversized step anyway, or the client would resend it forever.
                 self.last.input = Value::Null;
                 outcome = Err(format!("step {number} is skipped: its input has more than {INPUT_BYTES_MAX} bytes"));
             }
@@ -87,7 +87,7 @@ impl Queue {
         outcome
     }
 
-    /// The inputs of a tick that stands for so many `ticks`: one, or more to catch up.
+    /// Takes the inputs for this tick. `ticks` is 1 plus the number of skipped ticks.
     pub(super) fn take_due(&mut self, ticks: u32, rate: u32) -> Drain<'_, Sent> {
         let allowed = self.credit.saturating_add(ticks);
         let wanted = self.waiting.len().saturating_sub(SLACK).max(1).min(self.waiting.len());
@@ -100,7 +100,8 @@ impl Queue {
         self.waiting.drain(..count as usize)
     }
 
-    /// The last applied number, how many wait, and how long ago the applied one has arrived, if that is known.
+    /// Returns the last applied number, the queue length and, if known, the milliseconds since the last applied input
+    /// arrived.
     pub(super) fn report(&self, now_ms: u64) -> impl Iterator<Item = u64> {
         let held_ms = self.applied_arrived_ms.map(|arrived_ms| now_ms.saturating_sub(arrived_ms));
         [self.applied, self.waiting.len() as u64].into_iter().chain(held_ms)

@@ -52,9 +52,9 @@ impl Log {
 
 #[derive(Debug, Clone)]
 enum Event {
-    /// So many consecutive numbers, from this far behind or ahead of the next one.
+    /// Sends consecutive steps: the offset from the next expected number, and the count.
     Send(i64, u64),
-    /// A tick after so many periods.
+    /// A tick after this many periods.
     Tick(u8),
     Copy,
     Crash,
@@ -92,7 +92,7 @@ fn play(events: &[Event], mut check: impl FnMut(&Event, &Log, u64)) {
 
 proptest! {
     #[test]
-    fn the_surviving_history_has_each_input_once_and_in_order_as_the_report_says(events in events()) {
+    fn inputs_apply_once_and_in_order_across_crashes(events in events()) {
         play(&events, |_, room, _| {
             let applied = room.steps.report(Some(&ada()), RATE, 0)[2].as_u64().unwrap_or(0);
             assert_eq!(room.inputs, (1..=applied).map(Value::from).collect::<Vec<_>>());
@@ -100,13 +100,13 @@ proptest! {
     }
 
     #[test]
-    fn in_no_span_of_time_does_a_client_gain_more_than_its_credit_and_one_burst_for_a_restore(events in events()) {
-        // How far the applied inputs are ahead of time, in the span that ends now and is the worst.
+    fn input_rate_is_bounded_by_credit_and_burst(events in events()) {
+        // `lead` is the largest excess of applied inputs over ticks, in any interval that ends now.
         let (mut lead, mut applied, mut allowed) = (0, 0, CREDIT);
         play(&events, |event, room, periods| {
             let now_applied = room.inputs.len() as u64;
             if matches!(event, Event::Crash) {
-                // A copy may have the credit of a burst whose inputs still wait.
+                // A copy may include burst credit for inputs that are still queued.
                 let waiting = room.steps.next_number(&ada()) - 1 - now_applied;
                 (lead, allowed) = (0, CREDIT + BURST + waiting);
             } else {
@@ -118,7 +118,7 @@ proptest! {
     }
 
     #[test]
-    fn what_waits_is_bounded(count in 0..1000_u64) {
+    fn input_queue_length_is_bounded(count in 0..1000_u64) {
         let mut room = Log::default();
         room.send_next(count);
         prop_assert_eq!(room.steps.next_number(&ada()) - 1, count.min(u64::from(RATE) + CREDIT));
@@ -126,7 +126,7 @@ proptest! {
 }
 
 #[test]
-fn jitter_is_evened_out_and_a_longer_gap_is_made_up_for() {
+fn queue_smooths_jitter_and_catches_up_after_gaps() {
     let mut room = Log::default();
     let mut applied = |arrivals: &[u64]| -> Vec<usize> {
         let tick = |count: &u64| {
@@ -150,7 +150,7 @@ fn skipped_ticks_do_not_slow_a_player_down() {
 }
 
 #[test]
-fn a_restore_allows_one_burst_which_cannot_be_kept_for_later() {
+fn restore_allows_one_burst_that_cannot_be_hoarded() {
     let mut room = Log::default();
     room.send_next(1);
     room.tick(1);
@@ -171,7 +171,7 @@ fn a_restore_allows_one_burst_which_cannot_be_kept_for_later() {
 }
 
 #[test]
-fn a_bare_number_continues_the_last_input_also_after_a_restore() {
+fn bare_number_repeats_last_input_across_restore() {
     let mut room = Log::default();
     (0..10).for_each(|_| drop(room.tick(1)));
     room.send(json!([1, "left", 4.5, true]));
@@ -190,7 +190,7 @@ fn a_bare_number_continues_the_last_input_also_after_a_restore() {
 }
 
 #[test]
-fn an_input_that_is_too_large_is_counted_and_skipped() {
+fn oversized_input_is_acknowledged_and_skipped() {
     let mut room = Log::default();
     let mut refusal = |data| room.steps.receive(&ada(), data, RATE, 0).unwrap_err();
     assert!(refusal(json!({ "dx": 1 })).contains("[number, input"));
