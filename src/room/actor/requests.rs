@@ -72,7 +72,7 @@ impl RoomActor {
                 () = has_left(&core) => return None,
             };
             if let (Err(error), Some(_)) = (&asked.outcome, core.ended.get()) {
-                log_limited!(warn, room = %core.room_id, %error, "a request of a room that has ended has failed");
+                log_limited!(warn, room = %core.room_id, %error, "a request failed after its room had ended");
             }
             Some(asked)
         });

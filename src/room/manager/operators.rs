@@ -220,11 +220,11 @@ pub(super) fn carry_out(hosting: &Arc<Hosting>, room: RoomHandle, order: &Value)
             let hosting = Arc::clone(hosting);
             spawn(async move {
                 if let Err(error) = hosting.move_room(&room, &to).await {
-                    tracing::warn!(room = %room.id(), to = %to, %error, "an operator wanted to move a room");
+                    tracing::warn!(room = %room.id(), to = %to, %error, "a room move ordered by an operator failed");
                 }
             });
         }
-        Err(error) => tracing::warn!(room = %room.id(), %error, "an order for a room is not understood"),
+        Err(error) => tracing::warn!(room = %room.id(), %error, "cannot parse an order for a room"),
     }
 }
 

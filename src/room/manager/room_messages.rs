@@ -48,7 +48,7 @@ impl RoomMessages {
         let (messages, room_id) = (Arc::clone(self), room_id.clone());
         spawn(async move {
             if let Err(error) = messages.start(&room_id).await {
-                tracing::debug!(room = %room_id, %error, "a message has not found its room");
+                tracing::debug!(room = %room_id, %error, "cannot start the target room of a message");
             }
             messages.hand_over_waiting(&room_id);
             drop(turn);
