@@ -141,7 +141,7 @@ impl RoomHandle {
     }
 
     /// Removes a player; returns once `on_leave` has run, or the room has ended here.
-    pub(crate) async fn take_out(&self, player_id: &PlayerId, leaver: Leaver, reason: &str) {
+    pub(crate) async fn remove_player_and_wait(&self, player_id: &PlayerId, leaver: Leaver, reason: &str) {
         let (done, left) = oneshot::channel();
         let (player_id, reason) = (player_id.clone(), reason.to_owned());
         match self.command(RoomCommand::Leave { player_id, leaver, reason, done }).await {
@@ -153,7 +153,7 @@ impl RoomHandle {
     }
 
     /// Sends a player's message; waits while the mailbox is full. Returns the message if the mailbox is closed.
-    pub(crate) async fn say(&self, player_id: PlayerId, message: PlayerMessage) -> Option<PlayerMessage> {
+    pub(crate) async fn send_message(&self, player_id: PlayerId, message: PlayerMessage) -> Option<PlayerMessage> {
         match self.mailbox.send(RoomCommand::Message { player_id, message: Box::new(message) }).await {
             Err(mpsc::error::SendError(RoomCommand::Message { message, .. })) => Some(*message),
             _ => None,
@@ -161,7 +161,7 @@ impl RoomHandle {
     }
 
     /// Sends a player's message without waiting. Returns the message if the mailbox is full or closed.
-    pub(crate) fn try_say(&self, player_id: PlayerId, message: PlayerMessage) -> Option<PlayerMessage> {
+    pub(crate) fn try_send_message(&self, player_id: PlayerId, message: PlayerMessage) -> Option<PlayerMessage> {
         match self.mailbox.try_send(RoomCommand::Message { player_id, message: Box::new(message) }) {
             Err(
                 mpsc::error::TrySendError::Full(RoomCommand::Message { message, .. })

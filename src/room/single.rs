@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Maximum wake attempts for one message. The room is only asleep again on a retry if the sender was delayed.
-const WAKINGS_MAX: usize = 3;
+const WAKE_ATTEMPTS_MAX: usize = 3;
 /// Timeout and retry interval for resending a message to a room that has no owner.
 const OWNER_WAIT_MAX: Duration = Duration::from_secs(10);
 const OWNER_PAUSE: Duration = Duration::from_millis(250);
@@ -86,7 +86,7 @@ pub(super) async fn send_or_wake(
     data: &Value,
     player_id: Option<&PlayerId>,
 ) -> AdapterResult<()> {
-    for _ in 0..WAKINGS_MAX {
+    for _ in 0..WAKE_ATTEMPTS_MAX {
         match adapter.send_to_room(room_id, message_type, data.clone(), player_id).await {
             Err(AdapterError::Rejected(Rejection::RoomOrphaned(_))) if wake(adapter, room_id).await? => {}
             outcome => return outcome,

@@ -50,7 +50,7 @@ impl RoomActor {
         tokio::select! {
             biased;
             stop = wait_for_stop(&mut self.receivers.stop) => return match stop {
-                Stop::Park => self.give_up().await,
+                Stop::Park => self.release_ownership().await,
                 stop => stop.into(),
             },
             () = sleep(pause) => {}

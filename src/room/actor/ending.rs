@@ -99,17 +99,17 @@ impl RoomActor {
     async fn park(&mut self) -> Ended {
         // Do not save a room that never started: its state was not restored.
         if self.core().begun.is_cancelled()
-            && let Err(error) = self.save_at_last().await
+            && let Err(error) = self.save_final_state().await
         {
             // An older snapshot is better than none. Without any, the registry refuses to park the room.
             log_limited!(warn, room = %self.core().room_id, %error, "the last state was not saved");
         }
-        self.give_up().await
+        self.release_ownership().await
     }
 
     /// Parks the room with its last snapshot, or disposes of it if the registry refuses that. Retries until the
     /// registry answers: the caller that ended the room limits the time.
-    pub(super) async fn give_up(&mut self) -> Ended {
+    pub(super) async fn release_ownership(&mut self) -> Ended {
         // Include any pending lock change, which could not be applied after parking.
         let is_changing = self.record.is_busy || self.record.update.is_locked.is_some();
         let is_locked = is_changing.then(|| self.core().is_locked());
@@ -126,7 +126,7 @@ impl RoomActor {
     }
 
     /// Saves the final state, retrying after temporary errors.
-    async fn save_at_last(&mut self) -> Result<(), RoomError> {
+    async fn save_final_state(&mut self) -> Result<(), RoomError> {
         loop {
             match self.save_now().await {
                 Ok(_) => {

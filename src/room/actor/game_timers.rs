@@ -8,7 +8,7 @@ use super::{Hook, RoomActor};
 use crate::room::saved_timers::Now;
 
 /// Maximum interval between reads of the wall clock, which may be adjusted.
-const LOOK_MAX: Duration = Duration::from_mins(1);
+const CLOCK_CHECK_MAX: Duration = Duration::from_mins(1);
 /// Poll interval while timers are blocked by a rolling upgrade.
 const ROLLOUT_PAUSE: Duration = Duration::from_secs(1);
 
@@ -20,7 +20,7 @@ impl RoomActor {
     }
 
     pub(super) fn plan_game_timer(&mut self) {
-        self.timers.game = self.context.next_timer_in().map(|wait| Instant::now() + wait.min(LOOK_MAX));
+        self.timers.game = self.context.next_timer_in().map(|wait| Instant::now() + wait.min(CLOCK_CHECK_MAX));
     }
 
     pub(super) async fn fire_game_timer(&mut self) {

@@ -59,7 +59,7 @@ impl RoomActor {
     }
 
     /// Removes the spectators with this id and sends them the reason.
-    pub(super) fn dismiss_watching(&self, player_id: &PlayerId, reason: &str) {
+    pub(super) fn kick_spectator(&self, player_id: &PlayerId, reason: &str) {
         let told = left_message(&self.core().room_id, reason, false);
         for watcher in self.core().watchers().iter().filter(|watcher| watcher.id() == player_id) {
             watcher.send_outgoing(&told);

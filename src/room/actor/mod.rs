@@ -263,7 +263,7 @@ impl RoomActor {
             }
             if self.services.lease.may_act() {
                 if stood_still {
-                    self.timers.go_on();
+                    self.timers.resume_after_pause();
                 }
                 return Ok(());
             }
@@ -314,7 +314,7 @@ impl RoomActor {
             } => item,
         };
         if !may_go_on {
-            self.timers.go_on();
+            self.timers.resume_after_pause();
         }
         if !matches!(item, Item::Timer(Timer::Tick)) {
             return item;
@@ -431,7 +431,7 @@ impl RoomActor {
         }
         match command {
             RoomCommand::Join(join) => self.join(*join).await,
-            RoomCommand::Watch(join) => self.let_watch(*join),
+            RoomCommand::Watch(join) => self.add_spectator(*join),
             RoomCommand::Reconnect(back) => self.ask_reconnect(*back),
             RoomCommand::Disconnected { player_id, connection } => self.disconnected(&player_id, connection).await,
             RoomCommand::Leave { player_id, leaver, reason, done } => {
@@ -483,7 +483,7 @@ impl RoomActor {
     async fn apply_effect(&mut self, effect: Effect) {
         match effect {
             Effect::Remove { player_id, reason } => {
-                self.dismiss_watching(&player_id, &reason);
+                self.kick_spectator(&player_id, &reason);
                 self.kick(&player_id, &reason).await;
             }
             Effect::Lost { reason } => self.ending = Some(Ended::Lost(reason)),

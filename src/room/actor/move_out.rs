@@ -34,7 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a frozen room waits for background work. After that, the room resumes and the migration is postponed.
 const FROZEN_FOR_WORK_MAX: Duration = Duration::from_millis(500);
 /// The longer wait of the forced attempt halfway to the deadline, for rooms that always have background work.
-const FROZEN_AT_LAST_MAX: Duration = Duration::from_secs(2);
+const FROZEN_WHEN_FORCED_MAX: Duration = Duration::from_secs(2);
 /// How long a frozen room waits for answers to its requests. Unanswered requests are resent after the migration.
 const FROZEN_FOR_ANSWERS_MAX: Duration = Duration::from_millis(400);
 
@@ -88,7 +88,7 @@ impl RoomActor {
         self.core().set_moving(true);
         let outcome = self.hand_over(&order).await;
         self.core().set_moving(false);
-        self.timers.go_on();
+        self.timers.resume_after_pause();
         let now = Instant::now();
         if matches!(outcome, Err(MigrationError::TimedOut(_))) && now < order.deadline {
             let halfway = now + (order.deadline - now) / 2;
@@ -105,7 +105,7 @@ impl RoomActor {
     }
 
     async fn hand_over(&mut self, order: &MoveOrder) -> Result<RoomRegistration, MigrationError> {
-        let limit = if order.is_forced() { FROZEN_AT_LAST_MAX } else { FROZEN_FOR_WORK_MAX };
+        let limit = if order.is_forced() { FROZEN_WHEN_FORCED_MAX } else { FROZEN_FOR_WORK_MAX };
         self.wait_until_idle(order.deadline.min(Instant::now() + limit)).await?;
         crash_point("migration::frozen").await;
         let version = self.save_now().await.map_err(|error| self.not_saved(error))?;

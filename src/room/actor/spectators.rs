@@ -5,7 +5,7 @@ use crate::room::{JoinError, JoinedRoom, core::Ended, output::packets::left_mess
 
 impl RoomActor {
     /// Adds a spectator unless the limit is reached.
-    pub(super) fn let_watch(&mut self, join: PlayerJoin) {
+    pub(super) fn add_spectator(&mut self, join: PlayerJoin) {
         let PlayerJoin { player_id, data, entry } = join;
         let SeatEntry { seat_id, connection, respond, reply, .. } = entry;
         let core = self.handle.core();

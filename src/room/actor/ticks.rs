@@ -94,7 +94,7 @@ impl Ticks {
     }
 
     /// Resumes after a pause. The paused time is excluded from the next tick's `dt`.
-    pub(super) fn go_on(&mut self, now: Instant) {
+    pub(super) fn resume_after_pause(&mut self, now: Instant) {
         self.last_start = self.last_start.max(now.checked_sub(self.period).unwrap_or(now));
     }
 }

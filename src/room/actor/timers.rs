@@ -120,8 +120,8 @@ impl Timers {
     }
 
     /// Resumes the ticks after a pause.
-    pub(super) fn go_on(&mut self) {
-        self.ticks.go_on(Instant::now());
+    pub(super) fn resume_after_pause(&mut self) {
+        self.ticks.resume_after_pause(Instant::now());
     }
 
     /// Waits for the next timer. Cancel-safe.

@@ -102,7 +102,7 @@ impl Session for LocalSession {
             return Some(message);
         };
         let message = place.unless_watching(message.tracked_by(self.unhandled.clone()))?;
-        place.room.try_say(place.player.id().clone(), message)
+        place.room.try_send_message(place.player.id().clone(), message)
     }
 
     async fn send(&self, message: PlayerMessage) -> Result<(), SeatEnd> {
@@ -113,7 +113,7 @@ impl Session for LocalSession {
             return Err(SeatEnd::Left);
         }
         let Some(message) = place.unless_watching(message.tracked_by(self.unhandled.clone())) else { return Ok(()) };
-        let Some(refused) = place.room.say(place.player.id().clone(), message).await else { return Ok(()) };
+        let Some(refused) = place.room.send_message(place.player.id().clone(), message).await else { return Ok(()) };
         // Wait until the room has returned its queued messages, to preserve their order.
         place.out_of_room().await;
         let Some(message) = refused.give_back() else { return Ok(()) };
@@ -205,7 +205,7 @@ impl Place {
                 core.outbox.discard(self.connection);
             }
         } else if !self.unseated.is_cancelled() {
-            self.room.take_out(self.player.id(), Leaver::Seated(self.connection), reason).await;
+            self.room.remove_player_and_wait(self.player.id(), Leaver::Seated(self.connection), reason).await;
             self.services.releases.flush().await;
         }
     }

@@ -26,19 +26,19 @@ impl DistributedRoomManager {
     /// The backend's error; `start` may then be called again. `Disconnected` if the manager was stopped.
     pub async fn start(&self) -> AdapterResult<()> {
         let Parts { local, hosting, lease, events, release_writer, .. } = &*self.parts;
-        if !local.turn(Phase::New, Phase::Starting) {
+        if !local.change_phase(Phase::New, Phase::Starting) {
             return match local.phase() {
                 Phase::Stopping | Phase::Stopped => Err(AdapterError::Disconnected),
                 _ => Ok(()),
             };
         }
         // Resets the phase on an error, or if this future is dropped.
-        let _again = StartAgain(local);
+        let _again = ResetPhaseGuard(local);
         local.adapter.connect().await?;
         // Subscribe first: once this server is registered, it may be assigned rooms and receive their messages.
         let subscription = own_events(local.adapter.as_ref()).await;
         let granted = lease.register_first().await?;
-        if !local.turn(Phase::Starting, Phase::Running) {
+        if !local.change_phase(Phase::Starting, Phase::Running) {
             // The manager was stopped meanwhile.
             let server = local.registered.send_replace(None);
             if let Some(server) = server {
@@ -97,11 +97,11 @@ impl DistributedRoomManager {
 }
 
 /// Guard that allows another `start` after a failed or cancelled one.
-struct StartAgain<'a>(&'a LocalServer);
+struct ResetPhaseGuard<'a>(&'a LocalServer);
 
-impl Drop for StartAgain<'_> {
+impl Drop for ResetPhaseGuard<'_> {
     fn drop(&mut self) {
-        self.0.turn(Phase::Starting, Phase::New);
+        self.0.change_phase(Phase::Starting, Phase::New);
     }
 }
 

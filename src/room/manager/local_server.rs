@@ -69,7 +69,7 @@ impl LocalServer {
     }
 
     /// Sets the phase to `to` if it is `from`; returns whether it did.
-    pub(crate) fn turn(&self, from: Phase, to: Phase) -> bool {
+    pub(crate) fn change_phase(&self, from: Phase, to: Phase) -> bool {
         let mut phase = self.phase.lock();
         let turns = *phase == from;
         if turns {

@@ -30,7 +30,7 @@ const KICK_MAX: Duration = Duration::from_secs(2);
 const BAN_ATTEMPTS: usize = 20;
 const BAN_PAUSE: Duration = Duration::from_millis(50);
 /// Interval for polling the registry if no event arrives.
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+const ORDER_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// An operator's command to a room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,7 +106,8 @@ impl DistributedRoomManager {
             if Instant::now() >= deadline {
                 return Err(OrderError::NotSeen(room_id.clone()));
             }
-            wait_for(&mut events, LOOK_AGAIN, |event| (event.room_id.as_ref() == Some(room_id)).then_some(())).await;
+            wait_for(&mut events, ORDER_POLL_INTERVAL, |event| (event.room_id.as_ref() == Some(room_id)).then_some(()))
+                .await;
         }
     }
 

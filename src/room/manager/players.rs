@@ -30,7 +30,7 @@ impl DistributedRoomManager {
     /// The registry is updated within about 50 ms. A join by id on this server waits for that update.
     pub async fn leave(&self, player_id: &PlayerId, reason: &str) {
         if let Some(room) = self.player_room(player_id) {
-            room.take_out(player_id, Leaver::Anybody, reason).await;
+            room.remove_player_and_wait(player_id, Leaver::Anybody, reason).await;
         }
     }
 
@@ -39,7 +39,7 @@ impl DistributedRoomManager {
     #[cfg(feature = "gateway")]
     pub(crate) async fn displace(&self, player_id: &PlayerId, connection: ConnectionId, except: Option<&RoomId>) {
         if let Some(room) = self.sessions().room(player_id).filter(|room| Some(room.id()) != except) {
-            room.take_out(player_id, Leaver::Newcomer(connection), "joined another room").await;
+            room.remove_player_and_wait(player_id, Leaver::Newcomer(connection), "joined another room").await;
             self.parts.local.services.releases.flush().await;
         }
     }

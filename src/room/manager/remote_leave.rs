@@ -46,7 +46,7 @@ pub(super) fn carry_out(local: &Arc<LocalServer>, request: &EventPayload) {
     spawn(async move {
         // Use a placeholder connection for the caller, so that the seated connection gets `$left`.
         let (caller, _) = Connection::new(1);
-        room.take_out(&player_id, Leaver::Newcomer(caller.id()), "left").await;
+        room.remove_player_and_wait(&player_id, Leaver::Newcomer(caller.id()), "left").await;
         local.services.releases.flush().await;
         if let Err(error) = local.publish(LEFT, request).await {
             tracing::debug!(%error, "a freed seat could not be reported");

@@ -186,7 +186,7 @@ impl RoomActor {
         self.context.saves.output_queued();
         self.context.answers_queued();
         let newer = std::mem::take(&mut self.gate.last_hook);
-        let Some(last) = self.gate.held.back_mut() else { return self.let_out(newer) };
+        let Some(last) = self.gate.held.back_mut() else { return self.release_output(newer) };
         last.work.extend(newer.work);
         last.room_messages.extend(newer.room_messages);
         last.requests.extend(newer.requests);
@@ -198,7 +198,7 @@ impl RoomActor {
     pub(super) fn release_batch(&mut self) {
         self.gate.outbox.saved();
         let batch = self.gate.held.pop_front().unwrap_or_default();
-        self.let_out(batch);
+        self.release_output(batch);
     }
 
     /// Drops all batches after a failed save. The room keeps running.
@@ -212,12 +212,12 @@ impl RoomActor {
         for Batch { update, settled, requests, .. } in std::mem::take(&mut self.gate.held) {
             self.drop_requests(requests);
             // The room keeps its current state, so its record updates still apply.
-            self.let_out(Batch { update, settled, ..Batch::default() });
+            self.release_output(Batch { update, settled, ..Batch::default() });
         }
         self.gate.needs_full_state = true;
     }
 
-    fn let_out(&mut self, batch: Batch) {
+    fn release_output(&mut self, batch: Batch) {
         for done in batch.settled {
             let _ = done.send(());
         }

@@ -46,7 +46,7 @@ impl DistributedRoomManager {
             .await?;
         let outcome = self.hold_seats(&room.room_id, seats, hold).await;
         if outcome.is_err() {
-            self.parts.placement.take_back(&room).await;
+            self.parts.placement.remove_unused_room(&room).await;
         }
         outcome
     }

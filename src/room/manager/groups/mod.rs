@@ -124,7 +124,7 @@ impl Groups {
                 Ok(None) => {}
                 Err(error) => {
                     if is_new {
-                        self.placement.take_back(&room).await;
+                        self.placement.remove_unused_room(&room).await;
                     }
                     return Err(error);
                 }

@@ -66,7 +66,7 @@ impl Drain {
     async fn run(&self) -> DrainReport {
         let _one_at_a_time = self.running.lock().await;
         let began = Instant::now();
-        self.local.turn(Phase::Running, Phase::Draining);
+        self.local.change_phase(Phase::Running, Phase::Draining);
         if self.local.phase() != Phase::Draining {
             return DrainReport::default();
         }

@@ -208,7 +208,7 @@ async fn resumable_session(room: &RoomHandle, player_id: &PlayerId) -> Option<St
     tokio::time::timeout(END_LIMIT, room.begun()).await.ok()?.ok()?;
     let token = room.player(player_id)?.session_token();
     if token.is_none() && !room.is_locked() {
-        room.take_out(player_id, Leaver::Anybody, "joined again").await;
+        room.remove_player_and_wait(player_id, Leaver::Anybody, "joined again").await;
     }
     token
 }

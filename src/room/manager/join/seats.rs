@@ -50,7 +50,7 @@ impl Joins {
                 join.budget.record(&room.room_id);
                 let found = self.reserve_in(seat, &room.room_id, join).await;
                 if found.is_err() {
-                    self.placement.take_back(&room).await;
+                    self.placement.remove_unused_room(&room).await;
                 }
                 found
             }

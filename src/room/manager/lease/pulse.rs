@@ -39,7 +39,7 @@ impl Pulse {
         let passed = self.looked.elapsed();
         self.looked = Instant::now();
         if !self.probe.is_finished() {
-            self.silence = longer(self.silence, passed, period);
+            self.silence = add_stall_time(self.silence, passed, period);
             return if self.silence < STUCK_AFTER { Threads::Turn } else { Threads::Stuck };
         }
         self.silence = Duration::ZERO;
@@ -51,7 +51,7 @@ impl Pulse {
 
 /// Adds `passed` to the stall time, capped at two periods, so that a pause of the whole process is not taken for a
 /// stall.
-fn longer(silence: Duration, passed: Duration, period: Duration) -> Duration {
+fn add_stall_time(silence: Duration, passed: Duration, period: Duration) -> Duration {
     silence + passed.min(period * 2)
 }
 
@@ -62,8 +62,8 @@ mod tests {
     #[test]
     fn process_pause_does_not_count_as_a_stall() {
         let period = Duration::from_millis(200);
-        assert_eq!(longer(Duration::ZERO, Duration::from_mins(1), period), period * 2);
-        let silence = (0..25).fold(Duration::ZERO, |silence, _| longer(silence, period, period));
+        assert_eq!(add_stall_time(Duration::ZERO, Duration::from_mins(1), period), period * 2);
+        let silence = (0..25).fold(Duration::ZERO, |silence, _| add_stall_time(silence, period, period));
         assert_eq!(silence, STUCK_AFTER);
     }
 }

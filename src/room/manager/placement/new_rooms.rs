@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// Retry interval for removing an unused room.
-const TAKE_BACK_PAUSE: Duration = Duration::from_secs(1);
+const REMOVAL_RETRY: Duration = Duration::from_secs(1);
 /// Maximum number of open rooms considered for a group.
 const ROOMS_MAX: usize = 1_000;
 
@@ -114,12 +114,12 @@ impl Placement {
 
     /// Removes a room that was placed but not used. Retries in the background while the backend is unavailable, because
     /// a public room would wait indefinitely for its first player.
-    pub(crate) async fn take_back(&self, room: &RoomRegistration) {
+    pub(crate) async fn remove_unused_room(&self, room: &RoomRegistration) {
         let (adapter, room) = (Arc::clone(&self.local.adapter), room.room_epoch());
         if adapter.unregister_room(&room, "nobody came").await.is_err_and(|error| error.is_temporary()) {
             self.local.spawn_until_stopped(async move {
                 loop {
-                    tokio::time::sleep(TAKE_BACK_PAUSE).await;
+                    tokio::time::sleep(REMOVAL_RETRY).await;
                     let removed = match adapter.room(&room.room_id, Consistency::Linearizable).await {
                         Ok(Some(found)) if found.epoch == room.epoch && found.seat_count == 0 => {
                             adapter.unregister_room(&room, "nobody came").await
