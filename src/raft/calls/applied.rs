@@ -7,9 +7,9 @@ use crate::raft::{
     types::LogId,
 };
 
-/// Whether the log is applied up to `log_id` within this time.
+/// Waits up to `within` for the log to be applied up to `log_id`. Returns false on timeout.
 ///
-/// It compares whole log ids, which order by leader first. A read index may be an uncommitted entry that the next leader
+/// Compares whole log ids, which order by leader first. A read index may be an uncommitted entry that the next leader
 /// discards, and an idle cluster would not reach its index again.
 pub(super) async fn has_applied(raft: &RaftHandle, registry: &SharedRegistry, log_id: LogId, within: Duration) -> bool {
     let is_reached = move |applied| applied >= Some(log_id);

@@ -1,31 +1,31 @@
-//! Cluster time: a logical clock that ignores jumps of the wall clocks.
+//! Cluster time: a logical clock that ignores wall-clock jumps.
 //!
-//! Pure: clock readings are passed in. In each term the leader begins with the newest stamp that was applied, and goes
-//! on from there by its own monotonic clock. So a change of leader makes cluster time lose what has passed since that
-//! stamp, and nothing can make it run faster than real time: a lock or a seat may be held for longer, never for less.
+//! Pure: the caller passes in the clock readings. In each term the leader starts from the newest applied timestamp and
+//! advances it with its own monotonic clock. A leader change therefore loses the time since that timestamp. Cluster
+//! time never runs faster than real time, so a lock or a seat may expire late, but never early.
 
 use std::time::Duration;
 
 use crate::clock::millis;
 
-/// Cluster time on one node, which stamps commands while it leads. `T` identifies a period of leadership.
+/// The clock with which a leader timestamps commands. `T` identifies a period of leadership.
 #[derive(Debug, Clone, Default)]
 pub(in crate::raft) struct ClusterClock<T = u64> {
     base: Option<Base<T>>,
 }
 
-/// Where the time of a term begins.
+/// The clock's starting point in a term.
 #[derive(Debug, Clone, Copy)]
 struct Base<T> {
     term: T,
     stamp_ms: u64,
-    /// The monotonic time at which that stamp was current.
+    /// The monotonic time that corresponds to `stamp_ms`.
     boot: Duration,
 }
 
 impl<T: Copy + Eq> ClusterClock<T> {
-    /// Cluster time in milliseconds, for the leader of `term`, which must have applied all entries of former terms.
-    /// `applied_ms` is the newest stamp applied; it is 0 in an empty cluster, where time begins with `wall_ms`.
+    /// Cluster time in milliseconds, for the leader of `term`, which must have applied all entries of earlier terms.
+    /// `applied_ms` is the newest applied timestamp; it is 0 in an empty cluster, where time starts at `wall_ms`.
     pub(in crate::raft) fn now_ms(&mut self, term: T, applied_ms: u64, boot: Duration, wall_ms: u64) -> u64 {
         let stamp_ms = if applied_ms == 0 { wall_ms.max(1) } else { applied_ms };
         let base = match self.base {
@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn time_begins_with_the_wall_clock_and_ignores_it_from_then_on() {
+    fn wall_clock_is_used_only_at_the_start() {
         let mut clock = ClusterClock::default();
         assert_eq!(clock.now_ms(1, 0, at(50), 1_000), 1_000);
         assert_eq!(clock.now_ms(1, 1_000, at(60), 9_000_000), 1_010);
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_starts_from_the_newest_stamp_when_another_node_leads_in_the_same_term() {
+    fn clock_rebases_on_new_leader_in_same_term() {
         let mut clock = ClusterClock::default();
         assert_eq!(clock.now_ms((3, 1), 1_000, at(0), 0), 1_000);
         assert_eq!(clock.now_ms((3, 1), 1_000, at(500), 0), 1_500);
@@ -64,26 +64,26 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_leads_again_begins_with_the_newest_stamp_and_not_with_its_own_old_time() {
+    fn reelected_leader_starts_from_applied_time() {
         let mut clock = ClusterClock::default();
         assert_eq!(clock.now_ms(1, 500, at(10), 7_000), 500);
-        // Another has led for a while, and has stamped little.
+        // Another node led for 20 s, but the applied timestamp advanced by only 300 ms.
         assert_eq!(clock.now_ms(3, 800, at(20_010), 7_000), 800);
         assert_eq!(clock.now_ms(3, 800, at(20_015), 7_000), 805);
     }
 
-    /// What happens next in a cluster of three nodes.
+    /// An event in a simulated three-node cluster.
     #[derive(Debug, Clone)]
     enum Step {
-        /// Nothing is written for so long.
+        /// No writes for this many milliseconds.
         Idle(u64),
-        /// A node leads from now on.
+        /// This node becomes the leader.
         Leads(usize),
-        /// The leader stamps a command that takes a lock for so long.
+        /// The leader timestamps a command that acquires a lock for this many milliseconds.
         Lock(u64),
-        /// The leader stamps a command that takes nothing.
+        /// The leader timestamps a command that acquires no lock.
         Write,
-        /// Its wall clock jumps to this time.
+        /// A node's wall clock jumps to this time.
         Jump(usize, u64),
     }
 
@@ -99,7 +99,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_lock_ends_before_its_time_whoever_leads(steps in prop::collection::vec(step(), 1..60)) {
+        fn locks_never_expire_early_across_leaders(steps in prop::collection::vec(step(), 1..60)) {
             let mut clocks: [ClusterClock; 3] = std::array::from_fn(|_| ClusterClock::default());
             // The nodes were started at different times.
             let booted = [5_000_000, 10, 900_000];

@@ -1,8 +1,8 @@
-//! Brings a witness's report to every voter, and has a dead leader replaced without the election timeout.
+//! Sends a witness's death report to every voter, and replaces a dead leader without an election timeout.
 //!
-//! Each voter answers with the end of its log. If the dead server led, the witness asks the voter with the longest log to
-//! call the election, by the request that a leader sends to hand over. A voter follows it only while its vote is still
-//! that very leader's, so a late or repeated request does nothing.
+//! Each voter replies with its last log id. If the dead server was the leader, the witness sends a leadership transfer
+//! request to the voter with the most up-to-date log. A voter accepts that request only while its vote is still for the
+//! dead leader, so a late or duplicate request has no effect.
 
 use std::time::Duration;
 
@@ -23,10 +23,10 @@ use crate::{
     },
 };
 
-/// The shortest wait for the other voters once a majority has answered.
+/// Minimum wait for the remaining voters after a majority has replied.
 const SLOW_VOTERS_WAIT: Duration = Duration::from_millis(5);
 
-/// Counts a report on this node.
+/// Records a death report on this node.
 pub(super) async fn receive(
     raft: &RaftHandle,
     leases: &Leases,
@@ -38,7 +38,7 @@ pub(super) async fn receive(
     ReportReceipt { is_known, last: last.ok().flatten().map(Into::into) }
 }
 
-/// Reports the end of a server's process, as this node has witnessed it. Must run on the Raft runtime.
+/// Reports to the voters that this node saw a server's process die. Must run on the Raft runtime.
 pub(super) async fn send(node: &RaftNode, leases: &Leases, server: &ServerEpoch) -> AdapterResult<()> {
     let record = node.registry().read(|registry| registry.server(&server.server_id).cloned());
     let present = record.filter(|record| record.epoch == server.epoch && record.status != ServerStatus::Offline);
@@ -56,7 +56,7 @@ pub(super) async fn send(node: &RaftNode, leases: &Leases, server: &ServerEpoch)
     while let Ok(Some(receipt)) = timeout_at(deadline, asked.next()).await {
         receipts.extend(receipt);
         if receipts.len() * 2 > voters.len() {
-            // A majority elects the best among itself, but a slower voter may be needed if another one fails.
+            // A majority is enough to elect, but wait briefly for slower voters in case another voter fails.
             deadline = deadline.min(Instant::now() + began.elapsed().max(SLOW_VOTERS_WAIT));
         }
     }
@@ -65,7 +65,7 @@ pub(super) async fn send(node: &RaftNode, leases: &Leases, server: &ServerEpoch)
             call_election(node, vote, &receipts, voters.len()).await;
         }
     };
-    // The leader may be among the slow ones.
+    // Finish sending to the slow voters: one of them may be the leader.
     tokio::join!(elect, asked.count());
     if receipts.is_empty() {
         Err(AdapterError::Unavailable("no voter has taken the report".to_owned()))
@@ -74,7 +74,7 @@ pub(super) async fn send(node: &RaftNode, leases: &Leases, server: &ServerEpoch)
     }
 }
 
-/// `None` if the voter does not answer, or runs a release that does not know the request.
+/// Sends the report to one voter. Returns `None` if the voter does not reply, or its release lacks this request.
 async fn tell(
     node: &RaftNode,
     leases: &Leases,
@@ -97,7 +97,8 @@ async fn call_election(node: &RaftNode, dead: Vote, receipts: &[(NodeNumber, Rep
     }
 }
 
-/// The voter with the longest log, if the end is known and a majority has answered. Both witnesses choose the same.
+/// Picks the voter with the most up-to-date log, once the death is confirmed and a majority has replied. Ties are
+/// broken by node id, so both witnesses pick the same voter.
 fn successor(receipts: &[(NodeNumber, ReportReceipt)], voters: usize) -> Option<(NodeNumber, ReportReceipt)> {
     let is_settled = receipts.len() * 2 > voters && receipts.iter().any(|(_, receipt)| receipt.is_known);
     receipts.iter().copied().max_by_key(|(voter, receipt)| (receipt.last_log_id(), *voter)).filter(|_| is_settled)
@@ -116,13 +117,13 @@ mod tests {
     }
 
     #[test]
-    fn the_voter_with_the_newest_log_calls_the_election() {
+    fn successor_is_the_voter_with_the_newest_log() {
         let receipts = [receipt(9, 1, 90, true), receipt(3, 2, 51, false), receipt(4, 2, 50, false)];
         assert_eq!(successor(&receipts, 5), Some(receipts[1]));
     }
 
     #[test]
-    fn nobody_calls_an_election_on_one_report_or_without_a_majority() {
+    fn election_needs_confirmed_death_and_majority() {
         assert_eq!(successor(&[receipt(2, 1, 5, false), receipt(3, 1, 5, false)], 3), None);
         assert_eq!(successor(&[receipt(2, 1, 5, true), receipt(3, 1, 5, true)], 5), None);
     }

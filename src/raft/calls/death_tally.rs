@@ -1,4 +1,4 @@
-//! Counts the reports that a server's process has ended.
+//! Counts death reports for each server.
 //!
 //! Pure: the caller passes in the times. Every voter keeps a tally, since any of them may lead next.
 
@@ -10,21 +10,21 @@ use crate::{
     raft::types::NodeNumber,
 };
 
-/// How long a known end waits for this node to lead. A server that is still registered after that is left to its lease:
-/// another leader may have heard from it.
+/// How long a confirmed death is remembered, in case this node becomes the leader. After that only the lease can expire
+/// the server, because another leader may have received a heartbeat from it.
 const KNOWN_FOR: Duration = Duration::from_secs(10);
 
-/// The recent reports, and the ends that follow from them.
+/// Recent death reports, and the deaths that they confirm.
 #[derive(Debug, Default)]
 pub(super) struct DeathTally {
-    /// When each witness has reported each server.
+    /// The server, witness and arrival time of each report.
     reports: Vec<(ServerEpoch, NodeNumber, Duration)>,
-    /// When enough witnesses had agreed.
+    /// Confirmed deaths, each with the time of confirmation.
     known: Vec<(ServerEpoch, Duration)>,
 }
 
 impl DeathTally {
-    /// Counts a report. Returns whether the server's end is known now.
+    /// Records a report. Returns whether the server's death is now confirmed.
     pub(super) fn report(&mut self, server: &ServerEpoch, witness: NodeNumber, now: Duration) -> bool {
         self.forget_old(now);
         self.reports.retain(|(reported, by, _)| reported != server || *by != witness);
@@ -36,13 +36,13 @@ impl DeathTally {
         self.known.iter().any(|(ended, _)| ended == server)
     }
 
-    /// A heartbeat that arrived after a report shows that the report was wrong.
+    /// Discards the reports about `server` that are older than its heartbeat received at `arrived`.
     pub(super) fn refute(&mut self, server: &ServerEpoch, arrived: Duration) {
         self.reports.retain(|(reported, _, at)| reported != server || *at >= arrived);
         self.known.retain(|(ended, at)| ended != server || *at >= arrived);
     }
 
-    /// The servers whose end is known.
+    /// Returns the servers that are confirmed dead.
     pub(super) fn known(&mut self, now: Duration) -> impl Iterator<Item = &ServerEpoch> {
         self.forget_old(now);
         self.known.iter().map(|(ended, _)| ended)
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_needs_two_witnesses_of_one_registration() {
+    fn death_needs_two_witnesses_of_the_same_epoch() {
         let mut tally = DeathTally::default();
         assert!(!tally.report(&server(1), 7, ms(0)));
         assert!(!tally.report(&server(1), 7, ms(1)), "the same witness again");
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn old_reports_and_old_ends_do_not_count() {
+    fn reports_and_confirmed_deaths_expire() {
         let mut tally = DeathTally::default();
         tally.report(&server(1), 7, ms(0));
         let late = REPORT_LIFETIME + ms(1);
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_heartbeat_from_after_a_report_refutes_it() {
+    fn only_a_later_heartbeat_refutes_a_report() {
         let mut tally = DeathTally::default();
         tally.report(&server(1), 7, ms(10));
         tally.refute(&server(1), ms(9));

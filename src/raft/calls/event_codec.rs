@@ -1,4 +1,4 @@
-//! Encodes and decodes the events that nodes send each other: those that do not come from the registry.
+//! Encodes and decodes the non-registry events that nodes send to each other.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -8,7 +8,7 @@ use crate::{
     model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomId, ServerId},
 };
 
-/// An event in the form that is encoded. JSON values are text, since they cannot be decoded from a binary encoding.
+/// The wire form of an event. JSON values are sent as text, because the binary codec cannot decode them.
 #[derive(Serialize, Deserialize)]
 struct EncodableEvent {
     kind: EventKind,
@@ -53,7 +53,7 @@ pub(in crate::raft) fn encode_event(event: &DistributedEvent) -> Result<Vec<u8>,
     })
 }
 
-/// Decodes an event; `None` where the bytes are not one.
+/// Decodes an event. Returns `None` if the bytes are invalid.
 pub(in crate::raft) fn decode_event(bytes: &[u8]) -> Option<DistributedEvent> {
     let EncodableEvent { kind, server_id, room_id, payload, timestamp } = codec::decode(bytes).ok()?;
     let json = |text: String| serde_json::from_str::<Value>(&text).ok();
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_payload_survives_and_garbage_is_no_event() {
+    fn events_round_trip_and_garbage_is_rejected() {
         let player = PlayerId::new("p1").expect("an id");
         let server = ServerId::new("alpha").expect("an id");
         let data = json!({"a": [1, 2.5, null, "x"]});

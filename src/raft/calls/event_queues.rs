@@ -1,7 +1,7 @@
 //! Sends events to other nodes' subscribers: at most once, in order per sender.
 //!
-//! Each other node has a bounded queue and one task that sends it, a frame at a time: the next frame waits for the
-//! answer to the last. Events that cannot be delivered are dropped and counted.
+//! Each other node has a bounded queue and a sender task, with one frame in flight at a time. Events that cannot be
+//! delivered are dropped and counted.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -19,28 +19,28 @@ use crate::{
     util::task::boxed,
 };
 
-/// The most events that wait for one node.
+/// Maximum number of queued events per node.
 const QUEUE_MAX: usize = 8192;
-/// The most bytes of events that wait for one node.
+/// Maximum size of the queued events per node, in bytes.
 const QUEUE_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// A frame is full once it has this many bytes.
 const FRAME_BYTES: usize = 1024 * 1024;
-/// The most events in a frame.
+/// Maximum number of events in a frame.
 const FRAME_EVENTS_MAX: usize = 1024;
 
-/// The largest event in bytes.
+/// Maximum size of an event, in bytes.
 pub(in crate::raft) const EVENT_BYTES_MAX: usize = 1024 * 1024;
 
-/// The queues to other nodes.
+/// The outgoing event queues, one per peer.
 #[derive(Debug)]
 pub(in crate::raft) struct EventQueues {
     node: RaftNode,
-    /// How long another node may take to answer.
+    /// Timeout for a peer's response.
     answer_max: Duration,
     queues: Mutex<BTreeMap<NodeNumber, Queue>>,
 }
 
-/// The events that wait for one node.
+/// The outgoing events for one node.
 #[derive(Debug)]
 struct Queue {
     events: mpsc::Sender<QueuedEvent>,
@@ -48,7 +48,7 @@ struct Queue {
     free_bytes: Arc<Semaphore>,
 }
 
-/// An encoded event, and the permit for the bytes that it takes in the queue.
+/// An encoded event, with the permit that counts its size against the queue limit.
 #[derive(Debug)]
 struct QueuedEvent {
     bytes: Vec<u8>,
@@ -68,10 +68,10 @@ impl EventQueues {
         Self { node, answer_max, queues: Mutex::default() }
     }
 
-    /// Puts an encoded event in the queue for a node.
+    /// Queues an encoded event for a node.
     ///
     /// # Errors
-    /// `Unavailable` where the queue is full.
+    /// `Unavailable` if the queue is full.
     pub(in crate::raft) fn post(&self, to: NodeNumber, event: Vec<u8>) -> AdapterResult<()> {
         let mut queues = self.queues.lock();
         let queue = queues.entry(to).or_insert_with(|| {
@@ -85,10 +85,10 @@ impl EventQueues {
         })
     }
 
-    /// Puts an encoded event in the queue for every other member. Where a queue is full, the event is dropped.
+    /// Queues an encoded event for every other member. Skips members whose queue is full.
     pub(in crate::raft) fn post_all(&self, event: &[u8]) {
         let others = self.node.others();
-        // The task of a removed queue sends what is left in it, then ends.
+        // The task of a removed queue drains it and then exits.
         self.queues.lock().retain(|node, _| others.contains(node));
         for node in others {
             // Delivery is at most once, and `post` counts the loss.
@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_queue_is_full_by_bytes_as_well() {
+    fn queue_enforces_its_byte_limit() {
         let (events, mut inbox) = mpsc::channel(QUEUE_MAX);
         let queue = Queue { events, free_bytes: Arc::new(Semaphore::new(QUEUE_BYTES_MAX)) };
         let taken = (0..QUEUE_MAX).take_while(|_| queue.put(vec![0; EVENT_BYTES_MAX]).is_some()).count();

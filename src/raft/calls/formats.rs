@@ -1,7 +1,7 @@
-//! Raises the format of commands and records once every member reads a newer one.
+//! Upgrades the format of commands and records once every member supports a newer one.
 //!
-//! Nodes announce the formats that they read in the first message of each connection. While one member cannot be asked,
-//! the format stays. Once it is raised, older programs are refused as peers: they could not read the log.
+//! Nodes announce their supported formats in the first message of each connection. The format does not change while any
+//! member is unreachable. After an upgrade, older releases are rejected as peers because they cannot read the log.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,14 +15,14 @@ use crate::{
     util::task::join_all,
 };
 
-/// Time between two checks while a newer format could be used.
+/// Check interval while a newer format is available.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
-/// Time between two checks otherwise.
+/// Check interval once the newest allowed format is in use.
 const REST: Duration = Duration::from_secs(5);
-/// How long a member may take to answer.
+/// Timeout for querying a member's format.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
-/// Checks the members while this node leads, and raises the format up to `format_max`; never ends.
+/// Polls the members while this node leads, and upgrades the format up to `format_max`. Never returns.
 pub(in crate::raft) async fn keep_newest(node: RaftNode, leader: Arc<Leader>, format_max: Format) {
     loop {
         let format = node.registry().read(Registry::format);
@@ -42,7 +42,7 @@ pub(in crate::raft) async fn keep_newest(node: RaftNode, leader: Arc<Leader>, fo
     }
 }
 
-/// The newest format that every member reads; none if this node does not lead or a member does not answer.
+/// The newest format that all members support. `None` if this node is not the leader or a member does not reply.
 async fn newest_common(node: &RaftNode) -> Option<Format> {
     if !node.raft().is_leader() {
         return None;

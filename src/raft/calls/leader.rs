@@ -1,4 +1,4 @@
-//! The leader's work: stamps commands with cluster time, commits them, and confirms that it still leads.
+//! Leader-only operations: timestamping commands with cluster time, committing them, and confirming leadership.
 
 use std::time::Duration;
 
@@ -21,17 +21,17 @@ use crate::{
     registry::{Operation, Registry, Reply},
 };
 
-/// How long a new command waits for a new leader to apply the entries of former terms.
+/// How long a new command waits for a new leader to apply the entries of earlier terms.
 const TAKE_OVER_MAX: Duration = Duration::from_millis(500);
 
-/// The leader's work on this node. A node that does not lead refuses it.
+/// Runs leader-only operations. Rejects them if this node is not the leader.
 #[derive(Debug)]
 pub(in crate::raft) struct Leader {
     raft: RaftHandle,
     registry: SharedRegistry,
     source: Clock,
     clock: Mutex<ClusterClock>,
-    /// Cluster time as this node sees it while another one may lead. By term and leader: leaders can share a term.
+    /// Local estimate of cluster time. Keyed by term and leader, because two leaders can share a term.
     seen: Mutex<ClusterClock<(u64, u64)>>,
     ages: Mutex<StampAges>,
     heartbeats: Heartbeats,
@@ -48,7 +48,8 @@ impl Leader {
         Self { raft, registry, source, clock, seen, ages, heartbeats }
     }
 
-    /// The current term, if this node leads and has applied an entry of its own, and so all entries of former terms.
+    /// Returns the current term if this node is the leader and has applied one of its own entries. That implies that
+    /// all entries of earlier terms are applied.
     pub(in crate::raft) fn term(&self) -> Option<u64> {
         let applied = self.registry.last_applied()?.leader_id;
         let metrics = self.raft.server_metrics();
@@ -56,7 +57,7 @@ impl Leader {
         (self.raft.is_leader() && applied == vote.leader_id).then_some(applied.term)
     }
 
-    /// The same, as soon as a new leader is ready.
+    /// Like [`term`](Self::term), but waits for a newly elected leader to become ready.
     async fn ready_term(&self) -> Result<u64, ApplicationRefusal> {
         if let Some(term) = self.term() {
             return Ok(term);
@@ -70,28 +71,27 @@ impl Leader {
             let own = metrics.last_applied.is_some_and(|applied| applied.leader_id == metrics.vote.leader_id);
             own || !metrics.state.is_leader()
         };
-        // What counts is asked again below.
+        // Ignore the result: `term` checks the state again below.
         let _ = self.raft.wait(Some(TAKE_OVER_MAX)).metrics(settled, "the first entry of a new leader").await;
         let busy =
             || ApplicationRefusal::NotReady("it was just elected and applies what its predecessors left".to_owned());
         self.term().ok_or_else(busy)
     }
 
-    /// Cluster time in milliseconds in a term of which [`term`](Self::term) says that this node leads.
+    /// The leader's cluster time in milliseconds. The `term` argument must come from [`term`](Self::term).
     pub(in crate::raft) fn now_ms(&self, term: u64) -> u64 {
         let applied_ms = self.registry.read(Registry::now_ms);
         self.clock.lock().now_ms(term, applied_ms, self.source.boot(), self.source.wall_ms())
     }
 
-    /// Cluster time in milliseconds as far as this node knows it: not ahead of the leader's. `applied_ms`: the newest stamp
-    /// applied.
+    /// Estimates cluster time in milliseconds, never ahead of the leader. `applied_ms` is the newest applied timestamp.
     pub(in crate::raft) fn seen_ms(&self, applied_ms: u64) -> u64 {
         let metrics = self.raft.server_metrics();
         let term = {
             let metrics = metrics.borrow_watched();
             metrics.current_leader.map(|leader| (metrics.vote.leader_id.term, leader))
         };
-        // Without a leader it stands still.
+        // Cluster time does not advance without a leader.
         let Some(term) = term else { return applied_ms };
         self.seen.lock().now_ms(term, applied_ms, self.source.boot(), self.source.wall_ms())
     }
@@ -102,21 +102,21 @@ impl Leader {
         self.ages.lock().observe(applied_ms, millis(self.source.boot()));
     }
 
-    /// The wall-clock time of a stamp of cluster time, on any node.
+    /// Converts a cluster timestamp to wall-clock time. Works on any node.
     pub(super) fn wall_ms_of(&self, stamp_ms: u64) -> u64 {
         self.observe_time();
         let age_ms = self.ages.lock().age_ms(stamp_ms, millis(self.source.boot()));
         age_ms.map_or(stamp_ms, |age_ms| self.source.correct_stamp(stamp_ms, age_ms))
     }
 
-    /// Gets commands committed and applied. Returns the reply to each, in order.
+    /// Proposes a batch and waits until it is applied. Returns one reply per command, in order.
     pub(in crate::raft) async fn propose(&self, batch: Batch) -> Result<Vec<Reply>, ApplicationRefusal> {
         if self.is_cut_off() {
             return Err(ApplicationRefusal::NotReady("no quorum answers".to_owned()));
         }
         let term = self.ready_term().await?;
         let (responder, outcome) = ProgressResponder::complete_only();
-        // A stamp is for one term: in a later one it could be ahead of the time.
+        // Restrict the write to this term: in a later term its timestamp could be ahead of cluster time.
         let leader = LeaderId { term, node_id: *self.raft.node_id() };
         let proposed = self.raft.write(batch.at(self.now_ms(term))).with_leader(leader).responder(responder).await;
         proposed.map_err(|fatal| ApplicationRefusal::NotReady(fatal.to_string()))?;
@@ -130,14 +130,13 @@ impl Leader {
         }
     }
 
-    /// Whether a quorum has been silent for too long. A command proposed then would only wait in the log, once more for
-    /// each retry, and its outcome would be unknown.
+    /// Whether this leader has lost contact with a quorum. Proposing then would append an entry for each retry, with an
+    /// unknown outcome.
     fn is_cut_off(&self) -> bool {
         self.heartbeats.has_quorum() == Some(false)
     }
 
-    /// How long ago a quorum last answered this leader; `None` before the first answer. Nothing is
-    /// silent where no other node votes.
+    /// Time since a quorum last responded to this leader. `None` before the first response, zero for a sole voter.
     pub(in crate::raft) fn quorum_silence(&self) -> Option<Duration> {
         if self.has_other_voters() { self.heartbeats.quorum_silence() } else { Some(Duration::ZERO) }
     }
@@ -147,8 +146,7 @@ impl Leader {
         metrics.borrow_watched().membership_config.voter_ids().any(|voter| voter != *self.raft.node_id())
     }
 
-    /// As [`propose`](Self::propose), for another node. Refuses operations that this node does not know, since it could
-    /// not apply them.
+    /// Proposes a batch forwarded by another node. Rejects unknown operations, which this node could not apply.
     pub(in crate::raft) async fn propose_for_another(&self, batch: Batch) -> Result<Vec<Reply>, ApplicationRefusal> {
         if let Err(error) = batch.commands() {
             let problem = format!("it does not know an operation ({error}): update it");
@@ -157,7 +155,7 @@ impl Leader {
         self.propose(batch).await
     }
 
-    /// Proposes the cluster's own commands. They have no author: applying one twice does no harm.
+    /// Proposes internal commands. These are idempotent, so they carry no command id.
     pub(in crate::raft) async fn propose_internal(
         &self,
         operations: Vec<Operation>,
@@ -167,8 +165,8 @@ impl Leader {
         self.propose(batch.map_err(|error| ApplicationRefusal::NotReady(error.to_string()))?).await
     }
 
-    /// Confirms with a quorum, after this call, that this node still leads. Everything that was committed before the
-    /// call is applied once the returned log id is.
+    /// Confirms leadership with a new round of heartbeats. Returns a read index that covers every entry committed
+    /// before the call.
     pub(in crate::raft) async fn confirm(&self, urgency: Urgency) -> Result<LogId, ApplicationRefusal> {
         if !self.raft.is_leader() {
             return Err(ApplicationRefusal::NotLeader { leader: None });

@@ -1,43 +1,43 @@
-//! Decides which servers' leases have ended.
+//! Decides which server leases have expired.
 //!
-//! Pure: the caller passes in the times, all on the leader's own clock. A server is expired only if it was silent for
-//! its whole lease while the leader could have heard it. A leader that was slow, paused or cut off heard nobody, so it
-//! starts every lease anew. The exception is a server whose witnesses have seen its process end.
+//! Pure: the caller passes in all times, from the leader's clock. A server expires only if it sent no heartbeat for a
+//! whole lease while the leader was able to receive one. A leader that was slow, paused or partitioned therefore
+//! restarts every lease. The exception is a server that its witnesses have reported dead.
 //!
-//! The nodes of a cluster may be set to leases of different lengths, for example while they restart one by one with
-//! another setting, and the length follows the network's latency. So the members agree in the log on the longest lease that
-//! is granted. A new leader waits for that long before it expires anybody: no server counts on more.
+//! Lease lengths can differ between nodes, for example during a rolling restart with a new setting. The length also
+//! adapts to network latency. So the Raft log records a *limit*: the longest lease that any leader may grant. A new
+//! leader waits that long before it expires a server.
 
 use std::{collections::BTreeSet, time::Duration};
 
 use super::death_tally::DeathTally;
 use crate::{adapter::LeaseTable, model::ServerEpoch, raft::types::NodeNumber};
 
-/// The leases as one leader sees them.
+/// The leader's view of the leases.
 #[derive(Debug)]
 pub(in crate::raft) struct LeaseWatch {
     /// The lease that this node wants to grant.
     length: Duration,
     /// Time between the leader's own heartbeats.
     heartbeat: Duration,
-    /// The term in which the leases were granted; none while this node does not lead.
+    /// The term in which the leases were granted; `None` if this node is not the leader.
     term: Option<u64>,
-    /// When it first looked in that term, or last changed the length.
+    /// Time of the first check in this term, or of the last change to `length`.
     since: Duration,
-    /// When a quorum had last answered, as the last look knew it; none after a look of a deaf leader.
+    /// Time of the last quorum response, as of the previous check. `None` if that check found no quorum.
     answered: Option<Duration>,
     table: LeaseTable,
-    /// The servers whose expiry was proposed in this term. It may still be committed, whatever became of the proposal,
-    /// so their leases are not renewed any more.
+    /// Servers whose expiry was proposed in this term. Even a failed proposal may still commit, so their leases are no
+    /// longer renewed.
     ending: BTreeSet<ServerEpoch>,
-    /// The same for those that are expired because two witnesses reported them.
+    /// Servers being expired because two witnesses reported them dead. Their leases are not renewed either.
     witnessed: BTreeSet<ServerEpoch>,
-    /// Kept across terms, and while this node does not lead.
+    /// Death reports. Kept across terms, and on followers too.
     deaths: DeathTally,
 }
 
 impl LeaseWatch {
-    /// `heartbeat` is the time between the leader's own heartbeats: a quorum cannot answer more often.
+    /// `heartbeat` is the leader's heartbeat interval, which bounds how often a quorum responds.
     pub(in crate::raft) fn new(length: Duration, heartbeat: Duration) -> Self {
         let (table, ending) = (LeaseTable::new(length), BTreeSet::new());
         let (witnessed, deaths) = Default::default();
@@ -48,39 +48,40 @@ impl LeaseWatch {
         self.length
     }
 
-    /// Changes the length; call it before a look. Within a term it waits until the members have agreed on the present one:
-    /// a proposal that is still under way could otherwise lower the limit below a lease that was granted meanwhile.
+    /// Changes the lease length; call before each check. Within a term, does nothing until the current length is
+    /// committed as the limit. Otherwise an in-flight proposal could lower the limit below a lease granted in the
+    /// meantime.
     pub(in crate::raft) fn adapt(&mut self, term: u64, length: Duration, limit: Duration, now: Duration) {
         if length != self.length && (self.term != Some(term) || limit == self.length) {
             (self.length, self.since) = (length, now);
         }
     }
 
-    /// How long no quorum may answer before the leader counts as deaf.
+    /// Time without a quorum response after which the leader counts as partitioned.
     fn silence_max(&self) -> Duration {
-        // Half of the lease at most: the rest is for the servers' next heartbeats.
+        // At most half the lease, to leave time for the servers' next heartbeats.
         (self.length / 4).max((self.heartbeat * 5 / 2).min(self.length / 2))
     }
 
-    /// The lease that this leader grants under a limit.
+    /// The lease length to grant, capped at `limit`.
     pub(in crate::raft) fn granted(&self, limit: Duration) -> Duration {
         self.length.min(limit)
     }
 
-    /// The limit on which the members have to agree next, if it should change: a higher one before a longer lease can be
-    /// granted, a lower one only after every lease of an earlier leader has ended.
+    /// Returns the new limit to propose, if any. The limit must rise before a longer lease is granted. It may drop only
+    /// after all leases of earlier leaders have expired.
     pub(in crate::raft) fn next_limit(&self, limit: Duration, now: Duration) -> Option<Duration> {
         let ended = now.saturating_sub(self.since) >= limit;
         (limit < self.length || limit > self.length && ended).then_some(self.length)
     }
 
-    /// This node does not lead.
+    /// Records that this node is not the leader.
     pub(in crate::raft) fn rest(&mut self) {
         self.term = None;
     }
 
-    /// Renews a lease from `arrived` on. False where the server's expiry is proposed already: its heartbeat must not be
-    /// acknowledged then.
+    /// Renews a lease, starting at `arrived`. Returns false if the server's expiry is already proposed; the caller must
+    /// then not acknowledge the heartbeat.
     #[must_use]
     pub(in crate::raft) fn renew(&mut self, server: &ServerEpoch, arrived: Duration, seen_ms: u64) -> bool {
         if self.ending.contains(server) || self.witnessed.contains(server) {
@@ -91,9 +92,11 @@ impl LeaseWatch {
         true
     }
 
-    /// Looks at the leases of the `registered` servers in a term that this node leads. `answered` is when a quorum has
-    /// last answered, `limit` the longest lease that a leader may have granted. Returns the servers to expire, those of
-    /// earlier looks too as long as they are registered.
+    /// Checks the leases of the `registered` servers, on the leader of `term`. Returns the servers to expire, including
+    /// those from earlier checks that are still registered.
+    ///
+    /// `answered` is the time of the last quorum response. `limit` is the longest lease that any leader may have
+    /// granted.
     pub(in crate::raft) fn look(
         &mut self,
         term: u64,
@@ -103,7 +106,7 @@ impl LeaseWatch {
         registered: BTreeSet<ServerEpoch>,
     ) -> Vec<ServerEpoch> {
         if self.term != Some(term) {
-            // What former terms proposed is either applied by now or will never be.
+            // Proposals from earlier terms are by now either applied or discarded.
             (self.term, self.since, self.answered) = (Some(term), now, None);
             self.table = LeaseTable::new(self.length);
             self.ending.clear();
@@ -126,27 +129,27 @@ impl LeaseWatch {
         self.ending.difference(&self.witnessed).cloned().collect()
     }
 
-    /// The servers to expire because two witnesses reported them, as of the last look.
+    /// The servers to expire because two witnesses reported them dead, as of the last check.
     pub(in crate::raft) fn witnessed(&self) -> Vec<ServerEpoch> {
         self.witnessed.iter().cloned().collect()
     }
 
-    /// Counts a witness's report. Returns whether the server's end is known now.
+    /// Records a witness's report. Returns whether the server's death is now confirmed.
     pub(in crate::raft) fn report(&mut self, server: &ServerEpoch, witness: NodeNumber, now: Duration) -> bool {
         self.deaths.report(server, witness, now)
     }
 
-    /// The servers whose end is known, registered or not.
+    /// Returns the servers that are confirmed dead, whether or not they are still registered.
     pub(in crate::raft) fn known_ends(&mut self, now: Duration) -> impl Iterator<Item = &ServerEpoch> {
         self.deaths.known(now)
     }
 
-    /// When the next lease ends.
+    /// The earliest expiry time of any lease.
     pub(in crate::raft) fn next_end(&self) -> Option<Duration> {
         self.table.next_end()
     }
 
-    /// When the server's last heartbeat came, in milliseconds since 1970.
+    /// Arrival time of the server's last heartbeat, in Unix milliseconds.
     pub(in crate::raft) fn seen_ms(&self, server: &ServerEpoch) -> Option<u64> {
         self.table.seen_ms(server)
     }
@@ -160,7 +163,7 @@ mod tests {
     use crate::model::{Epoch, ServerId};
 
     const LEASE: u64 = 1200;
-    /// Time between two looks, and between a server's heartbeats.
+    /// Interval between lease checks, in milliseconds.
     const LOOK: u64 = 50;
     const BEAT: u64 = 200;
 
@@ -176,7 +179,7 @@ mod tests {
         ServerEpoch { server_id: ServerId::new("a").expect("a name"), epoch: Epoch(1) }
     }
 
-    /// A look in term 1, for a quorum that answered `ago`.
+    /// Runs a check in term 1, `ago` ms after the last quorum response. Returns whether the server has expired.
     fn look(watch: &mut LeaseWatch, now: u64, ago: u64) -> bool {
         !watch.look(1, at(now), Some(at(now - ago)), at(LEASE), [server()].into()).is_empty()
     }
@@ -189,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_that_a_follower_knows_is_proposed_as_soon_as_it_leads() {
+    fn new_leader_expires_servers_confirmed_dead() {
         let mut watch = watch();
         watch.report(&server(), 7, at(10_000));
         watch.report(&server(), 8, at(10_001));
@@ -202,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_was_cut_off_starts_every_lease_anew() {
+    fn partitioned_leader_restarts_all_leases() {
         let mut watch = watch();
         assert!(!look(&mut watch, 10_000, 0));
         // No quorum for two seconds.
@@ -214,16 +217,16 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_was_paused_starts_every_lease_anew() {
+    fn paused_leader_restarts_all_leases() {
         let mut watch = watch();
         assert!(!look(&mut watch, 10_000, 0));
-        // It goes on with the answer to a heartbeat that it sent just now.
+        // The leader resumes, and a quorum responds at once.
         assert!(!look(&mut watch, 13_000, 1));
         assert!(!look(&mut watch, 13_200, 1));
     }
 
     #[test]
-    fn nobody_is_expired_before_the_members_have_agreed_on_leases() {
+    fn no_expiry_before_a_lease_limit_is_committed() {
         let mut watch = watch();
         let mut look =
             |now: u64, limit| !watch.look(1, at(now), Some(at(now)), at(limit), [server()].into()).is_empty();
@@ -233,24 +236,24 @@ mod tests {
     }
 
     #[test]
-    fn a_server_whose_expiry_is_proposed_is_not_renewed_in_that_term() {
+    fn proposed_expiry_blocks_renewal_for_the_term() {
         let mut watch = watch();
         assert!(!look(&mut watch, 10_000, 0));
         assert!(watch.renew(&server(), at(10_100), 5));
         (10_050..=11_250).step_by(50).for_each(|now| assert!(!look(&mut watch, now, 0)));
         assert!(look(&mut watch, 11_300, 0));
         assert!(!watch.renew(&server(), at(11_301), 6));
-        // Also after a cut: the proposal is still in the log.
+        // The server stays expired after a partition: the proposal is still in the log.
         assert!(!look(&mut watch, 14_000, 2_000));
         assert!(look(&mut watch, 14_050, 0));
         assert!(!watch.renew(&server(), at(14_060), 7));
-        // The next term knows what became of it.
+        // In the next term the server is still registered, so the proposal was discarded.
         assert!(watch.look(2, at(14_100), Some(at(14_100)), at(LEASE), [server()].into()).is_empty());
         assert!(watch.renew(&server(), at(14_110), 8));
     }
 
     #[test]
-    fn a_leader_set_to_a_shorter_lease_waits_for_what_others_granted() {
+    fn new_leader_honours_longer_earlier_leases() {
         let mut watch = LeaseWatch::new(at(500), at(100));
         let look = |watch: &mut LeaseWatch, now, limit| {
             !watch.look(1, at(now), Some(at(now)), at(limit), [server()].into()).is_empty()
@@ -269,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_longer_lease_is_granted_only_once_the_members_know_of_it() {
+    fn granted_lease_is_capped_at_committed_limit() {
         let mut watch = watch();
         assert!(!look(&mut watch, 10_000, 0));
         assert_eq!(watch.granted(at(500)), at(500));
@@ -278,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_that_adapts_lowers_the_limit_only_after_the_longer_leases_have_ended() {
+    fn limit_drops_only_after_longer_leases_expire() {
         let mut watch = watch();
         assert!(!look(&mut watch, 10_000, 0));
         watch.adapt(1, at(3_000), at(LEASE), at(11_000));
@@ -290,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shortest_lease_ends_although_a_quorum_answers_only_each_heartbeat() {
+    fn minimum_lease_expires_with_slow_heartbeats() {
         let mut watch = LeaseWatch::new(at(500), at(125));
         let mut look =
             |now: u64| !watch.look(1, at(now), Some(at(now - now % 125 - 30)), at(500), [server()].into()).is_empty();
@@ -299,10 +302,10 @@ mod tests {
     }
 
     proptest! {
-        /// The leader hears nobody at some times, and looks late at others. A server that sends its heartbeats is never
-        /// expired; one that is dead is expired soon after the last of these times.
+        /// The leader is partitioned or paused at random times. A server that sends heartbeats never expires. A dead
+        /// server expires soon after the last outage at the latest.
         #[test]
-        fn only_the_dead_are_expired(
+        fn only_dead_servers_are_expired(
             gaps in prop::collection::vec((1_500_u64..4_000, 0_u64..5_000, any::<bool>()), 0..6),
             dead in any::<bool>(),
         ) {

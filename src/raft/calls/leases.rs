@@ -1,10 +1,10 @@
-//! The leader's timers: renews and ends the servers' leases, and proposes a tick at each deadline of the registry.
+//! The leader's timers: renew and expire server leases, and propose a tick at each registry deadline.
 //!
-//! Heartbeats are not in the Raft log: the leader keeps the leases in memory. It renews one only after a quorum has
-//! confirmed, since the heartbeat came, that it still leads; so a deposed leader renews none. A new leader gives every
-//! server one full lease. The end of a lease is a command in the log.
+//! Heartbeats are not written to the Raft log: the leader keeps the leases in memory. After a heartbeat arrives, the
+//! leader confirms its leadership with a quorum before renewing, so a deposed leader renews nothing. A new leader
+//! grants every server one full lease. Expiry is a command in the log.
 //!
-//! The answer to a heartbeat says how long a lease is, and servers count on nothing else.
+//! The heartbeat response carries the lease length, and servers rely only on that value.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -36,9 +36,9 @@ use crate::{
     util::{gather::Gather, task::boxed},
 };
 
-/// The longest time between two looks.
+/// Maximum interval between lease checks.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// The shortest time between two proposals.
+/// Minimum interval between proposals.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 /// How long a heartbeat waits for the log to be applied.
 const APPLY_MAX: Duration = Duration::from_secs(2);
@@ -46,10 +46,10 @@ const APPLY_MAX: Duration = Duration::from_secs(2);
 /// The leader's answer to a heartbeat.
 #[derive(Debug)]
 pub(in crate::raft) enum Renewal {
-    /// The lease lasts so long from when the heartbeat was sent. Where an older member could not read that, no length is
-    /// given: all nodes must be set to the same one then.
+    /// The lease length, counted from when the heartbeat was sent. `None` if an older member could not decode it; all
+    /// nodes must then be configured with the same length.
     Granted(Option<Duration>),
-    /// The registration is over, and this is why.
+    /// The registration is no longer valid. The reply contains the reason.
     Over(Reply),
 }
 
@@ -62,7 +62,7 @@ pub(in crate::raft) struct Leases {
     clock: Clock,
     timing: Timing,
     watch: Mutex<LeaseWatch>,
-    /// The end of a server has become known.
+    /// Notified when a server's death is confirmed.
     reported: Notify,
 }
 
@@ -79,7 +79,7 @@ impl Leases {
         Self { raft, registry, leader, clock, timing, watch, reported: Notify::new() }
     }
 
-    /// Counts a witness's report that a server's process has ended. Returns whether that end is known now.
+    /// Records a witness's death report. Returns whether the death is now confirmed.
     pub(super) fn report(&self, server: &ServerEpoch, witness: NodeNumber) -> bool {
         let is_known = self.watch.lock().report(server, witness, self.clock.boot());
         if is_known {
@@ -95,7 +95,7 @@ impl Leases {
         if !has_applied(&self.raft, &self.registry, log_id, APPLY_MAX).await {
             return Err(ApplicationRefusal::NotReady("it has not applied its log in time".to_owned()));
         }
-        // Under the lock no expiry can be proposed between the check and the renewal.
+        // Hold the lock so that no expiry is proposed between the check and the renewal.
         let mut watch = self.watch.lock();
         let (refusal, limit) = self.registry.read(|registry| (refusal(registry, server), lease_limit(registry)));
         if let Some(refusal) = refusal {
@@ -110,7 +110,7 @@ impl Leases {
         Err(ApplicationRefusal::NotReady(format!("the lease of {} has ended", server.server_id)))
     }
 
-    /// When each server's last heartbeat came, in milliseconds since 1970.
+    /// Arrival time of each server's last heartbeat, in Unix milliseconds.
     pub(in crate::raft) fn last_heartbeats(&self) -> BTreeMap<ServerId, u64> {
         let servers: Vec<ServerEpoch> =
             self.registry.read(|registry| registry.servers().map(ServerRegistration::server_epoch).collect());
@@ -119,8 +119,8 @@ impl Leases {
         seen.map(|(seen_ms, server_id)| (server_id, seen_ms)).gather()
     }
 
-    /// Proposes commands for ended leases and registry deadlines whenever this node leads; never ends. It goes on
-    /// looking while they are committed: that takes as long as the disks need.
+    /// Proposes commands for expired leases and registry deadlines while this node leads. Never returns. Checks
+    /// continue during a commit, which can take long on slow disks.
     pub(in crate::raft) async fn run(self: Arc<Self>) {
         let (mut proposed, mut metrics) = (JoinSet::new(), self.raft.metrics());
         loop {
@@ -154,13 +154,13 @@ impl Leases {
         }
     }
 
-    /// Whether a server is still registered whose end is known.
+    /// Whether a server that is confirmed dead is still registered.
     fn knows_of_an_end(&self) -> bool {
         let is_registered = |server: &ServerEpoch| self.registry.read(|registry| refusal(registry, server).is_none());
         self.watch.lock().known_ends(self.clock.boot()).any(is_registered)
     }
 
-    /// The operations that are due now.
+    /// Checks the leases and deadlines, and returns the operations to propose.
     fn look(&self, term: u64) -> Vec<Operation> {
         let (boot, now_ms) = (self.clock.boot(), self.leader.now_ms(term));
         let answered = self.leader.quorum_silence().map(|silence| boot.saturating_sub(silence));
@@ -185,7 +185,7 @@ impl Leases {
         expired.chain(limited).chain(tick.then_some(Operation::Tick)).collect()
     }
 
-    /// The time until something may be due.
+    /// Time to sleep before the next check.
     fn pause(&self, term: u64) -> Duration {
         let now_ms = self.leader.now_ms(term);
         let deadline = self.registry.read(Registry::next_deadline);
@@ -196,13 +196,14 @@ impl Leases {
     }
 }
 
-/// Proposes what is due. What is not committed then is still due at the next look.
+/// Proposes the due operations. If they do not commit, the next check finds them again.
 async fn propose(leader: Arc<Leader>, due: Vec<Operation>) {
     let committed = matches!(timeout(COMMIT_MAX, leader.propose_internal(due)).await, Ok(Ok(_)));
     sleep(if committed { PAUSE_MIN } else { LOOK_EVERY }).await;
 }
 
-/// The longest lease that a leader may grant: zero before the first agreement, `None` where a member is too old to agree.
+/// The longest lease that a leader may grant. Zero until a limit is committed; `None` if the cluster's format is too
+/// old to store one.
 fn lease_limit(registry: &Registry) -> Option<Duration> {
     (registry.format() >= Format::Third).then(|| Duration::from_millis(registry.lease_max_ms()))
 }

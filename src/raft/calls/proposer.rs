@@ -4,9 +4,9 @@
 //! callers ─┬─ calls ──────▶ up to 4 frames in flight, each retried until all its commands are answered
 //!          └─ snapshots ──▶ up to 2 smaller ones
 //! ```
-//! Every command has a number that stays the same at each retry, so the registry runs it only once. Concurrent
-//! commands share a frame and, as one batch, an entry of the log. A command whose caller has given up is not sent
-//! again; its outcome is then unknown.
+//! Every command has a number that stays the same at each retry, so the registry runs it only once. Concurrent commands
+//! are batched into one frame and one log entry. A command whose caller has stopped waiting is not retried; its outcome
+//! is then unknown.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -36,28 +36,27 @@ use crate::{
     util::task::{boxed, spawn},
 };
 
-/// The most frames in flight.
+/// Maximum number of call frames in flight.
 const FRAMES_MAX: usize = 4;
-/// How many times as many frames of calls may be in flight between distant voters, where a frame mostly waits for the network.
+/// Multiplies `FRAMES_MAX` when the voters are far apart, because frames then mostly wait on the network.
 const REMOTE_FACTOR: usize = 8;
-/// The most commands in a frame: the registry cannot be read while they are applied.
+/// Maximum number of commands in a frame. Applying a frame blocks registry reads.
 const FRAME_COMMANDS_MAX: usize = 256;
 /// A frame is full once it has this many bytes.
 const FRAME_BYTES: usize = 1024 * 1024;
-/// The most frames with snapshots of rooms in flight.
+/// Maximum number of room snapshot frames in flight.
 const SNAPSHOT_FRAMES_MAX: usize = 2;
-/// A frame with snapshots is full once it has this many bytes. Smaller than others: what comes after it in the log waits
-/// until it is on disk everywhere.
+/// A snapshot frame is full at this many bytes. Kept small because later log entries wait until it is on disk.
 const SNAPSHOT_FRAME_BYTES: usize = 256 * 1024;
-/// The largest command in bytes: the largest snapshot of a room with its other fields. A larger one would not fit into
-/// a frame to the followers, and would block everything behind it in the log.
+/// Maximum command size in bytes: the largest room snapshot plus the other fields. A larger command would not fit in a
+/// replication frame, and would block all later log entries.
 const COMMAND_BYTES_MAX: usize = SNAPSHOT_BYTES_MAX + 64 * 1024;
-/// The most callers that wait to get into the queue.
+/// Capacity of the channel from callers to the queue.
 const QUEUE_MAX: usize = 65_536;
-/// The shortest queue from which operations are removed because their callers have given up.
+/// Minimum queue length at which abandoned operations are pruned.
 const PRUNE_FROM: usize = 1024;
 
-/// Takes the operations of a node's callers. Cheap to clone.
+/// A handle for proposing operations. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct Proposer {
     inbox: mpsc::Sender<Waiting>,
@@ -69,7 +68,7 @@ struct Waiting {
     proposal: Proposal,
     is_snapshot: bool,
     answer: oneshot::Sender<Reply>,
-    /// Whether it may have reached a leader.
+    /// Whether the command may have reached a leader.
     sent: Arc<AtomicBool>,
 }
 
@@ -85,11 +84,11 @@ impl Proposer {
         Self { inbox }
     }
 
-    /// Gets an operation applied exactly once, and returns its outcome.
+    /// Proposes an operation and returns its reply. The operation is applied only once, even if retried.
     ///
     /// # Errors
-    /// `Unavailable` where it reached no leader within `deadline`; `Timeout` where it may have reached one; `TooLarge`
-    /// where it is too large to be replicated.
+    /// `Unavailable` if it reached no leader within `deadline`; `Timeout` if it may have reached one; `TooLarge` if it
+    /// is too large to be replicated.
     pub(in crate::raft) async fn propose(&self, operation: Operation, deadline: Duration) -> AdapterResult<Reply> {
         let proposal = encode(&operation)?;
         let (answer, answered) = oneshot::channel();
@@ -110,7 +109,7 @@ impl Proposer {
     }
 }
 
-/// The commands of a node by how long they may wait: snapshots of rooms are large, and nothing else waits behind them.
+/// A node's pending commands. Room snapshots are large, so a separate lane keeps them from delaying other calls.
 struct Queue {
     route: Arc<Route>,
     numbers: Numbers,
@@ -118,12 +117,12 @@ struct Queue {
     snapshots: Lane,
 }
 
-/// Commands that wait, and the frames with those that are sent.
+/// A queue of commands and its in-flight frames.
 struct Lane {
     waiting: VecDeque<Waiting>,
-    /// The length of the queue at which operations whose callers have given up are removed next.
+    /// Queue length at which abandoned operations are next pruned.
     prune_at: usize,
-    /// Each ends with the numbers of its commands.
+    /// One task per in-flight frame. Each task returns the serial numbers of its commands.
     frames: JoinSet<Range<u64>>,
     frames_max: usize,
     remote_factor: usize,
@@ -131,11 +130,11 @@ struct Lane {
     frame_bytes: usize,
 }
 
-/// Numbers a node's commands.
+/// Assigns serial numbers to a node's commands.
 struct Numbers {
     id: ProposerId,
     next: u64,
-    /// The numbers of the commands that are sent and have no outcome yet.
+    /// Serial numbers of the commands in flight.
     unsettled: BTreeSet<u64>,
 }
 
@@ -177,7 +176,7 @@ impl Lane {
         }
     }
 
-    /// Sends what waits, as far as there may be further frames.
+    /// Sends queued commands, up to the limit of in-flight frames.
     fn send(&mut self, numbers: &mut Numbers, route: &Arc<Route>) {
         let factor = if route.node.timing().current().round_trip.is_zero() { 1 } else { self.remote_factor };
         while self.frames.len() < self.frames_max * factor {
@@ -195,7 +194,7 @@ impl Lane {
         self.prune_at = prune(&mut self.waiting, self.prune_at);
     }
 
-    /// Its commands get consecutive numbers.
+    /// Dequeues the commands for one frame and numbers them consecutively.
     fn next_frame(&mut self, numbers: &mut Numbers) -> Vec<Waiting> {
         let (mut frame, mut bytes) = (Vec::new(), 0);
         while frame.len() < FRAME_COMMANDS_MAX && bytes < self.frame_bytes {
@@ -230,7 +229,7 @@ impl Numbers {
 fn encode(operation: &Operation) -> AdapterResult<Proposal> {
     let invalid = |error: CodecError| Rejection::Invalid(error.to_string());
     let proposal = Proposal::new(operation).map_err(invalid)?;
-    // Once it is in the log, every node must be able to read it, or none goes on.
+    // A log entry that cannot be decoded would stop every node.
     proposal.check_readable().map_err(invalid)?;
     let bytes = proposal.operation_bytes();
     if bytes > COMMAND_BYTES_MAX {
@@ -240,8 +239,8 @@ fn encode(operation: &Operation) -> AdapterResult<Proposal> {
     Ok(proposal)
 }
 
-/// Removes operations whose callers have given up, once `at` operations wait. Returns the length at which to do so
-/// next. Without a quorum nothing else shortens the queue.
+/// Removes abandoned operations once the queue length reaches `at`. Returns the next threshold. Without a quorum
+/// nothing else shrinks the queue.
 fn prune(waiting: &mut VecDeque<Waiting>, at: usize) -> usize {
     if waiting.len() < at {
         return at;
@@ -250,15 +249,15 @@ fn prune(waiting: &mut VecDeque<Waiting>, at: usize) -> usize {
     PRUNE_FROM.max(waiting.len() * 2)
 }
 
-/// Sends a frame to the leader until each command is answered or its caller has given up.
+/// Retries a frame until each command has a reply or is abandoned by its caller.
 async fn send_until_answered(route: &Route, mut unanswered: Vec<Waiting>) {
     loop {
         unanswered.retain(|waiting| !waiting.answer.is_closed());
         if unanswered.is_empty() {
             return;
         }
-        // A command counts as sent during a try, since the outcome is unknown. A definite refusal restores the value
-        // from before: an earlier try may have ended without one.
+        // Mark the commands as sent during the attempt. A definite refusal restores the previous flag instead of
+        // clearing it, because an earlier attempt may have reached a leader.
         let before: Vec<bool> = unanswered.iter().map(|waiting| waiting.sent.swap(true, Ordering::Relaxed)).collect();
         let batch = Batch::new(unanswered.iter().map(|waiting| &waiting.proposal));
         let tried = route.node.leader();
@@ -269,7 +268,7 @@ async fn send_until_answered(route: &Route, mut unanswered: Vec<Waiting>) {
         match outcome {
             Ok(replies) if replies.len() == unanswered.len() => {
                 for (waiting, reply) in unanswered.into_iter().zip(replies) {
-                    // A caller that has given up needs no answer.
+                    // The caller may have timed out.
                     let _ = waiting.answer.send(reply);
                 }
                 return;
@@ -297,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_waits_for_does_not_pile_up() {
+    fn abandoned_operations_are_pruned() {
         let (mut queue, mut at, mut callers) = (VecDeque::new(), PRUNE_FROM, Vec::new());
         for number in 0..100_000 {
             let (waiting, answered) = waiting();
@@ -313,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_counts_as_settled_only_once_all_before_it_are() {
+    fn settled_below_tracks_oldest_pending_command() {
         let mut numbers = Numbers { id: ProposerId { node: 1, incarnation: 1 }, next: 1, unsettled: BTreeSet::new() };
         let [snapshot, join] = [(); 2].map(|()| numbers.assign());
         numbers.settle([join.serial]);
@@ -323,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_no_frame_could_hold_is_refused() {
+    fn oversized_command_is_rejected() {
         let key = "k".repeat(COMMAND_BYTES_MAX);
         let error = encode(&Operation::AcquireLock { key, ttl_ms: 1 }).expect_err("too large");
         assert!(matches!(error, AdapterError::TooLarge { limit: COMMAND_BYTES_MAX, .. }), "{error}");

@@ -1,8 +1,8 @@
 //! Linearizable reads on any node: one request to the leader, then a read of the local registry.
 //!
-//! The leader confirms with a quorum that it still leads. Once this node has applied what was committed by then, its
-//! registry shows every write that was acknowledged before the read began. Reads at the same time share one request.
-//! There are no lease reads: a node that restarts fast would break them.
+//! The leader confirms with a quorum that it still leads. Once this node has applied all entries committed by then, its
+//! registry shows every write that was acknowledged before the read began. Concurrent reads share one request. There
+//! are no lease reads: a node that restarts fast would break them.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,8 +18,8 @@ use crate::{
     },
 };
 
-/// How long all callers of a round wait together until this node has applied what the leader had committed. Then each waits
-/// by itself, so that a node that is behind holds up no later round.
+/// How long a round waits for this node to apply the read index. After that each caller waits separately, so that a
+/// lagging node does not delay later rounds.
 const TOGETHER_MAX: Duration = Duration::from_millis(50);
 
 /// A node's linearizable reads.
@@ -39,7 +39,7 @@ impl Reads {
     /// Waits until the local registry shows every write that was acknowledged before the call.
     ///
     /// # Errors
-    /// `Unavailable` where no quorum confirms the leader within `deadline`.
+    /// `Unavailable` if no quorum confirms the leader within `deadline`.
     pub(in crate::raft) async fn catch_up(&self, deadline: Duration) -> AdapterResult<()> {
         let end = Instant::now() + deadline;
         let mut reason = format!("no leader within {} ms", deadline.as_millis());

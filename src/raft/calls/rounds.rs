@@ -1,7 +1,7 @@
-//! Shares one run of a request, a round, between many callers: those that ask while a round runs share the next one.
-//! That begins without waiting for a slow round to end, or a remote leader would cost each caller up to two rounds.
+//! Coalesces concurrent requests into *rounds*. Callers that arrive during a round share the next one.
 //!
-//! The outcome of a round is valid only for callers that asked before it began.
+//! The next round does not wait for a slow round to finish; otherwise a distant leader would cost each caller up to two
+//! round trips. A round's result is valid only for callers that arrived before it started.
 
 use tokio::{
     sync::{mpsc, oneshot},
@@ -12,7 +12,7 @@ use crate::{raft::timing::LOCAL_MAX, util::task::spawn};
 
 type Outcome<T> = Result<T, String>;
 
-/// The rounds of one kind of request. They end when it is dropped.
+/// Coalesces one kind of request. Dropping this handle stops its task.
 pub(in crate::raft) struct Rounds<T> {
     callers: mpsc::UnboundedSender<oneshot::Sender<Outcome<T>>>,
 }
@@ -47,7 +47,7 @@ async fn run<T: Clone + Send + 'static, F: Future<Output = Outcome<T>> + Send + 
         let mut answered = Box::pin(async move {
             let outcome = outcome.await;
             for caller in callers {
-                // A caller that has given up needs no answer.
+                // The caller may have timed out.
                 let _ = caller.send(outcome.clone());
             }
         });
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn callers_that_wait_together_share_a_round_and_later_ones_get_the_next() {
+    async fn only_concurrent_callers_share_a_round() {
         let begun = Arc::new(AtomicUsize::new(0));
         let counter = Arc::clone(&begun);
         let rounds = Rounds::start(move || {

@@ -18,21 +18,20 @@ use crate::{
     registry::Reply,
 };
 
-/// Sends requests to the leader. It stops waiting for an answer when the leader changes, since a dead peer is noticed
-/// only after a while.
+/// Sends requests to the leader. Stops waiting when the leader changes, because detecting a dead peer is slow.
 #[derive(Debug)]
 pub(in crate::raft) struct Route {
     pub(in crate::raft) node: RaftNode,
     pub(in crate::raft) leader: Arc<Leader>,
-    /// How long another node may take to answer.
+    /// Timeout for a peer's response.
     pub(in crate::raft) answer_max: Duration,
 }
 
-/// How long a command may take to be committed and applied: slow disks need seconds.
+/// Timeout for committing and applying a command. Slow disks need seconds.
 pub(in crate::raft) const COMMIT_MAX: Duration = Duration::from_secs(10);
 
 impl Route {
-    /// Sends commands to the leader. Returns a reply to each, or why there are none.
+    /// Sends a batch to the leader. Returns one reply per command.
     pub(in crate::raft) async fn propose(&self, batch: Batch) -> Result<Vec<Reply>, ApplicationRefusal> {
         let here = self.leader.propose(batch.clone());
         let ask = || ApplicationRequest::Forward(batch);
@@ -43,8 +42,8 @@ impl Route {
         .await
     }
 
-    /// Has the leader do something: by `here` where this node leads, otherwise by a request to the node that does.
-    /// `read` takes the answer out of its response, or gives a response of another kind back.
+    /// Runs `here` if this node is the leader, and otherwise sends `request` to the leader. `read` extracts the result
+    /// from the response, and returns any other kind of response as `Err`.
     pub(in crate::raft) async fn at_leader<T>(
         &self,
         here: impl Future<Output = Result<T, ApplicationRefusal>>,
@@ -53,7 +52,7 @@ impl Route {
         read: impl FnOnce(ApplicationResponse) -> Result<T, ApplicationResponse>,
     ) -> Result<T, ApplicationRefusal> {
         match self.node.leader() {
-            // A leader that is deposed gets the outcome only with the log of the next one, which may take long.
+            // A deposed leader learns the outcome only from its successor's log, so stop waiting.
             Some(leader) if leader == *self.node.raft().node_id() => tokio::select! {
                 outcome = here => outcome,
                 () = self.leader_changes(leader) => Err(ApplicationRefusal::Unknown("the leader changed".to_owned())),
@@ -63,8 +62,8 @@ impl Route {
         }
     }
 
-    /// Has whichever other voter leads do something: asks all of them again and again until one answers that does. Only for
-    /// requests that do no harm where several nodes get them.
+    /// Sends `request` to all other voters, and retries until the leader among them responds. The request must be safe
+    /// to deliver to several nodes.
     pub(in crate::raft) async fn at_any_voter<T>(
         &self,
         request: &ApplicationRequest,
@@ -72,7 +71,7 @@ impl Route {
         read: impl Fn(ApplicationResponse) -> Result<T, ApplicationResponse>,
     ) -> T {
         let read = &read;
-        // Each by itself: a dead one must not hold up the others.
+        // Retry each voter independently, so that a dead voter does not delay the others.
         let ask = |voter| async move {
             loop {
                 let answer = self.node.ask(voter, request.clone(), answer_max).await;
@@ -105,8 +104,8 @@ impl Route {
         }
     }
 
-    /// Waits for a short, random time before the next try, so that callers that failed together do not retry together.
-    /// The wait ends once there is another leader than `tried`, the one that was known before the last try.
+    /// Sleeps before a retry, with jitter so that callers do not retry in lockstep. Returns early once a leader other
+    /// than `tried` is known.
     pub(in crate::raft) async fn back_off(&self, tried: Option<NodeNumber>) {
         let pause = Duration::from_millis(rand::rng().random_range(20..50));
         tokio::select! {
@@ -116,7 +115,7 @@ impl Route {
         }
     }
 
-    /// Never returns once consensus has stopped.
+    /// Waits for a leader other than `than`. Never returns if Raft has stopped.
     async fn other_leader(&self, than: Option<NodeNumber>) {
         let mut metrics = self.node.raft().metrics();
         while metrics.borrow_and_update().current_leader.is_none_or(|leader| Some(leader) == than) {
@@ -132,7 +131,7 @@ impl Route {
     }
 }
 
-/// The refusal in a response; `Unknown` where the response is of an unexpected kind.
+/// Extracts the refusal from a response. Any other response becomes `Unknown`.
 fn refusal_of(response: ApplicationResponse) -> ApplicationRefusal {
     match response {
         ApplicationResponse::Refused(refusal) => refusal,

@@ -1,19 +1,20 @@
-//! Estimates how long ago a stamp of cluster time was current, so that it can be shown as wall-clock time. Pure.
+//! Estimates the age of a cluster timestamp, so that it can be shown as wall-clock time. Pure.
 //!
-//! Cluster time starts at the founder's clock, and falls behind at each election and while the cluster is down. Setting it
-//! would end locks early. So each node measures the lag: its monotonic clock when it sees a stamp, minus that stamp. The
-//! true lag never shrinks, so each measurement is an upper bound for all earlier stamps too.
+//! Cluster time starts at the founder's wall clock, and falls behind at each election and while the cluster is down.
+//! Moving it forward would expire locks early. Instead each node measures the lag: its monotonic time on seeing a
+//! timestamp, minus that timestamp. The true lag never shrinks, so each measurement is also an upper bound for all
+//! earlier timestamps.
 
 use std::collections::VecDeque;
 
-/// A lag that has grown by less than this is taken for commit latency.
+/// An increase in lag below this threshold is treated as commit latency.
 const LATENCY_MS: i128 = 1000;
-/// How many periods are kept. Older stamps get the lag of the oldest.
+/// Maximum number of periods kept. Older timestamps use the lag of the oldest period.
 const PERIODS_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
 pub(super) struct StampAges {
-    /// Ascending in both fields.
+    /// Sorted by both timestamp and lag, ascending.
     periods: VecDeque<Period>,
 }
 
@@ -24,7 +25,7 @@ struct Period {
 }
 
 impl StampAges {
-    /// Notes the newest applied stamp, at the monotonic time `boot_ms`.
+    /// Records the newest applied timestamp, seen at monotonic time `boot_ms`.
     pub(super) fn observe(&mut self, stamp_ms: u64, boot_ms: u64) {
         if stamp_ms <= self.periods.back().map_or(0, |last| last.last_stamp_ms) {
             return;
@@ -40,7 +41,7 @@ impl StampAges {
         }
     }
 
-    /// Negative for a stamp in the future; `None` before the first observation.
+    /// Returns a timestamp's age: negative if it is in the future, `None` before the first observation.
     pub(super) fn age_ms(&self, stamp_ms: u64, boot_ms: u64) -> Option<i128> {
         let at = self.periods.partition_point(|period| period.last_stamp_ms < stamp_ms);
         let period = self.periods.get(at).or(self.periods.back())?;
@@ -61,13 +62,13 @@ mod tests {
     }
 
     #[test]
-    fn time_lost_at_an_election_does_not_change_the_age_of_earlier_stamps() {
+    fn election_gap_preserves_earlier_timestamp_ages() {
         let ages = after(&[(5_000, 100), (5_000, 50_000), (5_010, 60_000)]);
         assert_eq!([5_000, 5_010, 9_010].map(|stamp| ages.age_ms(stamp, 61_000)), [60_900, 1_000, -3_000].map(Some));
     }
 
     #[test]
-    fn a_stamp_that_was_applied_late_is_corrected_by_the_next() {
+    fn next_observation_corrects_a_late_one() {
         assert_eq!(after(&[(5_000, 100), (95_000, 200)]).age_ms(5_000, 200), Some(90_000));
         assert_eq!(after(&[(0, 100)]).age_ms(5_000, 200), None);
     }
