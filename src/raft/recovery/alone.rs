@@ -1,9 +1,10 @@
-//! Makes one node the whole of its cluster, after a majority of the others was lost for good.
+//! Recovers one node as a single-node cluster after a majority is permanently lost.
 //!
-//! The node keeps all that is in its log, also the end of which nobody knows any more whether a majority had it: a call
-//! whose outcome was unknown may so take effect, and nothing that this node has is lost. The result is a Raft snapshot
-//! with a membership of this node alone. It replaces the log, because no log entry can skip the lock tokens, epochs and room
-//! numbers that the lost nodes may have issued.
+//! The node keeps its whole log, including entries that may not have been committed. A call with an unknown outcome may
+//! therefore take effect.
+//!
+//! Recovery replaces the log with a Raft snapshot in which this node is the only member. A snapshot is needed because
+//! no log entry can skip the lock tokens, epochs and room numbers that the lost nodes may have issued.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -36,24 +37,24 @@ use crate::{
     util::{gather::Gather, threads},
 };
 
-/// What remains of a cluster in the data folder of one node.
+/// The cluster state that can be recovered from one node's data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RecoveryPlan {
-    /// What the node has.
+    /// A summary of the node's data.
     #[serde(flatten)]
     pub contents: Contents,
-    /// The term of the last entry of its log. Of several nodes, the one with the highest has the newest log. Leaders can
-    /// share a term: `roomraft recover --check` also prints the entry's leader, which is compared next.
+    /// The term of the last log entry. The node with the highest term has the newest log. Leaders can share a term, so
+    /// `roomraft recover --check` also prints the entry's leader, which breaks ties.
     pub last_term: u64,
-    /// The index of the last entry of its log: the higher one is newer if term and leader are equal. What the others had
-    /// beyond it is lost.
+    /// The index of the last log entry. If term and leader are equal, the higher index is newer. Later entries on other
+    /// nodes are lost.
     pub last_index: u64,
-    /// The members that are given up, as `SERVER at ADDRESS`.
+    /// The members that recovery removes, as `SERVER at ADDRESS`.
     pub given_up: Vec<String>,
 }
 
-/// A plan with the rest of its last log id. Logs are ordered by term, then leader, then index.
+/// A plan plus the leader id of the last log entry. Logs are ordered by term, then leader, then index.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RecoveryReport {
@@ -62,15 +63,15 @@ pub(crate) struct RecoveryReport {
     pub(crate) last_leader: u64,
 }
 
-/// The end of a node's log, and what follows from it.
+/// A node's state after replaying its whole log.
 struct End {
     last: LogId,
     members: BTreeMap<NodeNumber, Member>,
     registry: Registry,
 }
 
-/// Says what [`recover`] would keep and give up. The folder is opened as at each start of its node, and not changed
-/// otherwise.
+/// Reports what [`recover`] would keep and remove. Opens the directory as a normal start does, and makes no other
+/// changes.
 ///
 /// # Errors
 /// [`RecoveryError`], as [`recover`].
@@ -78,12 +79,13 @@ pub async fn recovery_plan(data_dir: &Path) -> Result<RecoveryPlan, RecoveryErro
     Ok(RecoveryReport::check(data_dir).await?.plan)
 }
 
-/// Makes the node of this data folder the only member of a new cluster that has all that the node has. Its process must not
-/// run. The other nodes of the former cluster are refused from then on: they can join with empty data folders.
+/// Makes this data directory's node the only member of a new cluster, keeping all its data. The node must be stopped.
+/// The other nodes of the old cluster are then rejected, but can join with empty data directories.
 ///
 /// # Errors
-/// [`RecoveryError::Refused`] if the node is no member of a cluster, or is its only one already;
-/// [`RecoveryError::Storage`] if the folder is in use, damaged or cannot be written: then call it again.
+/// [`RecoveryError::Refused`] if the node is not a member of a cluster, or is already the only member;
+/// [`RecoveryError::Storage`] if the directory is in use, damaged or not writable, in which case the call can be
+/// retried.
 pub async fn recover(data_dir: &Path) -> Result<RecoveryPlan, RecoveryError> {
     Ok(RecoveryReport::recover(data_dir).await?.plan)
 }
@@ -109,7 +111,7 @@ impl RecoveryReport {
 async fn take_over(storage: &Storage, data_dir: &Path) -> Result<RecoveryReport, RecoveryError> {
     let (node, end) = end(storage).await?;
     let write = |error| StorageError::io("write", data_dir, &error);
-    // First the new number: with it the node can never again act together with nodes of the former cluster.
+    // Write the new cluster id first, so that the node can never rejoin the old cluster.
     let folder = data_dir.to_owned();
     let bound = threads::blocking(move || {
         let record = RecordFile::open(&folder, node)?;
@@ -147,7 +149,7 @@ async fn replace_log(storage: &Storage, log_id: LogId, last_membership: StoredMe
     storage.log().purge(log_id).await
 }
 
-/// Reads the log to its end.
+/// Replays the whole log on a copy of the registry.
 async fn end(storage: &Storage) -> Result<(NodeNumber, End), RecoveryError> {
     let node = storage.identity().node_id;
     let refuse = |why: &str| Err(RecoveryError::Refused(format!("{}: {why}", storage.data_dir().display())));
@@ -222,7 +224,7 @@ mod tests {
         durable.await.expect("told").expect("durable");
     }
 
-    /// A node that was killed right after the leader's snapshot had come, so that its log ends long before that.
+    /// Sets up a node that was killed just after receiving a snapshot, so that its log ends far behind the snapshot.
     async fn killed(folder: &Path, entries: u64) -> NodeNumber {
         let storage = Storage::open(folder, EventHub::default()).await.expect("opened");
         let node = storage.identity().node_id;
@@ -248,7 +250,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_whose_snapshot_is_ahead_of_its_log_can_be_a_cluster_of_its_own() {
+    async fn recovery_works_with_snapshot_ahead_of_log() {
         for entries in [0, 4] {
             let folder = tempfile::tempdir().expect("a folder");
             let node = killed(folder.path(), entries).await;

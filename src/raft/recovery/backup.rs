@@ -20,16 +20,16 @@ use crate::{
     util::{task::spawn, threads},
 };
 
-/// The size of the pieces in which a backup is sent, in bytes.
+/// Chunk size of a backup stream, in bytes.
 const PIECE_BYTES: usize = 256 * 1024;
-/// How many pieces wait for a slow reader.
+/// Maximum number of chunks buffered for a slow reader.
 const PIECES_MAX: usize = 4;
-/// How long a reader may take for the next piece. Until the copy ends, no old snapshot of a room is deleted.
+/// Timeout for the reader to accept a chunk. Old room snapshots cannot be deleted while a backup runs.
 const READ_MAX: Duration = Duration::from_secs(30);
 
-/// Copies the state as it is now. An error in the stream means that the copy is of no use.
+/// Streams a backup of the current state. After an error in the stream, the backup is unusable.
 ///
-/// The copy's cluster time is set by `wall_ms_of`, since whoever reads the file cannot convert it.
+/// `wall_ms_of` converts the backup's cluster time to wall-clock time, which a reader of the file could not do.
 pub(in crate::raft) fn stream(
     shared: &SharedRegistry,
     wall_ms_of: impl FnOnce(u64) -> u64,
@@ -42,13 +42,13 @@ pub(in crate::raft) fn stream(
     })
 }
 
-/// What `write` writes, and then its error, if any.
+/// Runs `write` on a blocking thread. Streams its output, followed by its error if it fails.
 fn pieces_of(write: impl FnOnce(Pieces) -> io::Result<()> + Send + 'static) -> mpsc::Receiver<io::Result<Bytes>> {
     let (sender, received) = mpsc::channel(PIECES_MAX);
     let pieces = Pieces { sender: sender.clone(), runtime: Handle::current(), is_over: false };
     spawn(async move {
         if let Err(error) = threads::blocking(move || write(pieces)).await.map_err(io::Error::other).flatten() {
-            // Waits for a slow reader, which would otherwise take the copy for complete.
+            // Wait to deliver the error, or a slow reader would treat the backup as complete.
             let _ = sender.send(Err(error)).await;
         }
     });
@@ -61,11 +61,11 @@ fn write(view: &StateView, file: impl Write) -> io::Result<()> {
     writer.end()?.flush()
 }
 
-/// Sends what is written to it.
+/// A writer that sends each write to a channel.
 struct Pieces {
     sender: mpsc::Sender<io::Result<Bytes>>,
     runtime: Handle,
-    /// Whether nobody takes the pieces any more.
+    /// Whether the reader has disconnected or timed out.
     is_over: bool,
 }
 
@@ -81,20 +81,20 @@ impl Write for Pieces {
     }
 }
 
-/// Reads a backup from start to end, checks every byte, and says what it holds. Changes nothing. Blocks.
+/// Verifies a whole backup and returns a summary of its contents. Changes nothing. Blocks.
 ///
 /// # Errors
-/// [`RecoveryError::Backup`] if it is damaged, incomplete or none.
+/// [`RecoveryError::Backup`] if the file is damaged, incomplete or not a backup.
 pub fn check_backup(path: &Path) -> Result<Contents, RecoveryError> {
     read(path).map(|registry| Contents::of(&registry))
 }
 
-/// The registry in a backup; every byte is checked, those of rooms' states included.
+/// Reads the registry from a backup. Verifies the whole file, including room snapshots.
 pub(super) fn read(path: &Path) -> Result<Registry, RecoveryError> {
     File::open(path).and_then(registry_in).map_err(|source| RecoveryError::Backup { path: path.to_owned(), source })
 }
 
-/// The same from any source.
+/// Like `read`, from any reader.
 pub(super) fn registry_in(backup: impl Read) -> io::Result<Registry> {
     let mut collected = Collected::default();
     read_items(&mut BufReader::new(backup), &mut |item| {
@@ -104,7 +104,7 @@ pub(super) fn registry_in(backup: impl Read) -> io::Result<Registry> {
     collected.into_registry()
 }
 
-/// Passes the items of a backup to `take`, without its head and its end.
+/// Passes the items of a backup to `take`, except `Meta` and `End`.
 pub(super) fn items(path: &Path, take: TakeItem<'_>) -> Result<(), RecoveryError> {
     let read = File::open(path).and_then(|file| read_items(&mut BufReader::new(file), take));
     read.map(drop).map_err(|source| RecoveryError::Backup { path: path.to_owned(), source })
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_reader_that_has_fallen_behind_gets_the_error_after_the_pieces() {
+    async fn slow_reader_receives_the_final_error() {
         let mut received = pieces_of(|mut pieces| {
             (0..PIECES_MAX).try_for_each(|_| pieces.write_all(b"piece"))?;
             Err(io::ErrorKind::InvalidData.into())

@@ -1,4 +1,4 @@
-//! Founds a new cluster from a backup: fills an empty data folder, with which one node starts and others then join.
+//! Restores a backup into an empty data directory, from which the first node of a new cluster starts.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,12 +28,12 @@ use crate::{
     },
 };
 
-/// Fills an empty data folder with a backup. The node that starts with it is a cluster of its own; others join it as they
-/// join any cluster. `now_ms` is the present time: seats, locks and parked rooms keep the time that they had left when the
-/// backup was made. Blocks, and must be called within a tokio runtime.
+/// Restores a backup into an empty data directory. A node started from it forms a new cluster, which others join as
+/// usual. `now_ms` is the current time: seats, locks and parked rooms keep the time that they had left at backup.
+/// Blocks, and must be called within a tokio runtime.
 ///
 /// # Errors
-/// [`RecoveryError`]. Only after [`RecoveryError::Storage`] there may be something in the folder: delete it then.
+/// [`RecoveryError`]. Only [`RecoveryError::Storage`] can leave files behind; delete the directory in that case.
 pub fn restore_backup(backup: &Path, data_dir: &Path, now_ms: u64) -> Result<Contents, RecoveryError> {
     StorageError::check_platform(data_dir)?;
     let mut registry = read(backup)?;
@@ -55,7 +55,7 @@ pub fn restore_backup(backup: &Path, data_dir: &Path, now_ms: u64) -> Result<Con
     LogStore::open(&log_folder, false, FILE_BYTES)?.close().map_err(io("write", &log_folder))?;
 
     let identity = Identity::fresh();
-    // It belongs to this node from now on: if the rest is not written, no other node starts here.
+    // Bind the directory to this node first, so that no other node can start from a partial restore.
     let member = Binding::Member { cluster_id: ClusterId::random() };
     let record = RecordFile::open(data_dir, identity.node_id).map_err(io("open", data_dir))?;
     record.update(|_| Some(member)).map_err(io("write", data_dir))?;
@@ -72,17 +72,17 @@ pub fn restore_backup(backup: &Path, data_dir: &Path, now_ms: u64) -> Result<Con
     });
     written.map_err(io("write", &snapshot_folder))?;
 
-    // The last file: without it this node does not start.
+    // Write the identity last: the node cannot start without it.
     identity.save(data_dir)?;
     Ok(contents)
 }
 
-/// A new volume is not empty: its file system keeps a folder there that only root can remove.
+/// Whether `file` is `lost+found`, which exists on a new volume and which only root can remove.
 fn is_of_the_file_system(file: &DirEntry) -> bool {
     file.file_name() == "lost+found"
 }
 
-/// A membership of one node. Its address and its server's name are put right when it starts.
+/// Snapshot metadata with `node` as the only member. The node fills in its address and server id at startup.
 fn only(node: NodeNumber) -> SnapshotMeta {
     let log_id = LogId { leader_id: LeaderId { term: 0, node_id: node }, index: 1 };
     let nodes = BTreeMap::from([(node, Member::default())]);

@@ -1,14 +1,13 @@
-//! Gets a cluster back: backups, new clusters from a backup, and one node that goes on without the others.
+//! Disaster recovery: backup, restore, and recovery from a single surviving node.
 //!
 //! | to | read |
 //! |---|---|
 //! | copy all that a running cluster knows, as of one moment | `backup` |
-//! | found a new cluster from a backup, in an empty data folder | `found` |
+//! | found a new cluster from a backup, in an empty data directory | `found` |
 //! | make one node the whole of its cluster, after a majority was lost for good | `alone` |
 //!
-//! A backup has the form of a Raft snapshot, with a checksum over all its bytes; what one release writes, later ones read. A
-//! cluster that comes back this way has a new number, so that nodes of the former one are refused: two clusters that both
-//! believe in the same rooms would be worse than none.
+//! A backup has the form of a Raft snapshot, with a checksum over all its bytes; later releases can read it. A restored
+//! or recovered cluster gets a new id and rejects nodes of the old one, to avoid a split brain over the same rooms.
 
 pub(super) mod alone;
 mod backup;
@@ -29,7 +28,7 @@ pub use self::{
 use super::storage::error::StorageError;
 use crate::registry::Registry;
 
-/// What a backup or a data folder holds.
+/// A summary of a backup or a data directory.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Contents {
@@ -39,9 +38,9 @@ pub struct Contents {
     pub servers: usize,
     /// Rooms, in any state.
     pub rooms: usize,
-    /// Rooms with a saved state. The others are created anew, or are lost if they have run already.
+    /// Rooms with a saved state. A room without one is recreated if it never ran, and is lost otherwise.
     pub saved_rooms: usize,
-    /// The size of these states, in bytes.
+    /// Total size of the saved room states, in bytes.
     pub state_bytes: u64,
     /// Players in the rooms.
     pub players: u64,
@@ -64,7 +63,7 @@ impl Contents {
     }
 }
 
-/// Why a cluster could not be brought back. Nothing was changed, unless the variant says otherwise.
+/// Why a restore or recovery failed. Nothing was changed, unless the variant says otherwise.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecoveryError {
@@ -73,16 +72,16 @@ pub enum RecoveryError {
     Backup {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The data folder has something in it.
+    /// The data directory is not empty.
     #[error("{0} is not empty: a restored cluster begins in an empty data folder")]
     NotEmpty(PathBuf),
-    /// The data folder cannot be read or written. A new folder may be left half filled: delete it.
+    /// The data directory cannot be read or written. A new directory may be partly written: delete it.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The node cannot go on alone.
+    /// The node cannot be recovered as a single-node cluster.
     #[error("{0}")]
     Refused(String),
 }

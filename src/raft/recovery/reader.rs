@@ -1,4 +1,4 @@
-//! Reads a backup from an open file or stream, for the commands.
+//! Reads a backup from an open file or stream, for the CLI.
 
 use std::{
     fs::File,
@@ -15,18 +15,18 @@ use crate::{
     registry::Registry,
 };
 
-/// Reads a backup to its end, checks every byte, and says what it holds. Blocks.
+/// Verifies a whole backup and returns a summary of its contents. Blocks.
 pub(crate) fn check_backup_stream(backup: impl Read) -> io::Result<Contents> {
     registry_in(backup).map(|registry| Contents::of(&registry))
 }
 
-/// The registry in a backup, after every byte was checked. Blocks.
+/// Verifies a whole backup and returns its registry. Blocks.
 pub(crate) fn backup_registry(mut backup: &File) -> io::Result<Registry> {
     backup.rewind()?;
     registry_in(backup)
 }
 
-/// Sends each room's encoded snapshot, so that they need not fit into memory together. Blocks.
+/// Streams the encoded room snapshots one at a time, to limit memory use. Blocks.
 pub(crate) fn send_backup_snapshots(mut backup: &File, to: &mpsc::Sender<(RoomId, Bytes)>) -> io::Result<()> {
     backup.rewind()?;
     let mut send = |item: SnapshotItem| match item {

@@ -1,4 +1,4 @@
-//! The file that says to which cluster a node is bound.
+//! The file that records a node's *binding*: the cluster that it belongs to or is joining.
 
 use std::{
     fs::{self, File},
@@ -15,54 +15,40 @@ use crate::{
     util::private_files::create_file,
 };
 
-/// The record's name in the data folder.
+/// The record's name in the data directory.
 const FILE: &str = "binding.json";
 
-/// The largest record that is read, in bytes.
+/// Maximum size of the record file, in bytes.
 const RECORD_BYTES_MAX: u64 = 64 * 1024;
 
-/// The cluster to which a node is bound, and how far it is in founding or joining it.
+/// A node's cluster, and its progress in founding or joining it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) enum Binding {
     /// No cluster.
     #[default]
     Fresh,
-    /// A cluster that this node wants to found: it collects pledges.
-    Collecting {
-        /// The cluster's id.
-        cluster_id: ClusterId,
-    },
-    /// A cluster that this node founds: it has all pledges.
+    /// This node is collecting pledges to found a cluster.
+    Collecting { cluster_id: ClusterId },
+    /// This node has all pledges and is initialising the cluster.
     Founding {
-        /// The cluster's id.
         cluster_id: ClusterId,
-        /// Its first members.
+        /// The initial members.
         members: Vec<(NodeNumber, Member)>,
     },
-    /// A cluster that another node wants to found: this node has pledged to join it.
+    /// This node has pledged to join a cluster that another node is founding.
     Pledged {
-        /// The cluster's id.
         cluster_id: ClusterId,
         /// The node that collects the pledges.
         founder: NodeNumber,
-        /// The address at which peers connect to that node.
+        /// The founder's advertised address.
         founder_address: String,
     },
     /// An existing cluster that this node has not joined yet.
-    Joining {
-        /// The cluster's id.
-        cluster_id: ClusterId,
-    },
+    Joining { cluster_id: ClusterId },
     /// The cluster of which this node is a member.
-    Member {
-        /// The cluster's id.
-        cluster_id: ClusterId,
-    },
-    /// The cluster that this node has left for good. It never joins one again.
-    Left {
-        /// The cluster's id.
-        cluster_id: ClusterId,
-    },
+    Member { cluster_id: ClusterId },
+    /// This node has left its cluster permanently, and cannot join another.
+    Left { cluster_id: ClusterId },
 }
 
 impl Binding {
@@ -78,7 +64,7 @@ impl Binding {
         }
     }
 
-    /// The cluster, if it certainly exists. This node then names it to other nodes as its own.
+    /// The cluster id, once the cluster is known to exist. The node announces this id to its peers.
     pub(in crate::raft) fn firm_cluster_id(&self) -> Option<ClusterId> {
         match self {
             Self::Joining { cluster_id } | Self::Member { cluster_id } => Some(*cluster_id),
@@ -87,12 +73,10 @@ impl Binding {
     }
 }
 
-/// A node's number and binding.
+/// A node's id and binding.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) struct NodeRecord {
-    /// The node's number.
     pub(in crate::raft) node: NodeNumber,
-    /// Its binding.
     pub(in crate::raft) binding: Binding,
 }
 
@@ -106,7 +90,7 @@ pub(in crate::raft) struct RecordFile {
 }
 
 impl RecordFile {
-    /// Reads the record of `node` in its data folder. Without a file the binding is [`Binding::Fresh`]. Blocks.
+    /// Reads the record of `node` in its data directory. Without a file the binding is [`Binding::Fresh`]. Blocks.
     ///
     /// # Errors
     /// File system errors; `InvalidData` if the file is not a valid record, or is another node's.
@@ -118,7 +102,7 @@ impl RecordFile {
             Err(error) => return Err(error),
         };
         if record.node != node {
-            // The other node's pledge may still count: a node that forgets one could help to found a second cluster.
+            // Do not overwrite it: the record may hold a pledge, and losing that could allow a second cluster.
             return Err(invalid(format!(
                 "it belongs to node {:016x}: empty the whole data folder, not a part of it",
                 record.node
@@ -127,7 +111,6 @@ impl RecordFile {
         Ok(Self { path, record: RwLock::new(record), writing: Mutex::default() })
     }
 
-    /// The current binding.
     pub(in crate::raft) fn binding(&self) -> Binding {
         self.record.read().binding.clone()
     }
@@ -175,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_binding_survives_a_restart_but_not_another_node() {
+    fn binding_persists_and_rejects_other_node_ids() {
         let folder = tempfile::tempdir().expect("a folder");
         let first = RecordFile::open(folder.path(), 5).expect("made");
         assert_eq!(first.binding(), Binding::Fresh);

@@ -1,4 +1,4 @@
-//! What can go wrong with a data folder.
+//! Data directory errors.
 
 use std::{
     io,
@@ -7,20 +7,20 @@ use std::{
 
 use crate::util::open_files;
 
-/// Why a data folder cannot be used. Nothing in it was changed.
+/// Why a data directory cannot be used. Nothing in it was changed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StorageError {
-    /// Another process uses it.
+    /// Another process is using the directory.
     #[error("the data folder {folder} is used by another process: stop that process, or give this node its own folder")]
     InUse {
-        /// The folder.
+        /// The directory.
         folder: PathBuf,
     },
-    /// It cannot be written.
+    /// A file or directory is not writable.
     #[error("{path} cannot be written ({detail}): give this user write access, or choose another data folder")]
     NotWritable {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
         /// The system's message.
         detail: String,
@@ -28,7 +28,7 @@ pub enum StorageError {
     /// The disk is full.
     #[error("the disk of {path} is full: free some space and start again")]
     DiskFull {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
     },
     /// A file that cannot be rebuilt is damaged.
@@ -40,15 +40,15 @@ pub enum StorageError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// A description of the damage.
         detail: String,
     },
     /// The file system failed.
     #[error("cannot {action} {path}: {detail}")]
     Io {
-        /// What failed, as a verb.
+        /// The failed operation, as a verb.
         action: &'static str,
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
         /// The system's message.
         detail: String,
@@ -56,7 +56,7 @@ pub enum StorageError {
 }
 
 impl StorageError {
-    /// Fails on a system that has no Raft log.
+    /// Fails on platforms that do not support the Raft log.
     pub(in crate::raft) fn check_platform(path: &Path) -> Result<(), Self> {
         crate::platform::RAFT_UNSUPPORTED.map_or(Ok(()), |reason| Err(Self::io("use", path, &io::Error::other(reason))))
     }

@@ -1,4 +1,4 @@
-//! File changes that survive a power failure: write a temporary file, sync it, rename it, sync its folder.
+//! File changes that survive a power failure: write a temporary file, sync it, rename it, sync its directory.
 
 use std::{
     fs::{self, File},
@@ -8,14 +8,14 @@ use std::{
 
 use crate::util::private_files::{create_file, create_folder};
 
-/// Creates a folder, and those above it, if they are missing. Their names are durable when it returns. Blocks.
+/// Creates a directory and any missing parents, and syncs their directory entries. Blocks.
 pub(in crate::raft) fn create_folder_durably(path: &Path) -> io::Result<()> {
     let missing = path.ancestors().take_while(|folder| !folder.exists()).count();
     create_folder(path)?;
     path.ancestors().take(missing).try_for_each(sync_parent)?;
     if missing == 0 {
-        // The process before may have been killed between the two steps. The folder above may be the system's, which
-        // not everybody can sync.
+        // An earlier process may have died between creating and syncing. Ignore errors: this user may lack permission
+        // to sync the parent.
         let _ = sync_parent(path);
     }
     Ok(())
@@ -45,7 +45,7 @@ pub(in crate::raft) fn remove_durably(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Syncs `folder` and every file and folder in it, except for the folders with the name `skipped`. Blocks.
+/// Syncs `folder` and every file and directory in it, except for the directories with the name `skipped`. Blocks.
 pub(in crate::raft) fn sync_tree(folder: &Path, skipped: &str) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
@@ -58,7 +58,7 @@ pub(in crate::raft) fn sync_tree(folder: &Path, skipped: &str) -> io::Result<()>
     sync_folder(folder)
 }
 
-/// Makes the file names in a folder durable. Blocks.
+/// Makes the file names in a directory durable. Blocks.
 pub(in crate::raft) fn sync_folder(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }

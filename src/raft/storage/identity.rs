@@ -1,8 +1,7 @@
-//! A node's identity, kept in its data folder. A node with an empty data folder gets a new one.
+//! A node's identity, kept in its data directory. A node with an empty data directory gets a new one.
 //!
-//! The node's number is chosen at random at the first start. Each start increments the incarnation,
-//! durably and before anything is proposed, so that commands of an earlier process are never taken
-//! for those of the current one.
+//! The node id is chosen at random at the first start. Each start increments the incarnation, durably and before
+//! anything is proposed, so that commands of an earlier process are never mistaken for those of the current one.
 
 use std::{fs, io, path::Path};
 
@@ -11,24 +10,24 @@ use serde::{Deserialize, Serialize};
 use super::{error::StorageError, files::replace_durably};
 use crate::{raft::types::NodeNumber, registry::ProposerId};
 
-/// The file's name in the data folder.
+/// The file's name in the data directory.
 const FILE: &str = "identity.json";
 
-/// A node's identity, as stored in its data folder.
+/// A node's identity, as stored in its data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Identity {
-    /// The node's number in the cluster.
+    /// The node's id in the cluster.
     pub node_id: NodeNumber,
-    /// The number of this start, counted from 1.
+    /// How many times the node has started, including this start.
     pub incarnation: u64,
-    /// The cluster that it belongs to, once it is known.
+    /// The node's cluster, once known.
     pub cluster_id: Option<String>,
-    /// Whether its log ever held anything. If so, a missing log is an error.
+    /// Whether the log was ever written to. If so, a missing log is an error.
     pub(in crate::raft) log_started: bool,
 }
 
-/// The file's format. The checksum detects a changed digit, which would make it another node.
+/// The file format. The checksum detects corruption that would otherwise change the node's identity.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct IdentityFile {
@@ -38,7 +37,7 @@ struct IdentityFile {
 }
 
 impl Identity {
-    /// This process as the author of commands.
+    /// The id under which this process proposes commands.
     pub fn proposer(&self) -> ProposerId {
         ProposerId { node: self.node_id, incarnation: self.incarnation }
     }
@@ -54,7 +53,7 @@ impl Identity {
         Self::parse(&text).map(Some).map_err(|detail| StorageError::Damaged { path, detail })
     }
 
-    /// Reads the text of the file; the error says what is wrong with it.
+    /// Parses the file's content and verifies its checksum.
     pub(in crate::raft) fn parse(text: &[u8]) -> Result<Self, String> {
         let file: IdentityFile = serde_json::from_slice(text).map_err(|error| error.to_string())?;
         if file.checksum != file.identity.checksum() {
@@ -63,9 +62,9 @@ impl Identity {
         Ok(file.identity)
     }
 
-    /// A new identity for an empty data folder.
+    /// A new identity for an empty data directory.
     pub(in crate::raft) fn fresh() -> Self {
-        // 53 bits, which every JSON reader keeps exactly. Other backends use 0.
+        // Limited to 53 bits, which every JSON parser represents exactly. Other backends use id 0.
         Self { node_id: rand::random_range(1..1 << 53), incarnation: 0, cluster_id: None, log_started: false }
     }
 
@@ -76,7 +75,7 @@ impl Identity {
         saved.map_err(|error| StorageError::io("write", &path, &error))
     }
 
-    /// The text of the file.
+    /// Serializes the identity with its checksum.
     pub(in crate::raft) fn text(&self) -> io::Result<Vec<u8>> {
         let file = IdentityFile { identity: self.clone(), checksum: self.checksum() };
         serde_json::to_vec_pretty(&file).map_err(io::Error::other)
@@ -94,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identity_survives_and_a_changed_digit_is_noticed() {
+    fn identity_persists_and_corruption_is_detected() {
         let folder = tempfile::tempdir().expect("a folder");
         assert_eq!(Identity::load(folder.path()).expect("readable"), None);
         let identity = Identity { cluster_id: Some("c1".to_owned()), incarnation: 7, ..Identity::fresh() };

@@ -1,13 +1,13 @@
-//! The data folder of a node: its identity, its Raft log, its state machine and its Raft snapshots.
+//! The data directory of a node: its identity, its Raft log, its state machine and its Raft snapshots.
 //!
 //! ```text
-//! DATA/lock            locked while a process uses the folder
-//! DATA/identity.json   the node's number, its cluster, how often it was started
+//! DATA/lock            locked while a process uses the directory
+//! DATA/identity.json   the node id, its cluster, how often it was started
 //! DATA/log/            the Raft log and the vote: the source of truth
 //! DATA/snapshots/      the newest Raft snapshot: the source of truth for entries purged from the log
 //! DATA/sled/           the state machine's store: rebuilt from snapshot and log if it may be damaged
 //! DATA/sled.clean      marker of a clean shutdown, removed at the next start: the store is complete
-//! DATA/rejected.json   why the cluster has rejected a node of this folder, if it has
+//! DATA/rejected.json   why the cluster has rejected a node of this directory, if it has
 //! DATA/outdated-NODE/  the files of a node that was rejected as outdated
 //! ```
 
@@ -55,7 +55,7 @@ use crate::{
     },
 };
 
-/// What a data folder holds.
+/// The names of the node's own entries in a data directory.
 const OWN_FILES: [&str; 12] = [
     "lock",
     "identity.json",
@@ -74,12 +74,12 @@ const OWN_FILES: [&str; 12] = [
 /// openraft's handle, running on this storage.
 pub type RaftHandle = openraft::Raft<TypeConfig, StateMachine>;
 
-/// A node's data folder. Dropping it without [`close`](Self::close) is like a crash: nothing that
-/// was acknowledged is lost, and the next start rebuilds the store.
+/// A node's data directory. Dropping it without [`close`](Self::close) is like a crash: nothing that was acknowledged
+/// is lost, and the next start rebuilds the store.
 #[derive(Debug)]
 pub struct Storage {
     data_dir: PathBuf,
-    /// Held as long as the folder is used.
+    /// Held as long as the directory is used.
     _lock: File,
     identity: Mutex<Identity>,
     log: LogStore,
@@ -125,10 +125,10 @@ impl Storage {
         let known = Identity::load(data_dir)?;
         let snapshot_folder = data_dir.join("snapshots");
         let io = |error| StorageError::io("open", &snapshot_folder, &error);
-        // Both remove what a crash has left, before anything is written: the disk may be full of it.
+        // Remove crash leftovers before writing anything, because they may have filled the disk.
         let snapshots = SnapshotFolder::open(snapshot_folder.clone()).map_err(io)?;
         remove_unclean(data_dir).map_err(|error| StorageError::io("remove", &data_dir.join("sled"), &error))?;
-        // The log is created and synced before the identity: a node with an identity has a log, or has lost it.
+        // The log is created and synced before the identity, so an identity without a log means data loss.
         let log = LogStore::open(&log_folder, known.is_some(), log_file_bytes)?;
         let identity = check_identity(data_dir, known, &log)?;
         identity.save(data_dir)?;
@@ -166,7 +166,7 @@ impl Storage {
         Ok(())
     }
 
-    /// Makes the next start's number higher than that of a copy of this folder. Blocks.
+    /// Advances the incarnation, so that the next start exceeds the one used by a copy of this directory. Blocks.
     pub(in crate::raft) fn skip_used_incarnations(&self) -> Result<(), StorageError> {
         let mut identity = self.identity.lock();
         let used = self.registry.read(|registry| registry.incarnation_of(identity.node_id));
@@ -175,7 +175,7 @@ impl Storage {
         identity.save(&self.data_dir)
     }
 
-    /// The data folder.
+    /// The data directory.
     pub fn data_dir(&self) -> &Path {
         &self.data_dir
     }
@@ -195,12 +195,12 @@ impl Storage {
         &self.registry
     }
 
-    /// The folder that receives snapshots from peers.
+    /// The directory that receives snapshots from peers.
     pub fn snapshots(&self) -> &SnapshotFolder {
         &self.snapshots
     }
 
-    /// Which part of the folder cannot be written any more and why, as a text for operators.
+    /// Describes a write failure for operators, if one has occurred: the path, the cause and the remedy.
     pub(in crate::raft) fn failure(&self) -> Option<String> {
         let log = self.log.failure().map(|reason| (self.data_dir.join("log"), reason));
         let store = || self.registry.failure().map(|reason| (self.data_dir.join("sled"), reason));
@@ -210,10 +210,10 @@ impl Storage {
         Some(format!("{} cannot be written ({reason}): {advice}, and start this node again", path.display()))
     }
 
-    /// Closes the folder cleanly, so that the next start need not rebuild the store. Call it after `Raft::shutdown`.
+    /// Closes the directory cleanly, so that the next start need not rebuild the store. Call it after `Raft::shutdown`.
     ///
     /// # Errors
-    /// Disk errors. The folder can still be opened again.
+    /// Disk errors. The directory can still be opened again.
     pub async fn close(self) -> Result<(), StorageError> {
         let data_dir = self.data_dir.clone();
         let stopped = self.registry.stop_writer().await;
@@ -231,13 +231,13 @@ impl Storage {
         self.log.close().map_err(io)?;
         let (store, mark) = stopped.map_err(io)?;
         store.close().map_err(io)?;
-        // Not the whole tree: another thread may be removing a replaced store from it.
+        // Do not sync recursively: another thread may be deleting a replaced store.
         files::sync_folder(&self.data_dir.join("sled")).map_err(io)?;
         clean_mark::save(&self.data_dir, &mark).map_err(io)
     }
 }
 
-/// Locks a data folder against other processes, as long as the returned file is open. Blocks.
+/// Locks a data directory against other processes, as long as the returned file is open. Blocks.
 pub(in crate::raft) fn lock(data_dir: &Path) -> Result<File, StorageError> {
     let path = data_dir.join("lock");
     let file = open_lock(&path).map_err(|error| StorageError::io("open", &path, &error))?;
@@ -248,7 +248,7 @@ pub(in crate::raft) fn lock(data_dir: &Path) -> Result<File, StorageError> {
     }
 }
 
-/// The identity for this start. Refuses a folder from which the identity or the log was removed.
+/// The identity for this start. Refuses a directory from which the identity or the log was removed.
 fn check_identity(data_dir: &Path, known: Option<Identity>, log: &LogStore) -> Result<Identity, StorageError> {
     let pristine = log.is_pristine();
     let garbled = |path: &str, detail: &str| {

@@ -1,7 +1,7 @@
 //! Records that a data directory is outdated or a copy, and sets outdated files aside.
 //!
-//! The record is on disk because the evidence does not last: each start raises the start number, and a new leader does not
-//! know what was acknowledged to the previous one.
+//! The record is on disk because the evidence does not last: each start increments the incarnation, and a new leader
+//! does not know what was acknowledged to the previous one.
 
 use std::{
     fs, io,
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interrupted_move_is_completed_and_a_second_one_overwrites_nothing() {
+    fn set_aside_resumes_and_never_overwrites() {
         let directory = tempfile::tempdir().unwrap();
         let (data_dir, rejection) = (directory.path(), rejection());
         fill(data_dir, rejection.cluster_id, "first");

@@ -1,6 +1,6 @@
 //! The type of the Raft log on systems where raft-log does not compile.
 //!
-//! It has no values. It keeps the crate's API the same on all systems, so that a game needs no `cfg`.
+//! The type is uninhabited. It keeps the crate's API the same on all systems, so that a game needs no `cfg`.
 
 use std::{convert::Infallible, io, path::Path, sync::Arc, time::Duration};
 

@@ -1,9 +1,9 @@
 //! The byte format of the values in the Raft log's files.
 //!
-//! A record that goes on behind the end of its file is an incomplete write, left by a crash, and is cut off (see
-//! [`super::torn_tail`]). A damaged byte must never look like that. So every value begins with a mark of its kind, and
-//! a payload's length has its own checksum, which is checked before the length is used. Damage gives `InvalidData`;
-//! only a file that is really too short gives `UnexpectedEof`.
+//! A record that extends past the end of its file is an incomplete write, left by a crash, and is truncated (see
+//! [`super::torn_tail`]). A damaged byte must never look like that. So every value begins with a type tag, and a
+//! payload's length has its own checksum, which is checked before the length is used. Damage gives `InvalidData`; only
+//! a file that is really too short gives `UnexpectedEof`.
 
 use std::io::{self, Read, Write};
 
@@ -17,23 +17,23 @@ const MARK_VOTE: u8 = b'V';
 const MARK_PAYLOAD: u8 = b'P';
 const MARK_NOTE: u8 = b'N';
 
-/// A log id on disk: its mark, then term, node and index.
+/// A log id on disk: a type tag, then term, node and index.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::raft) struct StoredLogId(pub(in crate::raft) LogId);
 
-/// A vote on disk: its mark, then term, node and whether it is committed.
+/// A vote on disk: a type tag, then term, node and whether it is committed.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd)]
 pub(in crate::raft) struct StoredVote(pub(in crate::raft) Vote);
 
-/// An entry's payload on disk: its mark, its length, a checksum of both, then its encoding.
+/// An entry's payload on disk: a type tag, its length, a checksum of both, then its encoding.
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct StoredPayload {
     pub(in crate::raft) payload: EntryPayload,
-    /// Bytes of the encoding.
+    /// Encoded size in bytes.
     pub(in crate::raft) size: u64,
 }
 
-/// The note by which a checkpoint is a mark: see [`super::torn_tail`].
+/// User data that identifies a checkpoint as a flush mark; see [`super::torn_tail`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::raft) struct StoredNote;
 
@@ -125,7 +125,7 @@ impl codeq::Decode for StoredPayload {
         if header != payload_header(length) {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the length of an entry is damaged"));
         }
-        // Allocates only for bytes that are really there, whatever the length says.
+        // Do not preallocate from `length`: the file may be shorter.
         let mut bytes = Vec::new();
         reader.by_ref().take(u64::from(length)).read_to_end(&mut bytes)?;
         if bytes.len() < length as usize {
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn no_garbled_byte_of_an_entry_looks_like_a_torn_tail() {
+    fn corrupt_header_is_not_mistaken_for_torn_tail() {
         let tick = Proposal::new(&Operation::Tick).expect("plain data");
         let batch = Batch::new([&tick]).expect("plain data").at(70_000);
         let bytes = encoded(&StoredPayload::new(EntryPayload::Normal(batch)).expect("encodes"));
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_and_votes_survive() {
+    fn log_ids_and_votes_round_trip() {
         let leader_id = openraft::vote::leader_id_adv::LeaderId { term: 3, node_id: u64::MAX };
         let id = StoredLogId(LogId { leader_id, index: 9 });
         assert_eq!(StoredLogId::decode(&encoded(&id)[..]).expect("whole"), id);

@@ -1,4 +1,4 @@
-//! Tests of a log whose files are cut, damaged or missing.
+//! Tests of a log whose files are truncated, damaged or missing.
 
 use std::{
     fs,
@@ -95,7 +95,7 @@ async fn open_copy(name: &Path, bytes: &[u8]) -> Result<Vec<Entry>, StorageError
 }
 
 #[tokio::test]
-async fn a_log_cut_anywhere_in_its_unsynced_tail_keeps_what_was_acknowledged() {
+async fn torn_tail_keeps_all_acknowledged_entries() {
     let folder = tempfile::tempdir().expect("a folder");
     let name = write_log(folder.path(), 10).await;
     let acknowledged = fs::read(&name).expect("read").len();
@@ -115,7 +115,7 @@ async fn a_log_cut_anywhere_in_its_unsynced_tail_keeps_what_was_acknowledged() {
 }
 
 #[tokio::test]
-async fn a_garbled_byte_anywhere_is_an_error_that_names_the_file() {
+async fn corruption_error_names_the_file() {
     let folder = tempfile::tempdir().expect("a folder");
     let name = write_log(folder.path(), 6).await;
     let whole = fs::read(&name).expect("read");
@@ -132,7 +132,7 @@ async fn a_garbled_byte_anywhere_is_an_error_that_names_the_file() {
 }
 
 #[tokio::test]
-async fn a_garbled_last_entry_is_an_error_also_if_its_checksum_ends_in_a_zero() {
+async fn checksum_ending_in_zero_hides_no_corruption() {
     let record = |Entry { log_id, payload }| {
         let payload = StoredPayload::new(payload).expect("plain data");
         Record::Action(RaftLogAction::Append(StoredLogId(log_id), payload)).encode_to_vec().expect("plain data")
@@ -144,7 +144,7 @@ async fn a_garbled_last_entry_is_an_error_also_if_its_checksum_ends_in_a_zero() 
     let before = fs::read(&name).expect("read");
     let whole = [&before[..], &last].concat();
     assert_eq!(open_copy(&name, &whole).await.expect("whole").len(), 4);
-    // Zeros in place of the checksum's last bytes cannot be told from a power cut.
+    // Skip the checksum's last bytes: zeros there are indistinguishable from a torn write.
     for position in before.len()..whole.len() - 4 {
         let mut garbled = whole.clone();
         garbled[position] ^= 1 << (position % 8);
@@ -181,7 +181,7 @@ async fn a_log_without_its_oldest_file_is_refused() {
 }
 
 #[tokio::test]
-async fn many_appends_at_once_share_flushes_and_all_are_told() {
+async fn concurrent_appends_all_complete() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut log = LogStore::open(folder.path(), false, FILE_BYTES).expect("opened");
     let mut told = Vec::new();
@@ -210,7 +210,7 @@ struct Cut {
     _folder: tempfile::TempDir,
 }
 
-/// The entries before the last flush.
+/// Number of entries written before the last flush.
 const ACKNOWLEDGED: usize = 11;
 
 async fn cut() -> Cut {
@@ -228,7 +228,7 @@ async fn cut() -> Cut {
     Cut { name, whole, synced, _folder: folder }
 }
 
-/// Asserts that a file opens with the entries that were acknowledged, and with nothing wrong after them.
+/// Asserts that the log opens, contains all acknowledged entries, and has no corrupt entry.
 async fn assert_opens(cut: &Cut, bytes: &[u8], what: &str) {
     let entries = open_copy(&cut.name, bytes).await.unwrap_or_else(|error| panic!("{what}: {error}"));
     assert!(entries.len() >= ACKNOWLEDGED, "{what}: {} entries", entries.len());
@@ -237,7 +237,7 @@ async fn assert_opens(cut: &Cut, bytes: &[u8], what: &str) {
 }
 
 #[tokio::test]
-async fn a_power_cut_may_lose_any_part_of_the_last_flush_and_nothing_before() {
+async fn log_opens_after_partial_loss_of_last_flush() {
     let cut = cut().await;
     let length = cut.whole.len();
     for from in (cut.synced..length).step_by(61).chain(length - 5..length) {
@@ -245,7 +245,7 @@ async fn a_power_cut_may_lose_any_part_of_the_last_flush_and_nothing_before() {
         zeroed[from..].fill(0);
         assert_opens(&cut, &zeroed, &format!("zeros from {from} of {length}")).await;
     }
-    // Sectors reach the disk in any order, and the file's new length as well.
+    // Sectors and the new file length can reach the disk in any order.
     for seed in 0..100_u64 {
         let mut random = seed;
         let mut next = |below: usize| {
@@ -264,7 +264,7 @@ async fn a_power_cut_may_lose_any_part_of_the_last_flush_and_nothing_before() {
 }
 
 #[tokio::test]
-async fn a_sector_lost_before_the_last_flush_is_damage() {
+async fn lost_synced_sector_is_reported_as_damage() {
     let cut = cut().await;
     for from in (0..cut.synced - 64).step_by(61) {
         let mut damaged = cut.whole.clone();
@@ -275,7 +275,7 @@ async fn a_sector_lost_before_the_last_flush_is_damage() {
 }
 
 #[tokio::test]
-async fn a_log_of_an_older_version_is_cut_only_where_nothing_follows() {
+async fn legacy_log_is_truncated_only_at_its_tail() {
     let folder = tempfile::tempdir().expect("a folder");
     let config = raft_log::Config::new(folder.path().to_str().expect("plain text"));
     let mut log = raft_log::RaftLog::<LogTypes>::open(config.into()).expect("opened");
@@ -299,7 +299,7 @@ async fn a_log_of_an_older_version_is_cut_only_where_nothing_follows() {
 }
 
 #[tokio::test]
-async fn a_power_cut_may_lose_the_beginning_of_a_new_file() {
+async fn log_opens_after_losing_start_of_newest_file() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut log = LogStore::open(folder.path(), false, 4_000).expect("opened");
     append(&mut log, (0..5).map(entry).collect()).await;
@@ -315,7 +315,7 @@ async fn a_power_cut_may_lose_the_beginning_of_a_new_file() {
     assert!((5..70).contains(&entries.len()), "{} entries", entries.len());
     log.close().expect("closed");
 
-    // That the newer file had any content proves that the older one was whole.
+    // A non-empty newer file proves that the older file was fully synced.
     fs::write(&newest, [0; 100]).expect("written");
     let older = file(folder.path());
     let bytes = fs::read(&older).expect("read");
@@ -327,7 +327,7 @@ async fn a_power_cut_may_lose_the_beginning_of_a_new_file() {
 }
 
 #[tokio::test]
-async fn what_a_killed_process_has_written_is_synced_before_it_counts() {
+async fn prepare_syncs_the_newest_file() {
     let cut = cut().await;
     let folder = cut.name.parent().expect("a folder");
     let newest = fs::metadata(&cut.name).expect("there").ino();
@@ -344,14 +344,14 @@ async fn what_a_killed_process_has_written_is_synced_before_it_counts() {
 }
 
 #[tokio::test]
-async fn entries_of_two_isolated_leaders_in_a_row_can_be_read() {
+async fn entries_stay_readable_after_term_goes_back() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut log = LogStore::open(folder.path(), false, 1_000).expect("opened");
     append(&mut log, (0..=2).map(|index| large(1, index)).collect()).await;
     append(&mut log, (3..=6).map(|index| large(5, index)).collect()).await;
     log.close().expect("closed");
 
-    // The leader of term 5 was cut off. The next one has entries of term 4, from one that was cut off before.
+    // The leader of term 5 was partitioned. Its successor has entries from an earlier partitioned leader, of term 4.
     let mut log = LogStore::open(folder.path(), true, FILE_BYTES).expect("opened");
     log.truncate_after(Some(large(1, 2).log_id)).await.expect("truncated");
     append(&mut log, (3..=14).map(|index| large(4, index)).collect()).await;
@@ -361,7 +361,7 @@ async fn entries_of_two_isolated_leaders_in_a_row_can_be_read() {
     assert!(log.limited_get_log_entries(2, 15).await.expect("read") == expected[2..3]);
     log.close().expect("closed");
 
-    // After a restart too, and in the files after that.
+    // The entries stay readable after a restart and after file rotation.
     let mut log = LogStore::open(folder.path(), true, 1_000).expect("opened");
     assert!(log.try_get_log_entries(0..15).await.expect("read") == expected);
     assert!(log.shared.lock().keeps_tail());
@@ -375,7 +375,7 @@ async fn entries_of_two_isolated_leaders_in_a_row_can_be_read() {
 }
 
 #[tokio::test]
-async fn a_power_cut_may_bring_back_some_of_the_purged_files_while_new_ones_are_made() {
+async fn log_opens_after_purged_files_reappear() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut log = LogStore::open(folder.path(), false, 300).expect("opened");
     for index in 0..=30 {
@@ -394,7 +394,7 @@ async fn a_power_cut_may_bring_back_some_of_the_purged_files_while_new_ones_are_
     for file in purged.into_iter().step_by(2) {
         fs::copy(copy.path().join(file.file_name().expect("a name")), file).expect("copied");
     }
-    // Nothing was written into the two newest files yet, nor all of what belongs in front of them.
+    // The two newest files are still empty, and the data before them is incomplete.
     for name in ["r-09_000_000_000_000_000_000.wal", "r-09_000_000_000_000_000_500.wal"] {
         fs::write(folder.path().join(name), []).expect("written");
     }

@@ -64,10 +64,10 @@ pub(in crate::raft) struct GroupCommit {
     kept: KeptTail,
     /// How long flushes take.
     pub(in crate::raft) pace: DiskPace,
-    /// Why nothing can be made durable any more: earlier writes may be incomplete on disk.
+    /// The first write failure. Nothing is acknowledged after it, because earlier writes may be incomplete on disk.
     failure: Arc<OnceLock<String>>,
     done: mpsc::UnboundedSender<FlushOutcome>,
-    /// In a simulation, what takes the place of the disk.
+    /// The simulated disk, if any.
     pub(in crate::raft) machine: Option<Arc<dyn Machine>>,
 }
 
@@ -85,7 +85,7 @@ impl std::fmt::Debug for Waiting {
 pub(in crate::raft) type FlushOutcome = Result<(), String>;
 
 impl GroupCommit {
-    /// For a log in whose files everything is synced.
+    /// All files of `log` must already be synced.
     pub(in crate::raft) fn new(
         log: raft_log::RaftLog<LogTypes>,
         kept: KeptTail,
@@ -110,11 +110,10 @@ impl GroupCommit {
         self.log.as_ref().ok_or_else(closed)
     }
 
-    /// The log, to write a record to it.
+    /// Returns the log for writing a record.
     ///
-    /// The first record of a flush is a *mark*, a checkpoint with a note: where one is in a file, everything before it
-    /// was synced. The next start needs this to tell an unfinished write from damage (see
-    /// [`torn_tail`](super::torn_tail)).
+    /// Each flush starts with a *mark*: a checkpoint record that proves that everything before it was synced. Startup
+    /// uses marks to distinguish a torn write from corruption (see [`torn_tail`](super::torn_tail)).
     pub(in crate::raft) fn writer(&mut self) -> io::Result<&mut raft_log::RaftLog<LogTypes>> {
         let log = self.log.as_mut().ok_or_else(closed)?;
         if self.mark_is_due {
@@ -124,7 +123,7 @@ impl GroupCommit {
         Ok(log)
     }
 
-    /// Reads the entries from the index `from` to before `to`, until they have `bytes_max` bytes.
+    /// Reads the entries in `from..to`, and stops once their size reaches `bytes_max`.
     pub(in crate::raft) fn read(&self, from: u64, to: u64, bytes_max: u64) -> io::Result<Vec<Entry>> {
         let (mut entries, mut bytes) = (Vec::new(), 0);
         if from >= to {
@@ -149,7 +148,6 @@ impl GroupCommit {
         self.kept.is_active()
     }
 
-    /// Appends entries.
     pub(in crate::raft) fn append(&mut self, entries: Vec<(StoredLogId, StoredPayload)>) -> io::Result<()> {
         self.bytes_written += entries.iter().map(|(_, payload)| payload.size).sum::<u64>();
         let kept = self.kept.is_active().then(|| entries.clone());
@@ -188,7 +186,7 @@ impl GroupCommit {
         if self.in_flight { Ok(()) } else { self.start_flush() }
     }
 
-    /// Notes that a flush has ended, and starts the next one if callbacks wait.
+    /// Records that a flush has ended, and starts the next one if callbacks wait.
     pub(in crate::raft) fn flush_ended(&mut self) -> io::Result<()> {
         self.in_flight = false;
         if let Some(log) = &self.log {
@@ -206,7 +204,7 @@ impl GroupCommit {
         self.fail_waiting(reason);
     }
 
-    /// Why nothing can be made durable any more; `None` if nothing has failed.
+    /// The write failure that stopped the log, if any.
     pub(in crate::raft) fn failure(&self) -> Option<String> {
         self.failure.get().cloned()
     }
@@ -242,7 +240,7 @@ fn closed() -> io::Error {
     io::Error::other("the log is closed")
 }
 
-/// What the flush thread calls when a flush has ended.
+/// The callback that the flush thread runs after a flush.
 #[derive(Debug)]
 pub(in crate::raft) struct FlushReport {
     covered: Waiting,
@@ -290,7 +288,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn after_a_failure_everybody_is_told_and_nobody_waits() {
+    async fn flush_failure_reaches_every_callback() {
         let folder = tempfile::tempdir().expect("a folder");
         let config = raft_log::Config::new(folder.path().to_str().expect("plain text"));
         let log = raft_log::RaftLog::<LogTypes>::open(Arc::new(config)).expect("opened");

@@ -1,9 +1,9 @@
 //! The log's last entries after a truncation, kept in memory while raft-log may be unable to read them.
 //!
-//! raft-log reads entries from its older files, and holds those of the newest one in a cache. From this cache it drops
-//! what has a log id up to the last one of the older files. That is right as long as log ids grow from file to file.
-//! They do not when a leader's entries are replaced by those of an earlier term, as after two leaders in a row that
-//! were cut off: then entries of the newest file are dropped that can be read nowhere else.
+//! raft-log reads entries from its older files, and holds those of the newest one in a cache. It may evict any entry up
+//! to the last log id of the older files, which assumes that log ids increase from file to file. The assumption fails
+//! when entries are replaced by those of an earlier term, for example after two partitioned leaders in a row. raft-log
+//! then evicts entries that it cannot read back.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +16,13 @@ use super::codec::{StoredLogId, StoredPayload};
 pub(in crate::raft) struct KeptTail {
     /// Whether the log was truncated, so that entries are kept.
     active: bool,
-    /// The newest file when it was truncated, once that is known.
+    /// The file that was open at the truncation, once known.
     file: Option<ChunkId>,
     entries: BTreeMap<u64, (StoredLogId, StoredPayload)>,
 }
 
 impl KeptTail {
-    /// The entries from `index` on were removed from the log: keeps those that follow.
+    /// Drops the entries from `index` on, and starts keeping newly appended entries.
     pub(in crate::raft) fn truncate(&mut self, index: u64) {
         self.active = true;
         self.file = None;
@@ -34,7 +34,7 @@ impl KeptTail {
         self.active
     }
 
-    /// Notes entries that were appended.
+    /// Records entries that were appended.
     pub(in crate::raft) fn append(&mut self, entries: impl IntoIterator<Item = (StoredLogId, StoredPayload)>) {
         if self.active {
             let indexed = entries.into_iter().map(|entry| (entry.0.0.index, entry));
@@ -42,29 +42,30 @@ impl KeptTail {
         }
     }
 
-    /// Notes that the log was purged up to `last`.
+    /// Records that the log was purged up to `last`.
     pub(in crate::raft) fn purge(&mut self, last: &StoredLogId) {
         self.entries = self.entries.split_off(&(last.0.index + 1));
     }
 
-    /// The index from which on all entries are kept; `u64::MAX` if there are none.
+    /// The index of the first kept entry; `u64::MAX` if there is none.
     pub(in crate::raft) fn first_index(&self) -> u64 {
         self.entries.first_key_value().map_or(u64::MAX, |(index, _)| *index)
     }
 
-    /// The kept entries from the index `from` to before `to`, which is not less.
+    /// Returns the kept entries in `from..to`. Requires `from <= to`.
     pub(in crate::raft) fn read(&self, from: u64, to: u64) -> impl Iterator<Item = (StoredLogId, StoredPayload)> + '_ {
         self.entries.range(from..to).map(|(_, entry)| entry.clone())
     }
 
-    /// Drops the entries once raft-log can read them: when a file has ended after the truncation, and was synced.
+    /// Drops the entries once raft-log can read them, which is after it has closed and synced a file since the
+    /// truncation.
     pub(in crate::raft) fn release_if_readable(&mut self, log: &RaftLog<impl Types>) {
         if !self.active {
             return;
         }
         let stat = log.stat();
         let truncated_in = *self.file.get_or_insert(stat.open_chunk.chunk_id);
-        // From then on the cache drops only what is in such a file: log ids grow from there.
+        // Eviction is safe once its bound comes from a file closed after the truncation: later log ids only increase.
         let droppable = stat.payload_cache_last_evictable.as_ref();
         let mut ended = stat.closed_chunks.iter().filter(|file| file.chunk_id >= truncated_in);
         if ended.any(|file| file.log_state.last() == droppable) {

@@ -4,8 +4,8 @@
 //! only fills a buffer; raft-log's flush thread writes it to disk and syncs (see [`flush`]). Entries
 //! of the newest file are read from memory, older ones from the page cache.
 //!
-//! Damage is not repaired: it is an error that stops the node. What a crash left unfinished at the end was never
-//! acknowledged and is cut off; [`torn_tail`] tells the two apart.
+//! Damage is not repaired: it is an error that stops the node. A torn write at the end was never acknowledged and is
+//! truncated; [`torn_tail`] tells the two apart.
 
 pub(in crate::raft) mod codec;
 #[cfg(test)]
@@ -50,12 +50,12 @@ use crate::{
     util::{open_files, task::spawn},
 };
 
-/// About how many bytes of entries are read at once; one entry may be larger.
+/// Soft limit on the size of one read, in bytes. A single entry may exceed it.
 const READ_BYTES_MAX: u64 = 1024 * 1024;
 
-/// The size of a log file, in bytes, at which the next one is started. Starting a file delays the current write. So
-/// does a large file when it is full: raft-log keeps the newest file's entries in memory and then frees them at once.
-/// For 64 MiB of small entries that takes 100 ms, half of the followers' election timeout.
+/// The size in bytes at which the log rotates to a new file. Each rotation delays a write, but larger files stall
+/// longer, because raft-log frees all of a file's cached entries at once. For 64 MiB of small entries that takes 100
+/// ms, half the election timeout.
 pub(in crate::raft) const FILE_BYTES: usize = 16 * 1024 * 1024;
 
 /// The log store. Clones share one log.
@@ -80,7 +80,7 @@ impl LogStore {
         let removed = std::panic::catch_unwind(|| remove_purged(folder)).map_err(panicked)?;
         removed.map_err(|error| StorageError::io("read", folder, &error))?;
         if is_empty && must_exist {
-            // Checked before anything is created: the next start must refuse it as well.
+            // Check before creating any file, so that the next start fails too.
             return Err(garbled(folder, "the log is gone"));
         }
         let opened = std::panic::catch_unwind(|| raft_log::RaftLog::<LogTypes>::open(config)).map_err(panicked)?;
@@ -96,7 +96,7 @@ impl LogStore {
         Ok(Self { shared })
     }
 
-    /// Lets a simulated machine say when something is durable.
+    /// Routes syncs through a simulated machine, if one is given.
     pub(in crate::raft) fn run_on(&self, machine: Option<Arc<dyn Machine>>) {
         self.shared.lock().machine = machine;
     }
@@ -118,12 +118,12 @@ impl LogStore {
         self.shared.lock().bytes_written
     }
 
-    /// How long the disk takes at present to make something durable.
+    /// The current flush latency.
     pub(in crate::raft) fn flush_time(&self) -> Duration {
         self.shared.lock().pace.flush_time(Instant::now())
     }
 
-    /// Why nothing can be made durable any more; `None` if nothing has failed.
+    /// The write failure that stopped the log, if any.
     pub(in crate::raft) fn failure(&self) -> Option<String> {
         self.shared.lock().failure()
     }
@@ -146,7 +146,7 @@ fn log_config(folder: &Path, file_bytes: usize) -> Result<raft_log::Config, Stor
     // `GroupCommit` already batches writes: waiting for more here would only cost time.
     config.wal.flush_batch_wait = Some(Duration::ZERO);
     config.wal.read_buffer_size = Some(1024 * 1024);
-    // `torn_tail` has cut off what may be cut off.
+    // `torn_tail` has already truncated any torn write.
     config.wal.truncate_incomplete_record = Some(false);
     config.log_cache_capacity = Some(8 * 1024 * 1024);
     config.log_cache_max_items = Some(16_384);
@@ -163,7 +163,8 @@ fn open_error(folder: &Path, error: &io::Error) -> StorageError {
     }
 }
 
-/// Names the damaged file if `detail` contains its number, else the folder. A lack of file descriptors is no damage.
+/// Builds a `Damaged` error for the file named in `detail`, or else for the directory. File descriptor exhaustion
+/// becomes an I/O error instead.
 fn garbled(folder: &Path, detail: &str) -> StorageError {
     if let Some(shortage) = open_files::shortage(detail) {
         return StorageError::io("open", folder, &shortage);
@@ -178,7 +179,7 @@ fn garbled(folder: &Path, detail: &str) -> StorageError {
     StorageError::Damaged { path: named.unwrap_or_else(|| folder.to_owned()), detail: detail.to_owned() }
 }
 
-/// Refuses a log whose oldest files are missing, which consecutive files alone do not show.
+/// Rejects a log whose oldest files are missing. A check for gaps between files cannot detect this.
 fn check_whole(folder: &Path, group: &GroupCommit) -> Result<(), StorageError> {
     let garbled = |error: io::Error| garbled(folder, &error.to_string());
     let state = group.log().map_err(garbled)?.log_state();
@@ -302,7 +303,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         durable.await.map_err(|_| io::Error::other("the log was closed before it was flushed"))?
     }
 
-    /// raft-log removes files only after it has flushed the record that says what was purged.
+    /// raft-log removes files only after it has flushed the purge record.
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         self.shared.lock().purge(&StoredLogId(log_id))
     }

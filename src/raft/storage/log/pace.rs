@@ -4,25 +4,25 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// For how long the slowest flush counts.
+/// How long the slowest flush is remembered.
 const MEMORY: Duration = Duration::from_secs(10);
 
-/// The times of the last flushes.
+/// Tracks recent flush latency.
 #[derive(Debug, Default)]
 pub(in crate::raft) struct DiskPace {
-    /// When the flush began that runs now.
+    /// Start time of the current flush.
     begun: Option<Instant>,
-    /// The slowest flush lately, and when it ended.
+    /// Duration and end time of the slowest recent flush.
     slowest: Option<(Duration, Instant)>,
 }
 
 impl DiskPace {
-    /// A flush begins.
+    /// Records the start of a flush.
     pub(in crate::raft) fn begin(&mut self, now: Instant) {
         self.begun = Some(now);
     }
 
-    /// It has ended. Returns how long it took.
+    /// Records the end of a flush, and returns its duration.
     pub(in crate::raft) fn end(&mut self, now: Instant) -> Option<Duration> {
         let took = now.saturating_duration_since(self.begun.take()?);
         let counts = |(slowest, then): &(Duration, Instant)| *slowest > took && now < *then + MEMORY;
@@ -32,8 +32,8 @@ impl DiskPace {
         Some(took)
     }
 
-    /// How long a flush takes at present: the slowest one of the last seconds, or the one that runs now if it takes
-    /// longer already. Without a flush since, the last one counts for ever.
+    /// The duration of the slowest recent flush, or of the running flush if that is longer. The value does not decay
+    /// while the log is idle.
     pub(in crate::raft) fn flush_time(&self, now: Instant) -> Duration {
         let running = self.begun.map(|begun| now.saturating_duration_since(begun));
         running.max(self.slowest.map(|(slowest, _)| slowest)).unwrap_or_default()
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_flush_counts_while_it_runs_and_for_some_seconds() {
+    fn slow_flush_is_remembered_for_ten_seconds() {
         let (start, ms) = (Instant::now(), Duration::from_millis);
         let mut pace = DiskPace::default();
         assert_eq!(pace.flush_time(start), ms(0));

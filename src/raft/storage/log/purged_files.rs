@@ -1,8 +1,8 @@
-//! Removes log files that a purge has removed before, if a power cut has brought some of them back.
+//! Deletes purged log files that have reappeared after a power failure.
 //!
-//! A purge removes the oldest files and then syncs the folder. Some file systems keep changes of names in any order, so
-//! that of the files 1, 2 and 3 only the second may be gone afterwards. raft-log takes this for damage. It is none if
-//! the log behind the gap says that everything before it was purged.
+//! A purge deletes the oldest files and then syncs the directory. Some file systems persist deletions in any order, so
+//! of files 1, 2 and 3 only file 2 may be gone. raft-log treats such a gap as corruption. The gap is harmless if the
+//! later files record that everything before them was purged.
 
 use std::{fs, io, path::Path};
 
@@ -15,13 +15,13 @@ use super::{
 };
 use crate::raft::storage::files::sync_folder;
 
-/// Removes the files before a gap, if all that was in them and in the gap is purged. Blocks.
+/// Deletes the files before a gap, if all entries up to the end of the gap were purged. Blocks.
 ///
-/// The last file may have been made before the one in front of it was written to its end: then there is a gap between
-/// them too, which is for [`torn_tail`](super::torn_tail). With any other gap nothing is removed.
+/// A gap can also precede the last file, which may be created before its predecessor is fully written.
+/// [`torn_tail`](super::torn_tail) handles that case. If there is any other gap, nothing is deleted.
 pub(in crate::raft) fn remove_purged(folder: &Path) -> io::Result<()> {
     let mut files = log_files(folder)?;
-    // New files are made ahead of what is written into them, and say nothing yet.
+    // Skip empty files at the end: raft-log creates a file before it writes to it.
     while let Some(file) = files.last()
         && fs::metadata(file)?.len() == 0
     {
@@ -48,12 +48,12 @@ fn follows(file: &Path, next: &Path) -> bool {
     end == first_byte(next)
 }
 
-/// The place of a file's first byte in the whole log, which is its name.
+/// The file's byte offset in the whole log, parsed from its name.
 fn first_byte(file: &Path) -> Option<u64> {
     raft_log::chunked_wal::Config::parse_chunk_file_name(file.file_name()?.to_str()?).ok()
 }
 
-/// Whether these files, which follow each other, say that everything before them was purged.
+/// Whether these consecutive files record that all earlier entries were purged.
 fn all_before_is_purged(files: &[impl AsRef<Path>]) -> io::Result<bool> {
     let (mut before, mut purged): (Option<Option<StoredLogId>>, Option<StoredLogId>) = (None, None);
     for file in files {
@@ -63,7 +63,7 @@ fn all_before_is_purged(files: &[impl AsRef<Path>]) -> io::Result<bool> {
             match record {
                 WALRecord::Checkpoint(state) => {
                     purged = purged.max(state.purged().cloned());
-                    // The first record of a file is the state of the log at its begin.
+                    // Each file starts with a checkpoint of the log state.
                     before.get_or_insert_with(|| state.last().cloned());
                 }
                 WALRecord::Action(RaftLogAction::PurgeUpto(last)) => purged = purged.max(Some(last)),

@@ -1,4 +1,4 @@
-//! Prepares the newest log file at start: cuts off what a power cut left unfinished, refuses damage, and syncs.
+//! Checks the newest log file at startup: truncates a torn write, rejects corruption, and syncs.
 //!
 //! ```text
 //! mark · record · record │ mark · record · recor0000000000│      a power cut: the last flush is cut off
@@ -7,21 +7,21 @@
 //! ```
 //! A flush writes records and then syncs them, and the next one begins only after that. Its first record is a *mark*
 //! (see [`GroupCommit::writer`](super::flush::GroupCommit::writer)). So a mark proves that everything before it in its
-//! file was synced, and a file with any content proves it for all older files. What nothing proves to be synced is the
-//! last flush alone. Nothing in it was acknowledged, unless its sync had just ended.
+//! file was synced, and a file with any content proves it for all older files. Only the last flush has no such proof.
+//! Nothing in it was acknowledged, unless its sync had just ended.
 //!
-//! **Assumed:** an append that was not synced may be missing on disk in any of its parts, and these then read as zeros
-//! or lie beyond the end of the file; a sector is written whole or not at all.
+//! **Assumed:** any part of an unsynced append may be missing on disk. Missing parts read as zeros or lie beyond the
+//! end of the file. Sector writes are atomic.
 //!
-//! **Cut off:** the log from the first record that is not whole, if the file ends in it or it has lost bytes that way,
-//! and no mark follows. If the sync had ended, the disk holds all parts, and no record looks like this.
+//! **Cut off:** everything from the first invalid record, if that record has such missing parts and no mark follows. A
+//! synced record never has missing parts.
 //!
-//! **Refused:** every other record that is not whole, as in older files: acknowledged entries may be gone. Files of
-//! older versions have no marks; there a record is cut off only if nothing but zeros follows.
+//! **Refused:** any other invalid record, including any in an older file, because acknowledged entries may be gone.
+//! Files of older versions have no marks; there a record is cut off only if nothing but zeros follows.
 //!
-//! After a `kill -9` the last flush may be in the system's cache alone. The node would count it as durable, so it is
-//! synced before anything is read. It is also written again: after a sync that failed, the system takes what is in its
-//! cache for saved, although the disk never got it.
+//! After a `kill -9` the last flush may be only in the page cache. The node would count it as durable, so it is synced
+//! before anything is read. It is also written again: after a failed sync, the kernel marks pages as clean although
+//! they never reached the disk.
 
 use std::{
     fs::{self, File},
@@ -43,10 +43,10 @@ pub(super) type Record = RaftLogRecord<LogTypes>;
 const MARK_START: [u8; 5] = [0, 0, 0, 5, 1];
 /// The unit in which a disk writes, in bytes.
 const SECTOR: usize = 512;
-/// More zeros in a row than a whole record has: a log id of zeros has 24, and a checksum begins with 4.
+/// A run of zeros this long cannot occur in a valid record: an all-zero log id has 24, and a checksum starts with 4.
 const LOST_ZEROS_MIN: usize = 32;
 
-/// What was found in the log's files.
+/// The result of scanning the log files.
 #[derive(Debug, Default)]
 pub(in crate::raft) struct Prepared {
     /// Whether there is no log yet.
@@ -64,7 +64,7 @@ pub(in crate::raft) fn prepare(
     sync: impl Fn(&File) -> io::Result<()>,
 ) -> Result<Prepared, StorageError> {
     let mut files = log_files(folder).map_err(|error| StorageError::io("read", folder, &error))?;
-    // A newer file whose first flush never ended. It was begun only after all older files were synced.
+    // A newer file whose first flush never completed. Its content proves that all older files were synced.
     let mut unfinished: Option<PathBuf> = None;
     while let Some(path) = files.pop() {
         let io = |error| StorageError::io("prepare", &path, &error);
@@ -98,15 +98,15 @@ pub(in crate::raft) fn prepare(
     Ok(Prepared { is_empty: true, kept: KeptTail::default() })
 }
 
-/// What remains of a file that was written last; `None` if it is damaged. Pure.
+/// Returns the newest file's bytes without any torn tail, or `None` if the file is corrupt. Pure.
 pub(in crate::raft) fn remains(bytes: &[u8]) -> Option<&[u8]> {
     let found = Scan::of(bytes);
     let is_damaged = found.broken.is_some_and(|broken| !is_torn(bytes, found.end, &broken, found.marked));
     (!is_damaged).then(|| &bytes[..found.end])
 }
 
-/// Empties a file, so that raft-log removes it. Not before the older files were found whole: nothing else proves that
-/// they should be.
+/// Empties a file, so that raft-log removes it. Verify the older files first: this file's content is the only proof
+/// that they were synced.
 fn empty(file: Option<&Path>, sync: impl Fn(&File) -> io::Result<()>) -> Result<(), StorageError> {
     let Some(path) = file else { return Ok(()) };
     let emptied = File::options().write(true).truncate(true).open(path).and_then(|file| sync(&file));
@@ -123,7 +123,7 @@ pub(super) fn log_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
             files.push(path);
         }
     }
-    // Their names are numbers of one length.
+    // The names are zero-padded numbers, so they sort numerically.
     files.sort();
     Ok(files)
 }
@@ -135,25 +135,25 @@ fn has_marks(file: Option<&PathBuf>) -> io::Result<bool> {
     })
 }
 
-/// The whole records at the beginning of a file.
+/// The result of scanning a file up to its first invalid record.
 #[derive(Debug, Default)]
 struct Scan {
-    /// Where they end.
+    /// End offset of the last valid record.
     end: usize,
-    /// Where the last mark begins; 0 without one.
+    /// Offset of the last mark, or 0 if there is none.
     last_mark: usize,
-    /// Whether the version that wrote them makes marks.
+    /// Whether the file contains marks. Older releases wrote none.
     marked: bool,
     kept: KeptTail,
-    /// The record after them, if there is one.
+    /// The first invalid record, if any.
     broken: Option<Broken>,
 }
 
-/// A record that is not whole.
+/// A record that cannot be decoded.
 #[derive(Debug)]
 struct Broken {
     error: io::Error,
-    /// How far it was read until the error showed.
+    /// The offset at which decoding failed.
     read_to: usize,
 }
 
@@ -196,10 +196,10 @@ fn is_mark(record: &Record) -> bool {
     matches!(record, WALRecord::Checkpoint(state) if state.user_data == Some(StoredNote))
 }
 
-/// Whether the record at `start` was being written when the power went, and not damaged later.
+/// Whether the record at `start` is a torn write, as opposed to later corruption.
 fn is_torn(bytes: &[u8], start: usize, broken: &Broken, marked: bool) -> bool {
     if broken.error.kind() == io::ErrorKind::UnexpectedEof {
-        // The length of an entry has a checksum of its own: the record really goes on behind the end of the file.
+        // An entry's length has its own checksum, so the record really does extend past the end of the file.
         return true;
     }
     if !has_lost_bytes(bytes, start, broken.read_to) {
@@ -212,12 +212,13 @@ fn is_torn(bytes: &[u8], start: usize, broken: &Broken, marked: bool) -> bool {
     content < broken.read_to
 }
 
-/// Whether a part of the record at `start`, which was read up to `read_to`, reads as if it had never reached the disk.
+/// Whether the record in `start..read_to` contains zeros that indicate unwritten data.
 fn has_lost_bytes(bytes: &[u8], start: usize, read_to: usize) -> bool {
     let mut from = start;
     while from < read_to {
         let zeros = bytes[from..].iter().take_while(|byte| **byte == 0).count();
-        // The sector in which this flush began has kept its older content. Every record begins with three zeros.
+        // If the flush's first sector was lost, zeros run to its end. Require over three: every record starts with
+        // three.
         let to_next_sector = SECTOR - start % SECTOR;
         let lost_sector = from == start && zeros >= to_next_sector && to_next_sector > 3;
         let lost_end = zeros > 0 && from + zeros == bytes.len() && !contradicts_checksum(&bytes[start..]);
@@ -229,8 +230,8 @@ fn has_lost_bytes(bytes: &[u8], start: usize, read_to: usize) -> bool {
     false
 }
 
-/// Whether a record has all its content, which does not fit its checksum even without the zeros at the end of that. One
-/// checksum in 256 ends in a zero.
+/// Whether a record is complete but fails its checksum, ignoring the checksum's trailing zeros. Such zeros alone do not
+/// prove a torn write, because one checksum in 256 ends in a zero.
 fn contradicts_checksum(record: &[u8]) -> bool {
     let Some((content, stored)) = record.split_last_chunk::<8>() else { return false };
     let computed = u64::from(crc32fast::hash(content)).to_be_bytes();

@@ -4,9 +4,9 @@
 //! RRSNAP01 · frame · frame · … · crc32 of everything before it
 //! frame = length in 4 bytes, then one encoded item: meta first, records, room snapshots, end last
 //! ```
-//! A file is written under a temporary name, synced and renamed; then its folder is synced. So a file
-//! whose name ends in `.snapshot` is complete, unless the disk has damaged it; the checksum shows that.
-//! Items are streamed: the whole snapshot is never in memory.
+//! A file is written under a temporary name, synced and renamed; then its directory is synced. So a file whose name
+//! ends in `.snapshot` is complete, unless the disk has damaged it; the checksum shows that. Items are streamed: the
+//! whole snapshot is never in memory.
 
 pub(in crate::raft) mod snapshot_file;
 
@@ -35,13 +35,13 @@ const MAGIC: &[u8; 8] = b"RRSNAP01";
 const FRAME_BYTES_MAX: u32 = 64 * 1024 * 1024;
 const SUFFIX: &str = "snapshot";
 
-/// A snapshot for openraft: what it covers, and its file.
+/// A snapshot for openraft: its metadata and its file.
 pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFile>;
 
 /// One part of a snapshot.
 #[derive(Debug, Serialize, Deserialize)]
 pub(in crate::raft) enum SnapshotItem {
-    /// What the snapshot covers; the first item.
+    /// The snapshot's metadata; always the first item.
     Meta(SnapshotMeta),
     /// A record of the registry.
     Record(Record),
@@ -56,18 +56,18 @@ pub(in crate::raft) enum SnapshotItem {
     End { items: u64 },
 }
 
-/// The folder of snapshots. Cheap to clone.
+/// The directory of snapshots. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct SnapshotFolder {
     path: PathBuf,
-    /// Why a snapshot could not be written, if that has happened.
+    /// The first disk error from writing a snapshot, if any.
     failure: Arc<OnceLock<String>>,
-    /// Held while one is put in its place: one that is received and one that is built may be complete at the same time.
+    /// Serializes the final rename: a received snapshot and a locally built one may complete at the same time.
     placing: Arc<Mutex<()>>,
 }
 
 impl SnapshotFolder {
-    /// Creates the folder if it is missing, and removes unfinished files that a crash left. Blocks.
+    /// Creates the directory if it is missing, and removes unfinished files that a crash left. Blocks.
     pub(in crate::raft) fn open(path: PathBuf) -> io::Result<Self> {
         create_folder_durably(&path)?;
         for entry in fs::read_dir(&path)? {
@@ -76,7 +76,7 @@ impl SnapshotFolder {
                 fs::remove_file(file)?;
             }
         }
-        // The process before may have been killed between a snapshot's new name and its sync.
+        // An earlier process may have died between renaming a snapshot and syncing the directory.
         sync_folder(&path)?;
         Ok(Self { path, failure: Arc::default(), placing: Arc::default() })
     }
@@ -128,12 +128,12 @@ impl SnapshotFolder {
         }
     }
 
-    /// Why a snapshot could not be written; `None` if that has not happened. openraft then stops the node.
+    /// The first disk error from writing a snapshot, if any. openraft stops the node after such an error.
     pub(in crate::raft) fn failure(&self) -> Option<String> {
         self.failure.get().cloned()
     }
 
-    /// Remembers an error of the disk, as the reason for which the node stops. Data that cannot be used is none.
+    /// Records a disk error as the reason why the node stops. Ignores `InvalidData`, which is not a disk failure.
     pub(in crate::raft) fn note_failure(&self, error: io::Error) -> io::Error {
         if error.kind() != io::ErrorKind::InvalidData {
             self.failure.get_or_init(|| error.to_string());
@@ -203,7 +203,7 @@ impl<W: Write> SnapshotWriter<W> {
         self.file.write_all(bytes)
     }
 
-    /// Writes the end, and returns the file, which is not synced yet.
+    /// Writes the `End` item and the checksum, and returns the file, which is not synced yet.
     pub(in crate::raft) fn end(mut self) -> io::Result<W> {
         self.push(&SnapshotItem::End { items: self.items })?;
         let checksum = self.checksum.finalize();
@@ -212,11 +212,11 @@ impl<W: Write> SnapshotWriter<W> {
     }
 }
 
-/// Gets the items that are read. Not generic, so that the reader is compiled only once.
+/// A callback for each item read. Not generic, so that the reader is compiled only once.
 pub(in crate::raft) type TakeItem<'a> = &'a mut dyn FnMut(SnapshotItem) -> io::Result<()>;
 
-/// Reads a snapshot from start to end, passes its records and room snapshots to `take`, and returns
-/// what it covers. Use what `take` got only if this succeeds: the checksum is checked last. Blocks.
+/// Reads a snapshot from start to end, passes its records and room snapshots to `take`, and returns its metadata. Use
+/// the items only if this succeeds: the checksum is checked last. Blocks.
 pub(in crate::raft) fn read_snapshot(file: &SnapshotFile, take: TakeItem<'_>) -> io::Result<SnapshotMeta> {
     read_items(&mut BufReader::new(file.reader()), take)
 }
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_newest_is_kept_and_it_reads_back() {
+    fn only_the_newest_snapshot_is_kept() {
         let (_directory, folder) = folder();
         write(&folder, 9);
         write(&folder, 10);
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_takes_no_snapshot_is_remembered_as_the_reason() {
+    fn full_disk_is_recorded_as_a_failure() {
         let (_directory, folder) = folder();
         let garbled = folder.write(&meta(9), |_| Err(invalid("a room is missing")));
         assert!(garbled.is_err() && folder.failure().is_none(), "the disk is not to blame");

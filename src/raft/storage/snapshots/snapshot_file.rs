@@ -32,7 +32,7 @@ struct Shared {
     path: PathBuf,
     file: File,
     length: u64,
-    /// Whether it was received and is not installed yet. Dropping its last clone removes it, unless it was renamed.
+    /// True for a received snapshot. Dropping the last clone deletes the file, unless installing has renamed it.
     temporary: bool,
     damaged: AtomicBool,
 }
@@ -61,22 +61,21 @@ impl SnapshotFile {
         Ok(Self { shared: Arc::new(Shared { path, file, length, temporary, damaged: AtomicBool::new(false) }) })
     }
 
-    /// Its path. The file may be gone from there: only the newest snapshot is kept.
+    /// The file's path. The file may have been deleted, because only the newest snapshot is kept.
     pub fn path(&self) -> &Path {
         &self.shared.path
     }
 
-    /// Its size in bytes.
+    /// The file size in bytes.
     pub fn length(&self) -> u64 {
         self.shared.length
     }
 
-    /// Marks it as damaged on the disk, so that a new snapshot is made.
+    /// Marks the file as damaged, which triggers a new snapshot.
     pub(in crate::raft) fn note_damage(&self) {
         self.shared.damaged.store(true, Ordering::Relaxed);
     }
 
-    /// Whether it was marked as damaged.
     pub(in crate::raft) fn is_damaged(&self) -> bool {
         self.shared.damaged.load(Ordering::Relaxed)
     }
@@ -191,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_crosses_in_chunks() {
+    fn snapshot_file_is_transferred_in_chunks() {
         let folder = tempfile::tempdir().expect("a folder");
         let bytes: Vec<u8> = (0..SNAPSHOT_CHUNK_BYTES + 10).map(|n| u8::try_from(n % 251).expect("small")).collect();
         let path = folder.path().join("sent");
@@ -215,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn too_few_and_too_many_bytes_are_refused_and_leave_no_file() {
+    fn wrong_length_is_rejected_and_leaves_no_file() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("got");
         let mut incoming = IncomingSnapshot::create(path.clone(), 3).expect("made");

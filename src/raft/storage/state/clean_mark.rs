@@ -1,8 +1,8 @@
 //! Marker of a clean shutdown; without it the store is rebuilt.
 //!
-//! It is a file next to the store: written after the store's files were synced, removed before the
-//! store is opened again. It holds the store's log index and a checksum of the registry, so that a
-//! record that the store has lost is noticed. If they do not match, the store is rebuilt too.
+//! The marker is a file next to the store: written after the store's files were synced, removed before the store is
+//! opened again. It holds the store's log index and a checksum of the registry, to detect lost records. If they do not
+//! match, the store is rebuilt too.
 
 use std::{fs, io, path::Path};
 
@@ -17,7 +17,7 @@ use crate::{
     registry::Registry,
 };
 
-/// The file's name in the data folder.
+/// The file's name in the data directory.
 const FILE: &str = "sled.clean";
 
 /// The content of the marker.
@@ -65,13 +65,13 @@ pub(in crate::raft) fn save(data_dir: &Path, mark: &CleanMark) -> io::Result<()>
     replace_durably(&data_dir.join(FILE), &encode(mark)?)
 }
 
-/// The bytes of the file.
+/// Encodes the marker, prefixed with a checksum.
 pub(in crate::raft) fn encode(mark: &CleanMark) -> io::Result<Vec<u8>> {
     let content = codec::encode(mark).map_err(io::Error::other)?;
     Ok([&crc32fast::hash(&content).to_be_bytes(), content.as_slice()].concat())
 }
 
-/// Reads the bytes of the file; `None` if they are damaged.
+/// Decodes a marker. Returns `None` if it is damaged.
 pub(in crate::raft) fn parse(bytes: &[u8]) -> Option<CleanMark> {
     let (checksum, content) = bytes.split_first_chunk::<4>()?;
     if u32::from_be_bytes(*checksum) != crc32fast::hash(content) {
@@ -86,7 +86,7 @@ mod tests {
     use crate::registry::{Command, Operation, RecordKind};
 
     #[test]
-    fn a_mark_counts_once_and_a_garbled_one_not_at_all() {
+    fn marker_is_single_use_and_ignored_if_corrupt() {
         let folder = tempfile::tempdir().expect("a folder");
         let leader_id = openraft::vote::leader_id_adv::LeaderId { term: 1, node_id: 2 };
         let mark = CleanMark::of(Some(LogId { leader_id, index: 5 }), &Registry::default());
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registry_that_lacks_a_record_is_another_one() {
+    fn missing_record_changes_the_marker() {
         let mut registry = Registry::default();
         let operation = Operation::AcquireLock { key: "key".to_owned(), ttl_ms: 1000 };
         registry.apply(&Command { time_ms: 5, id: None, operation });

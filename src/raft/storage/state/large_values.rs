@@ -1,8 +1,8 @@
 //! The values of a store that are too large for sled, each in a file of its own.
 //!
-//! sled writes a page of 16 values anew after every ten changes. It gives a page above 128 KiB a file, and deletes the
-//! file of the old page only after another megabyte of small writes, or never if the process ends first. Here a value
-//! is written once, and its space is free as soon as it is removed.
+//! sled rewrites a page of 16 values after every ten changes. It stores a page above 128 KiB in its own file, and
+//! deletes the file of the old page only after another megabyte of small writes, or never if the process ends first.
+//! Here a value is written once, and its space is free as soon as it is removed.
 //!
 //! The files are never synced. Like every value they are checked when the store is opened, which is then rebuilt if
 //! one is missing or damaged.
@@ -18,25 +18,25 @@ use sha2::{Digest, Sha256};
 
 use crate::util::private_files::{create_file, create_folder};
 
-/// The folder's name in the folder of a store.
+/// The name of the subdirectory within a store.
 pub(super) const FOLDER: &str = "values";
 
-/// A folder of files, named by the hashes of their keys. Every method blocks on the disk.
+/// A directory of files, named by the hashes of their keys. Every method blocks on the disk.
 pub(super) struct LargeValues {
     folder: PathBuf,
-    /// Held while a file is read, so that a thousand rooms that are restored at once take one file descriptor.
+    /// Serializes reads, so that restoring many rooms at once needs only one file descriptor.
     reading: Mutex<()>,
 }
 
 impl LargeValues {
-    /// Opens those of the store in `store_folder`.
+    /// Opens or creates the directory of large values in `store_folder`.
     pub(super) fn open(store_folder: &Path) -> io::Result<Self> {
         let folder = store_folder.join(FOLDER);
         create_folder(&folder)?;
         Ok(Self { folder, reading: Mutex::default() })
     }
 
-    /// Writes the value of a key that has none.
+    /// Writes a value. The key must not have one yet.
     pub(super) fn write(&self, key: &[u8], value: &[u8]) -> io::Result<()> {
         create_file(&self.path(key))?.write_all(value)
     }
@@ -57,7 +57,7 @@ impl LargeValues {
         Ok(bytes)
     }
 
-    /// Gives `other` a value too, and returns its size in bytes. That takes no space if the file system has hard links.
+    /// Hard-links a value into `other`, or copies it if linking fails. Returns its size in bytes.
     pub(super) fn share(&self, key: &[u8], other: &Self) -> io::Result<u64> {
         let (from, to) = (self.path(key), other.path(key));
         match fs::hard_link(&from, &to) {

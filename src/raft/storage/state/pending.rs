@@ -1,8 +1,8 @@
 //! Changes of the state machine that are not in the store yet.
 //!
-//! Of a changed record only the key is kept here. The record is read from the registry when it is
-//! written, so many changes of one record cost one write. Room snapshots are kept here until they
-//! are in the store; those that are dropped before that are never written.
+//! Only the key of a changed record is kept here. The record is read from the registry when it is written, so many
+//! changes of one record cost one write. Room snapshots are kept here until they are in the store; those that are
+//! dropped before that are never written.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -87,7 +87,7 @@ impl Pending {
         })
     }
 
-    /// Notes that the batch that was taken last is in the store.
+    /// Records that the batch that was taken last is in the store.
     pub(in crate::raft) fn mark_written(&mut self) {
         self.flushing = RoomBytesMap::default();
     }
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_dropped_in_time_are_never_written() {
+    fn snapshot_dropped_before_flush_is_not_written() {
         let mut pending = Pending::default();
         assert!(pending.note(vec![saved(1)]));
         assert!(!pending.note(vec![saved(2), dropped(1)]));
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_deleted_under_a_build() {
+    fn deletes_are_deferred_during_a_snapshot_build() {
         let mut pending = Pending::default();
         pending.note(vec![saved(1)]);
         pending.take();

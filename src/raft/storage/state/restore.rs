@@ -28,8 +28,9 @@ use crate::{
     util::private_files::create_folder,
 };
 
-/// The folder of the databases. Each has a numbered subfolder, because a new database is filled, from a Raft snapshot
-/// or from a wasteful one, while the older one is still read. They are not renamed, because files are opened by path.
+/// The parent directory of the databases. Each has a numbered subdirectory, because a snapshot install or a compaction
+/// fills a new database while the old one is still being read. The subdirectories are never renamed, because files are
+/// opened by path.
 const FOLDER: &str = "sled";
 /// The timeout for opening and scanning a database: with a damaged one sled may never finish.
 const OPEN_DEADLINE: Duration = Duration::from_mins(1);
@@ -75,7 +76,7 @@ pub(in crate::raft) fn restore(
 
 /// Creates an empty, temporary store next to the existing ones. Blocks.
 pub(in crate::raft) fn new_store(data_dir: &Path) -> io::Result<Store> {
-    // A snapshot may be installed while the writer begins a copy: each needs a number of its own.
+    // A snapshot install and a compaction may run concurrently, and must get different numbers.
     static NUMBERING: Mutex<()> = Mutex::new(());
     let folder = data_dir.join(FOLDER);
     let generation = {
@@ -198,7 +199,7 @@ pub(in crate::raft) struct Collected {
 }
 
 impl Collected {
-    /// Keeps a record, and the checksum of a room's snapshot.
+    /// Collects one item. For a room snapshot, keeps only the checksum.
     pub(in crate::raft) fn take(&mut self, item: SnapshotItem) {
         match item {
             SnapshotItem::Record(record) => self.records.push(record),

@@ -27,7 +27,7 @@ pub(in crate::raft) struct Core {
     pub(in crate::raft) applied: AppliedState,
     pub(in crate::raft) pending: Pending,
     pub(in crate::raft) store: Arc<Store>,
-    /// Why the store cannot be written any more: the node stops.
+    /// The store's write failure, if any. A failure stops the node.
     pub(in crate::raft) failure: Option<String>,
     /// Whether the node is stopping: further entries are applied after the next start.
     closed: bool,
@@ -36,7 +36,7 @@ pub(in crate::raft) struct Core {
 /// The outcome of applying one entry.
 #[derive(Debug, Default)]
 pub(in crate::raft) struct EntryApplied {
-    /// One for each of its commands.
+    /// One reply per command.
     pub(in crate::raft) replies: Vec<Reply>,
     pub(in crate::raft) changes: Vec<Change>,
     pub(in crate::raft) events: Vec<DistributedEvent>,
@@ -74,8 +74,8 @@ impl Core {
         Self { registry, applied, pending: Pending::default(), store: Arc::new(store), failure: None, closed: false }
     }
 
-    /// Goes on with another store. The build of a Raft snapshot may still read from the older one: its last user
-    /// removes it.
+    /// Switches to a new store. A Raft snapshot build may still be reading the old one, so it is deleted on its last
+    /// drop.
     pub(in crate::raft) fn replace_store(&mut self, store: Store) {
         store.set_temporary(false);
         self.store.set_temporary(true);
@@ -98,7 +98,7 @@ impl SharedRegistry {
         Self { core, writer, events }
     }
 
-    /// A copy of the registry as it is now, made in constant time. It does not change any more.
+    /// Returns a point-in-time copy of the registry, in constant time.
     pub fn view(&self) -> Registry {
         self.core.read().registry.clone()
     }
@@ -113,7 +113,7 @@ impl SharedRegistry {
         self.core.read().applied.last_applied
     }
 
-    /// Why the store cannot be written any more; `None` while it can.
+    /// The store's write failure, if any.
     pub(in crate::raft) fn failure(&self) -> Option<String> {
         self.core.read().failure.clone()
     }

@@ -1,9 +1,9 @@
 //! The state machine's records in a sled database, which can always be deleted and rebuilt.
 //!
-//! After a clean shutdown it saves the node the replay of its log. It also holds the room snapshots,
-//! which are not kept in memory. The source of truth is the newest Raft snapshot and the log after
-//! it. sled's `flush` is no fsync, and a damaged database may open and return wrong data. So it is
-//! opened only if [`super::clean_mark`] says that it is complete; otherwise it is deleted and rebuilt.
+//! After a clean shutdown the store avoids a log replay. It also holds the room snapshots, which are not kept in
+//! memory. The source of truth is the newest Raft snapshot and the log after it. sled's `flush` is not an fsync, and a
+//! damaged database may open and return wrong data. So it is opened only if [`super::clean_mark`] says that it is
+//! complete; otherwise it is deleted and rebuilt.
 //!
 //! All records share one tree, and the first byte of a key gives the kind. Every value begins with a checksum of its
 //! key and content. An empty value stands for one that is in [`super::large_values`].
@@ -43,9 +43,10 @@ const ROOM_BYTES: u8 = b'b';
 const CACHE_BYTES: u64 = 16 * 1024 * 1024;
 /// The number of changes after which sled's old pages are freed: each change leaves kilobytes of them.
 const CHANGES_PER_CLEANUP: usize = 64;
-/// The largest value that sled holds itself, in bytes: a full page of these stays below the 128 KiB of a page with a file.
+/// Maximum size of a value stored in sled, in bytes. Keeps a full page below 128 KiB, above which sled moves the page
+/// to its own file.
 const SMALL_BYTES_MAX: usize = 6 * 1024;
-/// What sled may take on the disk however little it holds, in bytes.
+/// Fixed allowance for sled's disk use, in bytes, before a store counts as wasteful.
 const SPARE_BYTES: u64 = 32 * 1024 * 1024;
 
 /// The last applied entry, and the cluster's membership at that entry.
@@ -131,7 +132,7 @@ impl Store {
 
     /// Opens the store in `folder`. Checks every item and passes it to `take`, in key order.
     pub(in crate::raft) fn open(folder: &Path, mut take: impl FnMut(StoredItem)) -> io::Result<Self> {
-        // sled's flusher would sync the file twice a second, beside the log. Writes reuse old space without it.
+        // Disable sled's flusher, whose two syncs a second would compete with the log. sled reuses space without it.
         let config = sled::Config::new().path(folder).cache_capacity(CACHE_BYTES).flush_every_ms(None);
         let database = config.open().map_err(sled_error)?;
         let large_values = LargeValues::open(folder)?;
@@ -176,12 +177,12 @@ impl Store {
         }
     }
 
-    /// The size of its keys and values in bytes. Does not block.
+    /// Total size of the keys and values in bytes. Does not block.
     pub(in crate::raft) fn live_bytes(&self) -> u64 {
         self.small_bytes.load(Ordering::Relaxed) + self.large_bytes.load(Ordering::Relaxed)
     }
 
-    /// Whether sled takes so much more of the disk than it needs that a [copy](Self::copy_to) is worth its cost.
+    /// Whether sled wastes enough disk space to justify a [copy](Self::copy_to).
     pub(in crate::raft) fn is_wasteful(&self) -> io::Result<bool> {
         let taken = self.with(|database| database.size_on_disk().map_err(sled_error))?;
         Ok(taken > self.small_bytes.load(Ordering::Relaxed) * 5 / 2 + SPARE_BYTES)
@@ -212,12 +213,13 @@ impl Store {
         sync_tree(&self.folder, large_values::FOLDER)
     }
 
-    /// The folder of a temporary store is removed when its last user drops it.
+    /// The directory of a temporary store is removed when its last user drops it.
     pub(in crate::raft) fn set_temporary(&self, is_temporary: bool) {
         self.is_temporary.store(is_temporary, Ordering::Relaxed);
     }
 
-    /// Replaces or removes a value. Readers may miss it meanwhile: they read only room snapshots, which never change.
+    /// Replaces or removes a value, not atomically. This is safe because readers read only room snapshots, which never
+    /// change.
     fn set(&self, key: &[u8], value: Option<&[u8]>) -> io::Result<()> {
         let large = value.filter(|value| value.len() > SMALL_BYTES_MAX);
         let small = if large.is_some() { Some(&[][..]) } else { value };
@@ -263,10 +265,10 @@ impl Drop for Store {
     }
 }
 
-/// Frees the copies of pages that changes have replaced; `count` numbers the changes of one write. sled leaves that to
-/// crossbeam-epoch, which by itself frees too few of them: under load a node would take gigabytes.
+/// Frees sled's replaced pages periodically; `count` is the index of the change within a write. sled relies on
+/// crossbeam-epoch, which frees them too slowly: under load a node would use gigabytes.
 fn free_old_pages(count: usize) {
-    // Each change leaves some four copies, and one round frees 512 of them.
+    // Each change leaves about four page copies, and one flush frees 512.
     if count.is_multiple_of(CHANGES_PER_CLEANUP) {
         crossbeam_epoch::pin().flush();
     }
@@ -346,7 +348,7 @@ fn damaged(problem: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::
 
 fn sled_error(error: sled::Error) -> io::Error {
     match error {
-        // The system's error has become a dump for programmers by now; its kind still says it in words.
+        // sled has replaced the OS message with debug output, so use the error kind for a readable message.
         sled::Error::Io(error) if error.kind() != io::ErrorKind::Other => {
             shortage(&error.to_string()).unwrap_or_else(|| error.kind().into())
         }
@@ -361,7 +363,7 @@ mod tests {
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn large_batches_leave_no_memory_behind() {
+    fn large_batches_use_bounded_memory() {
         let resident_kib = || {
             let status = std::fs::read_to_string("/proc/self/status").expect("a status");
             let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("a line");
@@ -386,7 +388,7 @@ mod tests {
         RoomId::new("arena-1").expect("an id")
     }
 
-    /// Closes a store, and returns what it has when it is opened again.
+    /// Closes and reopens a store, and lists its items.
     fn reopened(store: &Store) -> io::Result<(Store, Vec<String>)> {
         store.close().expect("closed");
         let mut found = Vec::new();
@@ -402,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_there_again_and_a_wrong_checksum_is_refused() {
+    fn items_persist_and_bad_checksums_are_rejected() {
         let folder = tempfile::tempdir().expect("a folder");
         let store = Store::create(folder.path()).expect("created");
         let mut batch = StoreBatch::default();
@@ -423,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_value_that_a_power_cut_has_shortened_or_removed_is_noticed() {
+    fn truncated_or_missing_value_file_is_detected() {
         let damages: [fn(&Path) -> io::Result<()>; 2] =
             [|file| File::options().write(true).open(file)?.set_len(4096), |file| std::fs::remove_file(file)];
         for damage in damages {

@@ -1,4 +1,4 @@
-//! The whole state at one moment, to be written elsewhere while the state machine goes on.
+//! A point-in-time view of the state, which can be written out while the state machine keeps running.
 
 use std::{
     io::{self, Write},
@@ -28,7 +28,7 @@ pub(in crate::raft) struct StateView {
     _build: BuildGuard,
 }
 
-/// While it exists, room snapshots stay in the store.
+/// Prevents room snapshots from being deleted from the store until dropped.
 #[derive(Debug)]
 struct BuildGuard(SharedRegistry);
 
@@ -39,13 +39,13 @@ impl Drop for BuildGuard {
 }
 
 impl StateView {
-    /// The state as it is now.
+    /// Captures the current state.
     pub(in crate::raft) fn new(shared: &SharedRegistry) -> Self {
         let (registry, applied, in_memory, store) = shared.begin_build();
         Self { registry, applied, in_memory, store, _build: BuildGuard(shared.clone()) }
     }
 
-    /// What it covers.
+    /// The Raft snapshot metadata for this view.
     pub(in crate::raft) fn meta(&self) -> SnapshotMeta {
         SnapshotMeta { last_log_id: self.applied.last_applied, last_membership: self.applied.membership.clone() }
     }

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::util::{open_files::shortage, task::spawn, threads};
 
-/// How long a change waits for others, to be written in one batch with them.
+/// How long changes are batched before a write.
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// Starts the writer on the current runtime; it ends on [`Order::Stop`], or when all senders are dropped.
@@ -41,7 +41,7 @@ async fn run(core: Arc<RwLock<Core>>, data_dir: Arc<Path>, mut inbox: mpsc::Unbo
         let (changed, data_dir) = (Arc::clone(&core), Arc::clone(&data_dir));
         let work = move || {
             write_pending(&changed)?;
-            // Without a file descriptor it is tried again after the next write.
+            // If file descriptors have run out, retry the compaction after the next write.
             compact(&changed, &data_dir).or_else(|error| shortage(&error.to_string()).map(drop).ok_or(error))
         };
         let written = threads::blocking(move || std::panic::catch_unwind(std::panic::AssertUnwindSafe(work)));
