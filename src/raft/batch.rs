@@ -22,24 +22,24 @@ pub struct Proposal {
 }
 
 impl Proposal {
-    /// Encodes an operation, without an author.
+    /// Encodes an operation, without a command id.
     ///
     /// # Errors
-    /// [`CodecError::Unencodable`] where it cannot be encoded.
+    /// [`CodecError::Unencodable`] if it cannot be encoded.
     pub fn new(operation: &Operation) -> Result<Self, CodecError> {
         Ok(Self { id: None, operation: codec::encode(operation)?.into() })
     }
 
-    /// The same operation with its author.
+    /// Sets the command id.
     #[must_use]
     pub fn by(self, id: CommandId) -> Self {
         Self { id: Some(id), ..self }
     }
 
-    /// Reads the operation as every node will.
+    /// Checks that the operation can be decoded.
     ///
     /// # Errors
-    /// A [`CodecError`] where it contains what can be written but not read, such as JSON that is nested too deep.
+    /// A [`CodecError`] if a value encodes but does not decode, such as deeply nested JSON.
     pub(super) fn check_readable(&self) -> Result<(), CodecError> {
         codec::decode::<Operation>(&self.operation).map(drop)
     }
@@ -56,7 +56,7 @@ impl Proposal {
     }
 }
 
-/// Encoded commands in order, all with the same time. Cheap to clone.
+/// A sequence of encoded commands with one timestamp. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Batch {
     time_ms: u64,
@@ -75,13 +75,13 @@ impl Batch {
     /// Puts proposals into one batch. Its time is 0 until [`at`](Self::at) sets it.
     ///
     /// # Errors
-    /// [`CodecError::Unencodable`] where they cannot be encoded.
+    /// [`CodecError::Unencodable`] if they cannot be encoded.
     pub fn new<'a>(proposals: impl IntoIterator<Item = &'a Proposal>) -> Result<Self, CodecError> {
         let proposals: Vec<&Proposal> = proposals.into_iter().collect();
         Ok(Self { time_ms: 0, proposals: codec::encode(&proposals)?.into() })
     }
 
-    /// The same batch with its cluster time, in milliseconds.
+    /// Sets the batch's cluster time, in milliseconds.
     #[must_use]
     pub fn at(self, time_ms: u64) -> Self {
         Self { time_ms, ..self }
@@ -90,7 +90,7 @@ impl Batch {
     /// Decodes the commands.
     ///
     /// # Errors
-    /// A [`CodecError`] where the bytes are damaged or this program does not know an operation.
+    /// A [`CodecError`] if the bytes are damaged or this program does not know an operation.
     pub fn commands(&self) -> Result<Vec<Command>, CodecError> {
         let command = |proposal: BorrowedProposal<'_>| {
             let operation = codec::decode(proposal.operation)?;
@@ -100,7 +100,7 @@ impl Batch {
     }
 }
 
-/// Short, for logs: the size and the time.
+/// Shows only the size and the timestamp, for logs.
 impl fmt::Display for Batch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes of commands at {} ms", self.proposals.len(), self.time_ms)
@@ -119,7 +119,7 @@ mod tests {
     use crate::registry::ProposerId;
 
     #[test]
-    fn commands_survive_in_order_and_garbage_is_an_error() {
+    fn batch_round_trips_and_garbage_is_rejected() {
         let gate = Operation::AcquireLock { key: "gate".to_owned(), ttl_ms: 5 };
         let id = CommandId { proposer: ProposerId { node: 7, incarnation: 1 }, serial: 3, settled_below: 2 };
         let proposals =

@@ -1,4 +1,4 @@
-//! The settings of one node of the cluster, and their checks.
+//! Configuration of a Raft node, and its validation.
 //!
 //! Pure: it resolves no names and opens no files. Each error names the flag and says how to fix it.
 
@@ -14,36 +14,37 @@ pub(super) const DEFAULT_LEASE: Duration = Duration::from_millis(1200);
 pub struct RaftConfig {
     /// The unique name of the game server that runs in this node.
     pub server_id: ServerId,
-    /// The address on which it listens for its peers (QUIC, UDP). Port 0 takes a free port. Default 127.0.0.1:7400.
+    /// The listen address for peer connections (QUIC, UDP). Port 0 picks a free port. Default 127.0.0.1:7400.
     pub listen: SocketAddr,
     /// The address that peers connect to, `host:port`. Default: `listen`, which must not be `0.0.0.0` or `[::]` then.
     pub advertise: Option<String>,
-    /// Addresses of the other nodes, `host:port`; its own may be among them, and a name may stand for several nodes.
-    /// Empty: a cluster of one node.
+    /// Addresses of the other nodes, as `host:port`. The list may include this node, and a host name may resolve to
+    /// several nodes. An empty list creates a single-node cluster.
     pub peers: Vec<String>,
-    /// How many new nodes, this one included, must be there before they form the cluster: at least a majority of those
-    /// listed. Default: the peers and itself, each node counted once. Set it if a name stands for several nodes.
+    /// The number of new nodes, including this one, required to form the cluster. Must be at least a majority of the
+    /// listed nodes. Defaults to the number of distinct peers plus this node. Set it if a host name resolves to several
+    /// nodes.
     pub bootstrap_expect: Option<usize>,
-    /// The folder of this node's data.
+    /// This node's data directory.
     pub data_dir: PathBuf,
     /// How nodes authenticate each other.
     pub security: ClusterSecurity,
     /// The timeouts and intervals of Raft.
     pub timing: RaftTiming,
     /// The lease of a server: 500 ms to 5 minutes, at least 4 × `heartbeat` and 2 × `election_max`. Default 1,200 ms.
-    /// The default grows by eight round trips to the farthest member if that is over 25 ms away; any other value is fixed.
-    /// What the leader is set to holds for the whole cluster, so it may be changed while nodes restart one by one.
+    /// The default grows by eight round trips to the farthest member if that is over 25 ms away; any other value is
+    /// fixed. The leader's setting applies to the whole cluster, so a rolling restart can change it.
     pub lease: Duration,
     /// The maximum number of voters: odd, from 1 to 9. Further nodes are learners. Default 5.
     pub voters_max: usize,
     /// How long a voter may be silent before a learner that has caught up replaces it: 2 s to a day. Default 30 s.
     pub voter_silence_max: Duration,
-    /// How long a member may be silent before it is removed, as long as a majority lives: 2 s to 30 days. Default one
-    /// day. It keeps its data, and joins again by itself when it comes back.
+    /// How long a member may be silent before it is removed, provided a majority is alive: 2 s to 30 days. Default one
+    /// day. A removed node keeps its data, and rejoins automatically when it comes back.
     pub member_silence_max: Duration,
-    /// When Raft snapshots are made, and how large a room's snapshot may be.
+    /// Thresholds for Raft snapshots, and the size limit of room snapshots.
     pub snapshots: SnapshotLimits,
-    /// What takes the place of this machine's network and disk, in a simulation. Default none.
+    /// A simulated network and disk to use instead of the real ones. Default `None`.
     #[doc(hidden)]
     pub machine: Option<Arc<dyn Machine>>,
 }
@@ -57,19 +58,20 @@ pub struct RaftConfig {
 pub struct RaftTiming {
     /// Time between a leader's heartbeats: 10 ms to 5 s. Default 100 ms.
     pub heartbeat: Duration,
-    /// The shortest wait before an election, longer than `heartbeat`. Default 200 ms.
+    /// Minimum election timeout; must exceed `heartbeat`. Default 200 ms.
     pub election_min: Duration,
-    /// The longest wait before an election, at least 20 ms longer; also how long a voter refuses candidates after it
-    /// has heard a leader. Default 250 ms.
+    /// Maximum election timeout, at least 20 ms above `election_min`. A voter also rejects candidates for this long
+    /// after a message from the leader. Default 250 ms.
     pub election_max: Duration,
-    /// How long a peer may take for the next part of a Raft snapshot, and to install it: 5 s to 1 h. Default 60 s.
+    /// Timeout for sending each chunk of a Raft snapshot, and for installing it: 5 s to 1 h. Default 60 s.
     pub install_snapshot: Duration,
-    /// How long a peer may take to answer a request: 100 ms to 60 s. Default 2 s.
+    /// Timeout for a request to a peer: 100 ms to 60 s. Default 2 s.
     pub request: Duration,
 }
 
 impl RaftTiming {
-    /// How long a leader may get no answer from a quorum before it counts as cut off: several heartbeats and elections.
+    /// Time without a quorum response after which a leader counts as partitioned. Spans several heartbeat intervals and
+    /// election timeouts.
     pub(super) fn quorum_silence(&self) -> Duration {
         Duration::from_secs(1).max(self.heartbeat * 4).max(self.election_max * 2)
     }
@@ -87,16 +89,16 @@ impl Default for RaftTiming {
     }
 }
 
-/// When Raft snapshots are made, and how large a room's snapshot may be.
+/// Thresholds for Raft snapshots, and the size limit of room snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotLimits {
     /// A new Raft snapshot is made when the log has grown by this many bytes, or by the size of the last snapshot if
     /// that is more: 64 KiB to 16 GiB. Default 128 MiB.
     pub log_bytes: u64,
-    /// How many entries that a Raft snapshot covers stay in the log for nodes that lag: 0 to 10 million. Default
-    /// 100,000. Fewer where they take more than `log_bytes`.
+    /// The number of log entries kept behind a Raft snapshot for lagging nodes: 0 to 10 million. Default 100,000. Fewer
+    /// are kept if their size exceeds `log_bytes`.
     pub entries_kept: u64,
-    /// The largest snapshot of a room in bytes: 1 KiB to 16 MiB. Default 1 MiB.
+    /// Maximum size of a room snapshot in bytes: 1 KiB to 16 MiB. Default 1 MiB.
     pub room_bytes_max: usize,
 }
 
@@ -114,7 +116,7 @@ pub enum RaftConfigError {
     Address {
         /// The flag.
         flag: &'static str,
-        /// Its value.
+        /// The invalid address.
         address: String,
     },
     /// Peers could not connect to the address that this node would advertise.
@@ -129,25 +131,25 @@ pub enum RaftConfigError {
          cluster of one"
     )]
     OnlyItself,
-    /// Too few nodes: the others could form a second cluster.
+    /// `bootstrap_expect` is less than a majority, so the other nodes could form a second cluster.
     #[error(
         "--bootstrap-expect {expect} is no majority of the {listed} nodes listed, this one included: give \
          {majority} or more"
     )]
     NoMajority {
-        /// What was asked for.
+        /// The configured `bootstrap_expect`.
         expect: usize,
-        /// The nodes listed, itself included.
+        /// The number of listed nodes, including this one.
         listed: usize,
         /// The smallest number that is allowed.
         majority: usize,
     },
-    /// More nodes than are listed.
+    /// `bootstrap_expect` exceeds the number of listed nodes.
     #[error("--bootstrap-expect {expect} can never be met: --peers names {listed} nodes, this one included")]
     TooMany {
-        /// What was asked for.
+        /// The configured `bootstrap_expect`.
         expect: usize,
-        /// The nodes listed, itself included.
+        /// The number of listed nodes, including this one.
         listed: usize,
     },
     /// An even number of voters, or too many.
@@ -158,9 +160,9 @@ pub enum RaftConfigError {
     Range {
         /// The flag.
         flag: &'static str,
-        /// Its value.
+        /// The invalid value.
         value: String,
-        /// What is allowed.
+        /// The allowed range.
         range: String,
     },
 }
@@ -200,7 +202,7 @@ impl RaftConfig {
         self.check_snapshots()
     }
 
-    /// The address that peers connect to, as configured: with listen port 0 only the bound socket knows it.
+    /// The configured address that peers connect to. Listen port 0 is not replaced by the bound port.
     pub fn own_address(&self) -> String {
         self.advertise.clone().unwrap_or_else(|| self.listen.to_string())
     }
@@ -217,11 +219,11 @@ impl RaftConfig {
         others
     }
 
-    /// How many new nodes form the cluster, this one included. A host name may stand for this node or for several, so a
-    /// running node corrects the number by who answers.
+    /// The number of new nodes required to form the cluster, including this one. A host name may resolve to this node
+    /// or to several nodes, so a running node adjusts the number from its peers' responses.
     ///
     /// # Errors
-    /// Where `--peers` or `--bootstrap-expect` is invalid.
+    /// If `--peers` or `--bootstrap-expect` is invalid.
     pub fn expected_nodes(&self, own_address: &str) -> Result<usize, RaftConfigError> {
         let others = self.other_peers(own_address);
         let listed = others.len() + 1;
@@ -322,13 +324,13 @@ mod tests {
     }
 
     #[test]
-    fn its_own_address_among_the_peers_is_not_counted_twice() {
+    fn own_address_in_peers_is_counted_once() {
         let config = config(&["localhost:7400", "127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7402"]);
         assert_eq!(config.expected_nodes(&config.own_address()), Ok(3));
     }
 
     #[test]
-    fn no_peers_make_a_cluster_of_one_and_only_itself_is_an_error() {
+    fn listing_only_self_requires_bootstrap_expect() {
         assert_eq!(config(&[]).validate(), Ok(()));
         let mut alone = config(&["127.0.0.1:7400"]);
         assert_eq!(alone.validate(), Err(RaftConfigError::OnlyItself));
@@ -337,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn fewer_than_a_majority_cannot_found_a_cluster() {
+    fn bootstrap_expect_must_be_a_majority() {
         let mut config = config(&["127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7403"]);
         config.bootstrap_expect = Some(2);
         assert_eq!(config.validate(), Err(RaftConfigError::NoMajority { expect: 2, listed: 4, majority: 3 }));
@@ -348,14 +350,14 @@ mod tests {
     }
 
     #[test]
-    fn a_host_name_may_stand_for_this_node_or_for_several() {
+    fn host_names_relax_bootstrap_expect_bounds() {
         let accepts = |peers, expect| RaftConfig { bootstrap_expect: Some(expect), ..config(peers) }.validate().is_ok();
         assert!(accepts(&["nodes:7400"], 5) && !accepts(&["nodes:7400"], 1));
         assert!(accepts(&["a:1", "b:1", "c:1"], 2) && !accepts(&["localhost:7400", "a:1", "b:1", "c:1"], 2));
     }
 
     #[test]
-    fn what_is_no_address_is_named_with_its_flag() {
+    fn invalid_address_error_names_the_flag() {
         for bad in ["", "host", "host:", ":7400", "host:0", "host:70000", "ho st:1", "[::1:7400"] {
             let error = config(&[bad]).validate().expect_err(bad);
             assert!(error.to_string().starts_with("--peers"), "{error}");
@@ -367,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn times_out_of_their_range_are_refused() {
+    fn out_of_range_durations_are_rejected() {
         let mut config = config(&[]);
         config.lease = Duration::from_millis(100);
         assert!(config.validate().is_err_and(|error| error.to_string().contains("--lease-ms 100 must be from 500")));

@@ -1,7 +1,7 @@
-//! What this backend decodes and has not made itself: the messages of other nodes, and files from a disk.
+//! This backend's decoders for untrusted input: peer messages and files on disk.
 //!
-//! A list for tests that feed it with bytes of any kind. Each function decodes as the program does, and encodes what it
-//! got again; it returns `None` if the bytes are refused.
+//! Fuzz tests call them with arbitrary bytes. Each function decodes as production code does and re-encodes the result,
+//! or returns `None` if the input is rejected.
 
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -21,7 +21,7 @@ use super::{
 };
 use crate::codec::{self, Decoder};
 
-/// The names and the functions.
+/// The decoders, by name.
 pub const DECODERS: &[(&str, Decoder)] = &[
     ("raft-request", request),
     ("raft-entries", entries),
@@ -70,7 +70,7 @@ fn commands(bytes: &[u8]) -> Option<Vec<u8>> {
     codec::encode(&Batch::new(&proposals).ok()?.at(time_ms)).ok()
 }
 
-/// The bytes are without the checksum at the end, which nothing but chance would find.
+/// The input omits the trailing checksum, which a fuzzer would almost never get right.
 fn snapshot(bytes: &[u8]) -> Option<Vec<u8>> {
     let whole = [bytes, &crc32fast::hash(bytes).to_be_bytes()].concat();
     let mut items = Vec::new();

@@ -1,6 +1,6 @@
-//! The seam at which a simulation of a whole cluster replaces the network and the disk.
+//! The interface through which a cluster simulation replaces the network and the disk.
 //!
-//! Everything above it stays as it is: QUIC with its encryption, consensus, the log's files, leases and rooms.
+//! All higher layers run unchanged: QUIC with its encryption, consensus, log files, leases and rooms.
 
 use std::{fmt::Debug, io, net::SocketAddr, sync::Arc};
 
@@ -12,6 +12,6 @@ pub trait Machine: Debug + Send + Sync + 'static {
     /// The socket for the node's peers.
     fn socket(&self, listen: SocketAddr) -> Arc<dyn AsyncUdpSocket>;
 
-    /// Makes durable what is in the log's files when it is called; until it returns, a crash may lose it.
+    /// Syncs everything written to the log files before the call. Until it completes, a crash may lose that data.
     fn sync_log(&self) -> BoxFuture<'static, io::Result<()>>;
 }

@@ -1,6 +1,7 @@
 //! The Raft backend: consensus on the registry's commands, with log and state on disk.
 //!
-//! openraft decides; this module stores, moves and applies. No type of openraft's is part of its public face.
+//! openraft implements consensus. This module provides storage, transport and the state machine. The public API exposes
+//! no openraft types.
 //!
 //! | to understand | read |
 //! |---|---|
@@ -50,7 +51,7 @@ pub(crate) use recovery::{
 #[cfg(feature = "cli")]
 pub(crate) use timing::FixedTimeouts;
 
-/// The parts, for the tests of storage and consensus. They may change with any release.
+/// Internals for the storage and consensus tests. Not a stable API.
 #[cfg(feature = "internals")]
 #[doc(hidden)]
 pub mod internals {

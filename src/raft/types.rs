@@ -1,7 +1,7 @@
-//! The types that openraft is given: what an entry holds, what applying it returns, what a member is.
+//! openraft's type configuration: log entries, responses and members.
 //!
-//! An entry holds a [`Batch`] of the registry's commands, and applying it returns a [`Reply`] to each. The membership
-//! has each member's random number, its address and the name of its server, so every node knows where its peers are.
+//! An entry holds a [`Batch`] of registry commands, and applying it returns one [`Reply`] per command. The membership
+//! stores each member's node id, address and server id, so every node can reach its peers.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::batch::Batch;
 use crate::registry::Reply;
 
-/// The number of a Raft member, as openraft needs it; elsewhere it is a [`crate::model::NodeId`].
+/// A node id in the form that openraft uses. Other modules use [`crate::model::NodeId`].
 pub(in crate::raft) type NodeNumber = u64;
 
 /// The sets of voters: two while the membership changes, otherwise one.
@@ -24,9 +24,9 @@ pub(in crate::raft) fn is_quorum(nodes: &BTreeSet<NodeNumber>, voters: &Voters) 
 /// One member of the cluster, as the membership stores it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Where its peers reach it by QUIC: `host:port`.
+    /// The member's QUIC address, as `host:port`.
     pub addr: String,
-    /// The name of the server that runs in it. By this name a node that lost its data replaces its old member.
+    /// The member's server id. A node that has lost its data replaces the old member with the same server id.
     pub server_id: String,
 }
 
@@ -45,15 +45,15 @@ openraft::declare_raft_types!(
         Node = Member,
 );
 
-/// The place of an entry in the log: its leader's term and its index.
+/// Identifies a log entry by term, leader and index.
 pub type LogId = openraft::alias::LogIdOf<TypeConfig>;
-/// What a node has voted for.
+/// A node's vote.
 pub type Vote = openraft::alias::VoteOf<TypeConfig>;
 /// One entry of the log.
 pub type Entry = openraft::alias::EntryOf<TypeConfig>;
-/// What an entry holds: nothing, a [`Batch`], or a membership.
+/// An entry's payload: blank, a [`Batch`], or a membership.
 pub type EntryPayload = openraft::alias::PayloadOf<TypeConfig>;
 /// A membership with the log id of its entry.
 pub(in crate::raft) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
-/// What a Raft snapshot covers.
+/// A Raft snapshot's last log id and membership.
 pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;

@@ -1,8 +1,8 @@
 //! The leader's heartbeats to the voters, which also confirm its leadership for reads and leases (`ReadIndex`).
 //!
-//! openraft sends each heartbeat to learners too, waits for the answer before the next, and allows that answer only one
-//! interval. So its own heartbeats run slowly, and these run beside them: to voters only, and overlapping, so that their
-//! rate does not depend on latency. A heartbeat is an empty append request, which every release answers.
+//! openraft sends each heartbeat to learners too, waits for the answer before the next, and times out after one
+//! interval. So its own heartbeats run slowly, and these run beside them: to voters only, and overlapping, so that
+//! their rate does not depend on latency. A heartbeat is an empty append request, which every release answers.
 //!
 //! [`tracker`] counts the answers, [`sender`] does the I/O.
 
@@ -25,7 +25,7 @@ use super::{
     types::{LogId, NodeNumber},
 };
 
-/// How soon a caller needs its round.
+/// How soon a caller needs the next heartbeat round to start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::raft) enum Urgency {
     /// Within half a heartbeat interval, so that the rate of rounds does not grow with the number of callers.
@@ -34,7 +34,7 @@ pub(in crate::raft) enum Urgency {
     Now,
 }
 
-/// Gets the read index once a quorum has confirmed it, and is dropped otherwise.
+/// Delivers the read index once a quorum has confirmed it. Dropped if the round fails.
 type Caller = oneshot::Sender<LogId>;
 /// `None` while this node does not lead.
 type SharedTracker = Arc<Mutex<Option<Tracker<(LogId, Vec<Caller>)>>>>;
@@ -55,8 +55,8 @@ impl Heartbeats {
         (Self { callers, tracker, timing }, sender.run(inbox))
     }
 
-    /// Confirms with a quorum, after this call, that this node leads. Everything that was committed before the call is
-    /// applied once the returned log id is.
+    /// Confirms leadership with a new round of heartbeats. Returns a read index that covers every entry committed
+    /// before the call.
     pub(in crate::raft) async fn confirm(&self, urgency: Urgency) -> Option<LogId> {
         let (caller, confirmed) = oneshot::channel();
         self.callers.send((urgency, caller)).ok()?;
@@ -73,7 +73,7 @@ impl Heartbeats {
         Some(self.tracker.lock().as_ref()?.answered(voter)?.elapsed())
     }
 
-    /// Whether this node sends heartbeats, and a quorum answers them in time. `None` if it sends none.
+    /// Whether a quorum acknowledges this node's heartbeats in time. `None` if this node is not sending any.
     pub(in crate::raft) fn has_quorum(&self) -> Option<bool> {
         let election_max = self.timing.current().raft.election_max;
         Some(self.tracker.lock().as_ref()?.overdue(election_max, Instant::now()).is_none())

@@ -26,11 +26,11 @@ pub(super) struct Sender {
     links: Links,
     timing: Timing,
     tracker: SharedTracker,
-    /// The callers of the next round, and the highest urgency among them.
+    /// Callers waiting for the next round. `urgency` is the highest among them.
     callers: Vec<Caller>,
     urgency: Option<Urgency>,
     last_round: Instant,
-    /// Only heartbeats with the tracker's vote: round numbers start again with each leadership.
+    /// Cleared when the tracker's vote changes, because round numbers restart with each leadership.
     in_flight: FuturesUnordered<BoxFuture<'static, Outcome>>,
 }
 
@@ -40,7 +40,7 @@ struct Outcome {
     answer: Option<AppendAnswer>,
 }
 
-/// What a round confirms.
+/// The leadership state that a round confirms.
 struct Leadership {
     vote: Vote,
     read_index: LogId,
@@ -58,7 +58,7 @@ impl Sender {
         let (mut role, mut arrived) = (self.raft.server_metrics(), Vec::new());
         loop {
             let is_active = self.urgency.is_some() || role.borrow_watched().state.is_leader();
-            // A timer would round up to the next millisecond.
+            // Start a due round directly: a timer would round up to the next millisecond.
             if is_active && self.next_round() <= Instant::now() {
                 self.begin_round().await;
             }
@@ -131,7 +131,8 @@ impl Sender {
             answer_callers(tracker, now);
             was_away
         });
-        // By a heartbeat of its own, openraft learns of a higher vote, and tells a voter that was away what is committed.
+        // Trigger an openraft heartbeat, so that openraft sees a higher vote or sends the commit index to a voter that
+        // has come back.
         if answer.is_some() && (was_away || !is_acknowledged) {
             let _ = self.raft.trigger().heartbeat().await;
         }
@@ -149,7 +150,7 @@ fn answer_callers(tracker: &mut Tracker<(LogId, Vec<Caller>)>, now: Instant) {
 
 /// `None` if this node does not lead, or is transferring its leadership.
 async fn leadership(raft: &RaftHandle) -> Option<Leadership> {
-    // Only the index is taken from this lease read: the round confirms it.
+    // Use this lease read only for its index. The heartbeat round confirms leadership.
     let read = raft.get_read_linearizer(LinearizerOption::new(None, false).with_wait_timeout(Duration::ZERO));
     let state = raft.with_raft_state(|state| {
         (*state.vote_ref(), state.log_ids.last().copied(), Arc::clone(state.membership_state.effective()))

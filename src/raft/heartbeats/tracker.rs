@@ -14,13 +14,13 @@ const IN_FLIGHT_MAX: usize = 16;
 /// The shortest pause in the heartbeats of a leader that has lost its quorum.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// Which voters have acknowledged which rounds. `T` is what waits for a round.
+/// Tracks the rounds that each voter has acknowledged. `T` holds a round's waiters.
 #[derive(Debug)]
 pub(super) struct Tracker<T> {
     pub(super) vote: Vote,
     /// When a quorum last acknowledged a round.
     pub(super) confirmed: Option<Instant>,
-    /// Since when the leader has been waiting for a quorum.
+    /// Start of the current wait for a quorum.
     waiting_since: Option<Instant>,
     last_round: u64,
     pending: VecDeque<Round<T>>,
@@ -109,13 +109,13 @@ impl<T> Tracker<T> {
         self.contacts.get(&node)?.answered
     }
 
-    /// For how long the quorum has been overdue, if it is.
+    /// How long the wait for a quorum has exceeded `election_max`, or `None` if it has not.
     pub(super) fn overdue(&self, election_max: Duration, now: Instant) -> Option<Duration> {
         (now - self.waiting_since?).checked_sub(election_max)
     }
 
-    /// A leader that can send but not receive would keep its followers from electing another. So without a quorum it
-    /// pauses and probes in turn.
+    /// Whether heartbeats are paused. A leader that can send but not receive would block elections, so a leader without
+    /// a quorum alternates between pausing and probing.
     pub(super) fn is_paused(&self, election_max: Duration, now: Instant) -> bool {
         let period = PAUSE_MIN.max(election_max * 4);
         self.overdue(election_max, now)
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_confirms_earlier_rounds_but_no_later_one() {
+    fn ack_confirms_earlier_but_not_later_rounds() {
         let (mut tracker, now) = tracker();
         let [_, second, third] = ["first", "second", "third"].map(|name| tracker.begin(three(), name, MS(100), now).0);
         tracker.finish(3, third, false, now);
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_without_a_quorum_pauses_and_probes_until_an_answer_comes() {
+    fn heartbeats_pause_periodically_without_quorum() {
         let (mut tracker, now) = tracker();
         let (round, _) = tracker.begin(three(), "", MS(100), now);
         let paused = [249, 250, 1250, 2250].map(|after| tracker.is_paused(MS(250), now + MS(after)));

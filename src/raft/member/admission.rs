@@ -40,13 +40,14 @@ use crate::{
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a single voter waits for an answer from a learner.
 const LEARNER_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long to wait for a further answer after a quorum's.
+/// How long to wait for each further response once a quorum has responded.
 const REST_TIMEOUT: Duration = Duration::from_millis(50);
 /// How long a node with a new address waits for an answer at its former one.
 const FORMER_ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Acts on an earlier rejection: refuses a copy, and sets outdated files aside. Returns the record of an outdated node.
+/// Handles a rejection saved by an earlier run: fails for a copied directory, and moves outdated files aside. Returns
+/// the rejection if the directory was outdated.
 pub(super) async fn prepare(data_dir: &Path) -> Result<Option<Rejection>, RaftNodeError> {
     let path = data_dir.to_owned();
     let prepared = threads::blocking(move || prepare_blocking(&path)).await;
@@ -71,7 +72,7 @@ fn prepare_blocking(data_dir: &Path) -> Result<Option<Rejection>, RaftNodeError>
     Ok((!rejection.cause.is_copy()).then_some(rejection))
 }
 
-/// The task that opens the gate, and that reports a rejection.
+/// The startup check. Opens the gate, or reports a rejection as a fatal error.
 pub(super) struct Admission {
     pub(super) own: Own,
     pub(super) process: u64,
@@ -151,7 +152,7 @@ impl Admission {
         }
     }
 
-    /// Asks one member until it answers.
+    /// Sends this process's introduction to one member, and retries until it responds.
     async fn ask(&self, node: NodeNumber, listed: String) -> (NodeNumber, KnownProcesses) {
         let introduction = Introduction { process: self.process, address: self.own.member.addr.clone() };
         loop {
@@ -189,7 +190,7 @@ impl Admission {
     }
 }
 
-/// Valid only while the gate has kept this process from proposing anything.
+/// Returns the reason to reject this process, if any. Valid only before the gate opens, when nothing is proposed yet.
 fn judge(known: KnownProcesses, incarnation: u64, address: &str) -> Option<Cause> {
     if let Some(first) = known.running_at {
         return Some(Cause::Copy { first, second: address.to_owned() });
@@ -202,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_start_number_must_be_new_and_a_running_process_takes_precedence() {
+    fn rejects_running_copy_and_reused_incarnation() {
         let judged = |running_at: Option<&str>, incarnation| {
             judge(KnownProcesses { running_at: running_at.map(str::to_owned), incarnation }, 3, "b:1")
         };

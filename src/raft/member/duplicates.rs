@@ -1,4 +1,4 @@
-//! Tells a member that has restarted or moved from a second process with its node id.
+//! Distinguishes a member that has restarted or moved from a second process with the same node id.
 //!
 //! The member's known address is probed after the new process has made contact. An answer from another process therefore
 //! proves that both ran at the same time, which the lock on a single data directory rules out.
@@ -23,7 +23,7 @@ use crate::{
 
 /// The timeout of a probe on an open connection. A dead peer's connection ends sooner.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout of a probe that must connect first, without the round trips. A node that has moved waits this long.
+/// Timeout for a probe that must connect first, excluding round trips. Delays the start of a node that has moved.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(250);
 
 pub(super) struct Duplicates {
@@ -33,12 +33,12 @@ pub(super) struct Duplicates {
 }
 
 impl Duplicates {
-    /// The address of another process with the sender's node id. If there is none, the sender's address is noted.
+    /// The address of another process with the sender's node id. If there is none, the sender's address is recorded.
     pub(super) async fn other_process(&self, from: &Hello, new: &Introduction) -> Option<String> {
         let node = from.node_id.0;
         let mut probed = None;
         loop {
-            // Another copy may have been noted during the probe.
+            // Another copy may have been recorded during the probe.
             let known = self.address_of(node)?;
             if probed.as_ref() == Some(&known) {
                 self.note_address(from, &new.address);
@@ -52,8 +52,8 @@ impl Duplicates {
         }
     }
 
-    /// Refuses to move a member that still answers at its address. A copy that runs an older release sends no
-    /// introduction; this keeps the log from it, but not its commands from the cluster.
+    /// Rejects an address change while the member still responds at its old address. This covers a copy on an older
+    /// release, which sends no introduction. Such a copy receives no log entries, but can still propose commands.
     pub(super) async fn check_join(&self, from: &Hello, request: &JoinRequest) -> Result<(), String> {
         if let Some(known) = self.address_of(request.node).filter(|known| *known != request.address)
             && self.is_connected(&known)
@@ -77,7 +77,8 @@ impl Duplicates {
         };
         match self.links.ask(known, Some(node), PeerRequest::Process, timeout).await {
             Ok(response) => matches!(response, PeerResponse::Process(process) if process != new.process),
-            // The new process knows this request. An older release refuses it before it checks the target.
+            // The new process supports this request, so the responder is another process on an older release. Such a
+            // release fails before checking the target, so verify the node id with a status request.
             Err(error) => error.is_unknown_request() && self.status(node, known).await.is_some(),
         }
     }
@@ -89,10 +90,11 @@ impl Duplicates {
         }
     }
 
-    /// Remembers where a member is now. The membership gets its new address only from a leader, and perhaps none can be
-    /// elected before this node reaches that member.
+    /// Caches a member's new address. Only a leader can update the membership, and electing one may require reaching
+    /// that member first.
     fn note_address(&self, from: &Hello, address: &str) {
-        // A certificate names the node or its server, and nobody may say where others are.
+        // A certificate names the node or its server. Require both to match, so that a peer can update only its own
+        // address.
         if let Some(listed) = self.listed(from.node_id.0).filter(|listed| listed.server_id == from.server_id.as_str()) {
             self.links.found(from.node_id.0, &listed.addr, address.to_owned());
         }

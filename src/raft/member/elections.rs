@@ -1,10 +1,11 @@
-//! Starts an election when no leader is heard.
+//! Starts an election when the leader's heartbeats stop.
 //!
-//! This timer replaces openraft's, which cannot adapt to the network or the disk. A candidate first asks for pre-votes, so
-//! that a node that was cut off deposes no healthy leader. Then openraft holds the election.
+//! This timer replaces openraft's, which cannot adapt to the network or the disk. A candidate first requests pre-votes,
+//! so that a partitioned node cannot depose a healthy leader. Then openraft runs the election.
 //!
-//! On a slow disk the candidate also collects the real votes itself, with time enough for the disks. openraft then asks for
-//! the same votes again, and gets them at once. Heartbeats do not wait for the disk: a leader's silence means as much as ever.
+//! On a slow disk the candidate also collects the real votes itself, with a longer timeout. openraft then requests the
+//! same votes again, and they are granted at once. Heartbeats do not wait for the disk, so missing heartbeats still
+//! indicate a failed leader.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -31,11 +32,11 @@ use crate::raft::{
     types::{NodeNumber, TypeConfig, Vote, Voters, is_quorum},
 };
 
-/// The longest time between two checks.
+/// The longest interval between checks.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
-/// How long a voter may take for an answer, beside what its disk needs.
+/// Timeout for a vote response, excluding disk time.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
-/// The longest wait after elections that failed, unless the disk needs more.
+/// Maximum backoff after failed elections, unless the disk needs longer.
 const WAIT_MAX: Duration = Duration::from_secs(4);
 
 /// Starts this node's elections.
@@ -64,7 +65,8 @@ impl Elections {
             if std::mem::replace(&mut was_slow, slow) != slow {
                 report_disk(slow, flush);
             }
-            // Consensus answers in turn: what came before the question counts, however late the answer is.
+            // Read the clock first. openraft handles requests in order, so the state reflects every heartbeat received
+            // by `asked`, even if the reply is late.
             let asked = Instant::now();
             let Ok(state) = self.voter.state().await else { return };
             let Some(voters) = self.electorate() else { continue };
@@ -92,7 +94,7 @@ impl Elections {
         }
     }
 
-    /// The voters, if this node may be a candidate. A voter may until its removal is committed.
+    /// Returns the voters if this node may stand for election. A voter is eligible until its removal is committed.
     fn electorate(&self) -> Option<Voters> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -101,7 +103,7 @@ impl Elections {
         may_run.then(|| metrics.membership_config.get_joint_config().clone())
     }
 
-    /// A single voter only waits for its own disk.
+    /// Starts an election as the sole voter, unless one is already waiting for the disk.
     async fn elect_alone(&self) {
         let is_candidate = self.raft.metrics().borrow_watched().state.is_candidate();
         if !is_candidate {
@@ -110,31 +112,32 @@ impl Elections {
         }
     }
 
-    /// Has openraft hold an election if a quorum would vote for this node. Returns whether it came so far.
+    /// Triggers an openraft election if a quorum would vote for this node. Returns whether it was triggered.
     async fn campaign(&self, state: &VoteState, voters: &Voters, timeouts: &Timeouts, flush: Duration) -> bool {
         let leader_id = LeaderId { term: state.vote.leader_id.term + 1, node_id: *self.raft.node_id() };
         let request = VoteRequest::<TypeConfig>::new(Vote { leader_id, committed: false }, state.last);
         let slow = is_slow(flush, &timeouts.raft);
-        // Another flush may run on the voter's disk when the request comes, and one more for another candidate.
+        // Allow for three flushes on the voter: one in progress, one for another candidate, and this vote.
         let time = timeouts.round_trip + if slow { ANSWER_MAX + flush * 3 } else { timeouts.raft.election_min };
         let vote = slow.then(|| PeerRequest::Vote(request.clone().into()));
         for ask in [PeerRequest::PreVote(request.into())].into_iter().chain(vote) {
             if let Err(highest) = self.ask_all(&ask, voters, time).await {
                 if highest > state.vote.leader_id {
-                    // The next try must be for a later term than any that a voter knows.
+                    // Adopt the highest term seen, so that the next attempt uses a later one.
                     let known = Vote { leader_id: highest, committed: false };
                     let _ = self.voter.vote(VoteRequest::new(known, state.last)).await;
                 }
                 return false;
             }
         }
-        // Another candidate may have come in between, or the leader may be back. Real votes have deposed it already.
+        // Abort if another candidate has appeared or the leader is back. On a slow disk, ignore the leader: the real
+        // votes have already deposed it.
         let is_unchanged = |now: VoteState| now.vote == state.vote && (slow || now.heard == state.heard);
         self.voter.state().await.is_ok_and(is_unchanged) && self.raft.trigger().elect(false).await.is_ok()
     }
 
-    /// Asks all other voters until a quorum, this node included, has said yes. Otherwise the error is the highest vote
-    /// that one of them has.
+    /// Sends `request` to all other voters, and succeeds once a quorum, including this node, has granted it. The error
+    /// is the highest vote among the rejections.
     async fn ask_all(
         &self,
         request: &PeerRequest,
@@ -175,7 +178,7 @@ impl Elections {
     }
 }
 
-/// Whether a vote may not be on disk within `election_min`.
+/// Whether syncing a vote risks taking longer than `election_min`.
 pub(in crate::raft) fn is_slow(flush: Duration, timing: &RaftTiming) -> bool {
     flush * 4 > timing.election_min * 3
 }
@@ -189,20 +192,19 @@ fn report_disk(is_slow: bool, flush: Duration) {
     }
 }
 
-/// How long a voter waits in silence before it asks for votes. The others refuse for `election_max` after a heartbeat.
+/// The randomized election timeout. Adds `election_max` after a heartbeat, because voters reject candidates that long.
 fn election_timeout(had_leader: bool, timing: &RaftTiming, chance: f64) -> Duration {
     let random = timing.election_min + timing.election_max.saturating_sub(timing.election_min).mul_f64(chance);
     if had_leader { timing.election_max + random } else { random }
 }
 
-/// The election timeout on a slow disk; `failed` counts the tries since the voter had a leader.
-/// `chance`, from 0 to 1, keeps two voters apart.
+/// The election timeout on a slow disk. `failed` counts attempts since the last leader. `chance` is jitter from 0 to 1.
 fn patience(had_leader: bool, timing: &RaftTiming, flush: Duration, failed: u32, chance: f64) -> Duration {
     if had_leader && failed == 0 {
         // A new leader may pause its heartbeats for this long while its followers' disks are busy.
         return timing.quorum_silence() + timing.election_max * 2 + flush.mul_f64(chance);
     }
-    // A candidate is silent while its own vote is written, and then that it leads.
+    // A candidate sends nothing while it syncs its own vote and then the election result.
     let least = (flush * 3).max(timing.election_max * 2);
     let wait = least.saturating_mul(1 << failed.saturating_sub(1).min(8)).min(WAIT_MAX.max(least));
     wait + (wait / 2).mul_f64(chance)
@@ -215,7 +217,7 @@ mod tests {
     const MS: fn(u64) -> Duration = Duration::from_millis;
 
     #[test]
-    fn a_disk_is_slow_above_three_quarters_of_the_election_timeout() {
+    fn slow_disk_threshold_follows_election_timeout() {
         let timing = RaftTiming::default();
         assert!(!is_slow(MS(0), &timing) && !is_slow(MS(150), &timing) && is_slow(MS(151), &timing));
     }
@@ -229,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn patience_outlasts_a_candidates_work_and_doubles_up_to_four_seconds() {
+    fn slow_disk_backoff_doubles_up_to_four_seconds() {
         let timing = RaftTiming::default();
         let wait = |flush, failed, chance| patience(false, &timing, MS(flush), failed, chance);
         assert_eq!(

@@ -1,4 +1,4 @@
-//! The handle of one running Raft node: starts it, shows its status, stops it.
+//! The handle that starts, inspects and stops a Raft node.
 //!
 //! Raft runs on one thread with a runtime of its own, so that players' traffic cannot starve it. The handle can be
 //! used from any thread.
@@ -48,13 +48,13 @@ use crate::{
     util::{task::boxed, threads::OwnThread},
 };
 
-/// How long a node may take to stop: its store is written to disk meanwhile.
+/// Timeout for stopping a node, which includes writing its store to disk.
 const STOP_MAX: Duration = Duration::from_secs(20);
 
-/// Why another member gave no answer.
+/// Why a request to another member failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum AskError {
-    /// Nothing was done.
+    /// The request had no effect.
     #[error("{0}")]
     Unsent(String),
     /// The outcome is unknown.
@@ -73,7 +73,7 @@ struct Shared {
     parts: Parts,
     /// The cluster, once the node is a member.
     joined: watch::Receiver<Option<ClusterId>>,
-    /// Why the node cannot go on.
+    /// The fatal error, if one has occurred.
     fatal: watch::Receiver<Option<String>>,
     stopping: CancellationToken,
     thread: Mutex<Option<OwnThread>>,
@@ -92,8 +92,8 @@ impl fmt::Debug for RaftNode {
 }
 
 impl RaftNode {
-    /// Opens the data folder and the socket and starts looking for the cluster. The registry's events are published at
-    /// `events`. Returns before the node is a member: see [`joined`](Self::joined).
+    /// Opens the data directory and the socket and starts looking for the cluster. The registry's events are published
+    /// at `events`. Returns before the node is a member: see [`joined`](Self::joined).
     ///
     /// # Errors
     /// [`RaftNodeError`]; nothing is left running then.
@@ -101,7 +101,7 @@ impl RaftNode {
         Self::start_with(config, FixedTimeouts::default(), events).await
     }
 
-    /// The same, with timeouts that are fixed even at their default values.
+    /// Like [`start`](Self::start), but the timeouts in `fixed` do not adapt even at their default values.
     pub(in crate::raft) async fn start_with(
         config: RaftConfig,
         fixed: FixedTimeouts,
@@ -121,16 +121,16 @@ impl RaftNode {
         Ok(Self { shared: Arc::new(Shared { parts, joined, fatal, stopping, thread }) })
     }
 
-    /// Sets the handler of other members' requests. Only the first call counts; until then they are refused.
+    /// Sets the handler for other members' requests, which are rejected until then. Later calls have no effect.
     pub fn serve(&self, handler: Arc<dyn service::PeerHandler>) {
         // An error means that there is a handler already.
         let _ = self.shared.parts.handler.set(handler);
     }
 
-    /// Waits until the node is a member of a cluster, and returns the cluster's number.
+    /// Waits until the node is a member of a cluster, and returns the cluster id.
     ///
     /// # Errors
-    /// Why the node cannot go on, as text for people; the node should then be stopped.
+    /// A description of the fatal error; the node should then be stopped.
     pub async fn joined(&self) -> Result<ClusterId, String> {
         let mut joined = self.shared.joined.clone();
         tokio::select! {
@@ -142,8 +142,8 @@ impl RaftNode {
         }
     }
 
-    /// Waits until the node cannot go on, and returns the reason: the process should then end with an error. Never
-    /// returns as long as the node can go on, or after a stop.
+    /// Waits for a fatal error and returns its description. The process should then exit with an error. Never returns
+    /// while the node is healthy, or after a normal stop.
     pub async fn fatal(&self) -> String {
         let mut fatal = self.shared.fatal.clone();
         let reason = fatal.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
@@ -164,13 +164,13 @@ impl RaftNode {
         let metrics = metrics.borrow_watched();
         let status = status::status(&metrics, cluster_id, &answered, quorum_answers);
         let runtime = parts.runtime.metrics();
-        // Each scrape asks for the status.
+        // Update the gauge here, because every metrics scrape calls `status`.
         let tasks = u32::try_from(runtime.num_alive_tasks()).unwrap_or(u32::MAX);
         metrics::gauge!("roomraft_tasks", "runtime" => "consensus").set(tasks);
         RaftStatus { busy: runtime.worker_total_busy_duration(0), ..status }
     }
 
-    /// The round-trip times to the other members that answer, by the names of their servers.
+    /// Round-trip times to the other reachable members, by server id.
     pub fn round_trips(&self) -> BTreeMap<String, Duration> {
         let parts = &self.shared.parts;
         let members: Vec<(NodeNumber, Member)> = {
@@ -187,7 +187,7 @@ impl RaftNode {
         members.into_iter().filter_map(round_trip).collect()
     }
 
-    /// How long a leader may get no answer from a quorum before it counts as cut off.
+    /// Time without a quorum response after which a leader counts as partitioned.
     fn quorum_silence(&self) -> Duration {
         self.timing().current().raft.quorum_silence()
     }
@@ -210,7 +210,7 @@ impl RaftNode {
         elections::is_slow(parts.log.flush_time(), &parts.timing.current().raft)
     }
 
-    /// Whether a leader has sent something lately, however far this node is behind it.
+    /// Whether this node has recently received a message from a leader, regardless of its own lag.
     pub(in crate::raft) async fn hears_leader(&self) -> bool {
         let parts = &self.shared.parts;
         let heard =
@@ -218,12 +218,12 @@ impl RaftNode {
         heard.await.ok().flatten().is_some_and(|heard| heard.elapsed() < self.quorum_silence())
     }
 
-    /// This process as the author of commands.
+    /// The id under which this process proposes commands.
     pub fn proposer(&self) -> ProposerId {
         self.shared.parts.proposer
     }
 
-    /// The registry as far as this node has applied the log.
+    /// The local registry, as of the last applied entry.
     pub fn registry(&self) -> &SharedRegistry {
         &self.shared.parts.registry
     }
@@ -243,7 +243,7 @@ impl RaftNode {
         self.shared.parts.raft.metrics().borrow_watched().current_leader
     }
 
-    /// The other members, learners too.
+    /// The other members, including learners.
     pub fn others(&self) -> Vec<NodeNumber> {
         let metrics = self.shared.parts.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -257,20 +257,20 @@ impl RaftNode {
         metrics.membership_config.voter_ids().filter(|voter| *voter != metrics.id).collect()
     }
 
-    /// The newest format of commands that another member reads; `None` if it cannot be asked.
+    /// The newest command format that a member supports, or `None` if the member is unreachable.
     pub(in crate::raft) async fn format_of(&self, node: NodeNumber) -> Option<u32> {
         let parts = &self.shared.parts;
         let listed = parts.raft.metrics().borrow_watched().membership_config.get_node(&node)?.addr.clone();
         parts.links.format_of(&parts.links.address_of(node, &listed)).await
     }
 
-    /// Refuses peers that do not read this format of commands.
+    /// Rejects peers that do not support this command format.
     pub(in crate::raft) fn require_format(&self, number: u32) {
         self.shared.parts.links.require_format(number);
     }
 
     /// Sends a request to another member and waits for the answer. A dead peer is noticed only after 1.5 seconds of
-    /// silence: a request to the leader should be given up when the leader changes. Call it on
+    /// silence: a request to the leader should be cancelled when the leader changes. Call it on
     /// [`runtime`](Self::runtime).
     ///
     /// # Errors
@@ -305,20 +305,20 @@ impl RaftNode {
         }
     }
 
-    /// Removes this node from the cluster for good, even if it leads. Its data folder cannot be used afterwards: the
-    /// next start refuses it. The node should then be stopped.
+    /// Removes this node from the cluster permanently, even if it leads. Its data directory cannot be used afterwards:
+    /// the next start refuses it. The node should then be stopped.
     ///
     /// # Errors
-    /// Why it is still a member, as text for people. Where no quorum answered within ten seconds, it may have left all
-    /// the same: try again.
+    /// A description of the failure. If no quorum answered within ten seconds, the node may still have been removed;
+    /// retry the call.
     pub async fn leave(&self) -> Result<(), String> {
         let Parts { departure, runtime, .. } = &self.shared.parts;
         let left = runtime.spawn(boxed(departure.clone().leave())).await;
         left.unwrap_or_else(|_| Err("the node was stopped".to_owned()))
     }
 
-    /// Hands over leadership if this node leads, then stops it; it stays a member. Does nothing on a stopped node.
-    /// Returns whether it has stopped: one whose disk does not answer is given up after a time.
+    /// Transfers leadership if this node leads, then stops the node, which remains a member. Does nothing if already
+    /// stopped. Returns false on timeout, for example if the disk hangs.
     pub async fn stop(&self) -> bool {
         self.shared.stopping.cancel();
         let Some(thread) = self.shared.thread.lock().take() else { return true };

@@ -1,4 +1,4 @@
-//! What the Raft thread shares with the handle of its node, and the errors of a node.
+//! State shared between the Raft thread and the node's handle, and the node's error type.
 
 use std::{
     collections::BTreeMap,
@@ -24,14 +24,14 @@ use crate::{
     registry::ProposerId,
 };
 
-/// Why a node cannot start, or cannot go on.
+/// An error that prevents a node from starting or continuing.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RaftNodeError {
     /// An invalid setting.
     #[error(transparent)]
     Config(#[from] RaftConfigError),
-    /// A data folder that cannot be used.
+    /// A data directory that cannot be used.
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// A socket or certificates that cannot be used.
@@ -40,9 +40,9 @@ pub enum RaftNodeError {
     /// The record of the node's binding to a cluster cannot be used.
     #[error("{path}: {source}: acknowledged data is not touched; repair the file system and start again")]
     Binding {
-        /// The file's folder.
+        /// The directory that contains the record.
         path: std::path::PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
     /// The node has left its cluster, which no longer knows it.
@@ -53,21 +53,21 @@ pub enum RaftNodeError {
     Left {
         /// The cluster.
         cluster_id: ClusterId,
-        /// The data folder.
+        /// The data directory.
         path: std::path::PathBuf,
     },
-    /// The data folder is a copy of that of another running node.
+    /// The data directory was copied from another running node.
     #[error("{0}")]
     Copied(String),
     /// Consensus does not start, or has stopped.
     #[error("consensus has stopped: {0}")]
     Raft(String),
-    /// The operating system refuses a thread or a runtime.
+    /// The thread or its runtime could not be created.
     #[error("cannot start the consensus thread: {0}")]
     Thread(std::io::Error),
 }
 
-/// What the Raft thread shares with the handle.
+/// State that the Raft thread shares with the handle.
 pub(in crate::raft) struct Parts {
     pub(in crate::raft) raft: RaftHandle,
     pub(in crate::raft) registry: SharedRegistry,

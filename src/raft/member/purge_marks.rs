@@ -1,12 +1,12 @@
-//! Finds the index up to which the log can be purged so that a given number of bytes stays.
+//! Finds the purge index that retains a given number of log bytes.
 //!
-//! openraft keeps a number of entries for peers that lag, however large they are. To limit their bytes, a mark is made
-//! from time to time: the last index, and how many bytes had been written by then. The result is exact to a small part
-//! of the bytes kept.
+//! openraft retains a fixed number of entries for lagging peers, regardless of their size. To limit the size, this
+//! module periodically records a *mark*: the last index and the total bytes written. The error is a small fraction of
+//! the retained size.
 
 use std::collections::VecDeque;
 
-/// How many marks cover the bytes that are kept.
+/// Number of marks across the retained bytes.
 const MARKS: u64 = 64;
 
 /// The last index of the log at one time, and the bytes written by then.
@@ -24,7 +24,7 @@ pub(in crate::raft) struct PurgeMarks {
 }
 
 impl PurgeMarks {
-    /// For a log that keeps `kept` bytes.
+    /// `kept` is the number of log bytes to retain.
     pub(in crate::raft) fn new(kept: u64) -> Self {
         Self { kept, marks: VecDeque::new() }
     }
@@ -34,8 +34,8 @@ impl PurgeMarks {
         self.kept = kept;
     }
 
-    /// Notes that `written` bytes were written when `index` was the last one. Returns the index up to which entries can
-    /// be purged: the entries after it have at least as many bytes as are kept.
+    /// Records the last log index and the total bytes written. Returns an index up to which the log can be purged while
+    /// retaining at least `kept` bytes.
     pub(in crate::raft) fn note(&mut self, index: u64, written: u64) -> Option<u64> {
         let due = |last: &Mark| written.saturating_sub(last.written) > self.kept / MARKS;
         if self.marks.back().is_none_or(due) {
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_goes_until_more_is_written_than_is_kept() {
+    fn nothing_is_purged_below_the_retention_size() {
         let mut marks = PurgeMarks::new(640);
         assert_eq!(marks.note(1, 100), None);
         assert_eq!(marks.note(2, 739), None);
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn about_as_many_bytes_stay_as_are_kept() {
+    fn retained_size_stays_close_to_the_target() {
         let mut marks = PurgeMarks::new(640);
         for index in 1..=1000 {
             let gone = marks.note(index, index * 7).unwrap_or_default();
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_at_rest_takes_no_memory() {
+    fn idle_log_does_not_accumulate_marks() {
         let mut marks = PurgeMarks::new(640);
         for _ in 0..1000 {
             marks.note(5, 1000);

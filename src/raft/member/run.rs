@@ -67,7 +67,7 @@ pub(in crate::raft) async fn run(
     signals: Signals,
 ) {
     match Running::start(&config, timing, events).await {
-        // The caller that waits for `started` may have given up; then it needs no answer.
+        // The caller may have stopped waiting for `started`.
         Err(error) => drop(started.send(Err(error))),
         Ok(running) => match started.send(Ok(running.parts())) {
             Ok(()) => running.run_until_stopped(&config, signals).await,
@@ -77,7 +77,7 @@ pub(in crate::raft) async fn run(
     }
 }
 
-/// What a node has before consensus starts: its binding to a cluster and its socket.
+/// The parts created before Raft starts: the cluster binding and the socket.
 struct Bound {
     record: Arc<RecordFile>,
     endpoint: Endpoint,
@@ -131,7 +131,7 @@ struct Running {
     leaving: Arc<AtomicBool>,
     /// A random id of this process.
     process: u64,
-    /// The members known to an outdated node that this one replaces.
+    /// Peer addresses inherited from the outdated node that this one replaces.
     former_peers: Vec<String>,
 }
 
@@ -330,7 +330,7 @@ impl Running {
     }
 }
 
-/// Returns once a task has panicked: a node must not go on without one of its tasks.
+/// Returns once a task has panicked: a node must not continue without one of its tasks.
 async fn first_panic(tasks: &mut JoinSet<()>) {
     loop {
         match tasks.join_next().await {
@@ -368,7 +368,7 @@ async fn become_member(
     fatal.send_replace(Some(ended));
 }
 
-/// Reports when consensus ends by itself: a node whose disk fails must not go on.
+/// Reports a fatal error if Raft stops unexpectedly, for example after a disk failure.
 async fn report_end(
     raft: RaftHandle,
     storage: Arc<Storage>,
@@ -386,7 +386,7 @@ async fn report_end(
             return;
         }
         if metrics.changed().await.is_err() {
-            // After a panic in openraft, its metrics end without a reason.
+            // A panic in openraft closes the metrics channel without an error.
             if !stopping.is_cancelled() {
                 error!("consensus has panicked");
                 fatal.send_replace(Some("consensus has panicked".to_owned()));

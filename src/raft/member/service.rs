@@ -166,7 +166,8 @@ impl Service {
         Ok(())
     }
 
-    /// A heartbeat's second frame names the last entry that this node has acknowledged to that leader.
+    /// Rejects the data directory if the log has lost an acknowledged entry. The second frame of a heartbeat carries
+    /// the last log id that this node acknowledged to that leader.
     async fn check_acknowledged(&self, heartbeat: &AppendEntriesRequest<TypeConfig>) -> Served {
         let Some(acknowledged) = heartbeat.prev_log_id.filter(|_| heartbeat.entries.is_empty()) else { return Ok(()) };
         if self.voter.state().await.map_err(text)?.has_lost(acknowledged, heartbeat.vote) {
@@ -175,15 +176,15 @@ impl Service {
         Ok(())
     }
 
-    /// Answers a request that says nothing about the log, as heartbeats do, as soon as this node has heard the leader:
-    /// the log's own answers wait for the disk.
+    /// Replies to an empty append request as soon as openraft has seen it. openraft's own reply would wait for the
+    /// disk.
     async fn hear(&self, request: AppendEntriesRequest<TypeConfig>) -> Answer<AppendAnswer> {
         let (leader, arrived) = (request.vote, TokioInstant::now());
         let heard = self.raft.with_raft_state(move |state| {
             *state.vote_ref() == leader && state.vote_last_modified().is_some_and(|heard| heard >= arrived)
         });
         tokio::select! {
-            // The request must reach consensus before the question.
+            // Poll in order: the append request must reach openraft before the state query.
             biased;
             answered = self.raft.append_entries(request) => match answered {
                 Ok(AppendEntriesResponse::HigherVote(vote)) => Ok(AppendAnswer::HigherVote(vote.into())),
@@ -207,13 +208,13 @@ impl Service {
             };
             write_message(&mut send, &answer).await.map_err(text)?;
         }
-        // The leader may be gone: then nobody needs the end of the stream.
+        // Ignore the error: the leader may have disconnected.
         let _ = send.finish();
         Ok(())
     }
 
-    /// Receives a Raft snapshot and gets it installed. A damaged one is refused before anything is replaced: the leader
-    /// sends it again.
+    /// Receives and installs a Raft snapshot. A corrupt snapshot is rejected before any state changes, and the leader
+    /// resends it.
     async fn install(&self, frame: SnapshotFrame, mut send: SendStream, mut receive: RecvStream) -> Served {
         let length = frame.length;
         let (vote, meta) = frame.into_parts().ok_or("a Raft snapshot with an invalid membership")?;
@@ -321,7 +322,7 @@ impl Service {
     }
 }
 
-/// Checks a received Raft snapshot before openraft gets it, which would take a bad one for a fault of this node.
+/// Validates a received Raft snapshot. openraft would treat an invalid one as a local storage failure.
 async fn check(snapshot: SnapshotFile, vote: Vote, meta: SnapshotMeta) -> Answer<SnapshotFile> {
     if meta.last_log_id.is_some_and(|last| last.leader_id > vote.leader_id) {
         return Err(StreamRefusal::Damaged("it has entries from after the leader's term".to_owned()));

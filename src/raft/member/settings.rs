@@ -1,7 +1,7 @@
 //! Converts a node's settings to those of openraft.
 //!
-//! openraft cannot change its timeouts while it runs. So it gets values that suit the slowest network, and the timers that
-//! decide how fast a failover is are this crate's: `heartbeats`, `elections` and `voter`.
+//! openraft cannot change its timeouts while it runs. So it gets values that suit the slowest network, and this crate's
+//! own timers determine the failover time: `heartbeats`, `elections` and `voter`.
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ use openraft::{Config, SnapshotPolicy};
 
 use crate::{clock::millis, raft::config::RaftConfig};
 
-/// Time between openraft's heartbeats, the only ones that learners get, and the timeout of each. A node expects to hear its
-/// leader once a second.
+/// Minimum interval and timeout of openraft's heartbeats. Learners receive no other heartbeats, and every node expects
+/// one from the leader each second.
 const HEARTBEAT_MIN: Duration = Duration::from_millis(750);
 
-/// Settings for openraft. Its defaults are made for other uses; comments say why a value differs.
+/// Builds openraft's configuration.
 pub(in crate::raft) fn openraft_settings(config: &RaftConfig) -> Config {
     let timing = &config.timing;
     let heartbeat = timing.heartbeat.max(HEARTBEAT_MIN);
@@ -26,12 +26,12 @@ pub(in crate::raft) fn openraft_settings(config: &RaftConfig) -> Config {
         // How long a leader accepts writes after a quorum has answered one of openraft's heartbeats.
         election_timeout_max: millis(timing.election_max.max(heartbeat * 8)),
         install_snapshot_timeout: millis(timing.install_snapshot),
-        // A leader that restarts fast would go on as if its leader lease had never ended.
+        // Otherwise a leader that restarts quickly would resume as if its leader lease were still valid.
         enable_leader_restore: Some(false),
         // `snapshot_trigger` starts Raft snapshots: by bytes, not by entries.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: config.snapshots.entries_kept,
-        // Above what the log keeps: a node that lacks more gets a Raft snapshot anyway.
+        // Larger than the retained log: a node that lags further gets a Raft snapshot anyway.
         replication_lag_threshold: config.snapshots.entries_kept.saturating_mul(2).max(10_000),
         purge_batch_size: 1024,
         max_payload_entries: 1024,
@@ -49,7 +49,7 @@ mod tests {
     use crate::quic::{ClusterSecret, ClusterSecurity};
 
     #[test]
-    fn openraft_takes_the_defaults() {
+    fn openraft_accepts_the_default_settings() {
         let secret = ClusterSecret::parse("a secret of a test's own").expect("long enough");
         let server_id = crate::model::ServerId::new("s1").expect("a name");
         let config = RaftConfig::new(server_id, "data".into(), ClusterSecurity::Secret(secret));

@@ -1,10 +1,11 @@
-//! Starts Raft snapshots, by the bytes written to the log instead of its entries, and limits the log's size.
+//! Triggers Raft snapshots by log size instead of entry count, and limits the size of the log.
 //!
-//! A snapshot is due when the log has grown, since the last one, by more than a limit and by more than the last
-//! one's size. So the cost of snapshots stays in proportion to what is written. A snapshot that was found damaged on
-//! the disk is replaced as well, and so is one that is much larger than what is left of the state.
-//! After a snapshot openraft purges the log, except for the entries that its configuration keeps. If those take more
-//! bytes than the limit, the oldest are purged here, since a log of large entries would fill the disk.
+//! A snapshot is due when log growth since the last snapshot exceeds both a limit and that snapshot's size. This keeps
+//! the cost of snapshots proportional to the write volume. A snapshot is also replaced if it is corrupt on disk, or
+//! much larger than the current state.
+//!
+//! After a snapshot, openraft purges all but a configured number of entries. If these exceed the byte limit, this
+//! module purges the oldest, because large entries could fill the disk.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,15 +18,16 @@ use crate::raft::{
     types::LogId,
 };
 
-/// Time between two checks of the log.
+/// Interval between checks of the log.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// By how much a snapshot may be too large in any case, in bytes.
+/// Fixed allowance in bytes before a snapshot counts as oversized.
 const SPARE_BYTES: u64 = 16 * 1024 * 1024;
 
-/// Starts a Raft snapshot whenever one is due; ends when the node has stopped. `log_bytes` is the least growth of the
-/// log before a snapshot, and the most that the log keeps of what a snapshot covers, both in bytes. A leader keeps up to
-/// twice as much for followers that are slow, and at least twice the size of a Raft snapshot: whoever got one must be able to
-/// catch up by the log.
+/// Triggers a Raft snapshot whenever one is due, until the node stops.
+///
+/// `log_bytes` is both the minimum log growth between snapshots and the maximum log size retained behind a snapshot.
+/// For slow followers a leader retains up to twice `log_bytes` or twice the snapshot size, whichever is larger. This
+/// lets a follower catch up from the log after installing a snapshot.
 pub(in crate::raft) async fn trigger_snapshots(raft: RaftHandle, storage: Arc<Storage>, links: Links, log_bytes: u64) {
     let mut checks = tokio::time::interval(CHECK_EVERY);
     checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -52,7 +54,7 @@ pub(in crate::raft) async fn trigger_snapshots(raft: RaftHandle, storage: Arc<St
         let Some(last) = last else { continue };
         overdue.keep(log_bytes.max(state.snapshot_bytes()) * 2);
         links.require_log(required(asked, overdue.note(last, written), purged));
-        // Only what is in a Raft snapshot can be purged.
+        // Only entries covered by a Raft snapshot can be purged.
         asked = marks.note(last, written).min(snapshot).filter(|upto| Some(*upto) > purged);
         if let Some(upto) = asked
             && raft.trigger().purge_log(upto).await.is_err()
@@ -62,8 +64,8 @@ pub(in crate::raft) async fn trigger_snapshots(raft: RaftHandle, storage: Arc<St
     }
 }
 
-/// The index that followers must have reached, so that the log can be purged: 0 unless a purge up to `asked` was put off
-/// for them, and entries that are `overdue` are still there.
+/// The index that followers must reach to stop blocking a purge. Returns 0 unless the purge up to `asked` is still
+/// pending and the log still holds entries up to `overdue`.
 fn required(asked: Option<u64>, overdue: Option<u64>, purged: Option<u64>) -> u64 {
     asked.min(overdue).filter(|index| Some(*index) > purged).unwrap_or_default()
 }
@@ -81,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_snapshot_is_due_when_the_log_has_outgrown_limit_and_last_snapshot() {
+    fn snapshot_is_due_after_enough_log_growth() {
         assert!(!is_due(100, 0, 100));
         assert!(is_due(101, 0, 100));
         assert!(!is_due(101, 200, 100));
@@ -89,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn followers_are_waited_for_until_the_log_has_twice_its_limit() {
+    fn purge_waits_for_followers_until_overdue() {
         assert_eq!(required(None, None, None), 0);
         assert_eq!(required(Some(50), None, Some(10)), 0, "it has less");
         assert_eq!(required(Some(50), Some(10), Some(10)), 0, "all of that is purged");

@@ -12,18 +12,18 @@ use crate::{
 /// The role of a node in the Raft group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RaftRole {
-    /// It leads.
+    /// The node is the leader.
     Leader,
-    /// It votes and follows.
+    /// The node replicates the log and votes.
     Follower,
-    /// It follows without a vote, or is no member yet.
+    /// The node replicates the log without voting, or is not a member yet.
     Learner,
-    /// It asks for votes to become the leader.
+    /// The node is requesting votes to become the leader.
     Candidate,
 }
 
 impl RaftRole {
-    /// Its name in `/status`.
+    /// The role's name in `/status`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Leader => "leader",
@@ -37,45 +37,45 @@ impl RaftRole {
 /// One member, as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// Its number as 16 hexadecimal digits.
+    /// The node id as 16 hexadecimal digits.
     pub node_id: String,
-    /// The name of its server.
+    /// The member's server id.
     pub server_id: String,
     /// The address that its peers connect to.
     pub addr: String,
-    /// Whether it votes.
+    /// Whether the member is a voter.
     pub voter: bool,
-    /// Whether it answered this node lately.
+    /// Whether the member has responded recently.
     pub reachable: bool,
-    /// How many entries it is behind the newest that this node knows of; none where it does not answer.
+    /// The member's lag in entries behind the highest known applied index; `None` if it is unreachable.
     pub lag: Option<u64>,
 }
 
 /// The cluster as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaftStatus {
-    /// The cluster's number as 32 hexadecimal digits; none before the node is a member.
+    /// The cluster id as 32 hexadecimal digits; `None` until the node is a member.
     pub cluster_id: Option<String>,
-    /// This node's number as 16 hexadecimal digits.
+    /// This node's id as 16 hexadecimal digits.
     pub node_id: String,
-    /// Its role. A leader that is cut off keeps it: see `quorum`.
+    /// This node's role. A partitioned leader still reports `Leader`; see `quorum`.
     pub role: RaftRole,
     /// The current term.
     pub term: u64,
     /// The name of the leader's server, if a leader is known. Without a `quorum` it may be dead or replaced.
     pub leader: Option<String>,
-    /// Whether there is a quorum: on a leader, whether one answered lately; elsewhere, whether the leader answers.
+    /// On a leader, whether a quorum has responded recently. On other nodes, whether the leader is reachable.
     pub quorum: bool,
     /// The last log index that this node has applied; 0 = none.
     pub last_applied: u64,
-    /// The members in order of their servers' names.
+    /// The members, sorted by server id.
     pub members: Vec<MemberStatus>,
-    /// How long the thread of consensus has worked since the start. While it works all the time, the node is overloaded.
+    /// Total busy time of the Raft thread. If it grows as fast as real time, the node is overloaded.
     pub busy: Duration,
 }
 
-/// Combines openraft's metrics with `answered`: the members that answered lately, and the last index that each has
-/// applied. `quorum_answers`: whether a quorum has lately answered this node's heartbeats.
+/// Builds the status from openraft's metrics. `answered` maps each reachable member to its last applied index.
+/// `quorum_answers` is true if a quorum has recently acknowledged this node's heartbeats.
 pub(in crate::raft) fn status(
     metrics: &RaftMetrics<TypeConfig>,
     cluster_id: Option<ClusterId>,

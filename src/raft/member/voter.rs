@@ -1,8 +1,9 @@
 //! Answers requests for votes.
 //!
-//! A voter that hears a leader refuses candidates, so that one node with a bad link cannot depose it. openraft applies this
-//! rule with a fixed timeout, which is set far too long for that (see [`settings`](super::settings)). It is applied here
-//! with the timeout in effect. openraft still decides and stores each real vote.
+//! A voter in contact with a leader refuses candidates, so that one node with a bad link cannot depose the leader.
+//! openraft applies this rule with a fixed timeout, which is set far too long for that (see
+//! [`settings`](super::settings)). This module applies the rule with the current timeout. openraft still decides and
+//! stores each real vote.
 
 use openraft::{
     Instant as _, TokioInstant,
@@ -27,12 +28,12 @@ pub(in crate::raft) struct Voter {
     pub(in crate::raft) timing: Timing,
 }
 
-/// What consensus knows at one moment.
+/// A copy of openraft's voting state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct VoteState {
     pub(super) vote: Vote,
     pub(super) last: Option<LogId>,
-    /// When it last heard a leader or a candidate.
+    /// Time of the last message from a leader or a candidate.
     pub(super) heard: Option<TokioInstant>,
 }
 
@@ -82,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_entry_is_lost_unless_a_later_leader_may_have_removed_it() {
+    fn missing_entry_is_lost_only_under_same_leader() {
         let leader = Vote::new_committed(2, 1);
         let id = |index| LogId::new(leader.leader_id, index);
         let has_lost = |vote, last| VoteState { vote, last, heard: None }.has_lost(id(7), leader);

@@ -28,12 +28,12 @@ use crate::{
 
 /// How long a node tries to leave.
 const LEAVE_MAX: Duration = Duration::from_secs(10);
-/// How long the leader may take to answer; after that it is asked again.
+/// Timeout for one leave request to the leader.
 const ANSWER_MAX: Duration = Duration::from_secs(6);
-/// Time between two tries.
+/// Delay between retries.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What a node needs to leave. Cheap to clone.
+/// Removes this node from its cluster. Cheap to clone.
 #[derive(Clone)]
 pub(in crate::raft) struct Departure {
     pub(in crate::raft) raft: RaftHandle,
@@ -46,16 +46,16 @@ pub(in crate::raft) struct Departure {
 }
 
 impl Departure {
-    /// Leaves the cluster and saves that on disk. Repeats its request, since the leader may change or be this node.
+    /// Leaves the cluster and saves that on disk. Retries the request, since the leader may change or be this node.
     ///
     /// # Errors
-    /// Why the node is still a member, as text for people.
+    /// A description of why the node could not leave.
     pub(in crate::raft) async fn leave(self) -> Result<(), String> {
         let Binding::Member { cluster_id } = self.record.binding() else {
             return Err("this node is not a member of a cluster".to_owned());
         };
         self.leaving.store(true, Ordering::SeqCst);
-        // If a leader were removed, the others would have no leader until they elect one.
+        // Transfer leadership first, so that the others need not wait for an election.
         self.leadership.hand_over().await;
         if let Err(why) = self.request_removal().await {
             self.leaving.store(false, Ordering::SeqCst);

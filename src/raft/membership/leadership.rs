@@ -26,12 +26,12 @@ use crate::{
 
 /// How long a leader waits for its successor on a local network.
 const HANDOVER_MAX: Duration = Duration::from_secs(1);
-/// The flushes that follow each other in a transfer: the successor's log, its vote, the others' votes, and the result
-/// on the successor and on this node.
+/// Number of sequential flushes in a transfer: the successor's log, its vote, the other votes, then the result on the
+/// successor and on this node.
 const HANDOVER_FLUSHES: u32 = 5;
-/// The most that a slow disk adds to the wait, so that one that hangs does not delay a stop for long.
+/// Cap on the extra wait for a slow disk, so that a hung disk cannot delay shutdown for long.
 const HANDOVER_DISK_MAX: Duration = Duration::from_secs(7);
-/// Time between two comparisons of the voters' latencies.
+/// Interval between comparisons of the voters' latencies.
 const COMPARE_EVERY: Duration = Duration::from_secs(3);
 
 /// Transfers leadership if this node leads. Cheap to clone.
@@ -52,9 +52,10 @@ impl Leadership {
         }
     }
 
-    /// Hands over leadership when two comparisons in a row find a voter that is much nearer to a majority. Never ends.
+    /// Hands over leadership when two comparisons in a row find a voter that is much nearer to a majority. Never
+    /// returns.
     pub(in crate::raft) async fn keep_near_majority(self) {
-        // The end of the log at the first comparison: a successor must have reached it by the second.
+        // The last log index at the first comparison. A successor must reach it by the second.
         let mut required = None;
         loop {
             sleep(COMPARE_EVERY).await;
@@ -69,10 +70,10 @@ impl Leadership {
         }
     }
 
-    /// Steps down when a transfer has timed out. Never ends.
+    /// Steps down when a transfer has timed out. Never returns.
     ///
-    /// This version of openraft never ends a transfer: the leader refuses all requests and is no candidate, even if no
-    /// other node can win an election.
+    /// This version of openraft never aborts a transfer: the leader refuses all requests and does not stand for
+    /// election, even if no other node can win an election.
     pub(in crate::raft) async fn end_failed_transfers(self) {
         let mut before = None;
         loop {
@@ -86,7 +87,8 @@ impl Leadership {
         }
     }
 
-    /// What this node offers as a leader: its round trip to a majority. `None` if that is unknown, or its disk is slow.
+    /// This node's round-trip time to a majority, for ranking possible leaders. `None` if unknown or if the disk is
+    /// slow.
     pub(in crate::raft) fn offer(&self) -> Option<Duration> {
         self.majority_round_trip().filter(|_| !is_slow(self.log.flush_time(), &self.timing.current().raft))
     }
@@ -104,7 +106,7 @@ impl Leadership {
         is_much_nearer(offer, own).then_some(node)
     }
 
-    /// An older release refuses the request, and so is never chosen.
+    /// Queries a voter's round-trip time to a majority. An older release rejects the request, so it is never chosen.
     async fn offer_of(&self, node: NodeNumber) -> Option<(Duration, NodeNumber)> {
         let (address, timeout) = (self.links.address_of(node, ""), self.timing.current().raft.request);
         match self.links.ask(&address, Some(node), PeerRequest::MajorityRoundTrip, timeout).await {
@@ -113,7 +115,7 @@ impl Leadership {
         }
     }
 
-    /// The other voters that answer this leader, each with the last index that it has.
+    /// The other reachable voters, each with its last replicated index.
     fn successors(&self) -> Vec<(NodeNumber, Option<u64>)> {
         let silence_max = self.timing.current().raft.quorum_silence() / 2;
         let answers =
@@ -131,7 +133,7 @@ impl Leadership {
     /// The term of this node's leadership, if it is being transferred.
     async fn term_in_transfer(&self) -> Option<u64> {
         let term = self.raft.is_leader().then(|| self.raft.metrics().borrow_watched().current_term)?;
-        // openraft shows a transfer only in its refusals.
+        // openraft exposes a transfer in progress only through its errors.
         let read = self.raft.get_read_linearizer(LinearizerOption::new(None, false).with_wait_timeout(Duration::ZERO));
         let refusal = read.await.err()?;
         (refusal.forward_to_leader()?.reason == ForwardReason::LeadershipTransfer).then_some(term)
@@ -141,7 +143,7 @@ impl Leadership {
     async fn step_down(&self, term: u64) {
         let Ok(last) = self.raft.with_raft_state(|state| state.log_ids.last().copied()).await else { return };
         let vote = Vote { leader_id: LeaderId { term: term + 1, node_id: 0 }, committed: false };
-        // It fails only if consensus has stopped.
+        // Fails only if Raft has stopped.
         let _ = self.raft.vote(VoteRequest { leadership_transfer: true, ..VoteRequest::new(vote, last) }).await;
     }
 

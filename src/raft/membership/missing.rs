@@ -1,4 +1,4 @@
-//! Says which voters are missing, and how many more may be lost. Pure; the leader looks again and again.
+//! Reports missing voters, and how many more failures the cluster tolerates. Pure; the leader polls it.
 
 use std::{collections::BTreeSet, fmt, time::Duration};
 
@@ -7,22 +7,22 @@ use super::plan::{DEAD_AFTER, MemberView};
 /// A voter that was silent for this long is missing; until then it may only be restarting.
 const MISSING_AFTER: Duration = Duration::from_secs(10);
 
-/// The voters that were missing at the last look.
+/// The voters that were missing at the last check.
 #[derive(Debug, Default)]
 pub(super) struct MissingVoters {
     known: BTreeSet<String>,
 }
 
-/// Other voters are missing than before.
+/// A change in the set of missing voters.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct News {
     missing: BTreeSet<String>,
-    /// How many of the others may be lost before nothing can be changed; `None` if nothing can be already.
+    /// How many more voters can fail without losing the quorum; `None` if it is already lost.
     spare: Option<usize>,
 }
 
 impl MissingVoters {
-    /// What has changed since the last look; each change is told once.
+    /// Returns a report if the set of missing voters has changed since the last call.
     pub(super) fn news(&mut self, members: &[MemberView]) -> Option<News> {
         let voters = || members.iter().filter(|member| member.voter);
         let silent = |time: Duration| voters().filter(move |voter| voter.silent >= time);
@@ -37,7 +37,7 @@ impl MissingVoters {
 }
 
 impl News {
-    /// Whether no voter is missing any more.
+    /// Whether all voters are back.
     pub(super) fn is_over(&self) -> bool {
         self.missing.is_empty()
     }
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn each_missing_voter_is_told_once_with_how_many_more_may_be_lost() {
+    fn missing_voters_are_reported_once_per_change() {
         let mut missing = MissingVoters::default();
         let mut told = |silent: &[u64]| missing.news(&members(silent)).map(|news| news.to_string());
         assert_eq!(told(&[0, 0, 0, 0, 9]), None, "it may be restarting");

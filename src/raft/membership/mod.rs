@@ -1,7 +1,7 @@
-//! Changes who is a member and who votes. Only the leader does so, one change at a time.
+//! Membership changes. Only the leader makes them, one at a time.
 //!
 //! [`plan`] decides which change comes next. Nodes join, move and leave by asking the leader, which refuses while
-//! another change is half done.
+//! another change is in progress.
 
 pub(in crate::raft) mod bootstrap;
 pub(in crate::raft) mod departure;
@@ -37,12 +37,12 @@ use super::{
     types::{LogId, Member, NodeNumber, TypeConfig},
 };
 
-/// Time between two checks of the membership.
+/// Interval between checks of the membership.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
-/// How long one change may take; after that the next check decides again.
+/// Timeout for one change. After a timeout, the next check plans again.
 const CHANGE_MAX: Duration = Duration::from_secs(5);
 
-/// Changes the membership if this node leads; otherwise it names the leader. Cheap to clone.
+/// Changes the membership if this node leads; otherwise redirects to the leader. Cheap to clone.
 #[derive(Clone)]
 pub(in crate::raft) struct Membership {
     raft: RaftHandle,
@@ -52,7 +52,7 @@ pub(in crate::raft) struct Membership {
     acquaintance: Arc<Mutex<Acquaintance>>,
 }
 
-/// Since when this node, as the leader, knows each member. One that has not answered it yet counts as silent since then.
+/// The time at which this leader first saw each member. A member that has never responded counts as silent since then.
 #[derive(Default)]
 struct Acquaintance {
     term: u64,
@@ -66,7 +66,7 @@ impl Membership {
         Self { raft, wishes, changing: Arc::default(), acquaintance: Arc::default() }
     }
 
-    /// Checks the membership while this node leads, and changes it where needed. Never ends.
+    /// Checks the membership while this node leads, and changes it where needed. Never returns.
     pub(in crate::raft) async fn maintain(self) {
         let mut checks = tokio::time::interval(CHECK_EVERY);
         checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -134,7 +134,7 @@ impl Membership {
         let voters = members.iter().filter(|member| member.voter).count();
         let changes = match members.iter().find(|member| member.node == node) {
             _ if joint.is_some() => return JoinAnswer::NotNow("the membership is changing".to_owned()),
-            // A leader without a quorum may have begun to remove it, and the next one knows nothing of that.
+            // The removal is not committed yet, so the next leader could discard it.
             None if self.is_listed(node) => return JoinAnswer::NotNow("its removal has no quorum yet".to_owned()),
             None => return JoinAnswer::Done,
             Some(member) if !member.voter => Changes::RemoveNodes(BTreeSet::from([node])),
@@ -147,7 +147,7 @@ impl Membership {
                 [] => Changes::RemoveVoters(BTreeSet::from([node])),
                 [silent, ..] => {
                     let problem = no_quorum_without(&silent.server_id);
-                    // A new leader has not heard of all of them yet.
+                    // Allow a retry: a new leader may not have reached every voter yet.
                     return if silent.lives() { JoinAnswer::NotNow(problem) } else { JoinAnswer::Refused(problem) };
                 }
             },
@@ -163,7 +163,7 @@ impl Membership {
         JoinAnswer::NotLeader(member.map(|member| member.addr.clone()))
     }
 
-    /// Whether the last membership that a quorum has accepted has this node.
+    /// Whether `node` is in the last committed membership.
     fn is_listed(&self, node: NodeNumber) -> bool {
         self.raft.metrics().borrow_watched().committed_membership_config.get_node(&node).is_some()
     }
@@ -172,7 +172,7 @@ impl Membership {
         self.raft.metrics().borrow_watched().membership_config.get_node(&node).cloned()
     }
 
-    /// The next voters if a change is half done, the members, and the log id of the membership.
+    /// Returns the target voters of a joint configuration (if any), the members, and the membership's log id.
     fn view(&self) -> (Option<BTreeSet<NodeNumber>>, Vec<MemberView>, Option<LogId>) {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -241,7 +241,7 @@ impl Acquaintance {
     }
 }
 
-/// Why a voter may not leave, for people.
+/// The error message for a voter whose departure would break the quorum.
 pub(crate) fn no_quorum_without(silent: &str) -> String {
     format!(
         "{silent} does not answer, and without this node too the others would be no majority: start {silent} again first, \

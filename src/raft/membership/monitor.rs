@@ -1,9 +1,9 @@
-//! Asks the other members for their status: who answers, how fast, at which address, and how far it has applied the log.
+//! Polls the other members for reachability, latency, address and applied index.
 //!
-//! A node that restarts at another address is found by the nodes that list this address, or finds them itself. Its
-//! number shows that it is the same node. Its new address enters the membership as soon as there is a leader.
+//! A node that restarts at a new address contacts its peers, or is found by peers that list that address. They
+//! recognise it by its node id. The membership is updated as soon as there is a leader.
 //!
-//! [`polling`](super::polling) decides who is asked; the leader reports on the rest.
+//! [`polling`](super::polling) selects the members to poll; the leader reports on the rest.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -42,11 +42,11 @@ use crate::{
     util::{gather::Gather, task::join_all},
 };
 
-/// Time between two rounds of requests while every member answers.
+/// Interval between rounds of requests while every member answers.
 const ASK_EVERY: Duration = Duration::from_secs(1);
-/// Time between two rounds while a member does not answer, or no leader is known.
+/// Interval between rounds while a member does not answer, or no leader is known.
 const ASK_AGAIN: Duration = Duration::from_millis(200);
-/// How long a member may take to answer.
+/// Timeout for a status request.
 const ANSWER_MAX: Duration = Duration::from_millis(900);
 
 /// Asks the other members for their status, in rounds. Cheap to clone.
@@ -68,19 +68,19 @@ pub(in crate::raft) struct MemberMonitor {
     pub(in crate::raft) applied: Arc<Mutex<BTreeMap<NodeNumber, u64>>>,
 }
 
-/// What came out of one round.
+/// The result of one polling round.
 #[derive(Default)]
 struct Round {
     /// The members that answered, with the last log index that they applied.
     applied: BTreeMap<NodeNumber, u64>,
     /// The addresses at which other members answered.
     answered: Vec<String>,
-    /// The address of a leader of this cluster for which this node is not a member.
+    /// The address of a leader of this cluster whose membership does not include this node.
     disowned_by: Option<String>,
 }
 
 impl MemberMonitor {
-    /// Runs the rounds; never ends.
+    /// Runs the polling loop. Never returns.
     pub(in crate::raft) async fn watch(self) {
         let mut refused = BTreeSet::new();
         let (mut all_answered, mut unreported_since) = (false, None);
@@ -91,7 +91,7 @@ impl MemberMonitor {
             let unreported_for = unreported_since.as_ref().map(Instant::elapsed);
             let polling = Polling { own: self.own.node, leader, voters, members: members.len(), unreported_for };
             let polled = self.polled(&members, &polling);
-            // A leader may be known and gone: after a restart it is the one that this node has voted for last.
+            // A known leader may be stale: after a restart, openraft reports the node that this one last voted for.
             let addresses = self.addresses_of(&polled, leader.is_none() || !all_answered).await;
             let (round, report) = tokio::join!(self.round(&members, &addresses, &mut refused), self.report(&polling));
             all_answered = leader.is_some() && polled.keys().all(|node| round.applied.contains_key(node));
@@ -119,7 +119,7 @@ impl MemberMonitor {
         (members.gather(), metrics.current_leader)
     }
 
-    /// The members to ask in this round. Routing by latency needs a round trip to each member that answers.
+    /// The members to poll in this round. Latency-based routing needs a sample for each reachable member.
     fn polled(&self, members: &BTreeMap<NodeNumber, Member>, polling: &Polling) -> BTreeMap<NodeNumber, Member> {
         let (answered, now) = (self.applied.lock().clone(), Instant::now());
         let needs_sample = |node| answered.contains_key(&node) && self.timing.latencies().needs_sample(node, now);
@@ -127,7 +127,7 @@ impl MemberMonitor {
         members.iter().filter(|(node, _)| is_polled(**node)).map(|(node, member)| (*node, member.clone())).gather()
     }
 
-    /// The members that answer the leader. A leader of an older release gives no report.
+    /// Fetches the leader's list of reachable members. A leader on an older release does not provide one.
     async fn report(&self, polling: &Polling) -> Option<BTreeMap<NodeNumber, u64>> {
         let leader = polling.leader.filter(|_| polling.wants_report())?;
         let address = self.links.address_of(leader, "");
@@ -137,7 +137,7 @@ impl MemberMonitor {
         }
     }
 
-    /// The members' addresses, and the configured peers too if this node `seeks` members at other addresses.
+    /// The addresses to poll. If `seeks` is set, includes the configured peers, to find members that have moved.
     async fn addresses_of(&self, members: &BTreeMap<NodeNumber, Member>, seeks: bool) -> Vec<String> {
         let mut addresses = Vec::new();
         for (node, member) in members {
@@ -154,7 +154,7 @@ impl MemberMonitor {
         addresses
     }
 
-    /// Asks each address once. `refused` has the addresses whose refusal is logged already: each is logged once.
+    /// Polls each address once. `refused` tracks the refusals already logged, to avoid repeats.
     async fn round(
         &self,
         members: &BTreeMap<NodeNumber, Member>,
@@ -180,7 +180,7 @@ impl MemberMonitor {
                     self.links.gate().note_contact();
                     round.disowned_by = Some(address.clone());
                 }
-                // This node may have reached itself by another of its names.
+                // This node may have reached itself through an alias.
                 let other = members.get(&presence.node).filter(|_| presence.node != self.own.node);
                 let Some(listed) = other else { continue };
                 round.applied.insert(presence.node, presence.applied);
@@ -250,8 +250,8 @@ impl MemberMonitor {
         self.record.binding().cluster_id() == Some(theirs)
     }
 
-    /// Tells the leader this node's address, if the membership has another. The members that have `answered` know who
-    /// leads; a node that was away does not.
+    /// Sends this node's address to the leader if the membership has a different one. The request goes through the
+    /// members that `answered`, because a returning node may not know the leader.
     async fn publish_address(
         &self,
         members: &BTreeMap<NodeNumber, Member>,
@@ -271,7 +271,7 @@ impl MemberMonitor {
         if answered.is_empty() {
             return;
         }
-        // All at once: one may send this node on to a leader that is gone.
+        // Ask concurrently: some members may redirect to a dead leader.
         let asked = answered.iter().map(|member| Box::pin(ask_to_join(&self.links, member, &request)));
         match select_ok(asked).await {
             Ok(_) => info!(address = request.address, "the leader knows this node's new address"),

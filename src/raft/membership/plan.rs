@@ -1,11 +1,11 @@
-//! Decides which change of the membership comes next. Pure: what is known of the members is passed in.
+//! Plans the next membership change. Pure: the caller passes in the members' state.
 //!
-//! A node joins as a learner. Learners that have caught up become voters as long as that makes an
-//! odd number of voters, up to the limit: an even number needs a larger quorum and survives no more
-//! losses. A node with the server name of a dead one replaces it. A voter that stays dead for long
-//! becomes a learner, and a learner that has caught up becomes a voter in its place. A member that stays dead for much
-//! longer is removed; it joins again by itself if it comes back. Voters are only removed in such numbers that an odd number
-//! is left: one less than three survives no loss either.
+//! A node joins as a learner. Learners that have caught up are promoted, up to the voter limit. Promotions and removals
+//! keep the number of voters odd, because an even number needs a larger quorum without tolerating more failures.
+//!
+//! A new node replaces a dead member with the same server id. A voter that is dead for `replace_after` swaps roles with
+//! a learner that has caught up. A member that is dead for `remove_after` is removed, and rejoins automatically if it
+//! comes back.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -13,7 +13,7 @@ use crate::raft::types::NodeNumber;
 
 /// A member that was silent for this long counts as dead: a new node may replace it, and it is not made a voter.
 pub(in crate::raft) const DEAD_AFTER: Duration = Duration::from_secs(2);
-/// How many entries a learner may lack to count as caught up.
+/// Maximum lag, in entries, at which a learner counts as caught up.
 const CAUGHT_UP_ENTRIES: u64 = 1000;
 
 /// One member as the leader sees it.
@@ -22,14 +22,15 @@ pub(in crate::raft) struct MemberView {
     pub(in crate::raft) node: NodeNumber,
     pub(in crate::raft) server_id: String,
     pub(in crate::raft) voter: bool,
-    /// How many entries it lacks; `None` if unknown.
+    /// Replication lag in entries; `None` if unknown.
     pub(in crate::raft) lag: Option<u64>,
-    /// How long it has not answered.
+    /// Time since the member's last response.
     pub(in crate::raft) silent: Duration,
 }
 
 impl MemberView {
-    /// A new leader takes all for alive at first: those that have answered it have a `lag`.
+    /// Whether the member counts as alive. A new leader initially assumes that all are; `lag` is set only for members
+    /// that have responded.
     pub(in crate::raft) fn lives(&self) -> bool {
         self.silent < DEAD_AFTER
     }
@@ -46,7 +47,6 @@ impl MemberView {
 /// The operators' settings for voters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::raft) struct VoterSettings {
-    /// The largest number of voters.
     pub(in crate::raft) voters_max: usize,
     /// How long a voter may be silent until a learner replaces it.
     pub(in crate::raft) replace_after: Duration,
@@ -61,11 +61,11 @@ pub(in crate::raft) enum Change {
     FinishJoint(BTreeSet<NodeNumber>),
     /// Make these learners voters.
     Promote(BTreeSet<NodeNumber>),
-    /// Make a learner a voter in place of the dead one with the same server name, and remove the dead one.
+    /// Make a learner a voter in place of the dead one with the same server id, and remove the dead one.
     Replace { dead: NodeNumber, by: NodeNumber },
     /// Make a learner a voter in place of a dead one, which stays a member without a vote.
     Relieve { dead: NodeNumber, by: NodeNumber },
-    /// Remove a dead learner: a new node has its server name, or it was dead for too long.
+    /// Remove a dead learner: a new node has its server id, or it was dead for too long.
     Forget(NodeNumber),
     /// Remove voters that were dead for too long, and that no learner can replace.
     Retire(BTreeSet<NodeNumber>),
@@ -86,15 +86,15 @@ pub(in crate::raft) fn next_change(
         .or_else(|| remove_long_dead(members, wishes))
 }
 
-/// The voters that must answer before `node` may leave; none if it may. If no majority of the others lived, nothing could
-/// be committed any more, and consensus itself does not ask.
+/// Returns the unreachable voters that prevent `node` from leaving, if any. A majority of the remaining voters must be
+/// alive or nothing could commit, and openraft does not check this.
 pub(in crate::raft) fn missing_without(members: &[MemberView], node: NodeNumber) -> Vec<&MemberView> {
     let others = members.iter().filter(|member| member.voter && member.node != node);
     let (living, missing): (Vec<_>, Vec<_>) = others.partition(|voter| voter.lives() && voter.lag.is_some());
     if living.len() > missing.len() { Vec::new() } else { missing }
 }
 
-/// Replaces a dead node by a new one with the same server name.
+/// Replaces a dead node by a new one with the same server id.
 fn replace_dead_node(members: &[MemberView]) -> Option<Change> {
     for newer in members.iter().filter(|member| !member.voter && member.lives()) {
         let older = |member: &&MemberView| member.node != newer.node && member.server_id == newer.server_id;
@@ -117,8 +117,8 @@ fn promote_learners(members: &[MemberView], voters_max: usize) -> Option<Change>
     (more > 0).then(|| Change::Promote(fit.iter().take(more).map(|member| member.node).collect()))
 }
 
-/// Replaces the voter that has been dead for longest by the learner that lacks least. The living voters must be a
-/// quorum, before and after: otherwise nothing can be committed, and it is unclear which voters are really dead.
+/// Replaces the longest-dead voter with the learner that has the least lag. The live voters must be a quorum, before
+/// and after: otherwise nothing can be committed, and it is unclear which voters are really dead.
 fn relieve_dead_voter(members: &[MemberView], wishes: VoterSettings) -> Option<Change> {
     if !quorum_lives(members) {
         return None;
@@ -130,9 +130,8 @@ fn relieve_dead_voter(members: &[MemberView], wishes: VoterSettings) -> Option<C
     Some(Change::Relieve { dead: dead.node, by: learner.node })
 }
 
-/// Removes members that have been dead for too long. Of the voters an odd number is left. Then fewer are a quorum, and more
-/// of the living ones may be lost; with an even number it would be as many as before, and the dead could not help any more
-/// once they are repaired.
+/// Removes members that have been dead for too long, leaving an odd number of voters. Going down to an even number
+/// would not shrink the quorum, and would give up a voter that might be repaired.
 fn remove_long_dead(members: &[MemberView], wishes: VoterSettings) -> Option<Change> {
     if !quorum_lives(members) {
         return None;
@@ -199,13 +198,13 @@ mod tests {
     }
 
     #[test]
-    fn only_fit_learners_are_promoted() {
+    fn lagging_or_dead_learners_are_not_promoted() {
         let members = [voters(1), vec![member(2, false, 5_000_000, 0), member(3, false, 0, 9)]].concat();
         assert_eq!(next_change(None, &members, wishes(5)), None);
     }
 
     #[test]
-    fn a_new_node_replaces_the_dead_voter_with_its_server_name_once_it_has_caught_up() {
+    fn new_node_replaces_dead_voter_with_same_name() {
         let mut members = [voters(2), vec![member(3, true, 900, 60)]].concat();
         members.push(named("s3", member(4, false, 5_000, 0)));
         assert_eq!(next_change(None, &members, wishes(5)), None);
@@ -216,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_stays_dead_is_replaced_by_the_learner_that_lacks_least() {
+    fn least_lagging_learner_replaces_dead_voter() {
         let mut members = [voters(2), vec![member(3, true, 900, 29)]].concat();
         members.extend([member(4, false, 800, 0), member(5, false, 7, 0), member(6, false, 0, 40)]);
         assert_eq!(next_change(None, &members, wishes(3)), None, "it may come back");
@@ -227,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn who_stays_dead_is_removed_while_a_quorum_lives() {
+    fn long_dead_members_are_removed_given_a_quorum() {
         let mut members = [voters(3), vec![member(4, true, 0, 49), member(5, true, 0, 50)]].concat();
         assert_eq!(next_change(None, &members, wishes(5)), None, "of four voters no more may be lost than of five");
         let even = [voters(3), vec![member(5, true, 0, 50)]].concat();
@@ -241,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_leaves_only_if_the_others_can_decide_without_it() {
+    fn voter_may_leave_only_if_a_quorum_remains() {
         let members = |silences: &[u64]| -> Vec<_> {
             (1..).zip(silences).map(|(node, silent)| member(node, true, 0, *silent)).collect()
         };
@@ -256,12 +255,12 @@ mod tests {
     }
 
     #[test]
-    fn what_a_dead_leader_began_is_finished_first() {
+    fn joint_configuration_is_finished_first() {
         let change = next_change(Some([1, 2].into()), &voters(3), wishes(5));
         assert_eq!(change, Some(Change::FinishJoint([1, 2].into())));
     }
 
-    /// The members after a change, as consensus carries it out.
+    /// Applies `change` to the members, as Raft would.
     fn changed(members: &[MemberView], change: &Change) -> Vec<MemberView> {
         let mut members = members.to_vec();
         let nobody = BTreeSet::new;
@@ -294,7 +293,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn changes_end_and_never_cost_a_living_voter(
+        fn changes_converge_and_keep_all_live_voters(
             members in prop::collection::vec(any_member(), 1..9),
             voters_max in prop::sample::select(vec![1_usize, 3, 5, 7, 9]),
         ) {

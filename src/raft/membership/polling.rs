@@ -9,7 +9,7 @@ use crate::raft::types::NodeNumber;
 
 /// In a cluster of up to this many members, each polls all others.
 const SMALL_CLUSTER: usize = 5;
-/// How long a node goes without a report before it polls all members. An election is over sooner.
+/// Time without a report after which a node polls all members. Longer than an election.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// One node's view of the cluster before a round of requests.
@@ -19,7 +19,7 @@ pub(super) struct Polling {
     pub(super) leader: Option<NodeNumber>,
     pub(super) voters: BTreeSet<NodeNumber>,
     pub(super) members: usize,
-    /// For how long the leader's report has been missing, if it is.
+    /// How long the leader's report has been missing; `None` if it is not missing.
     pub(super) unreported_for: Option<Duration>,
 }
 
@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn in_a_large_cluster_only_the_leader_polls_all_members() {
+    fn only_leader_polls_everyone_in_large_clusters() {
         assert_eq!(polled(1, 30, None).len(), 29);
         assert_eq!(polled(2, 30, None), [1, 3]);
         assert_eq!(polled(4, 30, None), [1]);
@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_report_a_learner_polls_the_voters_and_then_all_members() {
+    fn learner_polls_more_nodes_without_a_report() {
         assert_eq!(polled(4, 30, Some(Duration::ZERO)), [1, 2, 3]);
         assert_eq!(polled(4, 30, Some(REPORT_TIMEOUT)).len(), 29);
     }

@@ -1,8 +1,9 @@
 //! Protects a leader from a follower that has lost entries which it had acknowledged.
 //!
-//! On such a conflict openraft panics in a debug build, and keeps an inconsistent progress otherwise. Here the follower
-//! counts as unreachable instead; the next heartbeat tells it what it has lost. openraft's `allow_log_reversion` would let
-//! it continue as the same member, although it may also have lost a vote.
+//! On such a conflict openraft panics in a debug build, and its replication progress becomes inconsistent in a release
+//! build. This module reports the follower as unreachable instead, and the follower detects the loss at the next
+//! heartbeat. openraft's `allow_log_reversion` would let it continue as the same member, although it may also have lost
+//! a vote.
 
 use std::{
     collections::BTreeMap,
@@ -79,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_acknowledgement_counts_for_one_follower_and_one_leadership() {
+    fn acks_are_tracked_per_follower_and_vote() {
         let (first, second) = (Vote::new_committed(1, 1), Vote::new_committed(3, 1));
         let id = |index| LogId::new(first.leader_id, index);
         let acknowledged = Acknowledged::default();

@@ -1,11 +1,10 @@
 //! Replicates the log to one follower: sends frames of entries in order on one stream, and reads the answers.
 //!
-//! On a local network only one frame with entries is under way at a time; entries that are appended meanwhile
-//! go into the next one together. Sending many small frames at once would cost more processor time
-//! than it saves in waiting, since each answer waits for the follower's disk anyway. A frame without
-//! entries, which only says what is committed, needs no disk, and the next frame does not wait for
-//! its answer. If a frame gets no answer in time, the stream ends with an error: otherwise a partition
-//! would block it forever. Dropping the stream of answers stops the writer.
+//! On a local network only one frame with entries is in flight at a time; entries that are appended meanwhile are
+//! batched into the next. Sending many small frames at once would cost more CPU time than it saves in latency, since
+//! each answer waits for the follower's disk anyway. A frame without entries, which only carries the commit index,
+//! needs no disk, and the next frame does not wait for its answer. If a frame gets no answer in time, the stream ends
+//! with an error: otherwise a partition would block it forever. Dropping the stream of answers stops the writer.
 //!
 //! Frames to a remote follower are pipelined, or each commit would wait up to one more round trip.
 
@@ -40,12 +39,12 @@ use crate::{
     util::task::spawn,
 };
 
-/// How long a follower may take to answer a frame of entries. A slow disk needs this time; a dead
-/// peer's connection ends sooner by itself.
+/// Timeout for a follower's response to a frame. Long enough for a slow disk; a dead peer's connection closes sooner.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How long a frame to a remote follower waits for the answer to the one before it. Entries are batched meanwhile.
+/// Maximum wait for the previous response before sending the next frame to a remote follower. Entries are batched in
+/// the meantime.
 const PIPELINE_DELAY: Duration = Duration::from_millis(5);
-/// The most unanswered frames to a remote follower.
+/// Maximum number of frames in flight to a remote follower.
 const PIPELINE_FRAMES: u64 = 64;
 
 type Requests = BoxStream<'static, AppendEntriesRequest<TypeConfig>>;
@@ -120,7 +119,7 @@ async fn write_all(mut send: SendStream, mut input: Requests, written: Arc<Writt
         }
     }
     written.all.store(true, Ordering::SeqCst);
-    // If the stream is lost already, nobody needs its end.
+    // Ignore the error: the stream may already be closed.
     let _ = send.finish();
 }
 
@@ -144,8 +143,8 @@ impl Answers {
         }
     }
 
-    /// The answer, or an error where the leader cannot keep its log for so slow a follower. openraft purges nothing that a
-    /// stream may still send; after an error it does, and sends a Raft snapshot.
+    /// Turns the response into an error if the follower lags so far that it blocks a log purge. openraft keeps all
+    /// entries that an open stream may still send. After an error it purges them and sends a Raft snapshot.
     fn unless_too_slow(&self, answer: StreamAppendResult<TypeConfig>) -> Item {
         match &answer {
             Ok(Some(matching)) if matching.index < self.links.log_required() => {
@@ -164,7 +163,7 @@ impl Answers {
             match timeout(PATIENCE, &mut read).await {
                 Ok(read) => return read.map_err(|error| error.to_string()),
                 Err(_) if was_due => return Err(format!("no answer within {} ms", PATIENCE.as_millis())),
-                // The frame may have been sent only just now: it gets one whole `PATIENCE`.
+                // The frame may have just been sent, so wait one more full timeout.
                 Err(_) => was_due = written.frames.load(Ordering::SeqCst) > answered,
             }
         }

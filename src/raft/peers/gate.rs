@@ -1,7 +1,7 @@
-//! Whether this process may act as a member: vote, replicate and propose.
+//! The gate controls whether this process may vote, replicate and propose.
 //!
-//! After a restart these requests wait, in both directions, until `member::admission` opens the gate. It closes for good
-//! when the data directory proves to be outdated or a copy.
+//! After a restart these requests wait, in both directions, until `member::admission` opens the gate. The gate closes
+//! permanently when the data directory proves to be outdated or a copy.
 
 use tokio::sync::SetOnce;
 
@@ -10,7 +10,7 @@ use crate::{
     registry::{Rejection, Reply},
 };
 
-/// Events, of which only the first occurrence counts.
+/// The admission state of this process. Each field is set at most once.
 #[derive(Debug, Default)]
 pub(in crate::raft) struct Gate {
     contacted: SetOnce<()>,
@@ -20,7 +20,7 @@ pub(in crate::raft) struct Gate {
 }
 
 impl Gate {
-    /// Open from the start for a node that is not a member yet.
+    /// Creates the gate, already open if the node is not a member yet.
     pub(super) fn new(binding: &Binding) -> Self {
         let gate = Self::default();
         if !matches!(binding, Binding::Member { .. }) {
@@ -29,7 +29,7 @@ impl Gate {
         gate
     }
 
-    /// Notes that another node of the cluster is running.
+    /// Records that another node of the cluster is running.
     pub(in crate::raft) fn note_contact(&self) {
         let _ = self.contacted.set(());
     }
@@ -49,8 +49,8 @@ impl Gate {
         !self.rejected.initialized()
     }
 
-    /// Checks the reply to a command that this process still waits for. Only another process with its node id can have
-    /// superseded that.
+    /// Closes the gate if a pending command was rejected as superseded. Only another process with this node id can
+    /// cause that.
     pub(in crate::raft) fn check_reply(&self, reply: &Reply) -> Result<(), Cause> {
         if !matches!(reply, Reply::Rejected(Rejection::Superseded)) {
             let _ = self.accepted.set(());
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_superseded_process_is_outdated_only_if_none_of_its_commands_was_accepted() {
+    async fn superseded_reply_closes_gate_with_right_cause() {
         let superseded = Reply::Rejected(Rejection::Superseded);
         assert_eq!(Gate::default().check_reply(&superseded), Err(Cause::Superseded));
         let gate = Gate::new(&Binding::Fresh);

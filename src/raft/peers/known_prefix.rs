@@ -20,13 +20,13 @@ pub(super) enum KnownPrefix {
 }
 
 impl KnownPrefix {
-    /// The entry to ask the follower for, if that could shorten this request.
+    /// Returns the committed entry to probe the follower for, if a match would let `trim` shorten this request.
     pub(super) fn entry_to_check(self, request: &Request) -> Option<LogId> {
         let first = request.entries.first()?.log_id;
         request.leader_commit.filter(|committed| self == Self::Unchecked && first <= *committed)
     }
 
-    /// Removes the entries that the follower has. Returns whether there were any, and no others.
+    /// Removes the entries that the follower already has. Returns true if this emptied the request.
     pub(super) fn trim(self, request: &mut Request) -> bool {
         let Self::UpTo(known) = self else { return false };
         let count = request.entries.partition_point(|entry| entry.log_id <= known);
@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn only_entries_that_the_follower_is_known_to_have_are_left_out() {
+    fn trim_removes_only_the_known_prefix() {
         let trimmed = |known: KnownPrefix| {
             let entries = (5..=8).map(|index| Entry { log_id: id(index), payload: EntryPayload::Blank }).collect();
             let mut request = Request { vote: Vote::new(2, 1), prev_log_id: Some(id(4)), entries, leader_commit: None };

@@ -54,7 +54,7 @@ struct Shared {
 struct Places {
     /// The addresses in the membership.
     listed: BTreeMap<NodeNumber, String>,
-    /// For nodes found elsewhere: the address that the membership had then, and the new one.
+    /// For each node that has moved: its membership address at that time, and its new address.
     found: BTreeMap<NodeNumber, (String, String)>,
 }
 
@@ -65,14 +65,14 @@ impl Places {
         found.map_or(listed, |(_, address)| address)
     }
 
-    /// Whether members are looked for at `address`, and `node` is none of them.
+    /// Whether `address` belongs to one or more members, but not to `node`.
     fn is_for_others(&self, address: &str, node: NodeNumber) -> bool {
         let sought: Vec<_> = self.listed.keys().filter(|member| self.address_of(**member, "") == address).collect();
         !sought.is_empty() && !sought.contains(&&node)
     }
 }
 
-/// Why another node gave no answer.
+/// Why a request to another node failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(in crate::raft) enum LinkError {
     #[error(transparent)]
@@ -94,7 +94,7 @@ impl LinkError {
         matches!(self, Self::Refused { refusal: StreamRefusal::Malformed, .. })
     }
 
-    /// Whether the other node certainly did nothing.
+    /// Whether the request definitely had no effect.
     pub(in crate::raft) fn is_unsent(&self) -> bool {
         match self {
             Self::Quic(error) => error.is_refusal() || matches!(error, QuicError::Unreachable { .. }),
@@ -123,28 +123,28 @@ impl Links {
         &self.shared.gate
     }
 
-    /// A node's address: the one at which it was found, if the membership's has not changed since; else the
-    /// membership's; else `otherwise`.
+    /// Returns a node's address. Prefers a discovered address, unless the membership's address has changed since. Falls
+    /// back to the membership's address, then to `otherwise`.
     pub(in crate::raft) fn address_of(&self, node: NodeNumber, otherwise: &str) -> String {
         self.shared.places.lock().address_of(node, otherwise).to_owned()
     }
 
-    /// Sets the addresses in the membership.
+    /// Updates the cached membership addresses.
     pub(in crate::raft) fn list(&self, members: &BTreeMap<NodeNumber, Member>) {
         let mut places = self.shared.places.lock();
         places.listed = members.iter().map(|(node, member)| (*node, member.addr.clone())).gather();
-        // A node that returns to an earlier address must not be looked for where it was in between.
+        // Drop stale discovered addresses, or they would apply again if a node returned to its earlier address.
         let Places { listed, found } = &mut *places;
         found.retain(|node, (then, _)| listed.get(node) == Some(then));
     }
 
-    /// Notes that a node was found at `address`, while the membership has `listed`.
+    /// Records that a node was found at `address`, while the membership has `listed`.
     pub(in crate::raft) fn found(&self, node: NodeNumber, listed: &str, address: String) {
         self.shared.places.lock().found.insert(node, (listed.to_owned(), address));
     }
 
-    /// Notes which node has answered at `address`. If others are looked for there, its name had led to the wrong machine:
-    /// the connection is given up, so that the next request looks the name up again.
+    /// Drops the connection to `address` if the wrong node responded there, so that the next request resolves the host
+    /// name again.
     pub(in crate::raft) fn answered(&self, address: &str, node: NodeNumber) {
         if self.shared.places.lock().is_for_others(address, node) {
             self.shared.peers.lock().remove(address);
@@ -163,20 +163,20 @@ impl Links {
         self.shared.peers.lock().get(address)?.round_trip()
     }
 
-    /// The newest format of commands that the node at an address reads; `None` if it cannot be reached.
+    /// The newest command format that the node at `address` supports, or `None` if it is unreachable.
     pub(in crate::raft) async fn format_of(&self, address: &str) -> Option<u32> {
         let peer = self.peer(address).ok()?;
         Some(peer.hello().await.ok()?.version_max)
     }
 
-    /// Refuses nodes that do not read this format of commands.
+    /// Rejects peers that do not support this command format.
     pub(in crate::raft) fn require_format(&self, number: u32) {
         if let Some(endpoint) = &*self.shared.endpoint.read() {
             endpoint.identity().require_format(number);
         }
     }
 
-    /// Gives up sending the log to followers that have not reached this index of it, from now on.
+    /// Aborts log replication to any follower that is behind `index`.
     pub(in crate::raft) fn require_log(&self, index: u64) {
         self.shared.log_required.store(index, Ordering::Relaxed);
     }
@@ -260,14 +260,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_for_others_while_members_are_looked_for_there_and_another_node_answers() {
+    fn detects_wrong_node_at_a_member_address() {
         let listed = [(1, "s1:7400"), (2, "s2:7400"), (3, "s3:7400")];
         let listed = listed.map(|(node, address)| (node, address.to_owned())).into();
         let found = [(3, ("s3:7400".to_owned(), "s1:7400".to_owned()))].into();
         let places = Places { listed, found };
         assert!(places.is_for_others("s1:7400", 2));
         assert!(!places.is_for_others("s1:7400", 1) && !places.is_for_others("s1:7400", 3));
-        // Nobody is looked for where one has been, nor at another name of a member.
+        // No member is expected at a former address, or at an alias.
         assert!(!places.is_for_others("s3:7400", 2) && !places.is_for_others("localhost:7400", 2));
     }
 }

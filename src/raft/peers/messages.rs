@@ -1,7 +1,7 @@
 //! The messages between nodes, apart from those that replicate the log.
 //!
-//! Each stream begins with a [`StreamHead`], which names the cluster and the node that it is for. So a
-//! node that now has another one's address is not mistaken for it.
+//! Each stream begins with a [`StreamHead`], which names the cluster and the target node. This detects an address that
+//! now belongs to a different node.
 
 use serde::{Deserialize, Serialize};
 
@@ -22,13 +22,12 @@ use crate::{
 pub(in crate::raft) struct StreamHead {
     /// The cluster to which the sender is bound, if any.
     pub(in crate::raft) cluster_id: Option<ClusterId>,
-    /// The node that it is for; `None` if only the address is known.
+    /// The target node; `None` if only the address is known.
     pub(in crate::raft) target: Option<NodeNumber>,
-    /// What follows.
     pub(in crate::raft) kind: StreamKind,
 }
 
-/// What a stream is for.
+/// The purpose of a stream.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(in crate::raft) enum StreamKind {
     /// Frames of entries follow, each answered in order.
@@ -45,14 +44,14 @@ pub(in crate::raft) enum PeerRequest {
     Vote(VoteFrame),
     PreVote(VoteFrame),
     TransferLeader(TransferFrame),
-    /// Ask the node who it is, and to which cluster it is bound.
+    /// Query the node's identity and cluster binding.
     Status,
     Pledge(PledgeRequest),
     Join(JoinRequest),
     /// Remove this node from the membership.
     Leave(NodeNumber),
     Application(ApplicationRequest),
-    /// Ask a voter for its round trip to a majority. Older releases refuse this and what follows as malformed.
+    /// Ask a voter for its round trip to a majority. Older releases refuse this and all later variants as malformed.
     MajorityRoundTrip,
     /// Ask the leader which members answer it.
     MemberReport,
@@ -63,7 +62,7 @@ pub(in crate::raft) enum PeerRequest {
 }
 
 impl PeerRequest {
-    /// Whether it may be sent and served while the [`Gate`](super::gate::Gate) is not open.
+    /// Whether the request may be sent and served while the [`Gate`](super::gate::Gate) is not open.
     pub(in crate::raft) fn bypasses_gate(&self) -> bool {
         matches!(self, Self::Status | Self::Pledge(_) | Self::Introduce(_) | Self::Process)
     }
@@ -91,7 +90,7 @@ pub(in crate::raft) enum PeerResponse {
 pub(in crate::raft) struct Introduction {
     /// A random id of the process.
     pub(in crate::raft) process: u64,
-    /// The address at which peers connect to it.
+    /// The process's advertised address.
     pub(in crate::raft) address: String,
 }
 
@@ -100,26 +99,25 @@ pub(in crate::raft) struct Introduction {
 pub(in crate::raft) struct KnownProcesses {
     /// The address of another process that answers with the same node id.
     pub(in crate::raft) running_at: Option<String>,
-    /// The highest start number with which the node has written to the registry; 0 = none.
+    /// The highest incarnation with which the node has written to the registry; 0 = none.
     pub(in crate::raft) incarnation: u64,
 }
 
-/// A request that is not part of consensus. The node's handler for such requests serves it.
+/// A request that is not part of consensus. Served by the node's `PeerHandler`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum ApplicationRequest {
     /// Propose these commands. Answered by `Replies`, with one reply to each.
     Forward(Batch),
-    /// Ask how far a node must have applied the log for a read that begins now. Answered by `ReadIndex`.
+    /// Request a read index for a linearizable read. Answered by `ReadIndex`.
     ReadIndex,
-    /// A server's heartbeat. Answered once it is certain that the leader still leads: by `Lease`; by `Replies` with one
-    /// reply where the registration is over, or where a member does not know `Lease`.
+    /// A server's heartbeat. Answered by `Lease` once leadership is confirmed. Answered by `Replies` with one reply if
+    /// the registration is no longer valid, or if a member does not support `Lease`.
     Heartbeat(ServerEpoch),
     /// Messages for the subscribers of this node, encoded. Answered by `Done`.
     Publish(Vec<Vec<u8>>),
-    /// Ask when each server's last heartbeat came. Answered by `LastHeartbeats`.
+    /// Query the time of each server's last heartbeat. Answered by `LastHeartbeats`.
     LastHeartbeats,
-    /// The sender has witnessed the end of this server's process. Answered by `ReportReceipt`. Older releases refuse it as
-    /// malformed.
+    /// The sender saw this server's process die. Answered by `ReportReceipt`. Older releases refuse it as malformed.
     ReportDeath(ServerEpoch),
 }
 
@@ -128,15 +126,15 @@ pub enum ApplicationRequest {
 pub enum ApplicationResponse {
     /// One reply for each command, in order.
     Replies(Vec<Reply>),
-    /// How far a node must have applied the log for a read that began before the request came.
+    /// The read index for reads that started before the request arrived.
     ReadIndex(ReadIndex),
-    /// It is done.
+    /// The request succeeded.
     Done,
-    /// It failed, or its outcome is unknown.
+    /// The request failed, or its outcome is unknown.
     Refused(ApplicationRefusal),
-    /// The servers, and when their last heartbeats came, in milliseconds since 1970.
+    /// The time of each server's last heartbeat, in Unix milliseconds.
     LastHeartbeats(Vec<(ServerId, u64)>),
-    /// A server's lease was renewed and lasts so many milliseconds, from when the heartbeat was sent.
+    /// The renewed lease's length in milliseconds, counted from when the heartbeat was sent.
     Lease(u64),
     /// A witness's report was counted.
     ReportReceipt(ReportReceipt),
@@ -145,9 +143,9 @@ pub enum ApplicationResponse {
 /// A voter's answer to a witness.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportReceipt {
-    /// Whether enough witnesses agree.
+    /// Whether enough witnesses have confirmed the death.
     pub(in crate::raft) is_known: bool,
-    /// The last entry of its log.
+    /// The voter's last log id.
     pub(in crate::raft) last: Option<WireLogId>,
 }
 
@@ -162,7 +160,7 @@ impl ReportReceipt {
 pub struct ReadIndex(WireLogId);
 
 impl ReadIndex {
-    /// For a log id.
+    /// Wraps a log id.
     pub fn new(log_id: LogId) -> Self {
         Self(log_id.into())
     }
@@ -176,13 +174,13 @@ impl ReadIndex {
 /// Why an application request did not succeed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, thiserror::Error)]
 pub enum ApplicationRefusal {
-    /// It is not the leader. Nothing was done.
+    /// The node is not the leader. The request had no effect.
     #[error("it does not lead")]
     NotLeader {
-        /// The leader that it knows.
+        /// The current leader, if known.
         leader: Option<NodeNumber>,
     },
-    /// It is not ready. Nothing was done.
+    /// The node is not ready. The request had no effect.
     #[error("it is not ready: {0}")]
     NotReady(String),
     /// The outcome is unknown.
@@ -193,17 +191,15 @@ pub enum ApplicationRefusal {
 /// A node's answer to a status request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) struct Presence {
-    /// Its number.
     pub(in crate::raft) node: NodeNumber,
-    /// Its address and the name of its server.
     pub(in crate::raft) member: Member,
-    /// How many fresh nodes it waits for.
+    /// The number of fresh nodes that the responder requires to bootstrap.
     pub(in crate::raft) expect: usize,
-    /// Its binding to a cluster.
+    /// The responder's cluster binding.
     pub(in crate::raft) standing: Standing,
-    /// The last log index that it has applied; 0 = none.
+    /// The last applied log index, or 0 if none.
     pub(in crate::raft) applied: u64,
-    /// Whether it leads a cluster of which the asking node is not a member.
+    /// True if the responder is a leader and the requester is not in its membership.
     pub(in crate::raft) disowns: bool,
 }
 
@@ -234,7 +230,7 @@ impl From<&Binding> for Standing {
 }
 
 impl Standing {
-    /// Whether the node founds this cluster, or is already a member of it.
+    /// Whether the node is founding this cluster, or is already a member of it.
     pub(in crate::raft) fn founds(self, cluster: ClusterId) -> bool {
         matches!(self, Self::Collecting(id) | Self::Founding(id) | Self::Member(id) if id == cluster)
     }
@@ -243,33 +239,31 @@ impl Standing {
 /// A request for a pledge, from a node that wants to found a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) struct PledgeRequest {
-    /// The cluster that it wants to found.
+    /// The id of the proposed cluster.
     pub(in crate::raft) cluster_id: ClusterId,
-    /// The number of the node that asks.
+    /// The sender's node id.
     pub(in crate::raft) founder: NodeNumber,
-    /// Its address and the name of its server.
+    /// The sender's address and server id.
     pub(in crate::raft) member: Member,
-    /// How many nodes it expects.
+    /// The number of nodes that the sender requires to bootstrap.
     pub(in crate::raft) expect: usize,
 }
 
 /// The answer to a [`PledgeRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) enum PledgeAnswer {
-    /// Pledged, on disk.
+    /// The pledge is granted and saved to disk.
     Granted(ClusterId),
-    /// Not pledged, and why.
+    /// The pledge is refused, with the reason.
     Refused(String),
 }
 
 /// A node's request to become a member, or to update its address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) struct JoinRequest {
-    /// The node.
     pub(in crate::raft) node: NodeNumber,
-    /// The name of its server.
     pub(in crate::raft) server_id: String,
-    /// The address at which peers connect to it.
+    /// The node's advertised address.
     pub(in crate::raft) address: String,
 }
 
@@ -280,13 +274,13 @@ pub(in crate::raft) enum JoinAnswer {
     Done,
     /// Ask the leader instead, at this address, if one is known.
     NotLeader(Option<String>),
-    /// Not now; try again.
+    /// A temporary failure; the caller should retry.
     NotNow(String),
-    /// Refused for this reason; trying again does not help until it is gone.
+    /// Rejected. A retry fails until the given cause is fixed.
     Refused(String),
 }
 
-/// Why a node did not serve a stream at all. Nothing was done.
+/// Why a node rejected a stream. The request had no effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub(in crate::raft) enum StreamRefusal {
     #[error("the node there is {node}, not {wanted}")]
@@ -305,5 +299,5 @@ fn name(cluster_id: Option<ClusterId>) -> String {
     cluster_id.map_or_else(|| "none yet".to_owned(), |id| id.to_string())
 }
 
-/// An answer, or why there is none.
+/// A response, or the reason why the stream was rejected.
 pub(in crate::raft) type Answer<T> = Result<T, StreamRefusal>;

@@ -114,7 +114,7 @@ impl NodeClient {
     }
 }
 
-/// If the other node did nothing, openraft backs off. After any other error it tries again at once.
+/// Maps an unsent request to `Unreachable`, so that openraft backs off. openraft retries other errors immediately.
 fn rpc_error(error: &LinkError) -> RPCError<TypeConfig> {
     if error.is_unsent() {
         RPCError::Unreachable(Unreachable::new(error))
@@ -188,14 +188,14 @@ impl NetStreamAppend<TypeConfig> for NodeClient {
             let streams = match opened {
                 Ok(streams) => streams,
                 Err(error) => {
-                    // openraft's own backoff is in `input`, which may be unread: without a pause it would retry at once.
+                    // openraft backs off only when `input` is polled. Sleep here to avoid a tight retry loop.
                     sleep(REOPEN_PAUSE).await;
                     return Err(rpc_error(&error));
                 }
             };
             if self.for_heartbeats {
-                // The first frame says nothing about the log, so its answer does not wait for the follower's disk. The
-                // second one tells a follower that was away what is committed; nobody needs its answer.
+                // Send two frames. The first is empty, so its response does not wait for the follower's disk. The
+                // second carries the commit index for a follower that was offline; its response is ignored.
                 let input = input.flat_map(|request| stream::iter([greeting(request.vote), request]));
                 let answers = append_stream::replicate(streams, input.boxed(), links, timing, target);
                 return Ok(Box::pin(answers.take(1)) as BoxStream<'s, _>);
@@ -223,7 +223,7 @@ pub(in crate::raft) async fn append_once(
     timeout(deadline, exchange).await.ok()?
 }
 
-/// A heartbeat without a word about the log.
+/// A heartbeat that carries only the vote, with no log ids.
 pub(in crate::raft) fn greeting(vote: Vote) -> AppendEntriesRequest<TypeConfig> {
     AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None }
 }
@@ -246,7 +246,7 @@ impl NetSnapshot<TypeConfig> for NodeClient {
 }
 
 impl NodeClient {
-    /// Waits for one step of a snapshot's way: all of it may take as long as it must.
+    /// Applies the timeout to one step of a snapshot transfer. The transfer as a whole has no timeout.
     async fn in_time<T>(&self, step: impl Future<Output = T>) -> RpcResult<T> {
         timeout(self.snapshot_time, step).await.map_err(|_| {
             let problem = format!("{} took no more of a Raft snapshot for {:?}", self.address, self.snapshot_time);
@@ -269,7 +269,7 @@ impl NodeClient {
             offset += chunk.len() as u64;
             self.in_time(write_frame(&mut send, chunk)).await?.map_err(|error| lost(&error))?;
         }
-        // If the stream is lost, the missing answer shows it.
+        // If the stream is broken, the read below fails.
         let _ = send.finish();
         let answer: Option<Answer<WireVote>> =
             self.in_time(read_message(&mut receive)).await?.map_err(|error| lost(&error))?;
@@ -289,7 +289,7 @@ impl NodeClient {
     }
 }
 
-/// Checks the file of a Raft snapshot that its receiver refused. If it is damaged on this node, another is made.
+/// Verifies a Raft snapshot that the receiver rejected. If the local file is corrupt, marks it for replacement.
 async fn look_for_damage(file: SnapshotFile) {
     let looked = threads::blocking(move || {
         if let Err(error) = read_snapshot(&file, &mut |_| Ok(())) {

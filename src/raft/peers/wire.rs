@@ -1,8 +1,7 @@
-//! The messages of consensus between nodes, as structs of this crate.
+//! The wire format of Raft messages.
 //!
-//! openraft's types may change with its version, but old and new nodes must understand each other.
-//! There are only conversions here. Those from openraft's types always succeed; those back return
-//! `None` for a received message that is invalid.
+//! openraft's types may change between versions, but old and new nodes must stay compatible. So this module defines its
+//! own types. Conversions from openraft's types always succeed; conversions back return `None` for an invalid message.
 
 use openraft::{
     Membership,
@@ -22,7 +21,6 @@ use crate::{
     util::gather::Gather,
 };
 
-/// A vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) struct WireVote {
     term: u64,
@@ -42,7 +40,6 @@ impl From<WireVote> for Vote {
     }
 }
 
-/// The place of an entry in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) struct WireLogId {
     term: u64,
@@ -90,7 +87,6 @@ impl WireMembership {
     }
 }
 
-/// One entry of the log.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 struct WireEntry {
     id: WireLogId,
@@ -161,11 +157,11 @@ impl AppendFrame {
 /// A follower's answer to one [`AppendFrame`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) enum AppendAnswer {
-    /// Its log matches the leader's up to here.
+    /// The follower's log matches the leader's up to this entry.
     Matching(Option<WireLogId>),
-    /// It has another entry, or none, in the place of this one.
+    /// The follower has a different entry, or none, at this index.
     Conflict(WireLogId),
-    /// Its vote is higher than the leader's.
+    /// The follower's vote is higher than the leader's.
     HigherVote(WireVote),
 }
 
@@ -260,11 +256,11 @@ impl From<TransferFrame> for TransferLeaderRequest<TypeConfig> {
 /// The answer to a [`TransferFrame`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) enum TransferAnswer {
-    /// It starts an election, or another node is to lead.
+    /// Accepted. The receiver starts an election if it is the target.
     Taken,
-    /// Its vote is not the one that was expected.
+    /// The receiver's vote differs from the expected one.
     VoteChanged { expected: WireVote, actual: WireVote },
-    /// Its log on disk does not reach as far as was expected.
+    /// The receiver has not flushed its log up to the expected entry.
     LogNotFlushed { expected: Option<WireLogId>, actual: Option<WireLogId> },
 }
 
@@ -349,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_survive_the_wire() {
+    fn append_frame_round_trips() {
         let tick = Proposal::new(&Operation::Tick).expect("plain data");
         let batch = Batch::new([&tick]).expect("plain data").at(5);
         let entry = |index, payload| Entry { log_id: log_id(index), payload };
@@ -370,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshots_head_survives_the_wire() {
+    fn snapshot_frame_round_trips() {
         let last_membership = StoredMembership::new(Some(log_id(4)), membership());
         let meta = SnapshotMeta { last_log_id: Some(log_id(5)), last_membership };
         let vote = Vote { leader_id: LeaderId { term: 4, node_id: 1 }, committed: true };
@@ -380,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_without_an_address_is_no_membership() {
+    fn voter_without_an_address_is_rejected() {
         let wrong = WireMembership { voters: vec![vec![1, 2]], nodes: vec![(1, member("a"))] };
         assert_eq!(wrong.into_membership(), None);
     }

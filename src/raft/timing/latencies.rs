@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::raft::types::NodeNumber;
 
-/// A round trip is the minimum of this many samples: a handshake, a lost packet or a pause is not distance.
+/// The round-trip time is the minimum of this many samples, to filter out handshakes, packet loss and pauses.
 const SAMPLES: usize = 3;
 /// A voter that has not answered for this long does not count towards a majority.
 const ALIVE_FOR: Duration = Duration::from_secs(3);
@@ -55,7 +55,7 @@ impl Latencies {
         nodes.filter_map(|node| self.round_trip(node)).max().unwrap_or_default()
     }
 
-    /// The round trip within which `own` reaches a majority of the voters: what a commit takes if it leads.
+    /// The round-trip time from `own` to a majority of the voters, which is its commit latency as a leader.
     pub(in crate::raft) fn to_majority(
         &self,
         own: NodeNumber,
@@ -82,7 +82,7 @@ mod tests {
     const MS: fn(u64) -> Duration = Duration::from_millis;
 
     #[test]
-    fn only_a_lasting_delay_counts_as_distance() {
+    fn round_trip_ignores_latency_spikes() {
         let (mut latencies, now) = (Latencies::default(), Instant::now());
         let seen = [450, 1, 800, 150, 160, 2].map(|sample| {
             latencies.record(2, MS(sample), now);
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_voter_is_no_part_of_a_majority_and_is_forgotten_later() {
+    fn silent_voter_is_excluded_and_later_pruned() {
         let (mut latencies, now, voters) = (Latencies::default(), Instant::now(), [1, 2, 3].into());
         for _ in 0..SAMPLES {
             latencies.record(2, MS(1), now);

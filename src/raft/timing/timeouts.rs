@@ -6,10 +6,10 @@ use crate::raft::config::{DEFAULT_LEASE, RaftTiming};
 
 /// The longest round trip of a local network. Up to here the settings apply unchanged.
 pub(in crate::raft) const LOCAL_MAX: Duration = Duration::from_millis(25);
-/// How many round trips a lease grows by. It should outlast a leader's death: detection, election and two renewals take
+/// Round trips added to the lease so that it outlasts a leader failover. Detection, the election and two renewals take
 /// two round trips each.
 const LEASE_ROUND_TRIPS: u32 = 8;
-/// The shortest lease that works, in round trips: a server relies on nine tenths of it, for two renewals in a row.
+/// Minimum usable lease, in round trips. A server relies on 90 % of its lease, which must cover two renewals.
 const LEASE_ROUND_TRIPS_MIN: u32 = 5;
 
 /// The timeouts that the operator has set. They do not adapt to the network.
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn elections_follow_the_voters_and_leases_all_members() {
+    fn timeouts_scale_with_voter_and_member_latency() {
         let settings = settings(1200, FixedTimeouts::default());
         let Timeouts { raft, lease, .. } = settings.timeouts(distance(100, 300));
         assert_eq!([raft.election_min, raft.election_max, lease], [300, 350, 3600].map(MS));
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_was_set_holds_and_is_named_if_too_short() {
+    fn explicit_lease_is_kept_and_warns_if_too_short() {
         let explicit = settings(1200, FixedTimeouts { lease: true, ..FixedTimeouts::default() });
         assert_eq!(explicit.timeouts(distance(300, 300)).lease, MS(1200));
         assert_eq!(explicit.warning(distance(150, 150)), None);

@@ -1,4 +1,4 @@
-//! Counts the nodes behind `--peers`, and derives how many must found the cluster together. Pure.
+//! Counts the distinct nodes in `--peers`, and derives how many are required to bootstrap. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,13 +29,13 @@ pub(super) fn listed_nodes<'a>(
     known.len() + unknown
 }
 
-/// Each address without an answer counts as a node.
+/// Counts the distinct nodes at `addresses`. Each unresponsive address counts as one node.
 fn nodes_at(addresses: &[&String], answers: &BTreeMap<String, NodeNumber>) -> usize {
     let nodes: BTreeSet<_> = addresses.iter().filter_map(|address| answers.get(*address)).copied().collect();
     nodes.len() + addresses.iter().filter(|address| !answers.contains_key(address.as_str())).count()
 }
 
-/// How many nodes found the cluster, for a node that has peers. Never one: DNS may not list the others yet.
+/// The number of nodes required to bootstrap when peers are configured. At least two: DNS may not list the others yet.
 pub(super) fn expected_nodes(configured: Option<usize>, listed: usize) -> usize {
     configured.unwrap_or(listed).max(listed / 2 + 1).max(2)
 }
@@ -44,7 +44,7 @@ pub(super) fn expected_nodes(configured: Option<usize>, listed: usize) -> usize 
 mod tests {
     use super::*;
 
-    /// Node 1 counts. An address that ends in a digit is answered by the node of that number.
+    /// Counts from node 1's point of view. If an address ends in a digit, the node with that id responds there.
     fn listed(entries: &[&str]) -> usize {
         let entries: Vec<Vec<_>> =
             entries.iter().map(|entry| entry.split_whitespace().map(str::to_owned).collect()).collect();
@@ -60,19 +60,19 @@ mod tests {
     }
 
     #[test]
-    fn a_name_without_an_answer_or_an_address_counts_as_a_node() {
+    fn unreachable_name_counts_as_one_node() {
         assert_eq!(listed(&["a1", "x y", ""]), 3);
     }
 
     #[test]
-    fn a_name_of_several_nodes_counts_those_that_do_not_answer_too() {
+    fn multi_node_name_counts_unreachable_addresses() {
         assert_eq!(listed(&["a1 b2 x y z"]), 5);
         assert_eq!(listed(&["a1 b2 c3 [x [y [z"]), 3);
         assert_eq!(listed(&["a1 b2 x [a1 [b2 [x"]), 3);
     }
 
     #[test]
-    fn neither_one_node_nor_a_minority_founds_a_cluster() {
+    fn bootstrap_needs_a_majority_and_two_nodes() {
         assert_eq!([1, 3, 7].map(|listed| expected_nodes(None, listed)), [2, 3, 7]);
         assert_eq!([1, 5, 7].map(|listed| expected_nodes(Some(3), listed)), [3, 3, 4]);
     }

@@ -1,4 +1,4 @@
-//! Decides what a node does next that is not a member of a cluster yet. Pure.
+//! Decides the next bootstrap step of a node that is not yet a member. Pure.
 
 use std::collections::BTreeSet;
 
@@ -11,37 +11,35 @@ use crate::{
     },
 };
 
-/// What the decision needs to know about this node.
+/// This node's identity and bootstrap setting.
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct Own {
-    /// Its number.
     pub(in crate::raft) node: NodeNumber,
-    /// Its address and the name of its server.
     pub(in crate::raft) member: Member,
-    /// How many fresh nodes it waits for, itself included.
+    /// The number of fresh nodes required to bootstrap, including this one.
     pub(in crate::raft) expect: usize,
 }
 
-/// What a node does next.
+/// The next bootstrap action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::raft) enum Step {
     /// Change the binding, then ask the peers again.
     Bind(Binding),
-    /// Start to collect pledges for a new cluster, with a random number.
+    /// Start collecting pledges for a new cluster with a random id.
     StartCollecting,
-    /// Ask these nodes for their pledges. With all of them, change the binding to founding this cluster.
+    /// Request pledges from these nodes. If all grant one, change the binding to `Founding`.
     Collect { cluster_id: ClusterId, members: Vec<(NodeNumber, Member)> },
-    /// Initialise consensus with these members, then change the binding to member.
+    /// Initialise Raft with these members, then change the binding to `Member`.
     Initialise { cluster_id: ClusterId, members: Vec<(NodeNumber, Member)> },
     /// Send a request to join to these addresses, in turn, until one succeeds.
     Join { cluster_id: ClusterId, addresses: Vec<String> },
     /// Wait, for this reason.
     Wait(String),
-    /// Nothing: the node is a member.
+    /// The node is already a member.
     Done,
 }
 
-/// Decides the next step. `present` has the answers of other nodes; they were asked after `binding` was read.
+/// Decides the next step. `present` holds the peers' statuses, which must be requested after `binding` was read.
 pub(in crate::raft) fn decide(own: &Own, binding: &Binding, present: &[Presence]) -> Step {
     let (lowest, second) = clusters_of(present);
     match binding {
@@ -64,7 +62,7 @@ pub(in crate::raft) fn decide(own: &Own, binding: &Binding, present: &[Presence]
     }
 }
 
-/// The two lowest ids of the clusters that have members among these nodes.
+/// The two lowest ids among the clusters that these nodes belong to.
 fn clusters_of(present: &[Presence]) -> (Option<ClusterId>, Option<ClusterId>) {
     let member = |presence: &Presence| match presence.standing {
         Standing::Member(id) => Some(id),
@@ -97,8 +95,8 @@ fn pledged(cluster_id: ClusterId, founder: NodeNumber, present: &[Presence]) -> 
     }
 }
 
-/// The nodes that could found a cluster together with this one, itself included, by ascending number. Of several nodes
-/// with the same server name only the first counts.
+/// The nodes available to form a cluster, including this one, sorted by node id. If several share a server id, only the
+/// first is kept.
 fn candidates(own: &Own, present: &[Presence]) -> Vec<(NodeNumber, Member)> {
     let free = |presence: &&Presence| {
         let bound = match presence.standing {
@@ -155,7 +153,7 @@ fn explain_waiting(own: &Own, there: usize, present: &[Presence]) -> String {
     }
 }
 
-/// Two nodes with the same server name, if there are any.
+/// Two nodes with the same server id, if there are any.
 fn find_same_name<'a>(own: &'a Own, present: &'a [Presence]) -> Option<(&'a Member, &'a Member)> {
     let others = present.iter().map(|presence| (presence.node, &presence.member));
     let mut known: Vec<(NodeNumber, &Member)> = Vec::new();
@@ -188,7 +186,7 @@ pub(in crate::raft) fn answer_pledge(
     let pledged = Binding::Pledged { cluster_id: *cluster_id, founder: *founder, founder_address: member.addr.clone() };
     match binding {
         Binding::Fresh => (Some(pledged), PledgeAnswer::Granted(*cluster_id)),
-        // This node would give up anyway, once it found the founder with the lower number.
+        // This node would stop collecting anyway on discovering a founder with a lower id.
         Binding::Collecting { .. } if own.node > *founder => (Some(pledged), PledgeAnswer::Granted(*cluster_id)),
         Binding::Pledged { cluster_id: given, founder: to, .. } if (given, to) == (cluster_id, founder) => {
             (None, PledgeAnswer::Granted(*cluster_id))
@@ -219,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_with_the_same_name_form_no_cluster_and_say_why() {
+    fn duplicate_server_ids_block_bootstrap() {
         let seen = [present(2, "twin", Standing::Fresh), present(3, "twin", Standing::Fresh)];
         let Step::Wait(why) = decide(&own(1), &Binding::Fresh, &seen) else { panic!("it does not wait") };
         assert!(why.contains("twin at a:2") && why.contains("twin at a:3") && why.contains("--server-id"), "{why}");
@@ -238,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pledge_ends_only_when_its_founder_says_so() {
+    fn pledge_holds_until_the_founder_gives_up() {
         let pledged = Binding::Pledged { cluster_id: ClusterId(7), founder: 1, founder_address: "a:1".to_owned() };
         let with = |seen: &[Presence]| decide(&own(5), &pledged, seen);
         assert!(matches!(with(&[]), Step::Wait(_)), "silence is no answer");

@@ -1,4 +1,4 @@
-//! Resolves `--peers` to addresses, and keeps the number of nodes that this one expects.
+//! Resolves `--peers` to addresses, and tracks the number of nodes required to bootstrap.
 
 use std::{
     collections::BTreeMap,
@@ -22,9 +22,9 @@ use crate::{
 
 /// How long the results of lookups are reused.
 const CACHE_FOR: Duration = Duration::from_millis(500);
-/// How long a caller waits for a lookup. A slower one continues, and serves a later caller.
+/// How long a caller waits for a DNS lookup. A slower lookup continues, and a later caller gets its result.
 const LOOKUP_MAX: Duration = Duration::from_millis(100);
-/// Where `/etc/hosts` of Debian and Ubuntu puts the machine's own name.
+/// The address of the machine's own host name in `/etc/hosts` on Debian and Ubuntu.
 const OWN_HOST: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
 
 /// The configured peers.
@@ -39,7 +39,7 @@ pub(in crate::raft) struct Discovery {
 /// One entry of `--peers`.
 pub(super) struct Entry {
     pub(super) name: String,
-    /// What to dial; empty while the name does not resolve.
+    /// The addresses to dial; empty while the name does not resolve.
     pub(super) addresses: Vec<String>,
 }
 
@@ -50,12 +50,12 @@ impl Discovery {
         Self { names, local, bootstrap_expect: config.bootstrap_expect, own: Mutex::new(own), cache: Mutex::default() }
     }
 
-    /// This node, with the number of nodes that it expects at present.
+    /// This node's identity, with the current number of expected nodes.
     pub(in crate::raft) fn own(&self) -> Own {
         self.own.lock().clone()
     }
 
-    /// Where other nodes may be. Includes the names that do not resolve: dialling them logs the reason.
+    /// Candidate peer addresses. Includes the names that do not resolve: dialling them logs the reason.
     pub(in crate::raft) async fn addresses(&self) -> Vec<String> {
         let addresses = |Entry { name, addresses }: &Entry| {
             if addresses.is_empty() { vec![name.clone()] } else { addresses.clone() }
@@ -85,7 +85,7 @@ impl Discovery {
     async fn resolve(&self, text: &str, name: &Name) -> Entry {
         let addresses = match timeout(LOOKUP_MAX, name.addresses(text, self.local)).await {
             Ok(Ok(found)) if is_own_host_name(&found, self.local) => vec![text.to_owned(), self.local.to_string()],
-            // A member that advertises this name then needs no second connection.
+            // Dial by name, to share the connection with a member that advertises this name.
             Ok(Ok(found)) if found.len() == 1 => vec![text.to_owned()],
             Ok(Ok(found)) => found.iter().map(ToString::to_string).collect(),
             Ok(Err(_)) | Err(_) => Vec::new(),
@@ -94,7 +94,7 @@ impl Discovery {
     }
 }
 
-/// Whether a name stands for this node, although its socket at `local` does not listen on the name's address.
+/// Whether a name refers to this node, although its socket at `local` does not listen on the name's address.
 fn is_own_host_name(found: &[SocketAddr], local: SocketAddr) -> bool {
     found == [SocketAddr::from((OWN_HOST, local.port()))] && !local.ip().is_loopback() && !local.ip().is_unspecified()
 }
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_loopback_address_of_the_host_name_stands_for_a_node_on_the_same_port() {
+    fn debian_loopback_alias_counts_as_this_node() {
         let found = [SocketAddr::from((OWN_HOST, 7400))];
         let is_own = |local: &str| is_own_host_name(&found, local.parse().expect("an address"));
         assert_eq!(["10.0.0.1:7400", "10.0.0.1:7401", "127.0.1.2:7400"].map(is_own), [true, false, false]);

@@ -1,4 +1,4 @@
-//! Lets fresh nodes form a cluster or join one. They never form two.
+//! Bootstrap: fresh nodes form or join a cluster, without ever forming two.
 //!
 //! ```text
 //!            ┌────────────── released: its founder gave up ──────────────┐
@@ -11,13 +11,13 @@
 //!          └── a peer is in a cluster ─► Joining ────── its log arrives ──────►
 //! ```
 //!
-//! Each step is on disk before another node learns of it. A node gives its pledge to one founder at
-//! a time. A founder needs the pledges of all nodes that it expects, and these are a majority of
-//! those listed: so of two nodes that want to found a cluster, at least one lacks a pledge. A pledge
-//! ends only when its founder, asked after it was given, no longer collects for that cluster. A
-//! founder that has all pledges never gives up.
+//! Each step is on disk before another node learns of it. A node gives its pledge to one founder at a time. A founder
+//! needs the pledges of all nodes that it expects, and these are a majority of those listed: so of two nodes that want
+//! to found a cluster, at least one lacks a pledge. A node withdraws its pledge only if a later status request shows
+//! that the founder has abandoned that cluster. A founder that has all pledges never gives up.
 //!
-//! A host name may stand for this node or for several, so [`count`] derives the number of listed nodes from their answers.
+//! A host name may resolve to this node or to several nodes, so [`count`] derives the number of listed nodes from their
+//! answers.
 //!
 //! [`decide`] is pure; `Bootstrapper` asks the peers and carries out the decision.
 

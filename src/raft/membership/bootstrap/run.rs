@@ -30,24 +30,24 @@ use crate::{
     util::{gather::Gather, task::join_all, threads},
 };
 
-/// The shortest time between two rounds; up to as much again is added at random.
+/// Minimum delay between rounds. Jitter adds up to 100 %.
 const PAUSE: Duration = Duration::from_millis(50);
-/// How long a peer may take to answer a status request.
+/// Timeout for a status request.
 const STATUS_MAX: Duration = Duration::from_secs(1);
-/// How long a peer may take to save a pledge, or to commit a change of the membership.
+/// Timeout for a peer to save a pledge or commit a membership change.
 const WRITE_MAX: Duration = Duration::from_secs(6);
-/// How long every reachable peer must refuse this node before it gives up: others may still be starting.
+/// Bootstrap fails once all reachable peers have rejected this node for this long. Other peers may still be starting.
 const REFUSED_MAX: Duration = Duration::from_secs(3);
 /// Time until the same reason for waiting is logged again.
 const REPEAT_AFTER: Duration = Duration::from_secs(10);
 
-/// Why a node cannot become a member, however long it tries.
+/// A permanent failure to become a member.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(in crate::raft) enum BootstrapError {
-    /// Every reachable peer refuses it.
+    /// Every reachable peer rejects this node.
     #[error("every reachable peer refuses this node: {0}")]
     Refused(String),
-    /// Its binding to a cluster cannot be written to disk.
+    /// The cluster binding cannot be written to disk.
     #[error("cannot save this node's binding to a cluster in its data folder: {0}")]
     Disk(String),
     /// Consensus stopped.
@@ -60,16 +60,17 @@ pub(in crate::raft) enum BootstrapError {
 struct Found {
     present: Vec<Presence>,
     refusals: Vec<String>,
-    /// Why the remaining addresses gave no other node, for the log.
+    /// Log notes on the addresses at which no peer was found.
     notes: Vec<String>,
 }
 
 /// Makes a node a member of a cluster.
 pub(in crate::raft) struct Bootstrapper {
     pub(in crate::raft) discovery: Arc<Discovery>,
-    /// The members known to an outdated node that this one replaces. A cluster's first node may have no configured peers.
+    /// Peer addresses inherited from the outdated node that this one replaces. Needed because a cluster's first node
+    /// may have no configured peers.
     pub(in crate::raft) former_peers: Vec<String>,
-    /// The largest number of voters in the first membership; the other founding nodes join it.
+    /// Maximum number of voters in the initial membership. The other founding nodes join afterwards.
     pub(in crate::raft) voters_max: usize,
     pub(in crate::raft) links: Links,
     pub(in crate::raft) record: Arc<RecordFile>,
@@ -106,7 +107,7 @@ impl Bootstrapper {
         }
     }
 
-    /// Changes the binding to member once the node has a log of the cluster to which it is bound.
+    /// Changes the binding to `Member` once the node has log entries from its cluster.
     async fn settle(&self, binding: Binding) -> Result<Binding, BootstrapError> {
         let bound = match &binding {
             Binding::Fresh | Binding::Collecting { .. } | Binding::Member { .. } => None,
@@ -172,7 +173,7 @@ impl Bootstrapper {
         bound.map(|why| why.map(|why| [vec![why], found.refusals.clone(), found.notes.clone()].concat().join("; ")))
     }
 
-    /// Changes the binding to `next` if it is still `from`, and then the cluster that this node names to others.
+    /// Changes the binding to `next` if it is still `from`, then updates the cluster id announced to peers.
     async fn bind(&self, from: Binding, next: Binding) -> Result<Binding, BootstrapError> {
         let record = Arc::clone(&self.record);
         let update = move || record.update(|present| (*present == from).then_some(next));
@@ -184,7 +185,7 @@ impl Bootstrapper {
         Ok(binding)
     }
 
-    /// Asks the other nodes for their pledges. With all of them, the binding changes to founding.
+    /// Requests pledges from the other nodes. If all grant one, changes the binding to `Founding`.
     async fn collect(
         &self,
         binding: Binding,
@@ -212,7 +213,7 @@ impl Bootstrapper {
         let voters: BTreeMap<_, _> = members.iter().take(self.voters_max).cloned().gather();
         info!(nodes = members.len(), voters = voters.len(), "founding the cluster");
         match self.raft.initialize(voters).await {
-            // It was initialised before a crash.
+            // `NotAllowed` means that Raft was already initialised before a crash.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(error) => Err(BootstrapError::Raft(error.to_string())),
         }
@@ -237,7 +238,8 @@ fn disk(error: &impl ToString) -> BootstrapError {
     BootstrapError::Disk(error.to_string())
 }
 
-/// Asks the leader to add a node or to update its address. `address` is that of any member, which names the leader.
+/// Asks the leader to add a node or to update its address. `address` may belong to any member; a follower redirects to
+/// the leader.
 pub(in crate::raft) async fn ask_to_join(links: &Links, address: &str, request: &JoinRequest) -> Result<(), String> {
     let mut address = address.to_owned();
     for _ in 0..2 {

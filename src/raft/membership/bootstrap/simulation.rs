@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-/// What a node has only in memory: the peers' answers in one round, and the pledges that it was given.
+/// A node's volatile state: the peers' responses in one round, and the pledges received.
 #[derive(Default)]
 struct Round {
     binding: Binding,
@@ -25,14 +25,14 @@ struct Round {
 
 struct World {
     expects: Vec<usize>,
-    /// What is on disk.
+    /// Each node's durable state.
     bindings: Vec<Binding>,
     rounds: Vec<Round>,
-    /// Pledge requests under way: to whom, and what.
+    /// Pledge requests in flight, as (recipient, request).
     requests: Vec<(usize, PledgeRequest)>,
-    /// Answers under way: to whom, from whom, and what.
+    /// Responses in flight, as (recipient, sender, response).
     answers: Vec<(usize, usize, PledgeAnswer)>,
-    /// The nodes that each node reaches, as bits.
+    /// For each node, a bit mask of the nodes that it can reach.
     reaches: Vec<u8>,
     initialised: BTreeMap<ClusterId, usize>,
     next_cluster: u128,
@@ -40,9 +40,9 @@ struct World {
 
 #[derive(Debug, Clone)]
 enum Move {
-    /// From now on a node reaches only those whose bit is set.
+    /// Sets a node's reachability mask.
     Reach(usize, u8),
-    /// A whole round of one node, with nothing in between.
+    /// Runs one node's whole round without interleaving.
     Round(usize),
     Begin(usize),
     Look(usize, usize),
@@ -111,7 +111,7 @@ impl World {
             }
             Move::Act(node) => self.act(node % count),
             Move::Request(at) if !self.requests.is_empty() => {
-                // The request stays under way, as if it had been sent twice.
+                // Keep the request in flight, to simulate duplicate delivery.
                 let (to, request) = self.requests[at % self.requests.len()].clone();
                 let (binding, answer) = answer_pledge(&self.own(to), &self.bindings[to], &request);
                 self.bindings[to] = binding.unwrap_or_else(|| self.bindings[to].clone());
@@ -186,7 +186,7 @@ impl World {
     }
 }
 
-/// Each is at least a majority of its list, as the settings require.
+/// Generates each node's `expect`. Every value is at least a majority, as validation requires.
 fn expects() -> impl Strategy<Value = Vec<usize>> {
     prop_oneof![
         5 => Just(vec![3; 5]),
@@ -212,11 +212,11 @@ fn moves() -> impl Strategy<Value = Move> {
 }
 
 proptest! {
-    // Each move seeds a generator of its own, which is slow with the default one.
+    // Each move seeds its own RNG, which is slow with the default algorithm.
     #![proptest_config(ProptestConfig { cases: 3000, rng_algorithm: RngAlgorithm::XorShift, ..ProptestConfig::default() })]
 
     #[test]
-    fn one_cluster_at_most_is_ever_initialised(
+    fn at_most_one_cluster_is_initialised(
         expects in expects(),
         reaches in prop::collection::vec(any::<u8>(), 5),
         moves in prop::collection::vec(moves(), 0..300),
@@ -230,7 +230,7 @@ proptest! {
     }
 
     #[test]
-    fn whatever_happened_nodes_that_agree_end_in_one_cluster(
+    fn nodes_converge_on_one_cluster_after_faults(
         expect in 2..=4_usize,
         moves in prop::collection::vec(moves(), 0..200),
     ) {
@@ -246,7 +246,7 @@ proptest! {
 }
 
 #[test]
-fn nodes_that_expect_different_numbers_wait_and_say_why() {
+fn mismatched_bootstrap_expect_blocks_bootstrap() {
     let mut world = World::new(vec![3, 3, 4, 4]);
     world.settle();
     assert!(world.initialised.is_empty());
