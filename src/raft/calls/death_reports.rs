@@ -49,7 +49,7 @@ pub(super) async fn send(node: &RaftNode, leases: &Leases, server: &ServerEpoch)
         (metrics.vote, metrics.membership_config.voter_ids().collect::<Vec<_>>())
     };
     let survivors = voters.iter().filter(|voter| **voter != dead);
-    let mut asked: FuturesUnordered<_> = survivors.map(|voter| tell(node, leases, server, *voter)).collect();
+    let mut asked: FuturesUnordered<_> = survivors.map(|voter| report_to(node, leases, server, *voter)).collect();
 
     let (began, mut receipts) = (Instant::now(), Vec::new());
     let mut deadline = began + REPORT_LIFETIME;
@@ -75,7 +75,7 @@ pub(super) async fn send(node: &RaftNode, leases: &Leases, server: &ServerEpoch)
 }
 
 /// Sends the report to one voter. Returns `None` if the voter does not reply, or its release lacks this request.
-async fn tell(
+async fn report_to(
     node: &RaftNode,
     leases: &Leases,
     server: &ServerEpoch,

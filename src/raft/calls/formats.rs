@@ -18,7 +18,7 @@ use crate::{
 /// Check interval while a newer format is available.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 /// Check interval once the newest allowed format is in use.
-const REST: Duration = Duration::from_secs(5);
+const IDLE_CHECK_EVERY: Duration = Duration::from_secs(5);
 /// Timeout for querying a member's format.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
@@ -28,7 +28,7 @@ pub(in crate::raft) async fn keep_newest(node: RaftNode, leader: Arc<Leader>, fo
         let format = node.registry().read(Registry::format);
         node.require_format(format.number());
         if format >= format_max {
-            sleep(REST).await;
+            sleep(IDLE_CHECK_EVERY).await;
             continue;
         }
         let common = newest_common(&node).await.map(|common| common.min(format_max));

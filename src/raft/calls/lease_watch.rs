@@ -76,7 +76,7 @@ impl LeaseWatch {
     }
 
     /// Records that this node is not the leader.
-    pub(in crate::raft) fn rest(&mut self) {
+    pub(in crate::raft) fn step_down(&mut self) {
         self.term = None;
     }
 
@@ -97,7 +97,7 @@ impl LeaseWatch {
     ///
     /// `answered` is the time of the last quorum response. `limit` is the longest lease that any leader may have
     /// granted.
-    pub(in crate::raft) fn look(
+    pub(in crate::raft) fn check(
         &mut self,
         term: u64,
         now: Duration,
@@ -140,7 +140,7 @@ impl LeaseWatch {
     }
 
     /// Returns the servers that are confirmed dead, whether or not they are still registered.
-    pub(in crate::raft) fn known_ends(&mut self, now: Duration) -> impl Iterator<Item = &ServerEpoch> {
+    pub(in crate::raft) fn confirmed_deaths(&mut self, now: Duration) -> impl Iterator<Item = &ServerEpoch> {
         self.deaths.known(now)
     }
 
@@ -164,7 +164,7 @@ mod tests {
 
     const LEASE: u64 = 1200;
     /// Interval between lease checks, in milliseconds.
-    const LOOK: u64 = 50;
+    const CHECK_EVERY: u64 = 50;
     const BEAT: u64 = 200;
 
     fn at(ms: u64) -> Duration {
@@ -180,14 +180,14 @@ mod tests {
     }
 
     /// Runs a check in term 1, `ago` ms after the last quorum response. Returns whether the server has expired.
-    fn look(watch: &mut LeaseWatch, now: u64, ago: u64) -> bool {
-        !watch.look(1, at(now), Some(at(now - ago)), at(LEASE), [server()].into()).is_empty()
+    fn check(watch: &mut LeaseWatch, now: u64, ago: u64) -> bool {
+        !watch.check(1, at(now), Some(at(now - ago)), at(LEASE), [server()].into()).is_empty()
     }
 
     #[test]
     fn a_silent_server_is_expired_after_one_lease() {
         let mut watch = watch();
-        let expired = (10_000..).step_by(50).find(|now| look(&mut watch, *now, 60));
+        let expired = (10_000..).step_by(50).find(|now| check(&mut watch, *now, 60));
         assert_eq!(expired, Some(10_000 + LEASE));
     }
 
@@ -196,72 +196,72 @@ mod tests {
         let mut watch = watch();
         watch.report(&server(), 7, at(10_000));
         watch.report(&server(), 8, at(10_001));
-        watch.rest();
-        assert_eq!(watch.look(2, at(10_020), None, at(LEASE), [server()].into()), []);
+        watch.step_down();
+        assert_eq!(watch.check(2, at(10_020), None, at(LEASE), [server()].into()), []);
         assert_eq!(watch.witnessed(), [server()]);
         assert!(!watch.renew(&server(), at(10_021), 1), "its expiry may be committed");
-        watch.look(2, at(10_030), None, at(LEASE), [ServerEpoch { epoch: Epoch(2), ..server() }].into());
+        watch.check(2, at(10_030), None, at(LEASE), [ServerEpoch { epoch: Epoch(2), ..server() }].into());
         assert_eq!(watch.witnessed(), [], "a later registration is not affected");
     }
 
     #[test]
     fn partitioned_leader_restarts_all_leases() {
         let mut watch = watch();
-        assert!(!look(&mut watch, 10_000, 0));
+        assert!(!check(&mut watch, 10_000, 0));
         // No quorum for two seconds.
         for silent in (50..=2_000).step_by(50) {
-            assert!(!look(&mut watch, 10_000 + silent, silent), "after {silent} ms");
+            assert!(!check(&mut watch, 10_000 + silent, silent), "after {silent} ms");
         }
-        let expired = (12_050..).step_by(50).find(|now| look(&mut watch, *now, 10));
+        let expired = (12_050..).step_by(50).find(|now| check(&mut watch, *now, 10));
         assert_eq!(expired, Some(12_050 + LEASE));
     }
 
     #[test]
     fn paused_leader_restarts_all_leases() {
         let mut watch = watch();
-        assert!(!look(&mut watch, 10_000, 0));
+        assert!(!check(&mut watch, 10_000, 0));
         // The leader resumes, and a quorum responds at once.
-        assert!(!look(&mut watch, 13_000, 1));
-        assert!(!look(&mut watch, 13_200, 1));
+        assert!(!check(&mut watch, 13_000, 1));
+        assert!(!check(&mut watch, 13_200, 1));
     }
 
     #[test]
     fn no_expiry_before_a_lease_limit_is_committed() {
         let mut watch = watch();
-        let mut look =
-            |now: u64, limit| !watch.look(1, at(now), Some(at(now)), at(limit), [server()].into()).is_empty();
-        assert!((10_000..20_000).step_by(50).all(|now| !look(now, 0)));
-        let expired = (20_000..).step_by(50).find(|now| look(*now, LEASE));
+        let mut check =
+            |now: u64, limit| !watch.check(1, at(now), Some(at(now)), at(limit), [server()].into()).is_empty();
+        assert!((10_000..20_000).step_by(50).all(|now| !check(now, 0)));
+        let expired = (20_000..).step_by(50).find(|now| check(*now, LEASE));
         assert_eq!(expired, Some(19_950 + LEASE));
     }
 
     #[test]
     fn proposed_expiry_blocks_renewal_for_the_term() {
         let mut watch = watch();
-        assert!(!look(&mut watch, 10_000, 0));
+        assert!(!check(&mut watch, 10_000, 0));
         assert!(watch.renew(&server(), at(10_100), 5));
-        (10_050..=11_250).step_by(50).for_each(|now| assert!(!look(&mut watch, now, 0)));
-        assert!(look(&mut watch, 11_300, 0));
+        (10_050..=11_250).step_by(50).for_each(|now| assert!(!check(&mut watch, now, 0)));
+        assert!(check(&mut watch, 11_300, 0));
         assert!(!watch.renew(&server(), at(11_301), 6));
         // The server stays expired after a partition: the proposal is still in the log.
-        assert!(!look(&mut watch, 14_000, 2_000));
-        assert!(look(&mut watch, 14_050, 0));
+        assert!(!check(&mut watch, 14_000, 2_000));
+        assert!(check(&mut watch, 14_050, 0));
         assert!(!watch.renew(&server(), at(14_060), 7));
         // In the next term the server is still registered, so the proposal was discarded.
-        assert!(watch.look(2, at(14_100), Some(at(14_100)), at(LEASE), [server()].into()).is_empty());
+        assert!(watch.check(2, at(14_100), Some(at(14_100)), at(LEASE), [server()].into()).is_empty());
         assert!(watch.renew(&server(), at(14_110), 8));
     }
 
     #[test]
     fn new_leader_honours_longer_earlier_leases() {
         let mut watch = LeaseWatch::new(at(500), at(100));
-        let look = |watch: &mut LeaseWatch, now, limit| {
-            !watch.look(1, at(now), Some(at(now)), at(limit), [server()].into()).is_empty()
+        let check = |watch: &mut LeaseWatch, now, limit| {
+            !watch.check(1, at(now), Some(at(now)), at(limit), [server()].into()).is_empty()
         };
-        assert!(!look(&mut watch, 10_000, 3_000));
+        assert!(!check(&mut watch, 10_000, 3_000));
         assert_eq!(watch.granted(at(3_000)), at(500));
         let (mut now, mut lowered) = (10_000, None);
-        while !look(&mut watch, now, 3_000) {
+        while !check(&mut watch, now, 3_000) {
             lowered = lowered.or(watch.next_limit(at(3_000), at(now)).map(|limit| (now, limit)));
             now += 50;
         }
@@ -274,7 +274,7 @@ mod tests {
     #[test]
     fn granted_lease_is_capped_at_committed_limit() {
         let mut watch = watch();
-        assert!(!look(&mut watch, 10_000, 0));
+        assert!(!check(&mut watch, 10_000, 0));
         assert_eq!(watch.granted(at(500)), at(500));
         assert_eq!(watch.next_limit(at(500), at(10_000)), Some(at(LEASE)));
         assert_eq!(watch.granted(at(LEASE)), at(LEASE));
@@ -283,7 +283,7 @@ mod tests {
     #[test]
     fn limit_drops_only_after_longer_leases_expire() {
         let mut watch = watch();
-        assert!(!look(&mut watch, 10_000, 0));
+        assert!(!check(&mut watch, 10_000, 0));
         watch.adapt(1, at(3_000), at(LEASE), at(11_000));
         assert_eq!([LEASE, 3_000].map(|limit| watch.granted(at(limit))), [at(LEASE), at(3_000)]);
         watch.adapt(1, at(LEASE), at(3_000), at(20_000));
@@ -295,9 +295,9 @@ mod tests {
     #[test]
     fn minimum_lease_expires_with_slow_heartbeats() {
         let mut watch = LeaseWatch::new(at(500), at(125));
-        let mut look =
-            |now: u64| !watch.look(1, at(now), Some(at(now - now % 125 - 30)), at(500), [server()].into()).is_empty();
-        let expired = (10_000..20_000).step_by(50).find(|now| look(*now));
+        let mut check =
+            |now: u64| !watch.check(1, at(now), Some(at(now - now % 125 - 30)), at(500), [server()].into()).is_empty();
+        let expired = (10_000..20_000).step_by(50).find(|now| check(*now));
         assert_eq!(expired, Some(10_500));
     }
 
@@ -309,12 +309,12 @@ mod tests {
             gaps in prop::collection::vec((1_500_u64..4_000, 0_u64..5_000, any::<bool>()), 0..6),
             dead in any::<bool>(),
         ) {
-            let (mut watch, mut start, mut deaf) = (watch(), 10_000, Vec::new());
+            let (mut watch, mut start, mut outages) = (watch(), 10_000, Vec::new());
             for (before, length, paused) in gaps {
-                deaf.push((start + before, start + before + length, paused));
+                outages.push((start + before, start + before + length, paused));
                 start += before + length;
             }
-            let within = |now: u64| deaf.iter().find(|(from, to, _)| (*from..*to).contains(&now));
+            let within = |now: u64| outages.iter().find(|(from, to, _)| (*from..*to).contains(&now));
             let (mut answered, mut expired) = (10_000, None);
             for now in (10_000..start + 3_000).step_by(10) {
                 let cut = within(now);
@@ -324,8 +324,8 @@ mod tests {
                 if cut.is_none() && !dead && now % BEAT == 0 {
                     prop_assert!(watch.renew(&server(), at(now), 1), "refused at {now}");
                 }
-                let looks = now % LOOK == 0 && !cut.is_some_and(|(.., paused)| *paused);
-                if looks && look(&mut watch, now, now - answered) {
+                let checks = now % CHECK_EVERY == 0 && !cut.is_some_and(|(.., paused)| *paused);
+                if checks && check(&mut watch, now, now - answered) {
                     expired.get_or_insert(now);
                 }
             }

@@ -37,7 +37,7 @@ use crate::{
 };
 
 /// Maximum interval between lease checks.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const CHECK_EVERY: Duration = Duration::from_millis(50);
 /// Minimum interval between proposals.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 /// How long a heartbeat waits for the log to be applied.
@@ -127,21 +127,21 @@ impl Leases {
             self.leader.observe_time();
             drop(metrics.borrow_and_update());
             let term = self.leader.term();
-            let awaits_election = term.is_none() && self.knows_of_an_end();
+            let awaits_election = term.is_none() && self.has_dead_server();
             let pause = match term {
                 None => {
-                    self.watch.lock().rest();
-                    LOOK_EVERY
+                    self.watch.lock().step_down();
+                    CHECK_EVERY
                 }
                 Some(term) => {
-                    let due = self.look(term);
+                    let due = self.check(term);
                     if due.is_empty() {
                         self.pause(term)
                     } else {
                         if proposed.is_empty() {
                             proposed.spawn(boxed(propose(Arc::clone(&self.leader), due)));
                         }
-                        LOOK_EVERY
+                        CHECK_EVERY
                     }
                 }
             };
@@ -155,13 +155,13 @@ impl Leases {
     }
 
     /// Whether a server that is confirmed dead is still registered.
-    fn knows_of_an_end(&self) -> bool {
+    fn has_dead_server(&self) -> bool {
         let is_registered = |server: &ServerEpoch| self.registry.read(|registry| refusal(registry, server).is_none());
-        self.watch.lock().known_ends(self.clock.boot()).any(is_registered)
+        self.watch.lock().confirmed_deaths(self.clock.boot()).any(is_registered)
     }
 
     /// Checks the leases and deadlines, and returns the operations to propose.
-    fn look(&self, term: u64) -> Vec<Operation> {
+    fn check(&self, term: u64) -> Vec<Operation> {
         let (boot, now_ms) = (self.clock.boot(), self.leader.now_ms(term));
         let answered = self.leader.quorum_silence().map(|silence| boot.saturating_sub(silence));
         let mut watch = self.watch.lock();
@@ -175,7 +175,7 @@ impl Leases {
         }
         let length = watch.length();
         let reason = || format!("no heartbeat within its lease of {} ms", length.as_millis());
-        let ended = watch.look(term, boot, answered, limit.unwrap_or(length), alive).into_iter();
+        let ended = watch.check(term, boot, answered, limit.unwrap_or(length), alive).into_iter();
         let expired = ended.map(|server| Operation::ExpireServer { server, reason: reason() });
         let witnessed = watch.witnessed().into_iter();
         let expired =
@@ -191,15 +191,15 @@ impl Leases {
         let deadline = self.registry.read(Registry::next_deadline);
         let deadline = deadline.map(|deadline| Duration::from_millis(deadline.saturating_sub(now_ms)));
         let lease = self.watch.lock().next_end().map(|end| end.saturating_sub(self.clock.boot()));
-        let soonest = deadline.into_iter().chain(lease).min().unwrap_or(LOOK_EVERY);
-        soonest.clamp(PAUSE_MIN, LOOK_EVERY)
+        let soonest = deadline.into_iter().chain(lease).min().unwrap_or(CHECK_EVERY);
+        soonest.clamp(PAUSE_MIN, CHECK_EVERY)
     }
 }
 
 /// Proposes the due operations. If they do not commit, the next check finds them again.
 async fn propose(leader: Arc<Leader>, due: Vec<Operation>) {
     let committed = matches!(timeout(COMMIT_MAX, leader.propose_internal(due)).await, Ok(Ok(_)));
-    sleep(if committed { PAUSE_MIN } else { LOOK_EVERY }).await;
+    sleep(if committed { PAUSE_MIN } else { CHECK_EVERY }).await;
 }
 
 /// The longest lease that a leader may grant. Zero until a limit is committed; `None` if the cluster's format is too

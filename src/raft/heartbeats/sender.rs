@@ -13,7 +13,7 @@ use super::{Caller, SharedTracker, Urgency, round_timeout, tracker::Tracker};
 use crate::raft::{
     peers::{
         links::Links,
-        network::{append_once, greeting},
+        network::{append_once, empty_append},
         wire::AppendAnswer,
     },
     storage::RaftHandle,
@@ -115,7 +115,7 @@ impl Sender {
             let listed = membership.get_node(&node).map_or("", |member| &member.addr);
             let (address, links) = (self.links.address_of(node, listed), self.links.clone());
             self.in_flight.push(Box::pin(async move {
-                Outcome { node, round, answer: append_once(&links, &address, node, greeting(vote), timeout).await }
+                Outcome { node, round, answer: append_once(&links, &address, node, empty_append(vote), timeout).await }
             }));
         }
         // A single voter is its own quorum.

@@ -56,7 +56,7 @@ impl Elections {
             return;
         }
         let own = BTreeSet::from([*self.raft.node_id()]);
-        let (mut was_slow, mut failed, mut chance) = (false, 0, rand::rng().random());
+        let (mut was_slow, mut failed, mut jitter) = (false, 0, rand::rng().random());
         let (mut tried, mut pause) = (Instant::now(), Duration::ZERO);
         loop {
             sleep(std::mem::replace(&mut pause, CHECK_EVERY)).await;
@@ -80,16 +80,16 @@ impl Elections {
                 failed = 0;
             }
             let timeout = if slow {
-                patience(state.vote.committed, &timeouts.raft, flush, failed, chance)
+                slow_disk_timeout(state.vote.committed, &timeouts.raft, flush, failed, jitter)
             } else {
-                election_timeout(had_leader, &timeouts.raft, chance)
+                election_timeout(had_leader, &timeouts.raft, jitter)
             };
             pause = timeout.saturating_sub(asked.saturating_duration_since(heard)).min(CHECK_EVERY);
             if pause.is_zero() {
                 let asks_openraft = self.campaign(&state, &voters, &timeouts, flush).await;
                 debug!(failed, asks_openraft, ?state, "tried to be elected");
                 tried = if slow { Instant::now() } else { asked };
-                (failed, chance) = (failed.saturating_add(1), rand::rng().random());
+                (failed, jitter) = (failed.saturating_add(1), rand::rng().random());
             }
         }
     }
@@ -193,21 +193,21 @@ fn report_disk(is_slow: bool, flush: Duration) {
 }
 
 /// The randomized election timeout. Adds `election_max` after a heartbeat, because voters reject candidates that long.
-fn election_timeout(had_leader: bool, timing: &RaftTiming, chance: f64) -> Duration {
-    let random = timing.election_min + timing.election_max.saturating_sub(timing.election_min).mul_f64(chance);
+fn election_timeout(had_leader: bool, timing: &RaftTiming, jitter: f64) -> Duration {
+    let random = timing.election_min + timing.election_max.saturating_sub(timing.election_min).mul_f64(jitter);
     if had_leader { timing.election_max + random } else { random }
 }
 
-/// The election timeout on a slow disk. `failed` counts attempts since the last leader. `chance` is jitter from 0 to 1.
-fn patience(had_leader: bool, timing: &RaftTiming, flush: Duration, failed: u32, chance: f64) -> Duration {
+/// The election timeout on a slow disk. `failed` counts attempts since the last leader. `jitter` ranges from 0 to 1.
+fn slow_disk_timeout(had_leader: bool, timing: &RaftTiming, flush: Duration, failed: u32, jitter: f64) -> Duration {
     if had_leader && failed == 0 {
         // A new leader may pause its heartbeats for this long while its followers' disks are busy.
-        return timing.quorum_silence() + timing.election_max * 2 + flush.mul_f64(chance);
+        return timing.quorum_silence() + timing.election_max * 2 + flush.mul_f64(jitter);
     }
     // A candidate sends nothing while it syncs its own vote and then the election result.
     let least = (flush * 3).max(timing.election_max * 2);
     let wait = least.saturating_mul(1 << failed.saturating_sub(1).min(8)).min(WAIT_MAX.max(least));
-    wait + (wait / 2).mul_f64(chance)
+    wait + (wait / 2).mul_f64(jitter)
 }
 
 #[cfg(test)]
@@ -233,14 +233,14 @@ mod tests {
     #[test]
     fn slow_disk_backoff_doubles_up_to_four_seconds() {
         let timing = RaftTiming::default();
-        let wait = |flush, failed, chance| patience(false, &timing, MS(flush), failed, chance);
+        let wait = |flush, failed, jitter| slow_disk_timeout(false, &timing, MS(flush), failed, jitter);
         assert_eq!(
             [0, 1, 2, 3, 9, 99].map(|failed| wait(200, failed, 0.0)),
             [600, 600, 1_200, 2_400, 4_000, 4_000].map(MS)
         );
         assert_eq!(wait(2_000, 5, 0.0), MS(6_000), "or as long as the disk needs");
         assert_eq!(wait(200, 1, 1.0), MS(900));
-        let after_a_leader = patience(true, &timing, MS(1_000), 0, 0.5);
+        let after_a_leader = slow_disk_timeout(true, &timing, MS(1_000), 0, 0.5);
         assert_eq!(after_a_leader, MS(2_000));
     }
 }

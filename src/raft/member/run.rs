@@ -157,12 +157,12 @@ impl Running {
         let settings = Arc::new(settings.map_err(|error| RaftNodeError::Raft(error.to_string()))?);
         let raft = Raft::new(own.node, settings, factory, storage.log(), storage.state_machine()).await;
         let raft = raft.map_err(|error| RaftNodeError::Raft(error.to_string()))?;
-        let wishes = VoterSettings {
+        let voter_settings = VoterSettings {
             voters_max: config.voters_max,
             replace_after: config.voter_silence_max,
             remove_after: config.member_silence_max,
         };
-        let membership = Membership::new(raft.clone(), wishes);
+        let membership = Membership::new(raft.clone(), voter_settings);
         let (heartbeats, sender) = Heartbeats::new(raft.clone(), links.clone(), timing.clone());
         let leadership = Leadership {
             raft: raft.clone(),

@@ -157,7 +157,7 @@ impl Service {
         if !first.entries.is_empty() || first.prev_log_id.is_some() {
             return self.replicate(send, stream::iter([first]).chain(requests)).await;
         }
-        write_message(&mut send, &self.hear(first).await).await.map_err(text)?;
+        write_message(&mut send, &self.ack_heartbeat(first).await).await.map_err(text)?;
         // After a heartbeat's first frame the leader does not wait for further answers.
         if let Some(second) = requests.next().await {
             self.check_acknowledged(&second).await?;
@@ -178,7 +178,7 @@ impl Service {
 
     /// Replies to an empty append request as soon as openraft has seen it. openraft's own reply would wait for the
     /// disk.
-    async fn hear(&self, request: AppendEntriesRequest<TypeConfig>) -> Answer<AppendAnswer> {
+    async fn ack_heartbeat(&self, request: AppendEntriesRequest<TypeConfig>) -> Answer<AppendAnswer> {
         let (leader, arrived) = (request.vote, TokioInstant::now());
         let heard = self.raft.with_raft_state(move |state| {
             *state.vote_ref() == leader && state.vote_last_modified().is_some_and(|heard| heard >= arrived)

@@ -46,15 +46,15 @@ const CHANGE_MAX: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(in crate::raft) struct Membership {
     raft: RaftHandle,
-    wishes: VoterSettings,
+    settings: VoterSettings,
     /// Held during a change, so that there is only one at a time.
     changing: Arc<tokio::sync::Mutex<()>>,
-    acquaintance: Arc<Mutex<Acquaintance>>,
+    first_seen: Arc<Mutex<FirstSeen>>,
 }
 
 /// The time at which this leader first saw each member. A member that has never responded counts as silent since then.
 #[derive(Default)]
-struct Acquaintance {
+struct FirstSeen {
     term: u64,
     since: BTreeMap<NodeNumber, Instant>,
 }
@@ -62,8 +62,8 @@ struct Acquaintance {
 type Changes = ChangeMembers<NodeNumber, Member>;
 
 impl Membership {
-    pub(in crate::raft) fn new(raft: RaftHandle, wishes: VoterSettings) -> Self {
-        Self { raft, wishes, changing: Arc::default(), acquaintance: Arc::default() }
+    pub(in crate::raft) fn new(raft: RaftHandle, settings: VoterSettings) -> Self {
+        Self { raft, settings, changing: Arc::default(), first_seen: Arc::default() }
     }
 
     /// Checks the membership while this node leads, and changes it where needed. Never returns.
@@ -84,7 +84,7 @@ impl Membership {
                 Some(news) => warn!("{news}"),
                 None => {}
             }
-            if let Some(change) = next_change(joint, &members, self.wishes) {
+            if let Some(change) = next_change(joint, &members, self.settings) {
                 info!(?change, "changing the membership");
                 if let Err(error) = self.carry_out(change, last).await {
                     warn!(%error, "the membership could not be changed: the next check tries again");
@@ -177,8 +177,8 @@ impl Membership {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let membership = &metrics.membership_config;
-        let mut acquaintance = self.acquaintance.lock();
-        acquaintance.update(metrics.current_term, membership.nodes().map(|(node, _)| *node).collect());
+        let mut first_seen = self.first_seen.lock();
+        first_seen.update(metrics.current_term, membership.nodes().map(|(node, _)| *node).collect());
         let sets = membership.get_joint_config();
         let joint = if sets.len() > 1 { sets.last().cloned() } else { None };
         let voters: BTreeSet<_> = membership.voter_ids().collect();
@@ -187,7 +187,7 @@ impl Membership {
             let own = *node == metrics.id;
             let matching = metrics.replication.as_ref().and_then(|all| all.get(node).copied().flatten());
             let heard = metrics.heartbeat.as_ref().and_then(|all| all.get(node).copied().flatten());
-            let silent = heard.map_or_else(|| acquaintance.since[node].elapsed(), |heard| heard.elapsed());
+            let silent = heard.map_or_else(|| first_seen.since[node].elapsed(), |heard| heard.elapsed());
             MemberView {
                 node: *node,
                 server_id: member.server_id.clone(),
@@ -229,7 +229,7 @@ impl Membership {
     }
 }
 
-impl Acquaintance {
+impl FirstSeen {
     fn update(&mut self, term: u64, members: BTreeSet<NodeNumber>) {
         if self.term != term {
             *self = Self { term, since: BTreeMap::new() };

@@ -75,15 +75,15 @@ pub(in crate::raft) enum Change {
 pub(in crate::raft) fn next_change(
     joint: Option<BTreeSet<NodeNumber>>,
     members: &[MemberView],
-    wishes: VoterSettings,
+    settings: VoterSettings,
 ) -> Option<Change> {
     if let Some(voters) = joint {
         return Some(Change::FinishJoint(voters));
     }
     replace_dead_node(members)
-        .or_else(|| promote_learners(members, wishes.voters_max))
-        .or_else(|| relieve_dead_voter(members, wishes))
-        .or_else(|| remove_long_dead(members, wishes))
+        .or_else(|| promote_learners(members, settings.voters_max))
+        .or_else(|| relieve_dead_voter(members, settings))
+        .or_else(|| remove_long_dead(members, settings))
 }
 
 /// Returns the unreachable voters that prevent `node` from leaving, if any. A majority of the remaining voters must be
@@ -119,12 +119,12 @@ fn promote_learners(members: &[MemberView], voters_max: usize) -> Option<Change>
 
 /// Replaces the longest-dead voter with the learner that has the least lag. The live voters must be a quorum, before
 /// and after: otherwise nothing can be committed, and it is unclear which voters are really dead.
-fn relieve_dead_voter(members: &[MemberView], wishes: VoterSettings) -> Option<Change> {
+fn relieve_dead_voter(members: &[MemberView], settings: VoterSettings) -> Option<Change> {
     if !quorum_lives(members) {
         return None;
     }
     let voters = members.iter().filter(|member| member.voter);
-    let dead = longest_silent(voters, wishes.replace_after)?;
+    let dead = longest_silent(voters, settings.replace_after)?;
     let learners = members.iter().filter(|member| !member.voter && member.is_fit());
     let learner = learners.min_by_key(|learner| (learner.lag, learner.node))?;
     Some(Change::Relieve { dead: dead.node, by: learner.node })
@@ -132,16 +132,16 @@ fn relieve_dead_voter(members: &[MemberView], wishes: VoterSettings) -> Option<C
 
 /// Removes members that have been dead for too long, leaving an odd number of voters. Going down to an even number
 /// would not shrink the quorum, and would give up a voter that might be repaired.
-fn remove_long_dead(members: &[MemberView], wishes: VoterSettings) -> Option<Change> {
+fn remove_long_dead(members: &[MemberView], settings: VoterSettings) -> Option<Change> {
     if !quorum_lives(members) {
         return None;
     }
-    if let Some(learner) = longest_silent(members.iter().filter(|member| !member.voter), wishes.remove_after) {
+    if let Some(learner) = longest_silent(members.iter().filter(|member| !member.voter), settings.remove_after) {
         return Some(Change::Forget(learner.node));
     }
     let voters = members.iter().filter(|member| member.voter).count();
     let mut dead: Vec<_> =
-        members.iter().filter(|member| member.voter && member.is_silent(wishes.remove_after)).collect();
+        members.iter().filter(|member| member.voter && member.is_silent(settings.remove_after)).collect();
     dead.sort_by_key(|voter| std::cmp::Reverse(voter.silent));
     if (voters - dead.len()).is_multiple_of(2) {
         dead.pop();
@@ -164,7 +164,7 @@ mod tests {
 
     use super::*;
 
-    fn wishes(voters_max: usize) -> VoterSettings {
+    fn settings(voters_max: usize) -> VoterSettings {
         VoterSettings { voters_max, replace_after: Duration::from_secs(30), remove_after: Duration::from_secs(50) }
     }
 
@@ -187,7 +187,7 @@ mod tests {
         let with = |count, learners: &[u64]| {
             let mut members = voters(count);
             members.extend(learners.iter().map(|node| member(*node, false, 3, 0)));
-            next_change(None, &members, wishes(5))
+            next_change(None, &members, settings(5))
         };
         assert_eq!(with(1, &[2]), None);
         assert_eq!(with(1, &[2, 3]), Some(Change::Promote([2, 3].into())));
@@ -200,43 +200,43 @@ mod tests {
     #[test]
     fn lagging_or_dead_learners_are_not_promoted() {
         let members = [voters(1), vec![member(2, false, 5_000_000, 0), member(3, false, 0, 9)]].concat();
-        assert_eq!(next_change(None, &members, wishes(5)), None);
+        assert_eq!(next_change(None, &members, settings(5)), None);
     }
 
     #[test]
     fn new_node_replaces_dead_voter_with_same_name() {
         let mut members = [voters(2), vec![member(3, true, 900, 60)]].concat();
         members.push(named("s3", member(4, false, 5_000, 0)));
-        assert_eq!(next_change(None, &members, wishes(5)), None);
+        assert_eq!(next_change(None, &members, settings(5)), None);
         members[3].lag = Some(1);
-        assert_eq!(next_change(None, &members, wishes(5)), Some(Change::Replace { dead: 3, by: 4 }));
+        assert_eq!(next_change(None, &members, settings(5)), Some(Change::Replace { dead: 3, by: 4 }));
         members[2].silent = Duration::ZERO;
-        assert_eq!(next_change(None, &members, wishes(3)), None);
+        assert_eq!(next_change(None, &members, settings(3)), None);
     }
 
     #[test]
     fn least_lagging_learner_replaces_dead_voter() {
         let mut members = [voters(2), vec![member(3, true, 900, 29)]].concat();
         members.extend([member(4, false, 800, 0), member(5, false, 7, 0), member(6, false, 0, 40)]);
-        assert_eq!(next_change(None, &members, wishes(3)), None, "it may come back");
+        assert_eq!(next_change(None, &members, settings(3)), None, "it may come back");
         members[2].silent = Duration::from_secs(30);
-        assert_eq!(next_change(None, &members, wishes(3)), Some(Change::Relieve { dead: 3, by: 5 }));
+        assert_eq!(next_change(None, &members, settings(3)), Some(Change::Relieve { dead: 3, by: 5 }));
         members[1].silent = DEAD_AFTER;
-        assert_eq!(next_change(None, &members, wishes(3)), None, "one voter of three decides nothing");
+        assert_eq!(next_change(None, &members, settings(3)), None, "one voter of three decides nothing");
     }
 
     #[test]
     fn long_dead_members_are_removed_given_a_quorum() {
         let mut members = [voters(3), vec![member(4, true, 0, 49), member(5, true, 0, 50)]].concat();
-        assert_eq!(next_change(None, &members, wishes(5)), None, "of four voters no more may be lost than of five");
+        assert_eq!(next_change(None, &members, settings(5)), None, "of four voters no more may be lost than of five");
         let even = [voters(3), vec![member(5, true, 0, 50)]].concat();
-        assert_eq!(next_change(None, &even, wishes(5)), Some(Change::Retire([5].into())));
+        assert_eq!(next_change(None, &even, settings(5)), Some(Change::Retire([5].into())));
         members[3].silent = Duration::from_secs(50);
-        assert_eq!(next_change(None, &members, wishes(5)), Some(Change::Retire([4, 5].into())));
+        assert_eq!(next_change(None, &members, settings(5)), Some(Change::Retire([4, 5].into())));
         members[2].silent = DEAD_AFTER;
-        assert_eq!(next_change(None, &members, wishes(5)), None, "two voters of five decide nothing");
+        assert_eq!(next_change(None, &members, settings(5)), None, "two voters of five decide nothing");
         let learner = [voters(3), vec![member(4, false, 0, 50)]].concat();
-        assert_eq!(next_change(None, &learner, wishes(5)), Some(Change::Forget(4)));
+        assert_eq!(next_change(None, &learner, settings(5)), Some(Change::Forget(4)));
     }
 
     #[test]
@@ -256,7 +256,7 @@ mod tests {
 
     #[test]
     fn joint_configuration_is_finished_first() {
-        let change = next_change(Some([1, 2].into()), &voters(3), wishes(5));
+        let change = next_change(Some([1, 2].into()), &voters(3), settings(5));
         assert_eq!(change, Some(Change::FinishJoint([1, 2].into())));
     }
 
@@ -302,7 +302,7 @@ mod tests {
                 member.node = node;
             }
             for _ in 0..20 {
-                let Some(change) = next_change(None, &members, wishes(voters_max)) else { return Ok(()) };
+                let Some(change) = next_change(None, &members, settings(voters_max)) else { return Ok(()) };
                 let next = changed(&members, &change);
                 let ((lived, voted), (live, vote)) = (living(&members), living(&next));
                 prop_assert!(live >= lived, "{change:?} of {members:?}");

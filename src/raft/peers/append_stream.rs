@@ -40,7 +40,7 @@ use crate::{
 };
 
 /// Timeout for a follower's response to a frame. Long enough for a slow disk; a dead peer's connection closes sooner.
-const PATIENCE: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum wait for the previous response before sending the next frame to a remote follower. Entries are batched in
 /// the meantime.
 const PIPELINE_DELAY: Duration = Duration::from_millis(5);
@@ -160,9 +160,9 @@ impl Answers {
         let mut read = std::pin::pin!(read_message(&mut self.receive));
         let mut was_due = false;
         loop {
-            match timeout(PATIENCE, &mut read).await {
+            match timeout(RESPONSE_TIMEOUT, &mut read).await {
                 Ok(read) => return read.map_err(|error| error.to_string()),
-                Err(_) if was_due => return Err(format!("no answer within {} ms", PATIENCE.as_millis())),
+                Err(_) if was_due => return Err(format!("no answer within {} ms", RESPONSE_TIMEOUT.as_millis())),
                 // The frame may have just been sent, so wait one more full timeout.
                 Err(_) => was_due = written.frames.load(Ordering::SeqCst) > answered,
             }

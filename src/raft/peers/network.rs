@@ -101,7 +101,7 @@ impl NodeClient {
 
     async fn check_prefix(&mut self, request: &AppendEntriesRequest<TypeConfig>, option: &RPCOption) {
         let Some(committed) = self.known.entry_to_check(request) else { return };
-        let check = AppendEntriesRequest { prev_log_id: Some(committed), ..greeting(request.vote) };
+        let check = AppendEntriesRequest { prev_log_id: Some(committed), ..empty_append(request.vote) };
         self.known = match append_once(&self.links, &self.address(), self.target, check, option.hard_ttl()).await {
             Some(AppendAnswer::Matching(_)) => KnownPrefix::UpTo(committed),
             Some(_) => KnownPrefix::Nothing,
@@ -196,7 +196,7 @@ impl NetStreamAppend<TypeConfig> for NodeClient {
             if self.for_heartbeats {
                 // Send two frames. The first is empty, so its response does not wait for the follower's disk. The
                 // second carries the commit index for a follower that was offline; its response is ignored.
-                let input = input.flat_map(|request| stream::iter([greeting(request.vote), request]));
+                let input = input.flat_map(|request| stream::iter([empty_append(request.vote), request]));
                 let answers = append_stream::replicate(streams, input.boxed(), links, timing, target);
                 return Ok(Box::pin(answers.take(1)) as BoxStream<'s, _>);
             }
@@ -224,7 +224,7 @@ pub(in crate::raft) async fn append_once(
 }
 
 /// A heartbeat that carries only the vote, with no log ids.
-pub(in crate::raft) fn greeting(vote: Vote) -> AppendEntriesRequest<TypeConfig> {
+pub(in crate::raft) fn empty_append(vote: Vote) -> AppendEntriesRequest<TypeConfig> {
     AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None }
 }
 
