@@ -133,7 +133,7 @@ pub enum RaftConfigError {
     OnlyItself,
     /// `bootstrap_expect` is less than a majority, so the other nodes could form a second cluster.
     #[error(
-        "--bootstrap-expect {expect} is no majority of the {listed} nodes listed, this one included: give \
+        "--bootstrap-expect {expect} is not a majority of the {listed} nodes listed, this one included: give \
          {majority} or more"
     )]
     NoMajority {

@@ -186,9 +186,9 @@ pub(in crate::raft) fn is_slow(flush: Duration, timing: &RaftTiming) -> bool {
 fn report_disk(is_slow: bool, flush: Duration) {
     let flush_ms = flush.as_millis();
     if is_slow {
-        warn!(flush_ms, "the disk of the data folder is slow: writes and elections take longer");
+        warn!(flush_ms, "the disk of the data directory is slow: writes and elections take longer");
     } else {
-        info!(flush_ms, "the disk of the data folder is fast enough again");
+        info!(flush_ms, "the disk of the data directory is fast enough again");
     }
 }
 

@@ -47,8 +47,8 @@ pub enum RaftNodeError {
     },
     /// The node has left its cluster, which no longer knows it.
     #[error(
-        "this node has left cluster {cluster_id} for good, and its data folder {path} cannot be used any more: delete \
-         it, or give another --data-dir, and start again to join as a new node"
+        "this node has left cluster {cluster_id} for good, and its data directory {path} cannot be used any more: \
+         delete it, or give another --data-dir, and start again to join as a new node"
     )]
     Left {
         /// The cluster.

@@ -146,7 +146,7 @@ impl Running {
             Err(error) => {
                 // Close cleanly: otherwise a port that is in use would cost a rebuild of the store at the next start.
                 if let Err(error) = storage.close().await {
-                    warn!(%error, "the data folder was not closed cleanly: the next start rebuilds the store");
+                    warn!(%error, "the data directory was not closed cleanly: the next start rebuilds the store");
                 }
                 return Err(error);
             }
@@ -321,11 +321,11 @@ impl Running {
             return;
         }
         let Some(storage) = Arc::into_inner(self.storage) else {
-            warn!("the data folder is still in use: the next start rebuilds the store");
+            warn!("the data directory is still in use: the next start rebuilds the store");
             return;
         };
         if let Err(error) = storage.close().await {
-            warn!(%error, "the data folder was not closed cleanly: the next start rebuilds the store");
+            warn!(%error, "the data directory was not closed cleanly: the next start rebuilds the store");
         }
     }
 }

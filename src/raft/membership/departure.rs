@@ -64,9 +64,9 @@ impl Departure {
         let record = Arc::clone(&self.record);
         let kept = threads::blocking(move || record.update(|_| Some(Binding::Left { cluster_id }))).await;
         match kept {
-            Ok(Ok(_)) => warn!(%cluster_id, "this node has left its cluster: its data folder cannot be used any more"),
-            Ok(Err(error)) => warn!(%error, "this node has left its cluster, but cannot save that in its data folder"),
-            Err(error) => warn!(%error, "this node has left its cluster, but cannot save that in its data folder"),
+            Ok(Ok(_)) => warn!(%cluster_id, "this node has left its cluster: its data directory cannot be reused"),
+            Ok(Err(error)) => warn!(%error, "this node has left its cluster, but cannot update its data directory"),
+            Err(error) => warn!(%error, "this node has left its cluster, but cannot update its data directory"),
         }
         Ok(())
     }

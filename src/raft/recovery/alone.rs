@@ -156,7 +156,7 @@ async fn end(storage: &Storage) -> Result<(NodeNumber, End), RecoveryError> {
     let record = RecordFile::open(storage.data_dir(), node);
     let record = record.map_err(|error| StorageError::io("read", storage.data_dir(), &error))?;
     if !matches!(record.binding(), Binding::Member { .. }) {
-        return refuse("its node is no member of a cluster: there is nothing to recover");
+        return refuse("its node is not a member of a cluster: there is nothing to recover");
     }
     let read = |error| StorageError::io("read", storage.data_dir(), &error);
     let (mut registry, applied) = (storage.registry().view(), storage.registry().applied());

@@ -76,7 +76,7 @@ pub enum RecoveryError {
         source: io::Error,
     },
     /// The data directory is not empty.
-    #[error("{0} is not empty: a restored cluster begins in an empty data folder")]
+    #[error("{0} is not empty: a restored cluster begins in an empty data directory")]
     NotEmpty(PathBuf),
     /// The data directory cannot be read or written. A new directory may be partly written: delete it.
     #[error(transparent)]

@@ -104,7 +104,7 @@ impl RecordFile {
         if record.node != node {
             // Do not overwrite it: the record may hold a pledge, and losing that could allow a second cluster.
             return Err(invalid(format!(
-                "it belongs to node {:016x}: empty the whole data folder, not a part of it",
+                "it belongs to node {:016x}: empty the whole data directory, not a part of it",
                 record.node
             )));
         }

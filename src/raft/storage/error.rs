@@ -12,13 +12,13 @@ use crate::util::open_files;
 #[non_exhaustive]
 pub enum StorageError {
     /// Another process is using the directory.
-    #[error("the data folder {folder} is used by another process: stop that process, or give this node its own folder")]
+    #[error("the data directory {folder} is used by another process: stop that process, or give this node its own")]
     InUse {
         /// The directory.
         folder: PathBuf,
     },
     /// A file or directory is not writable.
-    #[error("{path} cannot be written ({detail}): give this user write access, or choose another data folder")]
+    #[error("{path} cannot be written ({detail}): give this user write access, or choose another data directory")]
     NotWritable {
         /// The file or directory.
         path: PathBuf,
@@ -34,8 +34,8 @@ pub enum StorageError {
     /// A file that cannot be rebuilt is damaged.
     #[error(
         "{path} is damaged ({detail}): acknowledged data may be lost, so this node does not start. Restore the data \
-         folder from a copy of its latest state, not an older one; or, if other members of the cluster are up, move \
-         the data folder away and start again: the node joins as a new one"
+         directory from a copy of its latest state, not an older one; or, if other members of the cluster are up, \
+         move the data directory away and start again: the node joins as a new one"
     )]
     Damaged {
         /// The file.

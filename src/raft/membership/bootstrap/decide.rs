@@ -90,7 +90,7 @@ fn pledged(cluster_id: ClusterId, founder: NodeNumber, present: &[Presence]) -> 
         Some(presence) => Step::Wait(format!("node {} founds cluster {cluster_id}", presence.member)),
         None => Step::Wait(format!(
             "this node is pledged to cluster {cluster_id}, and its founder, node {founder:016x}, does not answer: \
-             start that node again; if its disk is gone, empty this node's data folder"
+             start that node again; if its disk is gone, empty this node's data directory"
         )),
     }
 }

@@ -48,7 +48,7 @@ pub(in crate::raft) enum BootstrapError {
     #[error("every reachable peer refuses this node: {0}")]
     Refused(String),
     /// The cluster binding cannot be written to disk.
-    #[error("cannot save this node's binding to a cluster in its data folder: {0}")]
+    #[error("cannot save this node's binding to a cluster in its data directory: {0}")]
     Disk(String),
     /// Consensus stopped.
     #[error("consensus stopped: {0}")]

@@ -138,7 +138,7 @@ impl LogStore {
 
 fn log_config(folder: &Path, file_bytes: usize) -> Result<raft_log::Config, StorageError> {
     let Some(text) = folder.to_str() else {
-        let error = io::Error::new(io::ErrorKind::InvalidInput, "the path of the data folder is not UTF-8");
+        let error = io::Error::new(io::ErrorKind::InvalidInput, "the path of the data directory is not UTF-8");
         return Err(StorageError::io("open", folder, &error));
     };
     let mut config = raft_log::Config::new(text);
