@@ -18,6 +18,7 @@ use super::{
     other_servers::OtherServers,
     room_lists::RoomLists,
     shared::{ENDINGS_MAX, Shared},
+    standby_warning::warn_of_no_standby,
 };
 use crate::{
     matchmaking::Queues,
@@ -131,6 +132,9 @@ impl BoundGateway {
         // Without redirects, one address serves the whole cluster.
         if config.redirect != RedirectPolicy::Never {
             spawn(stopping.clone().run_until_cancelled_owned(other_servers.clone().follow(manager.clone())));
+        }
+        if relay.is_none() {
+            spawn(stopping.clone().run_until_cancelled_owned(warn_of_no_standby(manager.clone())));
         }
         let shared = Arc::new(Shared {
             manager,

@@ -29,6 +29,7 @@ mod room_lists;
 mod sdk_files;
 mod shared;
 mod socket;
+mod standby_warning;
 
 pub use accept::address::AddressRange;
 pub use accept::web_origin::WebOrigin;

@@ -54,7 +54,7 @@ impl Sleep {
 }
 
 impl RoomRegistration {
-    /// Whether the room is [asleep](crate::guide::named_rooms#sleep). A sleeping room's state is [`RoomState::Parked`].
+    /// Whether the room is [asleep](crate::guide::sleep). A sleeping room's state is [`RoomState::Parked`].
     pub fn is_asleep(&self) -> bool {
         self.sleep().is_some()
     }

@@ -57,7 +57,7 @@ impl SaveConfig {
         self
     }
 
-    /// Lets a room [sleep](crate::guide::named_rooms#sleep) once it has been empty for this time. It is then not disposed of
+    /// Lets a room [sleep](crate::guide::sleep) once it has been empty for this time. It is then not disposed of
     /// for being empty, whatever [`RoomConfig::auto_dispose`](crate::room::RoomConfig::auto_dispose) says.
     #[must_use]
     pub const fn sleep_after(mut self, empty_for: Duration) -> Self {

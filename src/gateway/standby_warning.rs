@@ -1,0 +1,23 @@
+//! Warns if a server in a cluster has no relay, and therefore no standby.
+
+use crate::{
+    adapter::{Freshness, server_list},
+    room::{DistributedRoomManager, ServerChange},
+};
+
+/// Logs the warning once, as soon as a second server is online.
+pub(super) async fn warn_of_no_standby(manager: DistributedRoomManager) {
+    let mut changes = manager.server_changes();
+    loop {
+        if let ServerChange::ReadDue = changes.next().await {
+            match server_list(manager.adapter().as_ref(), Freshness::Current).await.map(|servers| servers.len()) {
+                Ok(2..) => break,
+                count => changes.was_read(count),
+            }
+        }
+    }
+    tracing::warn!(
+        "this server has no standby, so after a crash its rooms return to their last snapshots: give all servers the \
+         same --secret-file, or call `ServerBuilder::relay`"
+    );
+}
