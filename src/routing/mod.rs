@@ -72,7 +72,7 @@ pub const CANDIDATES_MAX: usize = 8;
 /// The round-robin counter and the random number for one placement. A router must not generate its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Draw {
-    /// The number of earlier placements requested by the local server.
+    /// The number of rooms that the local server has placed, including an estimate for joins in flight.
     pub turn: u64,
     /// A fresh random number.
     pub entropy: u64,

@@ -19,6 +19,7 @@ mod named_rooms;
 mod other_servers;
 mod parting;
 mod passing_on;
+mod placement;
 mod private_rooms;
 mod proxies;
 mod queues;

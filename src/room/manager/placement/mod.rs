@@ -1,18 +1,16 @@
 //! Asks the router which servers may run a player's room.
 
 mod codes;
+mod forecast;
 pub(super) mod new_rooms;
 mod routes;
 mod single_rooms;
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
+
+use self::forecast::{Forecast, Pending};
 use super::{
     handovers::Handovers,
     hosting::{Hosting, orphans::is_reserved},
@@ -21,7 +19,7 @@ use super::{
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, Freshness, ServerList},
-    model::{RoomType, RoundTrips, RoutingRequest, ServerRegistration},
+    model::{RoomRegistration, RoomType, RoundTrips, RoutingRequest, SeatGrant, ServerId, ServerRegistration},
     registry::Rejection,
     room::JoinError,
     routing::{Draw, Plan},
@@ -40,18 +38,54 @@ pub(crate) struct Placement {
     local: Arc<LocalServer>,
     hosting: Arc<Hosting>,
     handovers: Arc<Handovers>,
-    /// How many placements were requested so far.
-    turn: AtomicU64,
+    forecast: Mutex<Forecast>,
+}
+
+/// The result of a request that may create a room.
+pub(super) trait Placed {
+    /// Whether the request prefers an open room to a new one.
+    const FILLS_OPEN_ROOMS: bool;
+
+    fn new_room(&self) -> Option<&RoomRegistration>;
+}
+
+impl Placed for SeatGrant {
+    const FILLS_OPEN_ROOMS: bool = true;
+
+    fn new_room(&self) -> Option<&RoomRegistration> {
+        self.created.then_some(&self.room)
+    }
+}
+
+impl Placed for RoomRegistration {
+    const FILLS_OPEN_ROOMS: bool = false;
+
+    fn new_room(&self) -> Option<&RoomRegistration> {
+        Some(self)
+    }
+}
+
+/// Reports a placement's outcome on drop, so that a cancelled one does not stay pending.
+struct PendingGuard<'a> {
+    forecast: &'a Mutex<Forecast>,
+    pending: Pending,
+    owner: Option<ServerId>,
+}
+
+impl Drop for PendingGuard<'_> {
+    fn drop(&mut self) {
+        self.forecast.lock().finish(&self.pending, self.owner.take());
+    }
 }
 
 impl Placement {
     pub(super) fn new(hosting: Arc<Hosting>, handovers: Arc<Handovers>) -> Self {
-        Self { local: Arc::clone(&hosting.local), hosting, handovers, turn: AtomicU64::new(0) }
+        Self { local: Arc::clone(&hosting.local), hosting, handovers, forecast: Mutex::default() }
     }
 
     /// Calls `attempt` with the router's plan and the servers behind it. Where reading servers costs requests, it begins
     /// with the cheapest list, and takes the next one after `NoCapacity`: this server alone, cached counts, current counts.
-    pub(super) async fn place<T, F: Future<Output = AdapterResult<T>>>(
+    pub(super) async fn place<T: Placed, F: Future<Output = AdapterResult<T>>>(
         &self,
         request: &RoutingRequest,
         attempt: impl Fn(Plan, ServerList) -> F,
@@ -70,7 +104,18 @@ impl Placement {
             later = &[Freshness::Current];
             self.local.server_list(Freshness::Cached).await?
         };
-        let mut outcome = attempt(self.plan(request.clone(), &servers), Arc::clone(&servers)).await;
+        let attempt = move |servers: &ServerList| {
+            let (plan, guard) = self.begin(request, servers, T::FILLS_OPEN_ROOMS);
+            let outcome = attempt(plan, Arc::clone(servers));
+            async move {
+                let placed = outcome.await?;
+                if let Some(mut guard) = guard {
+                    guard.owner = placed.new_room().and_then(|room| room.server_id.clone());
+                }
+                Ok(placed)
+            }
+        };
+        let mut outcome = attempt(&servers).await;
         for freshness in later {
             if !matches!(outcome, Err(AdapterError::Rejected(Rejection::NoCapacity(_)))) {
                 break;
@@ -78,7 +123,7 @@ impl Placement {
             let next = self.local.server_list(*freshness).await?;
             if !Arc::ptr_eq(&next, &servers) {
                 servers = next;
-                outcome = attempt(self.plan(request.clone(), &servers), Arc::clone(&servers)).await;
+                outcome = attempt(&servers).await;
             }
         }
         outcome.map_err(|error| match error {
@@ -95,12 +140,36 @@ impl Placement {
     }
 
     /// The servers that may run a player's room, as the router orders them.
-    pub(super) fn plan(&self, mut request: RoutingRequest, servers: &[ServerRegistration]) -> Plan {
+    pub(super) fn plan(&self, request: RoutingRequest, servers: &[ServerRegistration]) -> Plan {
+        let turn = self.forecast.lock().turn();
+        self.call_router(request, servers, turn)
+    }
+
+    /// Plans a placement by the expected loads, and counts it as pending.
+    fn begin(
+        &self,
+        request: &RoutingRequest,
+        servers: &ServerList,
+        fills_open_rooms: bool,
+    ) -> (Plan, Option<PendingGuard<'_>>) {
+        let spec = servers.iter().find_map(|server| server.room_types.get(request.room_type.as_ref()?));
+        let seats = spec.map_or(1, |spec| spec.max_players);
+        let mut forecast = self.forecast.lock();
+        let plan = self.call_router(request.clone(), &forecast.expected(servers, seats), forecast.turn());
+        let first = match &plan {
+            Plan::Anywhere(candidates) => candidates.first(),
+            Plan::Nearest(tiers) => tiers.iter().flatten().next(),
+        };
+        let pending = first.map(|server_id| forecast.begin(server_id, if fills_open_rooms { seats } else { 1 }));
+        (plan, pending.map(|pending| PendingGuard { forecast: &self.forecast, pending, owner: None }))
+    }
+
+    fn call_router(&self, mut request: RoutingRequest, servers: &[ServerRegistration], turn: u64) -> Plan {
         let (router, own) = (&self.local.options.router, &self.local.options.server_id);
         if request.preferences.round_trips.is_empty() && router.wants_round_trips() {
             request.preferences.round_trips = self.own_round_trips();
         }
-        let draw = Draw { turn: self.turn.fetch_add(1, Ordering::Relaxed), entropy: rand::random() };
+        let draw = Draw { turn, entropy: rand::random() };
         if !self.handovers.has_suspects() && !servers.iter().any(is_reserved) {
             return router.plan(&request, servers, own, draw);
         }

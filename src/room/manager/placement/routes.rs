@@ -37,6 +37,9 @@ impl DistributedRoomManager {
             },
         };
         let found = tiers.iter().find_map(|tier| route_to_tier(tier, &rooms, &servers, own));
+        if matches!(found, Some(RoutingResult::Create | RoutingResult::Redirect { room_id: None, .. })) {
+            self.parts.placement.forecast.lock().advance_turn();
+        }
         Ok(found.or_else(|| route_to_open_room(&rooms, own)).unwrap_or_else(|| route_to_new_room(None, own)))
     }
 }

@@ -1,0 +1,75 @@
+//! Where new rooms and redirected players end up, on every backend.
+
+use std::sync::Arc;
+
+use futures_util::{StreamExt, stream};
+use roomraft::{
+    adapter::{Consistency, DistributedAdapter},
+    model::{PlayerId, RoomQuery},
+    room::{Connection, DistributedRoomManager, JoinOutcome, ManagerOptions, RelayRoom, RoomConfig},
+    routing::{LoadBalancedRouter, Strategy},
+};
+use serde_json::Value;
+use test_support::wait::{DEADLINE, until};
+
+use crate::backends::on_every_backend;
+
+type Adapters = [Arc<dyn DistributedAdapter>; 2];
+
+/// Two servers with rooms for four players, of the type `quad`.
+async fn start(adapters: &Adapters, strategy: Strategy) -> [DistributedRoomManager; 2] {
+    let [a, b] = [("a", &adapters[0]), ("b", &adapters[1])].map(|(name, adapter)| {
+        let router = Arc::new(LoadBalancedRouter::new(strategy).prefer_local(false));
+        let options = ManagerOptions::new(name, name, 1).expect("a valid name");
+        let manager =
+            DistributedRoomManager::new(Arc::clone(adapter), ManagerOptions { router, seat_hold: DEADLINE, ..options });
+        manager.define("quad", RoomConfig::new().max_players(4), RelayRoom::default).expect("a valid type");
+        manager
+    });
+    tokio::try_join!(a.start(), b.start()).expect("both register");
+    until("two servers", async || a.servers().await.ok().filter(|servers| servers.len() == 2).ok_or(())).await;
+    [a, b]
+}
+
+fn player(number: usize) -> (PlayerId, Connection) {
+    let (connection, mut queue) = Connection::new(64);
+    tokio::spawn(async move { while queue.recv().await.is_some() {} });
+    (PlayerId::new(format!("p{number}")).expect("a valid id"), connection)
+}
+
+async fn join_any(manager: &DistributedRoomManager, number: usize) -> JoinOutcome {
+    let (id, connection) = player(number);
+    manager.join_or_create(&"quad".parse().expect("a type"), id, connection, Value::Null).await.expect("a seat")
+}
+
+/// Returns how many of 20 new rooms the server gets through which all players join, `at_once` at a time.
+async fn own_share(adapters: &Adapters, strategy: Strategy, at_once: usize) -> usize {
+    let [a, _b] = start(adapters, strategy).await;
+    stream::iter(0..80).map(|number| join_any(&a, number)).buffer_unordered(at_once).count().await;
+    let rooms = a.adapter().rooms(&RoomQuery::default(), Consistency::Linearizable).await.expect("a list");
+    assert_eq!(rooms.len(), 20);
+    rooms.iter().filter(|room| room.server_id.as_ref() == Some(&a.options().server_id)).count()
+}
+
+on_every_backend!(round_robin_alternates_by_room);
+async fn round_robin_alternates_by_room(adapters: Adapters) {
+    assert_eq!(own_share(&adapters, Strategy::RoundRobin, 1).await, 10);
+}
+
+on_every_backend!(least_rooms_counts_rooms_just_created);
+async fn least_rooms_counts_rooms_just_created(adapters: Adapters) {
+    assert_eq!(own_share(&adapters, Strategy::LeastRooms, 1).await, 10);
+}
+
+// Concurrent joins can reach the registry in another order than they were planned in, so the spread is not exact.
+on_every_backend!(round_robin_spreads_a_burst);
+async fn round_robin_spreads_a_burst(adapters: Adapters) {
+    let share = own_share(&adapters, Strategy::RoundRobin, 80).await;
+    assert!((3..=17).contains(&share), "{share} of 20");
+}
+
+on_every_backend!(least_rooms_spreads_a_burst);
+async fn least_rooms_spreads_a_burst(adapters: Adapters) {
+    let share = own_share(&adapters, Strategy::LeastRooms, 80).await;
+    assert!((3..=17).contains(&share), "{share} of 20");
+}
