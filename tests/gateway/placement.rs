@@ -73,3 +73,20 @@ async fn least_rooms_spreads_a_burst(adapters: Adapters) {
     let share = own_share(&adapters, Strategy::LeastRooms, 80).await;
     assert!((3..=17).contains(&share), "{share} of 20");
 }
+
+on_every_backend!(a_redirect_followed_by_room_id_takes_one_seat);
+async fn a_redirect_followed_by_room_id_takes_one_seat(adapters: Adapters) {
+    let [owner, other] = start(&adapters, Strategy::LeastRooms).await;
+    let room = owner.create(&"quad".parse().expect("a type"), Value::Null).await.expect("a room");
+    for number in 1..=4 {
+        assert!(matches!(join_any(&other, number).await, JoinOutcome::Redirect(to) if to.room_id == *room.id()));
+        if number == 4 {
+            let (stranger, connection) = player(5);
+            assert!(owner.join_by_id(room.id(), stranger, connection).await.is_err(), "the last seat is held");
+        }
+        let (id, connection) = player(number);
+        assert!(matches!(owner.join_by_id(room.id(), id, connection).await, Ok(JoinOutcome::Joined(_))));
+        let record = owner.adapter().room(room.id(), Consistency::Linearizable).await.expect("a read");
+        assert_eq!(record.map(|record| record.seat_count as usize), Some(number));
+    }
+}

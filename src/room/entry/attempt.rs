@@ -44,6 +44,8 @@ pub(crate) struct Join {
     pub(crate) may_rejoin: bool,
     /// Whether this is a side seat, if the gateway has already checked. Valid for the first target only.
     pub(crate) is_side_seat: Option<bool>,
+    /// Whether the player may have followed a redirect without its reservation, under the same player id.
+    pub(crate) may_have_held_seat: bool,
     pub(crate) budget: RoomBudget,
     /// The fallback target if the first room refuses the player or is lost with its server.
     pub(crate) wanted: Option<Public<JoinTarget>>,
@@ -104,6 +106,7 @@ impl Join {
             request,
             may_rejoin: false,
             is_side_seat: None,
+            may_have_held_seat: false,
             budget: RoomBudget::Unlimited,
             wanted: None,
             names_room,

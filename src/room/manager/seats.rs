@@ -118,6 +118,25 @@ impl Seats {
         }
     }
 
+    /// Confirms the seat that a room of this server holds for the request's player, if any. A seat in a match needs its
+    /// reservation.
+    pub(crate) async fn confirm_by_player(
+        &self,
+        seat: &SeatRequest,
+        room_id: &RoomId,
+    ) -> Result<Option<SeatGrant>, JoinError> {
+        let adapter = &self.local.adapter;
+        // Another server has reserved the seat, so a local read could miss it.
+        let record = self.local.retry(|| adapter.room(room_id, Consistency::Linearizable)).await.map_err(refusal)?;
+        let own = record.filter(|record| record.server_id.as_ref() == Some(&seat.caller.server_id));
+        let Some(record) = own.filter(|record| record.seat_count > record.player_count) else { return Ok(None) };
+        let held = adapter.held_seats(room_id).await.map_err(refusal)?;
+        match held.iter().find(|(player_id, seat_id)| *player_id == seat.player_id && seat_id.team().is_none()) {
+            Some((_, seat_id)) => self.confirm(record.room_epoch(), *seat_id, seat.token).await,
+            None => Ok(None),
+        }
+    }
+
     async fn confirm_seat(&self, room: RoomEpoch, seat_id: SeatId, token: TokenHash) -> AdapterResult<SeatGrant> {
         let confirmation = SeatConfirmation { room, seat_id, token };
         let answer = self.local.retry(|| self.local.adapter.confirm_seat(confirmation.clone())).await;

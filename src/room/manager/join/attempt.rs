@@ -33,7 +33,9 @@ impl DistributedRoomManager {
     /// # Errors
     /// [`JoinError`]; a seat that was already taken is freed.
     pub async fn join(&self, request: JoinRequest) -> Result<JoinOutcome, JoinError> {
-        self.enter_to_the_end(EntryRequest::join(Join::parse(request)?)).await
+        let mut join = Join::parse(request)?;
+        join.may_have_held_seat = true;
+        self.enter_to_the_end(EntryRequest::join(join)).await
     }
 
     /// The redirect, without a reservation, to a room that another server runs.

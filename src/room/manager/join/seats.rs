@@ -41,7 +41,15 @@ impl Joins {
                     self.reserve_any(&SeatRequest { target: seat_target(&any), ..seat.clone() }, room_type, join).await
                 }
             },
-            (JoinTarget::Room(room_id), None) => self.reserve_in(seat, &room_id.clone(), join).await,
+            (JoinTarget::Room(room_id), None) => {
+                let room_id = room_id.clone();
+                if join.may_have_held_seat
+                    && let Some(grant) = Box::pin(self.seats.confirm_by_player(seat, &room_id)).await?
+                {
+                    return Ok(Found::Here(Box::new(grant)));
+                }
+                self.reserve_in(seat, &room_id, join).await
+            }
             (JoinTarget::Type { room_type, .. }, _) => self.reserve_any(seat, room_type.clone(), join).await,
             (JoinTarget::Private { room_type, options, metadata }, _) => {
                 join.budget.check()?;
