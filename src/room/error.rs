@@ -37,8 +37,8 @@ pub enum RoomError {
     /// The player is in no room of this server.
     #[error("the player is in no room here: join one first")]
     NotInRoom,
-    /// The room has ended.
-    #[error("the room has ended")]
+    /// The room has ended, or runs on another server.
+    #[error("the room is not running on this server")]
     Ended,
     /// A request to another room has failed.
     #[error(transparent)]
