@@ -109,6 +109,17 @@ static class Asking
         Equal(0, network.OpenCount);
     }
 
+    public static void AWatchedListInsertsRoomsAtTheirPositions()
+    {
+        var network = new Network { ["a"] = Listing("{'roomId': 'b'}, {'roomId': 'x'}, {'roomId': 'c'}, {'roomId': 'e'}") };
+        var watcher = network.Run(network.Connect().WatchRoomsAsync());
+        var lists = new List<string>();
+        watcher.Changed += rooms => lists.Add(string.Concat(rooms.Select(room => room.RoomId)));
+        network.Last.Receive("[3, '$rooms', {'rooms': [{'roomId': 'a'}, {'roomId': 'c'}, {'roomId': 'd'}], 'removed': ['x'], 'positions': [0, 2, 3]}]");
+        network.Advance(100);
+        Items("bxce | abcde", lists);
+    }
+
     public static void AWatchLeavesAStaleServerAndOutlastsRefusals()
     {
         var network = new Network { ["a"] = Listing("") };

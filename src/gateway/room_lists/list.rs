@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use serde_json::{Value, json};
 
 use crate::{
-    model::{RoomQuery, RoomRegistration},
+    model::{RoomId, RoomQuery, RoomRegistration},
     protocol::{MESSAGE_BYTES_MAX, RoomInfo, json_bytes, message},
     room::Outgoing,
 };
@@ -34,7 +34,7 @@ impl Version {
             return None;
         }
         let changes = Outgoing::message(message::ROOMS, changes(last.map_or(&[], |last| &last.rooms), &rooms));
-        let whole = Outgoing::message(message::ROOMS, json!({ "whole": true, "rooms": rooms }));
+        let whole = Outgoing::message(message::ROOMS, whole(&rooms));
         Some(Self { number: last.map_or(0, |last| last.number + 1), rooms, whole, changes })
     }
 
@@ -66,10 +66,28 @@ fn without_largest(rooms: Vec<RoomInfo>) -> Vec<RoomInfo> {
 
 fn changes(before: &[RoomInfo], now: &[RoomInfo]) -> Value {
     let known: HashMap<_, _> = before.iter().map(|room| (&room.room_id, room)).collect();
-    let present: HashSet<_> = now.iter().map(|room| &room.room_id).collect();
-    let changed: Vec<_> = now.iter().filter(|room| known.get(&room.room_id) != Some(room)).collect();
-    let removed: Vec<_> = before.iter().map(|room| &room.room_id).filter(|id| !present.contains(id)).collect();
-    json!({ "rooms": changed, "removed": removed })
+    let present: HashSet<_> = ids(now).collect();
+    let (kept, removed): (Vec<_>, Vec<_>) = ids(before).partition(|id| present.contains(id));
+    // Rooms swap places only if one was created again under its old id.
+    if !ids(now).filter(|id| known.contains_key(id)).eq(kept.iter().copied()) {
+        return whole(now);
+    }
+    let (positions, changed): (Vec<_>, Vec<_>) =
+        now.iter().enumerate().filter(|(_, room)| known.get(&room.room_id) != Some(room)).unzip();
+    let mut message = json!({ "rooms": changed, "removed": removed });
+    // Clients append unknown rooms, which is wrong for an old room that matches the query again.
+    if !ids(now).take(kept.len()).eq(kept) {
+        message["positions"] = positions.into();
+    }
+    message
+}
+
+fn whole(rooms: &[RoomInfo]) -> Value {
+    json!({ "whole": true, "rooms": rooms })
+}
+
+fn ids(rooms: &[RoomInfo]) -> impl Iterator<Item = &RoomId> {
+    rooms.iter().map(|room| &room.room_id)
 }
 
 #[cfg(test)]
@@ -117,5 +135,13 @@ mod tests {
         let records: Vec<_> = (0..=ROOMS_MAX).map(|number| room(&format!("r{number}"), 1)).collect();
         let version = Version::after(None, &RoomQuery::default(), &records).unwrap();
         assert_eq!(version.rooms.last().unwrap().room_id.as_str(), "r999");
+    }
+
+    #[test]
+    fn changes_keep_the_order_of_the_list() {
+        let list = |names: &str| names.chars().map(|name| room(&name.to_string(), 1).into()).collect::<Vec<RoomInfo>>();
+        let inserted = json!({ "rooms": list("ace"), "removed": ["x"], "positions": [0, 2, 4] });
+        assert_eq!(changes(&list("bxd"), &list("abcde")), inserted);
+        assert_eq!(changes(&list("ab"), &list("ba")), json!({ "whole": true, "rooms": list("ba") }));
     }
 }

@@ -25,6 +25,13 @@ test("changes are applied to the list", async () => {
   assert.deepEqual(seen, [[room("x"), room("y"), room("z")], [room("x", 2), room("z"), room("new")]])
 })
 
+test("rooms are inserted at their positions", async () => {
+  const network = new Network({ a: lists(room("b"), room("x"), room("c"), room("e")) })
+  const { seen } = await watch(network)
+  network.last.receive(3, "$rooms", { rooms: [room("a"), room("c", 2), room("d")], removed: ["x"], positions: [0, 2, 3] })
+  assert.deepEqual(seen[1], [room("a"), room("b"), room("c", 2), room("d"), room("e")])
+})
+
 test("a stale list is watched through another server", async () => {
   const network = new Network({ a: lists(room("old")), b: lists(room("new")) })
   const { seen } = await watch(network)

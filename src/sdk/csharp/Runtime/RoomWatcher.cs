@@ -108,13 +108,18 @@ namespace Roomraft
             _firstList.Resolve(this);
         }
 
-        /// <summary>Changed rooms keep their place, and new ones are appended.</summary>
+        /// <summary>Changed rooms keep their place, and new ones are appended, unless the server gives their positions.</summary>
         static RoomInfo[] Updated(RoomInfo[] rooms, JsonValue changes)
         {
             var removed = new HashSet<string>(changes["removed"].Values.Select(id => id.StringOrNull));
-            var changed = changes["rooms"].Values.Select(room => new RoomInfo(room));
+            var changed = changes["rooms"].Values.Select(room => new RoomInfo(room)).ToArray();
             var all = rooms.Where(room => !removed.Contains(room.RoomId)).Concat(changed);
-            return all.GroupBy(room => room.RoomId).Select(versions => versions.Last()).ToArray();
+            var updated = all.GroupBy(room => room.RoomId).Select(versions => versions.Last());
+            var positions = changes["positions"];
+            if (positions.Count == 0) return updated.ToArray();
+            var ordered = updated.Except(changed).ToList();
+            for (var index = 0; index < changed.Length; index++) ordered.Insert((int)positions[index].Number, changed[index]);
+            return ordered.ToArray();
         }
 
         void End(RoomraftException error)

@@ -70,11 +70,17 @@ export class RoomList {
     })
   }
 
-  /** @param {{ whole?: boolean, rooms: RoomInfo[], removed?: string[] }} update */
-  #apply({ whole, rooms, removed = [] }) {
+  /** @param {{ whole?: boolean, rooms: RoomInfo[], removed?: string[], positions?: number[] }} update */
+  #apply({ whole, rooms, removed = [], positions }) {
     if (whole) this.#rooms.clear()
     for (const roomId of removed) this.#rooms.delete(roomId)
     for (const room of rooms) this.#rooms.set(room.roomId, room)
+    if (positions) {
+      const moved = new Set(rooms)
+      const ordered = Array.from(this.#rooms.values()).filter((room) => !moved.has(room))
+      rooms.forEach((room, index) => ordered.splice(positions[index], 0, room))
+      this.#rooms = new Map(ordered.map((room) => [room.roomId, room]))
+    }
     notify([this.#handler], Array.from(this.#rooms.values()))
   }
 }
