@@ -1,4 +1,4 @@
-//! `roomraft cert`: secrets for the peers' mutual TLS, and the token that follows from one.
+//! `roomraft cert`: generates a cluster secret for mutual TLS, or derives the operator token from a secret.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `roomraft drain` and `roomraft leave`: moves a server's rooms to others, and shows what became of each.
+//! `roomraft drain` and `roomraft leave`: move a server's rooms to other servers.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{Failure, output, query::ChangeRequest};
 
-/// Sends the request to a node, and shows what became of its rooms.
+/// Sends the request to a node and prints the outcome for each room.
 pub(super) fn run(request: &ChangeRequest, path: &str) -> Result<(), Failure> {
     let report = request.query.with_list(request.send(path)?, "rooms")?;
     if request.query.json {
@@ -19,7 +19,7 @@ pub(super) fn run(request: &ChangeRequest, path: &str) -> Result<(), Failure> {
         }
         output::line(&summary(&report));
     }
-    // A server that still has rooms is a failure, so that scripts notice it.
+    // Exit with an error if any room remains, so that scripts notice.
     match count(&report, "stayed") {
         0 => Ok(()),
         stayed => {
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_summary_says_what_went_where() {
+    fn summary_counts_rooms_by_outcome_and_target() {
         let report = json!({ "tookMs": 41, "rooms": [
             { "roomId": "a", "players": 2, "fate": "moved", "to": "s3", "frozenMs": 5 },
             { "roomId": "b", "players": 3, "fate": "moved", "to": "s2", "frozenMs": 6 },

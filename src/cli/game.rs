@@ -31,17 +31,18 @@ enum Command {
 }
 
 impl Game {
-    /// The same as [`from_env`](Self::from_env), and flags such as `--gateway` override the variables.
+    /// Like [`from_env`](Self::from_env), but also parses flags such as `--gateway`, which override the variables.
     ///
-    /// With the command [`dev`](crate::guide::development), the program keeps its rooms across restarts with nothing to set.
+    /// The [`dev`](crate::guide::development) subcommand keeps rooms across restarts without any configuration.
     ///
-    /// It also has the [operators' commands](crate::guide::operation) of `roomraft`, such as `cert secret`,
-    /// `status`, `rooms` and `backup`. It ends here after such a command, with `--help`, or if a flag is wrong.
+    /// The program also gets the [operator commands](crate::guide::operation) of `roomraft`, such as `cert secret`,
+    /// `status`, `rooms` and `backup`. This function exits the process after such a command, after `--help`, or on an
+    /// invalid flag.
     pub fn from_args() -> Self {
         Self::from_words(&std::env::args_os().collect::<Vec<_>>())
     }
 
-    /// The same with another command line, for tests. It may change with any release.
+    /// Like `from_args`, with an explicit command line. For tests only; may change in any release.
     #[cfg(feature = "internals")]
     #[doc(hidden)]
     pub fn from_command_line(words: &[OsString]) -> Self {
@@ -52,7 +53,7 @@ impl Game {
         match CommandLine::try_parse_from(words) {
             Ok(CommandLine { command: None, node }) => Self::new(node),
             Ok(CommandLine { command: Some(Command::Dev(arguments)), .. }) => Self::new((*arguments).into()),
-            // On another thread, because commands start a runtime and `main` may have one.
+            // Use a new thread: commands start their own runtime, and `main` may already be inside one.
             Ok(CommandLine { command: Some(Command::Operator(command)), .. }) => {
                 process::exit(std::thread::spawn(move || run(*command)).join().map_or(1, i32::from))
             }
@@ -79,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_game_takes_the_flags_of_a_node_or_a_command_with_its_own_flags() {
+    fn game_accepts_node_flags_or_a_subcommand() {
         let command = |line: &str| {
             CommandLine::try_parse_from(line.split(' ')).map(|line| match line.command {
                 Some(Command::Operator(command)) => Some(*command),
@@ -91,7 +92,7 @@ mod tests {
         assert!(matches!(command("game status --ops 127.0.0.1:9401"), Ok(Some(OperatorCommand::Status(_)))));
         assert!(matches!(command("game rooms --type tag"), Ok(Some(OperatorCommand::Rooms(_)))));
         assert!(matches!(command("game backup --output file"), Ok(Some(OperatorCommand::Backup(_)))));
-        // The command would ignore the flag, and ask another node.
+        // A node flag before the subcommand must fail, or `status` would silently query the default address.
         assert!(command("game --ops 127.0.0.1:9401 status").is_err());
     }
 }

@@ -1,10 +1,10 @@
-//! Judges a cluster by one node's `/status`. It needs no field that older releases lack.
+//! Derives the cluster's health from one node's `/status`. Compatible with the responses of older releases.
 
 use serde_json::Value;
 
 use super::{Failure, output};
 
-/// Fails if the cluster cannot serve players, or serves them with a part missing.
+/// Fails if the cluster is unavailable or degraded.
 pub(super) fn check(status: &Value) -> Result<(), Failure> {
     if let Some(problem) = missing_quorum(status) {
         return Err(Failure::Fault(format!("unavailable: {problem}")));
@@ -19,7 +19,7 @@ pub(super) fn check(status: &Value) -> Result<(), Failure> {
     if problems.is_empty() { Ok(()) } else { Err(Failure::Degraded(format!("degraded: {}", problems.join("; ")))) }
 }
 
-/// Fails if the lists are empty only because the node could not read them.
+/// Fails if the node could not read the registry, which leaves the lists in `status` empty.
 pub(super) fn require_registry(status: &Value) -> Result<(), Failure> {
     let unreadable = |error| Err(Failure::Fault(format!("the node cannot read the registry: {error}")));
     status["registry_error"].as_str().map_or(Ok(()), unreadable)

@@ -71,7 +71,7 @@ pub(crate) enum Failure {
     Fault(String),
     /// The cluster works, but a part of it does not.
     Degraded(String),
-    /// A failure of a node whose log is JSON.
+    /// Wraps a failure that must be logged as JSON.
     Json(Box<Self>),
 }
 
@@ -110,12 +110,12 @@ pub fn run() -> ExitCode {
     ExitCode::from(exit_code(outcome))
 }
 
-/// Reports a failure, also one to write the output.
+/// Reports any failure, including a failed write to standard output, and returns the exit code.
 fn exit_code(outcome: Result<(), Failure>) -> u8 {
     outcome.and_then(|()| output::finish()).map_or_else(|failure| failure.report(output::error), |()| 0)
 }
 
-/// Whether clap's error is about the command line, and not a help text.
+/// Whether `error` is a usage error rather than help or version output.
 fn is_mistake(error: &clap::Error) -> bool {
     error.use_stderr() && error.kind() != clap::error::ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
 }
@@ -126,14 +126,14 @@ fn usage_error_format() -> LogFormat {
     if is_node { LogFormat::of_refused_command_line(words) } else { LogFormat::Text }
 }
 
-/// For commands that run asynchronous code.
+/// Builds the Tokio runtime for asynchronous commands.
 fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     check_worker_threads().map_err(|error| Failure::Configuration(error.to_string()))?;
     tokio::runtime::Runtime::new().map_err(|error| Failure::Fault(format!("cannot start threads ({error})")))
 }
 
 fn act(action: Action) -> Result<(), Failure> {
-    // A node writes them to its log.
+    // Nodes log these warnings themselves.
     if !matches!(action, Action::Node(_) | Action::Dev(_) | Action::ReleaseNode(_)) {
         output::warnings(&variable_warnings());
     }

@@ -1,4 +1,4 @@
-//! `roomraft lock`, `unlock`, `move`, `dispose`, `kick` and `unban`: what operators want of rooms and players.
+//! Operator commands for rooms and players: `lock`, `unlock`, `move`, `dispose`, `kick` and `unban`.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{Failure, output, query::ChangeRequest};
 
-/// A room, wherever it runs.
+/// Arguments of `lock` and `unlock`.
 #[derive(Debug, Args)]
 pub(super) struct RoomArguments {
     /// Room id, as listed by `roomraft rooms`
@@ -17,7 +17,7 @@ pub(super) struct RoomArguments {
     request: ChangeRequest,
 }
 
-/// A room and where it is to go.
+/// Arguments of `move`.
 #[derive(Debug, Args)]
 pub(super) struct MoveArguments {
     /// Room id, as listed by `roomraft rooms`
@@ -30,7 +30,7 @@ pub(super) struct MoveArguments {
     request: ChangeRequest,
 }
 
-/// A room that is to end.
+/// Arguments of `dispose`.
 #[derive(Debug, Args)]
 pub(super) struct DisposeArguments {
     /// Room id, as listed by `roomraft rooms`
@@ -43,7 +43,7 @@ pub(super) struct DisposeArguments {
     request: ChangeRequest,
 }
 
-/// A player who is to leave.
+/// Arguments of `kick`.
 #[derive(Debug, Args)]
 pub(super) struct KickArguments {
     /// Player id; put `--` before one that is also the name of a flag
@@ -63,7 +63,7 @@ pub(super) struct KickArguments {
 /// The longest ban in minutes: a hundred years.
 const BAN_MAX: u64 = 52_596_000;
 
-/// A player who may come back.
+/// Arguments of `unban`.
 #[derive(Debug, Args)]
 pub(super) struct UnbanArguments {
     /// Player id; put `--` before one that is also the name of a flag

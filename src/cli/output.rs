@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::Failure;
 use crate::{clock::Clock, node::config::one_line, util::printable};
 
-/// The first error of standard output. It is reported at the end, so that no command stops halfway through a change.
+/// The first write error on standard output. Reported at exit, so that no command stops halfway through a change.
 static WRITE_ERROR: OnceLock<io::Error> = OnceLock::new();
 
 /// Records the result of a write to standard output.
@@ -54,7 +54,6 @@ pub(crate) fn json(value: &Value) {
     line(&format!("{value:#}"));
 }
 
-/// Prints a table for people.
 pub(crate) fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) {
     let mut table = Table::new();
     table.load_preset(presets::NOTHING).set_header(header);
@@ -64,7 +63,7 @@ pub(crate) fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>
     line(&table.trim_fmt());
 }
 
-/// A field as text for people: strings without quotes, null as a dash.
+/// Formats a table cell: strings without quotes, null as a dash.
 pub(crate) fn cell(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
@@ -73,7 +72,7 @@ pub(crate) fn cell(value: &Value) -> String {
     }
 }
 
-/// How long ago a time was, which is given in milliseconds since 1970.
+/// Formats a Unix timestamp in milliseconds as an age, such as "5 minutes ago".
 pub(crate) fn age(time_ms: u64) -> String {
     let age = Duration::from_millis(Clock::system().wall_ms().saturating_sub(time_ms));
     if age < Duration::from_secs(1) { "just now".to_owned() } else { format!("{} ago", indicatif::HumanDuration(age)) }

@@ -1,11 +1,11 @@
-//! Commands that run as process 1 of a container, such as a backup job.
+//! Signal handling for commands that run as PID 1 of a container, such as a backup job.
 
 use std::{process, thread};
 
 use super::{Failure, output};
 use crate::node::StopSignals;
 
-/// Makes SIGTERM and Ctrl-C end process 1, as they end any other process that has no handler.
+/// Exits on SIGTERM or Ctrl-C when running as PID 1, for which the kernel ignores unhandled signals.
 pub(super) fn exit_on_signal() -> Result<(), Failure> {
     if process::id() != 1 {
         return Ok(());

@@ -1,4 +1,4 @@
-//! `roomraft recover`: one node goes on alone, after a majority of its cluster was lost for good.
+//! `roomraft recover`: turns a surviving node into a one-node cluster after a permanent loss of quorum.
 
 use std::path::PathBuf;
 

@@ -33,7 +33,7 @@ fn retry_all(request: &ChangeRequest) -> Result<(), Failure> {
     let rooms = failed_rooms(request)?;
     let mut first_failure = None;
     for room in &rooms {
-        // One that is gone by now must not keep the others waiting.
+        // Continue after an error: a room may have been disposed of since it was listed.
         if let Err(failure) = request.order("retry", room, &[]) {
             first_failure.get_or_insert(failure);
         }

@@ -16,7 +16,7 @@ pub(super) fn run(query: &Query) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A line for each server.
+/// Prints a table with one row per server.
 pub(super) fn table(servers: &Value) {
     let fields = ["serverId", "status", "address", "port", "roomCount", "capacity", "playerCount"];
     let header = ["server", "status", "address", "port", "rooms", "capacity", "players"];

@@ -60,16 +60,16 @@ impl Destination {
 impl Drop for Destination {
     fn drop(&mut self) {
         if let Some(replacement) = &self.replacement {
-            // The failure that led here is the one to report.
+            // Ignore cleanup errors so that the original error is reported.
             let _ = fs::remove_file(&replacement.part);
         }
     }
 }
 
-/// Standard output may be a file, whose last writes can still fail.
+/// Syncs the output to catch delayed write errors when standard output is redirected to a file.
 fn sync_if_supported(file: &File) -> io::Result<()> {
     match file.sync_all() {
-        // Systems refuse to sync pipes and character devices with different errors.
+        // Pipes and character devices cannot be synced, and the error code varies by platform.
         Err(_) if !file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() > 0) => Ok(()),
         synced => synced,
     }

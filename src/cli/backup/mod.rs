@@ -1,4 +1,4 @@
-//! `roomraft backup`: all that a running cluster knows, in one file.
+//! `roomraft backup`: writes the state of a running cluster to one file.
 
 mod destination;
 mod source;
@@ -56,7 +56,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
 fn take(request: &ChangeRequest, path: &Path) -> Result<Contents, Failure> {
     let cannot_write =
         |error: io::Error| Failure::Fault(format!("--output: cannot write {} ({error})", path.display()));
-    // Before the request, because opening a pipe waits for its reader.
+    // Open the output before sending the request: opening a pipe blocks until it has a reader.
     let destination = Destination::open(path).map_err(cannot_write)?;
     let contents = Source::download(request)?.copy(destination.file(), cannot_write)?;
     destination.finish().map_err(cannot_write)?;
@@ -67,12 +67,12 @@ pub(super) fn check(path: &Path) -> Result<Contents, Failure> {
     Source::open(path)?.check()
 }
 
-/// Whether the path names something other than a regular file, which can be neither replaced nor read twice.
+/// Whether the path is not a regular file. Such a stream cannot be replaced or read twice.
 pub(super) fn is_stream(path: &Path) -> bool {
     path == STANDARD_STREAM || is_stream_name(path) || fs::metadata(path).is_ok_and(|found| !found.is_file())
 }
 
-/// What there is, in one line for people.
+/// Formats a one-line summary of a backup's contents.
 pub(super) fn described(contents: &Contents) -> String {
     let Contents { rooms, saved_rooms, players, servers, .. } = contents;
     let bytes = indicatif::HumanBytes(contents.state_bytes);

@@ -33,7 +33,7 @@ impl Source {
         Ok(Self { name, reader: Box::new(file) })
     }
 
-    /// Copies it to a temporary file, for commands that read it twice.
+    /// Copies the backup to a temporary file, for commands that read it twice.
     pub(in crate::cli) fn spool<F: Write>(self, create: fn() -> io::Result<F>) -> Result<F, Failure> {
         let cannot_write = |error| {
             Failure::Fault(format!(
@@ -49,7 +49,7 @@ impl Source {
         check_backup_stream(self.reader).map_err(|error| unusable(&self.name, error))
     }
 
-    /// Checks it while it is copied, since a pipe cannot be read back.
+    /// Copies and verifies the backup in one pass, since a pipe cannot be read back.
     pub(super) fn copy(
         self,
         writer: impl Write,
@@ -65,11 +65,11 @@ fn unusable(name: &str, source: io::Error) -> Failure {
     Failure::Fault(RecoveryError::Backup { path: name.into(), source }.to_string())
 }
 
-/// Writes all that is read through it.
+/// A reader that copies all bytes it reads to `writer`.
 struct Tee<W> {
     reader: Box<dyn Read>,
     writer: W,
-    /// Kept apart, so that a full disk is not reported as a damaged backup.
+    /// Stored separately from read errors, so that a full disk is not reported as a damaged backup.
     write_error: Option<io::Error>,
 }
 

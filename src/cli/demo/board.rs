@@ -5,20 +5,19 @@ use std::{collections::BTreeMap, time::Duration};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The state of one bot.
 #[derive(Debug, Clone, Default)]
 struct BotRecord {
-    /// The room in which it has a seat at present.
+    /// The bot's current room.
     room_id: Option<String>,
-    /// How often it lost its connection.
+    /// Number of lost connections.
     interruptions: u64,
-    /// When it last took a seat.
+    /// Time of the last join or reconnect.
     seated_at: Option<Instant>,
-    /// How many of its acknowledged writes a failover has undone.
+    /// Number of acknowledged writes that a failover rolled back.
     undone: u64,
 }
 
-/// A bot in a room, at one moment.
+/// A point-in-time view of a bot's seat.
 #[derive(Debug, Clone)]
 pub(super) struct Seat {
     pub(super) bot: usize,
@@ -35,7 +34,7 @@ struct State {
     /// The highest acknowledged value of each key, by room.
     acknowledged: BTreeMap<String, BTreeMap<String, u64>>,
     writes: u64,
-    /// Why the last failed attempt to join failed.
+    /// The most recent join error.
     last_failure: String,
 }
 
@@ -51,7 +50,7 @@ impl Board {
         Self { state: Mutex::new(State { bots, gateways, ..State::default() }) }
     }
 
-    /// All gateways, beginning with the one at index `first`, which may exceed their number.
+    /// Returns all gateways, rotated to start at index `first` (modulo their count).
     pub(super) fn gateways(&self, first: usize) -> Vec<String> {
         let mut gateways = self.state.lock().gateways.clone();
         let count = gateways.len().max(1);
@@ -64,12 +63,10 @@ impl Board {
         self.state.lock().gateways = gateways;
     }
 
-    /// Counts a join that succeeded.
     pub(super) fn count_join(&self) {
         self.state.lock().joins += 1;
     }
 
-    /// Counts a redirect that was followed.
     pub(super) fn count_redirect(&self) {
         self.state.lock().redirects += 1;
     }
@@ -79,7 +76,7 @@ impl Board {
         self.state.lock().last_failure = problem;
     }
 
-    /// Records that a bot has a seat, a new one or its old one again.
+    /// Records that a bot joined or reconnected.
     pub(super) fn seated(&self, bot: usize, room_id: &str) {
         if let Some(record) = self.state.lock().bots.get_mut(bot) {
             record.room_id = Some(room_id.to_owned());
@@ -95,7 +92,7 @@ impl Board {
         }
     }
 
-    /// Records what a room's state says of a bot: a new value is a write that was acknowledged.
+    /// Records a bot's value from the room state. A higher value counts as an acknowledged write.
     pub(super) fn acknowledged(&self, room_id: &str, key: &str, value: u64) {
         let state = &mut *self.state.lock();
         let latest = state.acknowledged.entry(room_id.to_owned()).or_default().entry(key.to_owned()).or_default();
@@ -114,7 +111,7 @@ impl Board {
         }
     }
 
-    /// How many acknowledged writes were undone: of all bots, and the most of one.
+    /// Returns the number of rolled-back writes as (total, maximum per bot).
     pub(super) fn undone(&self) -> (u64, u64) {
         let state = self.state.lock();
         let each = state.bots.iter().map(|bot| bot.undone);
@@ -135,12 +132,10 @@ impl Board {
         self.state.lock().bots.get(bot).map_or(0, |record| record.interruptions)
     }
 
-    /// The room of one bot.
     pub(super) fn room_of(&self, bot: usize) -> Option<String> {
         self.state.lock().bots.get(bot)?.room_id.clone()
     }
 
-    /// How many bots have a seat.
     pub(super) fn seated_count(&self) -> usize {
         self.state.lock().bots.iter().filter(|bot| bot.room_id.is_some()).count()
     }
@@ -156,12 +151,11 @@ impl Board {
         self.state.lock().acknowledged.get(room_id).cloned().unwrap_or_default()
     }
 
-    /// Why the last failed attempt to join failed.
     pub(super) fn last_failure(&self) -> String {
         self.state.lock().last_failure.clone()
     }
 
-    /// How many of these bots have a seat again, and the time from `since` until the last of them got it.
+    /// Returns how many of `bots` have a seat again, and the time from `since` until the last one was seated.
     pub(super) fn back(&self, bots: &[usize], since: Instant) -> (usize, Option<Duration>) {
         let state = self.state.lock();
         let seated = bots.iter().filter_map(|bot| state.bots.get(*bot)).filter(|bot| bot.room_id.is_some());

@@ -13,13 +13,13 @@ use crate::{
     protocol::message::STATE,
 };
 
-/// Players in a group: the first finds a room, the others ask for the same room through other gateways.
+/// Bots per group. The first bot finds a room, and the others join it through other gateways.
 const GROUP_SIZE: usize = 4;
 /// Time between two writes of one bot.
 pub(super) const WRITE_TIME: Duration = Duration::from_millis(100);
-/// How long a bot waits for its friend's room, and a reader for a seat and for the room's state.
+/// Timeout for finding the group's room, for joining, and for receiving the room state.
 const WAIT_TIME: Duration = Duration::from_secs(5);
-/// The pause after an attempt that failed.
+/// Delay before a retry.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// A bot's seat and its connection.
@@ -30,7 +30,7 @@ pub(super) struct Session {
     room_id: RoomId,
 }
 
-/// Plays until `stop`; returns the seat that the bot has then.
+/// Runs a bot until `stop` is cancelled. Returns its session if it is still connected.
 pub(super) async fn play(
     bot: usize,
     room_type: RoomType,
@@ -60,13 +60,13 @@ pub(super) async fn play(
     None
 }
 
-/// Takes a seat in the room of the bot's group at the first attempt. Later, or if that fails, in any room of the type.
+/// Joins the group's room on the first attempt, and falls back to any room of the type.
 async fn enter(bot: usize, attempt: usize, room_type: &RoomType, board: &Board) -> Result<Session, ClientError> {
-    // Bots of a group use different gateways, so that some are redirected to the room of the first.
+    // Bots of a group use different gateways, so that some of them are redirected.
     let gateways = board.gateways(bot + bot / GROUP_SIZE + attempt);
     let friend = bot - bot % GROUP_SIZE;
     if attempt == 0 && friend == bot {
-        // Each group has a room of its own, with free seats for people.
+        // Each group gets its own room, which leaves free seats for human players.
         let group = [("group", (bot / GROUP_SIZE).to_string())].into_iter().collect();
         return Session::join(gateways, JoinOptions::room_type(room_type.clone()).metadata(group)).await;
     }
@@ -108,12 +108,10 @@ impl Session {
         Ok(Self { client, events, room_id })
     }
 
-    /// The room.
     pub(super) fn room_id(&self) -> &RoomId {
         &self.room_id
     }
 
-    /// Gives up the seat.
     pub(super) async fn leave(&self) -> Result<(), ClientError> {
         self.client.leave().await
     }
@@ -144,7 +142,7 @@ impl Session {
                 () = stop.cancelled() => return connected,
                 _ = beat.tick(), if connected => {
                     *written += 1;
-                    // A write that does not arrive is not acknowledged, so it may be lost.
+                    // Ignore send errors: the demo only checks acknowledged writes.
                     let _ = self.client.send("$set", json!({ "key": key, "value": *written })).await;
                 }
                 event = self.events.next() => match event {
@@ -156,7 +154,7 @@ impl Session {
                             board.acknowledged(&room_id, &key, value);
                         }
                     }
-                    // Counts redirects of joins, not those of reconnects after a server's death.
+                    // Count redirects during joins, but not during reconnects after a failover.
                     Some(Event::Redirected { .. }) if connected => board.count_redirect(),
                     Some(Event::RolledBack) => is_rolled_back = true,
                     Some(Event::Disconnected) => {

@@ -19,7 +19,7 @@ use tokio::{
 use super::page::Place;
 use crate::{platform::process, quic::ClusterSecret};
 
-/// The most time for the nodes to form a cluster and serve players.
+/// Timeout for the nodes to form a cluster and become ready.
 const READY_TIME: Duration = Duration::from_mins(1);
 
 /// One node process. Dropping it kills the process.
@@ -28,32 +28,32 @@ pub(super) struct Node {
     pub(super) server_id: String,
     pub(super) gateway: String,
     pub(super) ops: String,
-    /// For peers, players and operators.
+    /// The peer, gateway and ops ports.
     ports: [u16; 3],
     log: PathBuf,
     child: Child,
     output: Lines<BufReader<ChildStdout>>,
 }
 
-/// All nodes, and the folder with their data, which is deleted when this value is dropped.
+/// The demo's nodes and their temporary directory, which is deleted on drop.
 #[derive(Debug)]
 pub(super) struct Cluster {
     pub(super) nodes: Vec<Node>,
     pub(super) folder: TempDir,
-    /// The command that starts a node, with what all of them have in common.
+    /// The subcommand and arguments shared by all nodes.
     program: Vec<String>,
     peers: String,
 }
 
 impl Cluster {
-    /// Makes an empty folder; starts no process yet.
+    /// Creates the temporary directory without starting any node.
     pub(super) fn new() -> Result<Self> {
         let folder = tempfile::Builder::new().prefix("roomraft-demo-").tempdir()?;
         Ok(Self { nodes: Vec::new(), folder, program: Vec::new(), peers: String::new() })
     }
 
-    /// Starts `count` nodes and waits until each serves players; returns the time since the last one's start. `program`: the
-    /// command of this binary that runs a node, with its arguments.
+    /// Starts `count` nodes and waits until all are ready. Returns the time since the last node was spawned. `program`
+    /// is the subcommand that runs a node, followed by its arguments.
     pub(super) async fn start(&mut self, count: usize, program: &[String]) -> Result<Duration> {
         let folder = self.folder.path();
         std::fs::write(folder.join("secret"), ClusterSecret::generate())?;
@@ -71,7 +71,7 @@ impl Cluster {
         Ok(started.elapsed())
     }
 
-    /// Where each node is found, also one that was killed.
+    /// Returns the addresses of all nodes, including killed ones.
     pub(super) fn places(&self) -> Vec<Place> {
         let place = |node: &Node| Place {
             server_id: node.server_id.clone(),
@@ -86,12 +86,12 @@ impl Cluster {
         self.nodes.iter().filter(|node| node.child.id().is_some())
     }
 
-    /// The gateways of those nodes.
+    /// Returns the gateway addresses of the running nodes.
     pub(super) fn gateways(&self) -> Vec<String> {
         self.living().map(|node| node.gateway.clone()).collect()
     }
 
-    /// Kills a node with SIGKILL, and waits for its end.
+    /// Kills a node with SIGKILL and waits for it to exit.
     pub(super) async fn kill(&mut self, server_id: &str) -> Result<()> {
         match self.nodes.iter_mut().find(|node| node.server_id == server_id) {
             Some(node) => node.child.kill().await,
@@ -108,7 +108,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Stops a node in order, and starts it with another program.
+    /// Stops a node gracefully and restarts it with `program`.
     pub(super) async fn restart(&mut self, place: usize, program: &[String]) -> Result<()> {
         let node = self.nodes.get_mut(place).ok_or_else(|| Error::other("there is no such node"))?;
         process::terminate(node.child.id().ok_or_else(|| Error::other("the node has ended already"))?)?;
@@ -120,7 +120,7 @@ impl Cluster {
         node.ready(Instant::now() + READY_TIME).await
     }
 
-    /// Kills every node and waits for their ends, then removes the folder.
+    /// Kills all nodes, waits for them to exit, and removes the directory.
     pub(super) async fn stop(mut self) -> Result<()> {
         for node in &mut self.nodes {
             if node.child.id().is_some() {
@@ -130,7 +130,7 @@ impl Cluster {
         self.folder.close()
     }
 
-    /// Describes a node that ended although the demo did not kill it, with the last line of its log.
+    /// Finds a node that exited unexpectedly, and returns its exit status and last log line.
     pub(super) fn find_unexpected_end(&mut self, killed: &str) -> Option<String> {
         self.nodes.iter_mut().filter(|node| node.server_id != killed).find_map(|node| {
             let status = node.child.try_wait().ok()??;
@@ -146,7 +146,7 @@ impl Node {
         let mut command = Command::new(std::env::current_exe()?);
         // Ctrl-C in the terminal must only reach the demo, which then stops its nodes itself.
         process::use_own_group(&mut command);
-        // The caller's environment may configure another node; these must not read it.
+        // Do not let demo nodes inherit `ROOMRAFT_*` variables meant for a real node.
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ROOMRAFT_")) {
             command.env_remove(name);
         }
@@ -181,7 +181,6 @@ impl Node {
         Err(Error::other(format!("{} {problem}: {}", self.server_id, self.last_log_line())))
     }
 
-    /// The last line of its log.
     fn last_log_line(&self) -> String {
         let log = std::fs::read_to_string(&self.log).unwrap_or_default();
         log.lines().next_back().unwrap_or("its log is empty").to_owned()
@@ -194,7 +193,7 @@ fn address(port: u16) -> String {
 
 /// Three free ports for each node: for peers (UDP), players and operators (TCP).
 fn free_ports(count: usize) -> Result<Vec<[u16; 3]>> {
-    // All are bound at the same time, so that they differ; the nodes bind them a moment later.
+    // Hold all sockets open together so that the ports are distinct. The nodes rebind them shortly after.
     let mut held = Vec::new();
     for _ in 0..count {
         let peers = UdpSocket::bind("127.0.0.1:0")?;

@@ -1,7 +1,8 @@
-//! `roomraft demo --deploy`: updates a game while people play, and takes the update back.
+//! `roomraft demo --deploy`: runs a rolling update and a rollback of a game under load.
 //!
-//! Players are connected to their gateways as through one address for all: their rooms are anywhere. One node after the other
-//! is stopped by SIGTERM and started with the next release. Each player says numbers, and each number must be answered.
+//! Players are spread over the gateways as if by a load balancer, so their rooms can be on any node. Each node in turn
+//! is stopped with SIGTERM and restarted with the next release. Each player sends consecutive numbers, and the room
+//! must acknowledge every number.
 
 use std::{
     fmt::{self, Display, Formatter},
@@ -28,31 +29,32 @@ use crate::{
     util::task::boxed,
 };
 
-/// Time between two numbers of a player.
+/// Delay before a player sends its next number.
 const PAUSE: Duration = Duration::from_millis(50);
-/// How long a player waits for an answer before it says the number again.
+/// How long a player waits for a reply before resending the number.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// How long players play before and after each release.
 const CALM: Duration = Duration::from_secs(2);
 /// How long a node may take to be ready for players again.
 const READY_MAX: Duration = Duration::from_secs(30);
 
-/// What the players felt.
+/// The impact of the deployment on players.
 #[derive(Debug, Default)]
 pub(super) struct Felt {
     players: usize,
     answers: u64,
     rooms: usize,
-    /// The time for each release, in order.
+    /// Duration of each rollout, in order.
     deployed: Vec<Duration>,
-    /// The longest silence of each player during each node's restart: of those whose gateway stayed, and of the others.
+    /// Longest gap between replies, per player and node restart, for players who stayed connected. `restarted` holds
+    /// the gaps of players whose own gateway restarted.
     stayed: Vec<Duration>,
     restarted: Vec<Duration>,
-    /// What was lost, one line each.
+    /// One message for each lost room, seat or write.
     pub(super) lost: Vec<String>,
 }
 
-/// Plays, deploys the second release, takes it back, and reports.
+/// Starts the players, deploys release 2, rolls back to release 1, and returns the results.
 pub(super) async fn deploy(cluster: &mut Cluster, nodes: usize, players: usize) -> Result<Felt, String> {
     let progress = Progress::new();
     let tell = |text: String| progress.tell(&text);
@@ -62,7 +64,7 @@ pub(super) async fn deploy(cluster: &mut Cluster, nodes: usize, players: usize) 
     let (turn, turns) = watch::channel(0);
     let mut playing = JoinSet::new();
     for player in 0..players {
-        // Each has a gateway of its own first.
+        // Spread the players' first connections over the gateways.
         let mut gateways = gateways.clone();
         gateways.rotate_left(player % nodes);
         playing.spawn(boxed(play(gateways, turns.clone())));
@@ -113,7 +115,7 @@ async fn wait_until_ready(ops: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// What one player felt.
+/// The impact of the deployment on one player.
 #[derive(Default)]
 struct PlayerFelt {
     answers: u64,
@@ -122,7 +124,7 @@ struct PlayerFelt {
     lost: Option<String>,
 }
 
-/// The silences of a player while one node restarts.
+/// The longest gap between replies to a player during one node restart.
 #[derive(Default)]
 struct Silence {
     longest: Duration,
@@ -130,7 +132,7 @@ struct Silence {
     is_cut: bool,
 }
 
-/// Says one number after the other until `turns` ends. With each turn another node restarts.
+/// Sends consecutive numbers until `turns` closes. Each change of `turns` starts a new measurement period.
 async fn play(gateways: Vec<String>, mut turns: watch::Receiver<u32>) -> PlayerFelt {
     let mut felt = PlayerFelt::default();
     let joined = async {
@@ -168,17 +170,17 @@ async fn play(gateways: Vec<String>, mut turns: watch::Receiver<u32>) -> PlayerF
     felt
 }
 
-/// Says a number until it is answered.
+/// Resends `number` until the room acknowledges it.
 async fn say(client: &Client, events: &mut Events, number: u64, silence: &mut Silence) -> Result<(), String> {
     loop {
-        // While the player is on its way back, this fails, and the number is said again.
+        // Sending fails while the client reconnects. The loop retries.
         let _ = client.send("count", json!(number)).await;
         let deadline = Instant::now() + ANSWER_MAX;
         while let Ok(event) = timeout_at(deadline, events.next()).await {
             match event {
                 Some(Event::Message { message_type, data }) if message_type == "counted" => match data[0].as_u64() {
                     Some(counted) if counted == number => return Ok(()),
-                    // The answer to a number that was said twice.
+                    // Duplicate reply to the previous number.
                     Some(counted) if counted + 1 == number => {}
                     counted => return Err(format!("a room has lost a player's numbers: {counted:?} after {number}")),
                 },

@@ -1,8 +1,7 @@
 //! `roomraft demo`: starts a cluster on this machine, lets bots play in it, and kills its leader.
 //!
-//! Everything is real: processes of this binary, QUIC, disks, WebSockets. It shows what bots and the ops
-//! listeners see from outside, and checks each promise in the same way. It shows no faults other than
-//! `kill -9`.
+//! Nothing is mocked: the demo uses real processes, QUIC, disks and WebSockets. It checks each guarantee from outside,
+//! through the bots and the ops listeners. The only injected fault is `kill -9`.
 
 mod board;
 mod bot;
@@ -57,7 +56,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     runtime.block_on(demo(arguments)).map_err(Failure::Fault)
 }
 
-/// Runs the demo, and then removes its processes and data, also after an error.
+/// Runs the demo, then stops its processes and removes their data, even after an error.
 async fn demo(arguments: &Arguments) -> Result<(), String> {
     let mut signals = StopSignals::listen().with_hangup();
     let mut cluster = Cluster::new().map_err(|error| format!("cannot make a temporary folder ({error})"))?;
@@ -101,7 +100,7 @@ async fn show_deployment(mut cluster: Cluster, arguments: &Arguments, mut signal
     Err(format!("{} things were lost: see above", felt.lost.len()))
 }
 
-/// Prints the summary and the result; an error if a promise was broken.
+/// Prints the summary. Returns an error if a guarantee was violated.
 fn print_summary(report: &Report) -> Result<(), String> {
     output::line(&format!("\n{report}"));
     let failures = report.failures();

@@ -1,7 +1,7 @@
-//! The demo's page: the cluster as it is now, and a room of it in which whoever looks is a player among the bots.
+//! The demo's web page, which shows the live cluster and lets the visitor play in a room with the bots.
 //!
-//! It is served on loopback. The page plays through the nodes' gateways like any other player; what this module adds is a
-//! view of the cluster, and while the cluster is kept, a way to kill a node.
+//! The page is served on loopback and connects to the gateways like any other client. This module adds an endpoint for
+//! the cluster's state and, with `--keep`, one to kill a node.
 
 use std::{io, net::SocketAddr, sync::Arc};
 
@@ -20,7 +20,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::watch;
 use crate::{gateway::BROWSER_CLIENT, util::task::spawn};
 
-/// Where a node is found.
+/// A node's server id and addresses.
 #[derive(Debug, Clone)]
 pub(super) struct Place {
     pub(super) server_id: String,
@@ -28,7 +28,7 @@ pub(super) struct Place {
     pub(super) ops: String,
 }
 
-/// The page, as long as this value exists.
+/// The page's HTTP server. Stops when dropped.
 #[derive(Debug)]
 pub(super) struct Page {
     pub(super) address: SocketAddr,
@@ -39,7 +39,7 @@ pub(super) struct Page {
 #[derive(Debug, Default)]
 struct Shared {
     places: Mutex<Vec<Place>>,
-    /// Takes the name of the next node to be killed, while one may be.
+    /// Channel for kill requests; `None` while kills are disabled.
     order: Mutex<Option<oneshot::Sender<String>>>,
 }
 
@@ -55,18 +55,18 @@ impl Page {
             .route("/kill/{server_id}", post(kill))
             .with_state(Arc::clone(&shared));
         let serving = spawn(async move {
-            // It only ends with the demo.
+            // The server runs until the task is aborted.
             let _ = axum::serve(listener, routes).await;
         });
         Ok(Self { address, shared, _serving: AbortOnDropHandle::new(serving) })
     }
 
-    /// Shows these nodes from now on.
+    /// Sets the nodes that the page shows.
     pub(super) fn show(&self, places: Vec<Place>) {
         *self.shared.places.lock() = places;
     }
 
-    /// Lets visitors kill a node; returns the one that they have chosen.
+    /// Enables kill requests, waits for one, and returns its server id.
     pub(super) async fn chosen(&self) -> String {
         let (order, ordered) = oneshot::channel();
         *self.shared.order.lock() = Some(order);
@@ -104,7 +104,7 @@ async fn kill(
     Path(server_id): Path<String>,
     headers: HeaderMap,
 ) -> (StatusCode, &'static str) {
-    // Browsers send a header of this kind to another site's server only if that server allows it.
+    // CSRF protection: browsers send a custom header cross-origin only if CORS allows it.
     if !headers.contains_key("x-demo") {
         return (StatusCode::FORBIDDEN, "only the demo's own page can do this");
     }

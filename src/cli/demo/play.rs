@@ -33,7 +33,7 @@ use crate::{
     },
 };
 
-/// The room type that the demo serves: small rooms, so that there are several, and with seats left for people.
+/// The demo's room type. Rooms are small so that there are several, but keep free seats for human players.
 const ROOM_TYPE: &str = "arena";
 // Rooms stay when their last player leaves, so that their state can be read back.
 const PROGRAM: [&str; 6] = [
@@ -44,13 +44,13 @@ const PROGRAM: [&str; 6] = [
     "--public-address",
     "127.0.0.1",
 ];
-/// How long the demo waits for anything that the cluster does by itself.
+/// Timeout for each step of the demo, such as an election or a join.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 /// How long the demo waits until other servers own the rooms of the dead one.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
-/// How long a node stays dead that a visitor has killed.
+/// Delay before restarting a node that a visitor killed.
 const DOWN_TIME: Duration = Duration::from_secs(5);
-/// Time between two checks of something that is awaited.
+/// Polling interval.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Starts the cluster, lets bots play, kills the leader, and reports what was seen.
@@ -108,7 +108,7 @@ fn start_bots(
     (0..players).map(|bot| bot::play(bot, room_type.clone(), Arc::clone(board), stop.clone())).collect()
 }
 
-/// Lets bots play for ever, while visitors of the page kill one node after the other. Returns only if that fails.
+/// Keeps the bots playing and handles kill requests from the page. Returns only on error.
 pub(super) async fn go_on(cluster: &mut Cluster, page: &Page, players: usize) -> Result<Infallible, String> {
     let room_type = RoomType::new(ROOM_TYPE).map_err(|error| error.to_string())?;
     cluster.revive().await.map_err(|error| error.to_string())?;
@@ -130,7 +130,7 @@ pub(super) async fn go_on(cluster: &mut Cluster, page: &Page, players: usize) ->
     }
 }
 
-/// Kills the leader's process and records what follows; returns the time of the kill, and the dead server's rooms.
+/// Kills the leader and records the failover in `report`. Returns the time of the kill and the leader's rooms.
 async fn kill_the_leader(
     cluster: &mut Cluster,
     room_type: &RoomType,
@@ -182,7 +182,7 @@ async fn kill_the_leader(
     Ok((killed, dead_rooms))
 }
 
-/// Waits until the end of any node would be noticed at once. Without that, failover only takes longer.
+/// Waits until every node has enough witnesses for fast failover. A timeout only makes failover slower.
 async fn wait_for_witnesses(cluster: &Cluster) {
     let deadline = Instant::now() + SETTLE_TIME;
     for node in cluster.living() {
@@ -192,7 +192,7 @@ async fn wait_for_witnesses(cluster: &Cluster) {
     }
 }
 
-/// Waits until a condition is true; returns whether it was in time.
+/// Polls until the condition holds. Returns `false` on timeout.
 async fn eventually(is_so: impl Fn() -> bool) -> bool {
     let deadline = Instant::now() + WAIT_MAX;
     while !is_so() {
@@ -238,7 +238,7 @@ async fn new_leader(ops: &str, dead: &str) -> Option<String> {
     None
 }
 
-/// What became of the dead server's rooms, once each has a new owner or is disposed of, or after [`SETTLE_TIME`].
+/// Waits up to [`SETTLE_TIME`] for the dead server's rooms to be taken over or disposed of, and counts the outcomes.
 async fn fate(ops: &str, dead: &str, before: &BTreeMap<String, RoomSeen>) -> Result<Fate, String> {
     let deadline = Instant::now() + SETTLE_TIME;
     loop {
@@ -250,8 +250,8 @@ async fn fate(ops: &str, dead: &str, before: &BTreeMap<String, RoomSeen>) -> Res
     }
 }
 
-/// Reads the state of each room through a new player, for whom one bot gives up its seat: no acknowledged write may be
-/// missing. Rooms of the dead server are exempt: they lost what was written since their last copy.
+/// Reads each room's state as a new player and checks that no acknowledged write is missing. Skips the dead server's
+/// rooms, which lose the writes made after their last standby copy.
 async fn read_back(mut bots: JoinSet<Option<Session>>, board: &Board, exempt: &BTreeSet<String>, report: &mut Report) {
     let (mut rooms, mut others) = (BTreeMap::new(), Vec::new());
     while let Some(ended) = bots.join_next().await {
@@ -262,7 +262,7 @@ async fn read_back(mut bots: JoinSet<Option<Session>>, board: &Board, exempt: &B
             Err(error) => report.broken.push(format!("a bot broke down ({error})")),
         }
     }
-    // A seat that is not given up falls free after the grace period.
+    // If leaving fails, the seat is freed after the grace period.
     join_all(others.iter().map(Session::leave)).await;
     for (room_id, session) in rooms {
         let expected = board.acknowledged_in(room_id.as_str());
@@ -278,7 +278,7 @@ async fn read_back(mut bots: JoinSet<Option<Session>>, board: &Board, exempt: &B
     }
 }
 
-/// The whole state of a room, read by a new player in the seat that `session` gives up.
+/// Leaves with `session` to free a seat, then joins as a new player to read the room's full state.
 async fn state_of(room_id: &RoomId, session: &Session, board: &Board) -> Option<Value> {
     let deadline = Instant::now() + WAIT_MAX;
     session.leave().await.ok()?;

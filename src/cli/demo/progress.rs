@@ -1,4 +1,4 @@
-//! Output while the demo runs: lines with their time, and on a terminal a status line.
+//! Progress output of the demo: timestamped lines, plus a status line on a terminal.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::cli::output;
 /// Time between two updates of the status line.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Prints what happens. Without a terminal there is no status line.
+/// Prints progress. The status line appears only on a terminal.
 pub(super) struct Progress {
     begin: Instant,
     spinner: ProgressBar,

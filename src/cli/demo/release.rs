@@ -1,4 +1,4 @@
-//! The room of `demo --deploy` in two releases of a game, and the node process that runs one of them.
+//! Two releases of the room used by `demo --deploy`, and the subcommand that serves either release.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,6 @@ use crate::{
     room::{Player, RoomConfig, RoomContext, RoomError},
 };
 
-/// The name of the rooms' type.
 pub(super) const ROOM_TYPE: &str = "tally";
 
 /// A node with one release of the demo's room.
@@ -35,14 +34,14 @@ pub(crate) fn run(arguments: ReleaseNode) -> Result<(), Failure> {
 
 #[derive(Deserialize)]
 enum Input {
-    /// A player says the numbers from 1 on, each until it is answered.
+    /// A sequence number, starting at 1. The player resends it until it is acknowledged.
     Count(u64),
 }
 
 /// The last number of each player.
 type Counts = BTreeMap<PlayerId, u64>;
 
-/// Answers a number, with the release that does so. One that is not the next one is answered with the last one.
+/// Accepts `number` if it is next in sequence. Replies with the last accepted number and the release.
 fn count(counts: &mut Counts, player: &Player, number: u64, release: u32) {
     let last = counts.entry(player.id().clone()).or_default();
     if number == *last + 1 {
@@ -68,7 +67,7 @@ impl Room for First {
     }
 }
 
-/// With one more field. The first release can read it, so that this one can be taken back.
+/// Release 2 adds a field. Release 1 can still read this state, which allows a rollback.
 #[derive(Default, Serialize, Deserialize)]
 struct Second {
     counts: Counts,

@@ -1,4 +1,4 @@
-//! The results of the demo: its summary, and the promises that were broken. Pure.
+//! The demo's summary and its list of violated guarantees. No I/O.
 
 use std::{
     collections::BTreeMap,
@@ -8,7 +8,7 @@ use std::{
 
 use super::bot::WRITE_TIME;
 
-/// A room as some node listed it.
+/// A room as listed by a node's `/rooms` endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct RoomSeen {
     pub(super) server_id: Option<String>,
@@ -17,10 +17,10 @@ pub(super) struct RoomSeen {
     pub(super) seats: u64,
 }
 
-/// What became of the rooms of the killed server, as a survivor's registry shows it.
+/// Outcomes for the killed server's rooms, according to a surviving node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Fate {
-    /// Rooms that it had when it was killed.
+    /// Rooms that the server owned when it was killed.
     pub(super) before: usize,
     /// Rooms that another server owns now.
     pub(super) taken_over: usize,
@@ -53,7 +53,7 @@ impl Fate {
     }
 }
 
-/// The rooms with more players or taken seats than they have seats.
+/// Returns the rooms whose player or seat count exceeds their capacity.
 pub(super) fn overfull(rooms: &BTreeMap<String, RoomSeen>) -> impl Iterator<Item = &String> {
     rooms.iter().filter(|(_, room)| room.players.max(room.seats_taken) > room.seats).map(|(room_id, _)| room_id)
 }
@@ -68,32 +68,32 @@ pub(super) struct Report {
     pub(super) redirects: u64,
     pub(super) acknowledged: u64,
     pub(super) killed: String,
-    /// From the kill until a join through every survivor worked again.
+    /// Time from the kill until joins succeeded through every surviving node.
     pub(super) joins_again: Option<Duration>,
     pub(super) leader_after: Option<String>,
     pub(super) fate: Fate,
     /// Players whose room's server was killed.
     pub(super) displaced: usize,
-    /// Those of them that play again.
+    /// Displaced players who have a seat again.
     pub(super) back: usize,
-    /// From the kill until the last of them played again.
+    /// Time from the kill until the last displaced player had a seat again.
     pub(super) back_after: Option<Duration>,
-    /// Their acknowledged writes that the rooms' copies did not have yet: of all, and the most of one player.
+    /// Total acknowledged writes that the failover rolled back. `undone_most` is the maximum per player.
     pub(super) undone: u64,
     pub(super) undone_most: u64,
-    /// Players in rooms of the surviving servers at the kill.
+    /// Players on surviving servers who were not interrupted by the kill.
     pub(super) undisturbed: usize,
-    /// What was broken, one line each.
+    /// One message for each failed check.
     pub(super) broken: Vec<String>,
     /// Rooms that were found overfull at any time.
     pub(super) overfull: Vec<String>,
-    /// Writes that were acknowledged and are gone, though their room's server lives.
+    /// Acknowledged writes that are missing from rooms on surviving servers.
     pub(super) lost: Vec<String>,
     pub(super) rooms_checked: usize,
 }
 
 impl Report {
-    /// The promises that were broken; empty after a good run.
+    /// Returns the violated guarantees; empty after a successful run.
     pub(super) fn failures(&self) -> Vec<String> {
         let mut failures = self.broken.clone();
         failures.extend(self.overfull.iter().map(|room| format!("the room {room} was overfull")));
@@ -138,7 +138,6 @@ impl Display for Report {
     }
 }
 
-/// A time as text for people.
 pub(super) fn seconds(time: Duration) -> String {
     format!("{:.2} s", time.as_secs_f64())
 }
@@ -157,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fate_of_each_room_of_the_dead_is_told() {
+    fn dead_server_rooms_are_counted_by_outcome() {
         let before =
             rooms(&[("a", Some("s1")), ("b", Some("s1")), ("c", Some("s1")), ("d", Some("s1")), ("e", Some("s2"))]);
         let after = rooms(&[("a", Some("s2")), ("b", None), ("c", Some("s1")), ("e", Some("s2"))]);
@@ -166,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_room_with_one_player_too_many_is_found() {
+    fn room_over_capacity_is_detected() {
         let mut rooms = rooms(&[("a", Some("s1")), ("b", Some("s1"))]);
         assert_eq!(overfull(&rooms).count(), 0);
         rooms.get_mut("b").unwrap().seats_taken = 5;
@@ -174,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_fails_by_each_promise_that_it_broke() {
+    fn report_lists_every_violated_guarantee() {
         let good = Report { joins_again: Some(Duration::from_millis(700)), displaced: 8, back: 8, ..Report::default() };
         assert_eq!(good.failures(), Vec::<String>::new());
         let broken = Report {

@@ -40,7 +40,7 @@ pub(super) async fn rooms(ops: &str) -> Result<BTreeMap<String, RoomSeen>, Strin
     Ok(rooms)
 }
 
-/// The leader's server id as one node knows it.
+/// Queries a node for the current leader's server id.
 pub(super) async fn leader(ops: &str) -> Option<String> {
     let status = get(ops, "/status").await.ok()?;
     status["leader"].as_str().map(str::to_owned)
@@ -53,7 +53,7 @@ pub(super) async fn has_witnesses(ops: &str) -> bool {
     witnesses.is_ok_and(|witnesses| witnesses >= Some(2.0))
 }
 
-/// A node's answer to a query.
+/// Fetches JSON from a node's ops listener.
 pub(super) async fn get(ops: &str, path: &'static str) -> Result<Value, String> {
     let ops = ops.to_owned();
     let answer = blocking(move || ask(&ops, path)).await;
@@ -70,7 +70,7 @@ impl Watch {
     /// Checks all rooms repeatedly, through one node after the other, until `stop`.
     pub(super) async fn run(self, nodes: Vec<String>, stop: CancellationToken) {
         for ops in nodes.iter().cycle() {
-            // A node that was killed gives no answer; the next one does.
+            // Skip a node that does not respond: it may have been killed.
             if let Ok(rooms) = rooms(ops).await {
                 self.overfull.lock().extend(overfull(&rooms).cloned());
             }

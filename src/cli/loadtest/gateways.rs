@@ -8,7 +8,7 @@ use crate::{
     client::{ClientError, address},
 };
 
-/// The URLs of the given gateways, else those of all servers that are online according to a node.
+/// Returns the `--gateway` URLs, or by default the URLs of all online servers known to the `--ops` node.
 pub(super) fn find(arguments: &Arguments) -> Result<Vec<String>, Failure> {
     if !arguments.gateways.is_empty() {
         let urls = urls(&arguments.gateways);
@@ -45,7 +45,7 @@ mod tests {
     use super::online;
 
     #[test]
-    fn only_servers_that_are_online_and_have_an_address_count() {
+    fn only_online_servers_with_an_address_are_used() {
         let server = |status, address: Value| json!({ "status": status, "address": address, "port": 3000 });
         let servers = [server("online", json!("a")), server("draining", json!("b")), server("online", json!(5))];
         assert_eq!(online(&json!({ "servers": servers })), ["a:3000"]);

@@ -1,9 +1,9 @@
 //! `roomraft loadtest`: measures how many joins and messages a running cluster handles, as players see it.
 //!
-//! It uses real players over WebSockets: callers with a few players each, spread over the gateways. It
-//! first measures joins (from `JoinRoom` to its final answer, with redirects, over open connections), then
-//! messages from player to player through a room. All players leave at the end. It does not start or
-//! change servers, and does not judge speed: it fails only if something was refused or lost.
+//! Each caller (a concurrent worker) drives a few WebSocket players, and callers are spread over the gateways. The
+//! first phase times joins on open connections, from `JoinRoom` to the final response, including redirects. The second
+//! phase times messages between two players in a room. All players leave at the end. The test does not start or change
+//! servers. It fails only if something was refused or lost, never because of low speed.
 
 mod gateways;
 mod phase;
@@ -40,11 +40,11 @@ use crate::{
     util::task::{boxed, try_join_all},
 };
 
-/// Players of one caller while joins are measured; each caller takes this many seats at a time.
+/// Players per caller in the join phase. Each holds one seat at a time.
 const JOIN_PLAYERS: usize = 4;
 /// How many callers connect their players at the same time.
 const CONNECTING_CALLERS: usize = 8;
-/// Players of one caller while messages are measured.
+/// Players per caller in the message phase.
 const MESSAGE_PLAYERS: usize = 2;
 
 /// Measure join and message performance of a running cluster through its gateways
@@ -100,7 +100,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     report::verdict(&rows).map_err(Failure::Fault)
 }
 
-/// Measures until the time is over or a signal arrives; a second signal ends it at once.
+/// Runs the test until it completes or a signal arrives. A second signal aborts without cleanup.
 async fn measure_or_stop(arguments: &Arguments, room_type: RoomType, gateways: &[String]) -> Result<Vec<Row>, String> {
     let mut signals = StopSignals::listen().with_hangup();
     let stop = CancellationToken::new();

@@ -1,7 +1,7 @@
 //! The two phases of a load test: players join and leave, then pairs of players send each other messages.
 //!
-//! Every caller does one thing after another, so no measured time includes waiting for its turn. If the
-//! cluster is slow, callers simply do less.
+//! The load is closed-loop: each caller runs one operation at a time, so latencies exclude client-side queueing. A slow
+//! cluster lowers the request rate.
 
 use std::{
     sync::Arc,
@@ -18,16 +18,16 @@ use crate::{
     util::task::boxed,
 };
 
-/// The pause after something failed.
+/// Delay after an error.
 const PAUSE: Duration = Duration::from_millis(50);
-/// Time between two checks of the connections that are not in use.
+/// How often idle connections are polled for pings.
 const PING_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Packets in one turn of a player: its leave and its join.
+/// Packets per turn of a player: one leave and one join.
 const TURN_PACKETS: u32 = 2;
 /// The room attribute that keeps other players out of a pair's room.
 const ATTRIBUTE: &str = "loadtest";
 
-/// What the callers of one phase share.
+/// Settings and results shared by all callers of a phase.
 #[derive(Debug)]
 pub(super) struct Task {
     pub(super) room_type: RoomType,
@@ -38,15 +38,14 @@ pub(super) struct Task {
     pub(super) message_bytes: usize,
 }
 
-/// One caller: its number and its players.
+/// A worker that drives its players one operation at a time.
 #[derive(Debug)]
 pub(super) struct Caller {
     pub(super) number: usize,
     pub(super) players: Vec<Player>,
 }
 
-/// The players of each caller join one after another; each stays until the others of its caller had their
-/// turn. Returns the callers, and how long it took.
+/// Runs the join phase: each caller's players take turns to leave and rejoin. Returns the callers and the elapsed time.
 pub(super) async fn joins(callers: Vec<Caller>, task: Arc<Task>) -> (Vec<Caller>, Duration) {
     let began = Instant::now();
     let working: JoinSet<Caller> =
@@ -54,8 +53,8 @@ pub(super) async fn joins(callers: Vec<Caller>, task: Arc<Task>) -> (Vec<Caller>
     (working.join_all().await, began.elapsed())
 }
 
-/// The first two players of each caller send each other messages through a room of their own, one at a
-/// time. Returns the callers, and how long it took without the joins.
+/// Runs the message phase: two players per caller exchange messages in their own room, one at a time. Returns the
+/// callers and the elapsed time, excluding the initial joins.
 pub(super) async fn messages(callers: Vec<Caller>, task: Arc<Task>) -> (Vec<Caller>, Duration) {
     let entering: JoinSet<Caller> =
         callers.into_iter().map(|caller| boxed(caller.pair_up(Arc::clone(&task)))).collect();
@@ -73,7 +72,7 @@ impl Task {
 }
 
 impl Caller {
-    /// Lets its players leave. A seat whose connection was lost needs no leave.
+    /// Makes all players leave their rooms. Players who lost their connection are skipped.
     pub(super) async fn leave(&mut self, tally: &Tally) {
         for player in &mut self.players {
             if let Err(trouble) = player.leave().await {
@@ -135,7 +134,7 @@ impl Caller {
         self
     }
 
-    /// Takes two seats in a room that nobody else is sent to.
+    /// Joins both players to a room of their own.
     async fn enter(&mut self, task: &Task) -> Result<(), Trouble> {
         for player in &mut self.players {
             player.leave().await?;

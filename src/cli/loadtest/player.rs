@@ -1,6 +1,6 @@
-//! One player of the load test: its connections, its seat, and its limit of packets per second.
+//! A load test player, with its connections, seat and packet rate limit.
 //!
-//! It retries nothing: the caller counts what failed and continues.
+//! A player never retries: the caller counts the error and continues.
 
 use std::{
     collections::BTreeMap,
@@ -22,26 +22,26 @@ use crate::{
     protocol::{JoinRoomInput, JoinRoomOutput, Packet, RoomMessage, call, message},
 };
 
-/// The most redirects in a row.
+/// Maximum redirects per join.
 const HOPS_MAX: u32 = 5;
 /// How long a player waits for an answer or a message.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The type of the messages that are measured.
 const MESSAGE_TYPE: &str = "loadtest";
-/// The most connections that are kept open at a time.
+/// Maximum open connections per player.
 const SOCKETS_MAX: usize = 64;
 
-/// What all players share.
+/// Settings and statistics shared by all players.
 #[derive(Debug)]
 pub(super) struct Common {
     pub(super) client: ClientConfig,
-    /// Whether its players follow redirects; otherwise they are relayed to rooms of other servers.
+    /// If false, players are relayed to rooms on other servers instead of being redirected.
     pub(super) follows_redirects: bool,
     /// The shortest time between two packets on one connection; zero = no limit.
     pub(super) packet_time: Duration,
     /// Whether connections to addresses without a scheme are encrypted.
     pub(super) secure: bool,
-    /// The connections that were made.
+    /// Latencies and errors of connection attempts.
     pub(super) connects: Tally,
 }
 
@@ -49,10 +49,10 @@ pub(super) struct Common {
 #[derive(Debug)]
 pub(super) struct Joined {
     pub(super) room_id: RoomId,
-    /// From the call to its final answer, without the time for new connections.
+    /// Time from the request to the final response, excluding connection setup.
     pub(super) took: Duration,
     pub(super) hops: u32,
-    /// Whether the gateway carries its packets to another server.
+    /// Whether the gateway relays the player to another server.
     pub(super) relayed: bool,
 }
 
@@ -61,7 +61,7 @@ pub(super) struct Player {
     common: Arc<Common>,
     home: String,
     sockets: BTreeMap<String, Socket>,
-    /// The URL of the server on which it has a seat.
+    /// URL of the gateway through which the player holds a seat.
     seat: Option<String>,
     calls: u64,
     connecting: Duration,
@@ -69,7 +69,7 @@ pub(super) struct Player {
 }
 
 impl Player {
-    /// Connects to its gateway, a URL.
+    /// Connects to the gateway at the URL `home`.
     pub(super) async fn connect(common: Arc<Common>, home: String) -> Result<Self, Trouble> {
         let mut player = Self {
             common,
@@ -84,7 +84,7 @@ impl Player {
         Ok(player)
     }
 
-    /// Waits until the next packets may be sent on one of its connections.
+    /// Waits for the rate limiter and charges `packets` to it.
     pub(super) async fn pace(&mut self, packets: u32) {
         if self.common.packet_time.is_zero() {
             return;
@@ -123,7 +123,7 @@ impl Player {
         Err(Trouble::TooManyRedirects { hops_max: HOPS_MAX })
     }
 
-    /// Gives up its seat, if it has one.
+    /// Leaves the current room, if any.
     pub(super) async fn leave(&mut self) -> Result<(), Trouble> {
         let Some(address) = self.seat.take() else { return Ok(()) };
         self.call(&address, call::LEAVE_ROOM, json!({})).await.map(drop)
@@ -163,7 +163,7 @@ impl Player {
         self.checked(heard)
     }
 
-    /// Answers the pings of all its servers, and ignores the other messages that have arrived.
+    /// Answers pings on all connections and discards other pending messages.
     pub(super) fn answer_pings(&mut self) -> Result<(), Trouble> {
         let mut lost = None;
         self.sockets.retain(|address, socket| {
@@ -183,7 +183,7 @@ impl Player {
         })
     }
 
-    /// Closes all connections except that of its seat: their pings would stay unanswered, so servers would close them.
+    /// Keeps only the connection that holds the seat. The others would time out, since nothing answers their pings.
     pub(super) fn close_other_connections(&mut self) {
         self.sockets.retain(|address, _| self.seat.as_ref() == Some(address));
     }
@@ -214,7 +214,7 @@ impl Player {
         answered
     }
 
-    /// The connection to a server, made if there is none.
+    /// Returns the connection to `address`, opening it if necessary.
     async fn socket(&mut self, address: &str) -> Result<&mut Socket, Trouble> {
         if !self.sockets.contains_key(address) {
             if self.sockets.len() >= SOCKETS_MAX {
@@ -246,7 +246,7 @@ impl Player {
         Ok((address, socket))
     }
 
-    /// Gives up its seat and the connection if the connection was lost; the server frees the seat.
+    /// Drops the seat and its socket if `outcome` is a lost connection. The server frees the seat.
     fn checked<T>(&mut self, outcome: Result<T, Trouble>) -> Result<T, Trouble> {
         if outcome.as_ref().is_err_and(|trouble| matches!(trouble, Trouble::ConnectionLost { .. }))
             && let Some(address) = self.seat.take()

@@ -9,9 +9,9 @@ use crate::cli::output;
 #[derive(Debug)]
 pub(super) struct Row {
     pub(super) phase: &'static str,
-    /// How long it ran; `None` for connects, which have no phase of their own.
+    /// Duration of the phase; `None` for the `connects` row, which is not a phase.
     pub(super) seconds: Option<f64>,
-    /// Processor cores that the load test itself used; servers on the same machine had to do without them.
+    /// CPU cores used by the load test itself, and thus unavailable to servers on the same machine.
     pub(super) own_cores: Option<f64>,
     pub(super) summary: Summary,
 }
@@ -53,7 +53,6 @@ impl Row {
     }
 }
 
-/// Prints all rows.
 pub(super) fn print(rows: &[Row], as_json: bool) {
     if as_json {
         for row in rows {
@@ -78,7 +77,7 @@ pub(super) fn print(rows: &[Row], as_json: bool) {
     }
 }
 
-/// Whether everything succeeded; if not, the reason in one line.
+/// Returns a one-line error unless every operation succeeded.
 pub(super) fn verdict(rows: &[Row]) -> Result<(), String> {
     if let Some(row) = rows.iter().find(|row| row.seconds.is_some() && row.summary.count == 0) {
         let problem = row.summary.errors.values().next().map(|errors| format!(": {}", errors.example));
@@ -130,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_for_scripts_has_every_figure_and_null_where_there_is_none() {
+    fn json_row_uses_null_for_missing_figures() {
         let joins = row("joins", Some(2.0), 100, &[("UNAVAILABLE", 3)]).json();
         assert_eq!((&joins["per_second"], &joins["redirected"]), (&json!(50.0), &json!(0.25)));
         assert_eq!(joins["relayed"], json!(0.5));
@@ -140,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn all_is_well_only_where_something_succeeded_and_nothing_failed() {
+    fn verdict_requires_successes_and_no_errors() {
         assert_eq!(verdict(&[row("connects", None, 3, &[]), row("joins", Some(1.0), 5, &[])]), Ok(()));
         let stopped = verdict(&[row("connects", None, 3, &[])]).expect_err("nothing was measured");
         assert!(stopped.contains("before"), "{stopped}");

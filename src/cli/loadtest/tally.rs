@@ -7,22 +7,22 @@ use parking_lot::Mutex;
 
 use super::trouble::Trouble;
 
-/// The shortest time that is measured exactly, in nanoseconds.
+/// Lower bound of the histogram, in nanoseconds.
 const LEAST: u64 = 1_000;
-/// Longer times count as this, in nanoseconds.
+/// Upper bound of the histogram, in nanoseconds. Longer times are clamped.
 const MOST: u64 = 60_000_000_000;
-/// The number of exact digits of a recorded time.
+/// Significant digits of the histogram.
 const DIGITS: u8 = 3;
 
 /// Errors of one kind.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Errors {
     pub(super) count: u64,
-    /// What the first of them said.
+    /// Message of the first error.
     pub(super) example: String,
 }
 
-/// What was counted so far; shared by all callers.
+/// Latencies and error counts, shared by all callers.
 #[derive(Debug)]
 pub(super) struct Tally {
     counted: Mutex<Counted>,
@@ -55,22 +55,22 @@ impl Tally {
         Ok(Self { counted: Mutex::new(Counted { times, redirected: 0, relayed: 0, errors: BTreeMap::new() }) })
     }
 
-    /// Counts something that succeeded.
+    /// Records the latency of a successful operation.
     pub(super) fn record(&self, took: Duration) {
         self.counted.lock().times.saturating_record(u64::try_from(took.as_nanos()).unwrap_or(MOST));
     }
 
-    /// Counts that a success was redirected; [`record`](Self::record) counts the success itself.
+    /// Counts a redirected join. Call this in addition to [`record`](Self::record).
     pub(super) fn redirected(&self) {
         self.counted.lock().redirected += 1;
     }
 
-    /// Counts that a success was relayed, in the same way.
+    /// Counts a relayed join. Call this in addition to [`record`](Self::record).
     pub(super) fn relayed(&self) {
         self.counted.lock().relayed += 1;
     }
 
-    /// Counts something that failed.
+    /// Counts an error by kind.
     pub(super) fn failed(&self, trouble: &Trouble) {
         let errors = &mut self.counted.lock().errors;
         if let Some(known) = errors.get_mut(trouble.kind()) {
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn percentiles_are_right_to_three_digits_and_a_time_beyond_the_bounds_counts() {
+    fn percentiles_are_accurate_and_outliers_are_counted() {
         let tally = Tally::new().expect("bounds that fit");
         for milliseconds in 1..=1000 {
             tally.record(Duration::from_millis(milliseconds));
@@ -131,14 +131,14 @@ mod tests {
     }
 
     #[test]
-    fn nothing_recorded_is_zero() {
+    fn empty_tally_reports_zeros() {
         let summary = Tally::new().expect("bounds that fit").summary();
         assert_eq!((summary.count, summary.failures()), (0, 0));
         assert!(summary.p50.abs() + summary.max.abs() < f64::EPSILON);
     }
 
     #[test]
-    fn errors_are_counted_by_kind_with_one_example_however_many_codes_a_server_makes_up() {
+    fn errors_are_grouped_by_kind_with_one_example() {
         let tally = Tally::new().expect("bounds that fit");
         tally.failed(&refused(ErrorCode::Unavailable, "first\nline"));
         tally.failed(&refused(ErrorCode::Unavailable, "second"));

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use crate::{node::config::one_line, protocol::ErrorCode};
 
-/// The longest error text, in characters; longer ones are cut, since servers may send long messages.
+/// Error messages are truncated to this many characters, since servers may send long ones.
 const LINE_MAX: usize = 300;
 
-/// Why a call or a message failed. Addresses are those of servers.
+/// Why a call or a message failed. `address` is the server's address.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(super) enum Trouble {
     #[error("no connection: {0}")]
@@ -39,7 +39,7 @@ fn way_out(code: &ErrorCode) -> &'static str {
 }
 
 impl Trouble {
-    /// The name under which it is counted: a code of the protocol or one of those below, whatever a server sends.
+    /// Returns the label under which the error is counted. Unknown server codes share one label.
     pub(super) fn kind(&self) -> &str {
         match self {
             Self::NoConnection(_) => "NO_CONNECTION",
@@ -54,12 +54,12 @@ impl Trouble {
         }
     }
 
-    /// What happened, as one line of bounded length.
+    /// Formats the error as one truncated line.
     pub(super) fn line(&self) -> String {
         one_line(&self.to_string()).chars().take(LINE_MAX).collect()
     }
 
-    /// Whether the connection on which it happened can no longer be used.
+    /// Whether the error leaves the connection unusable.
     pub(super) fn ends_connection(&self) -> bool {
         matches!(self, Self::ConnectionLost { .. } | Self::NoAnswer { .. })
     }

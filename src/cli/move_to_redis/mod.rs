@@ -39,8 +39,8 @@ const ROOMS_IN_FLIGHT: usize = 16;
 
 /// Copy the rooms of a drained Raft cluster to Redis; safe to repeat
 ///
-/// Run `roomraft drain` on every server first. Rooms keep their ids, state and metadata, and players join them again by id.
-/// The Raft cluster is not changed, and no saved room in Redis is overwritten.
+/// Run `roomraft drain` on every server first. Rooms keep their ids, state and metadata, and players join them again by
+/// id. The Raft cluster is not changed, and no saved room in Redis is overwritten.
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
     /// Only show what would be copied and any conflicts
@@ -80,11 +80,12 @@ fn open_backup(arguments: &Arguments) -> Result<File, Failure> {
                 .map_err(|error| Failure::Fault(format!("--input: cannot open {} ({error})", path.display())));
         }
     };
-    // A file without a name leaves no players' data behind when the command is killed.
+    // Use an unnamed file, so that no player data stays on disk if the command is killed.
     source.spool(tempfile::tempfile)
 }
 
-/// A server that is online could claim a parked room, which would then run on both backends.
+/// Fails unless all servers are drained. An online server could claim a parked room, which would
+/// then run on both backends.
 fn require_drained(source: &Registry) -> Result<(), Failure> {
     let online = source.servers().filter(|server| server.status == ServerStatus::Online);
     let owners = source.rooms(&RoomQuery::default()).into_iter().filter_map(|room| room.server_id);
@@ -132,7 +133,8 @@ async fn connect(options: &RedisOptions, dry_run: bool) -> Result<Box<dyn Distri
     Ok(target)
 }
 
-/// A mistyped prefix or database would otherwise go unnoticed until the rooms expire.
+/// Warns about room types that no server on Redis serves. A mistyped prefix or database would otherwise go unnoticed
+/// until the rooms expire.
 async fn warn_of_unserved_types(
     target: &dyn DistributedAdapter,
     rooms: &[RoomRegistration],

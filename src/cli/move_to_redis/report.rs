@@ -1,4 +1,4 @@
-//! Shows the progress of a move, and what became of each room.
+//! Prints the progress of a move and the outcome for each room.
 
 use std::{
     collections::BTreeMap,
@@ -15,17 +15,17 @@ use crate::{
     node::config::one_line,
 };
 
-/// Time between two lines of progress where there is no terminal for a bar.
+/// Interval between progress lines when the output is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What became of a room, or would in a dry run.
+/// The outcome for one room, or the predicted outcome in a dry run.
 pub(super) enum Fate {
     Copied,
-    /// An earlier run copied it.
+    /// An earlier run copied the room.
     Present,
-    /// An earlier run copied it, and it has been disposed of since.
+    /// An earlier run copied the room, and it has since been disposed of.
     Ended,
-    /// It has no snapshot.
+    /// The room has no snapshot.
     Unsaved,
     Failed(String),
 }
@@ -92,7 +92,7 @@ impl Report {
         }
     }
 
-    /// Fails if a saved room stays behind.
+    /// Fails if any saved room could not be copied.
     pub(super) fn conclude(&self) -> Result<(), Failure> {
         match self.rooms.failed.len() {
             0 => Ok(()),

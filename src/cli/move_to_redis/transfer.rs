@@ -1,8 +1,8 @@
 //! Decides what happens to one room, and copies it.
 //!
-//! Once a room is in Redis, servers change it and may dispose of it. So each copy leaves two receipts, as locks that are never
-//! released: `begun` tells the copy from another room with the same id, and `done` keeps a room that has ended from
-//! coming back when the command is repeated.
+//! Once a room is in Redis, servers may change or dispose of it. To make reruns safe, each copy writes two markers
+//! ("receipts") as locks that are never released. `begun` distinguishes the copy from an unrelated room with the same
+//! id. `done` prevents a rerun from recreating a disposed room.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ pub(super) struct Transfer<'a> {
 }
 
 impl Transfer<'_> {
-    /// A problem of this room alone is a [`Fate::Failed`]; an error ends the run.
+    /// Copies one room. Returns [`Fate::Failed`] if only this room is affected, or an error to abort the run.
     pub(super) async fn room(&self, room_id: &RoomId, snapshot: &[u8]) -> AdapterResult<Fate> {
         let room = self.source.room(room_id).ok_or_else(|| Rejection::RoomUnknown(room_id.clone()))?;
         match async { self.copy(room, &decode_snapshot(room_id, snapshot)?).await }.await {
@@ -42,7 +42,7 @@ impl Transfer<'_> {
     }
 
     async fn copy(&self, room: &RoomRegistration, snapshot: &RoomSnapshot) -> AdapterResult<Fate> {
-        // Sessions end with the move, so logins are not copied, and do not count.
+        // Check the size without logins. They are not copied, because sessions do not survive the move.
         if let Err(AdapterError::TooLarge { bytes, .. }) =
             encode_snapshot(snapshot, &SavedLogins::default(), self.bytes_max)
         {
