@@ -18,12 +18,12 @@ use crate::{
 pub(super) enum NodeBackend {
     Memory(Arc<MemoryAdapter>),
     Raft(Arc<RaftAdapter>),
-    /// With the node's id, whose folder stays locked.
+    /// The `Identity` is held to keep the data directory locked.
     Redis(Arc<RedisAdapter>, Arc<Identity>),
 }
 
 impl NodeBackend {
-    /// Makes the adapter without connecting it. On redis it first reads the data folder, which blocks briefly.
+    /// Creates the adapter without connecting. For Redis, this blocks briefly to read the data directory.
     pub(super) fn new(node: &NodeConfig) -> Result<Self, NodeFault> {
         Ok(match &node.backend {
             Backend::Memory(options) => Self::Memory(Arc::new(MemoryAdapter::new(options.clone()))),
@@ -47,7 +47,7 @@ impl NodeBackend {
         }
     }
 
-    /// What a start waits for while the backend does not answer.
+    /// Describes what startup is waiting for while the backend is unavailable.
     pub(super) fn awaited(&self) -> &'static str {
         match self {
             Self::Memory(_) => "the registry",
@@ -56,7 +56,7 @@ impl NodeBackend {
         }
     }
 
-    /// Waits until the backend has failed for good, and returns the reason.
+    /// Waits until the backend fails permanently, and returns the reason.
     pub(super) async fn wait_for_fault(&self) -> String {
         let Self::Raft(adapter) = self else { return std::future::pending().await };
         adapter.failed().await

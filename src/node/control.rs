@@ -18,12 +18,12 @@ use crate::{
     server::Server,
 };
 
-/// How long a node tries to leave: an election or another change of the membership may be in progress.
+/// How long to retry leaving, which can fail during an election or another membership change.
 const LEAVE_MAX: Duration = Duration::from_secs(15);
-/// Time between two attempts.
+/// Delay between retries.
 const LEAVE_PAUSE: Duration = Duration::from_millis(200);
 
-/// This process, for operators.
+/// Implements the operator actions for this process.
 pub(super) struct Control {
     pub(super) backend: NodeBackend,
     pub(super) server: Arc<Server>,
@@ -56,7 +56,7 @@ impl NodeControl for Control {
             return Err(obstacle);
         }
         let report = self.drain().await;
-        // From now on no player is sent here, even if leaving takes several attempts.
+        // Stop the server first, so that no player is routed here while leaving is retried.
         self.server.stop(true).await.map_err(|error| error.to_string())?;
         leave(adapter).await?;
         self.left.cancel();
@@ -64,7 +64,8 @@ impl NodeControl for Control {
     }
 }
 
-/// Why the node cannot leave, as far as it knows itself. The leader looks again, but by then the node has no rooms any more.
+/// Returns why the node cannot leave, based on local state. The leader checks too, but only after
+/// the node has been drained.
 fn obstacle(status: &RaftStatus) -> Option<String> {
     let (own, others): (Vec<_>, Vec<_>) =
         status.members.iter().filter(|member| member.voter).partition(|voter| voter.node_id == status.node_id);

@@ -1,4 +1,4 @@
-//! The slow network of `dev`: a TCP proxy in front of the gateway, which delays all bytes and keeps their order.
+//! Simulated latency for `dev`: a TCP proxy in front of the gateway that delays data without reordering it.
 
 use std::{io, net::SocketAddr, time::Duration};
 
@@ -15,9 +15,9 @@ use crate::{
     util::{open_files::pause_after, task::spawn},
 };
 
-/// The most bytes of one read.
+/// Size of the read buffer.
 const PIECE_BYTES_MAX: usize = 16 * 1024;
-/// How many reads may be on their way in one direction; then the sender waits.
+/// Maximum chunks queued per direction before backpressure applies.
 const PIECES_MAX: usize = 1024;
 
 /// The socket to which players connect.
@@ -28,7 +28,7 @@ pub(super) struct DelayingProxy {
 }
 
 impl DelayingProxy {
-    /// `None` if nothing is to be delayed.
+    /// Binds the proxy. Returns `None` if no latency or jitter is configured.
     pub(super) async fn bind(address: SocketAddr, dev: Option<Dev>) -> Result<Option<Self>, GatewayError> {
         let Some(dev) = dev.filter(|dev| !(dev.latency + dev.jitter).is_zero()) else { return Ok(None) };
         let bound = TcpListener::bind(address).await.and_then(|listener| Ok((listener.local_addr()?, listener)));
@@ -39,7 +39,7 @@ impl DelayingProxy {
     pub(super) async fn serve(self, gateway: SocketAddr) {
         loop {
             match self.listener.accept().await {
-                // An error closes the player's connection, which is all that it needs to know.
+                // Errors need no handling: they close the player's connection.
                 Ok((player, _)) => _ = spawn(connect(player, gateway, self.dev)),
                 Err(error) => pause_after(&error, "the gateway").await,
             }
@@ -57,7 +57,7 @@ async fn connect(player: TcpStream, gateway: SocketAddr, dev: Dev) -> io::Result
     Ok(())
 }
 
-/// Carries one direction until it ends. The end is delayed too.
+/// Forwards one direction with a delay until EOF. The EOF is delayed too.
 async fn carry(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin, dev: Dev) {
     let (sender, mut pieces) = mpsc::channel(PIECES_MAX);
     let read = async move {
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn bytes_take_half_the_latency_and_up_to_half_the_jitter_and_keep_their_order() {
+    async fn proxy_adds_one_way_delay_and_preserves_order() {
         let ((mut player, from), (to, mut gateway)) = (duplex(1024), duplex(1024));
         let dev = Dev { latency: Duration::from_millis(200), jitter: Duration::from_millis(100) };
         let began = Instant::now();

@@ -6,7 +6,7 @@ use crate::server::ServerError;
 /// Why a node could not start or continue. Each is one line that names the problem and how to fix it.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NodeFault {
-    /// Something that the configuration names cannot be used.
+    /// The configuration is invalid or refers to an unusable resource.
     #[error(transparent)]
     Configuration(#[from] ConfigError),
     /// The game server could not be built or started.

@@ -1,4 +1,4 @@
-//! A game server as a program: the game's rooms with the settings of `roomraft node`.
+//! Runs a game's rooms as a standalone server with the settings of `roomraft node`.
 
 use std::{
     fmt,
@@ -21,10 +21,10 @@ use crate::{
     util::threads,
 };
 
-/// A program that was built without optimisation takes some seconds to stretch the cluster's secret.
+/// Loading time above which a debug build warns that key derivation is slow without optimization.
 const SLOW: Duration = Duration::from_secs(1);
 
-/// A game server as a program of its own. It can do all that `roomraft node` can, and takes the same settings.
+/// A standalone game server with all the features and settings of `roomraft node`.
 ///
 /// ```no_run
 /// # use roomraft::prelude::*;
@@ -38,30 +38,30 @@ const SLOW: Duration = Duration::from_secs(1);
 /// }
 /// ```
 ///
-/// With nothing set it is a single server in memory, with players on port 3000 of this machine. `ROOMRAFT_PEERS` and
-/// `ROOMRAFT_SECRET_FILE` make it a node of a cluster; `roomraft node --help` lists everything. Each type of rooms must be in
-/// the program of every server that is to run it.
+/// By default this runs a single in-memory server that accepts local players on port 3000. Set `ROOMRAFT_PEERS` and
+/// `ROOMRAFT_SECRET_FILE` to run it as a cluster node; `roomraft node --help` lists all settings. A server can only run
+/// the room types that its own program defines.
 #[must_use = "a game does nothing before `run`"]
 pub struct Game {
     arguments: NodeArguments,
     setup: Setup,
-    /// The seats of the largest room; 0 while there is no room.
+    /// Capacity of the largest room type; 0 if none is defined.
     seats: u32,
 }
 
-/// Why a game server did not start or could not go on, in one line that says what to do. As a `main` returns it, it is shown
-/// as it is.
+/// Why a game server failed to start or stopped, as one line that includes the fix. `Debug` prints the same line, so
+/// the error reads well when returned from `main`.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GameError {
     /// A setting cannot be used.
     #[error("{0}")]
     Configuration(String),
-    /// Something has failed.
+    /// The server failed during startup or while running.
     #[error("{0}")]
     Failed(String),
 }
 
-/// An empty command line, which takes its values from the environment.
+/// Parsed from an empty command line, so that clap reads only the environment.
 #[derive(Parser)]
 struct CommandLine {
     #[command(flatten)]
@@ -69,10 +69,10 @@ struct CommandLine {
 }
 
 impl Game {
-    /// Takes the settings from the variables `ROOMRAFT_…`, and from the file that `ROOMRAFT_CONFIG` names.
+    /// Reads the settings from the `ROOMRAFT_…` environment variables and the file named by `ROOMRAFT_CONFIG`.
     ///
     /// # Errors
-    /// [`GameError::Configuration`] for a value that is not of its type. [`run`](Self::run) checks everything else.
+    /// [`GameError::Configuration`] if a variable cannot be parsed. [`run`](Self::run) validates everything else.
     pub fn from_env() -> Result<Self, GameError> {
         let given = CommandLine::try_parse_from(["game"]);
         given
@@ -84,7 +84,7 @@ impl Game {
         Self { arguments, setup: Setup::default(), seats: 0 }
     }
 
-    /// Serves a type of rooms.
+    /// Serves a room type.
     pub fn room<R: Room>(mut self, room_type: &str) -> Self {
         let room_type = room_type.to_owned();
         self.seats = self.seats.max(R::CONFIG.max_players);
@@ -92,8 +92,8 @@ impl Game {
         self
     }
 
-    /// Serves a [single room](crate::guide::single_rooms), such as a lobby or a leaderboard. It exists once in the cluster,
-    /// is created when first needed, and has its name as its id.
+    /// Serves a [single room](crate::guide::single_rooms), such as a lobby or a leaderboard. It exists once in the
+    /// cluster, is created when first needed, and has its name as its id.
     pub fn single<R: Room>(mut self, name: &str) -> Self {
         let name = name.to_owned();
         self.seats = self.seats.max(R::CONFIG.max_players);
@@ -101,8 +101,8 @@ impl Game {
         self
     }
 
-    /// Serves a type of [named rooms](crate::guide::named_rooms), such as guilds. Each key has one room in the cluster, which
-    /// is created when first needed.
+    /// Serves a type of [named rooms](crate::guide::named_rooms), such as guilds. Each key has one room in the cluster,
+    /// which is created when first needed.
     pub fn named<R: Room>(mut self, room_type: &str) -> Self {
         let room_type = room_type.to_owned();
         self.seats = self.seats.max(R::CONFIG.max_players);
@@ -116,7 +116,8 @@ impl Game {
         self
     }
 
-    /// Gives all rooms a value, such as a database: see [`RoomContext::shared`](crate::room::RoomContext::shared).
+    /// Shares a value, such as a database pool, with all rooms. See
+    /// [`RoomContext::shared`](crate::room::RoomContext::shared).
     pub fn share<T: Send + Sync + 'static>(mut self, value: T) -> Self {
         self.setup.prepare.push(Box::new(move |server| {
             server.manager().share(value);
@@ -125,9 +126,10 @@ impl Game {
         self
     }
 
-    /// Serves the game's own HTTP routes on the players' port. The manager can be their state.
+    /// Serves custom HTTP routes on the players' port. The closure receives the manager, for use as router state.
     ///
-    /// Only what is no WebSocket and does not ask for the client for browsers comes to them. Operators have another port.
+    /// The routes receive all requests except WebSocket upgrades and requests for the browser client. The operator
+    /// endpoints use a different port.
     pub fn routes(mut self, routes: impl FnOnce(&DistributedRoomManager) -> Router + Send + 'static) -> Self {
         self.setup.prepare.push(Box::new(move |server| {
             server.routes(routes(server.manager()));
@@ -136,27 +138,26 @@ impl Game {
         self
     }
 
-    /// Changes options of the server that have no setting, such as the login:
+    /// Sets server options that have no flag, such as a custom login:
     /// `.server(|server| server.authentication(Login))`.
     pub fn server(mut self, change: impl FnOnce(ServerBuilder) -> ServerBuilder + Send + 'static) -> Self {
         self.setup.build.push(Box::new(change));
         self
     }
 
-    /// Serves players until a signal (SIGTERM, SIGHUP, Ctrl-C) ends the program; then the rooms move to other servers
-    /// first. Prints one line when players can come, and logs to standard error. It has threads of its own: call it outside
-    /// of any runtime.
+    /// Serves players until SIGTERM, SIGHUP or Ctrl-C, then moves the rooms to other servers and returns. Prints one
+    /// line when ready, and logs to standard error. Creates its own Tokio runtime, so do not call it from inside one.
     ///
     /// SIGHUP does not stop a program that ignores it (`nohup`) or, on Linux, already has a handler for it.
     ///
     /// # Errors
-    /// [`GameError`]. With `--log-format json` it is logged too. Rust prints an error that `main` returns as plain text: for a
-    /// log of JSON only, return an [`ExitCode`](std::process::ExitCode) instead. A text log does not get the error.
+    /// Returns a [`GameError`], which is also logged if `--log-format` is `json`. Rust prints an error returned from
+    /// `main` as plain text, so return an [`ExitCode`](std::process::ExitCode) to keep the log pure JSON.
     pub fn run(self) -> Result<(), GameError> {
         self.run_without_error_log().map_err(|(error, format)| error.logged(format))
     }
 
-    /// An error comes with the format in which the caller is to report it.
+    /// Like `run`, but leaves error logging to the caller and returns the log format to use.
     pub(crate) fn run_without_error_log(self) -> Result<(), (GameError, LogFormat)> {
         let (arguments, mut format) = (self.arguments.clone(), None);
         let outcome = self.run_on_own_threads(|config, began| {
@@ -179,8 +180,8 @@ impl Game {
         outcome
     }
 
-    /// The same as [`run`](Self::run) in the program's own Tokio runtime, without setting up logs. Its signal handlers
-    /// stay installed after it returns.
+    /// Like [`run`](Self::run), but uses the caller's Tokio runtime and does not set up logging. The signal handlers
+    /// stay installed after this returns.
     ///
     /// # Errors
     /// [`GameError`].
@@ -192,7 +193,7 @@ impl Game {
         self.load_and_run(loaded).await
     }
 
-    /// `loaded` gets the configuration and the time at which loading began.
+    /// Calls `loaded` with the configuration and the time at which loading began, then runs the node.
     async fn load_and_run(
         self,
         loaded: impl FnOnce(&NodeConfig, Instant) -> Result<(), ConfigError>,
@@ -200,7 +201,7 @@ impl Game {
         let mut signals = StopSignals::listen();
         let Self { arguments, setup, seats } = self;
         let began = Instant::now();
-        // On another thread, because reading files and stretching the secret must not delay a stop.
+        // Load on a blocking thread, so that file I/O and key derivation do not delay signal handling.
         let load = threads::blocking(move || NodeConfig::load(arguments, seats));
         let config = tokio::select! {
             config = load => config.map_err(|error| GameError::Failed(format!("cannot load the settings ({error})")))??,
@@ -224,7 +225,7 @@ fn start_logs(config: &NodeConfig, began: Instant) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// The first line of the log says whether rooms outlive this process, and where.
+/// Logs the backend in use, so that operators see whether and where rooms are persisted.
 fn log_backend(config: &NodeConfig) {
     match &config.backend {
         Backend::Memory(_) => tracing::info!("starting on the memory backend: rooms end with this process"),
@@ -243,7 +244,7 @@ impl fmt::Debug for Game {
 }
 
 impl GameError {
-    /// In a text log, the error that `main` returns is enough.
+    /// Logs the error in JSON mode only. In text mode, returning it from `main` already prints it.
     fn logged(self, format: LogFormat) -> Self {
         if format == LogFormat::Json {
             logs::log_json_error(&self.to_string());

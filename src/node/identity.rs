@@ -1,6 +1,6 @@
-//! The node's id on the redis backend: a random number in its data folder.
+//! The node's id on the redis backend: a random number in its data directory.
 //!
-//! With it, a server that restarts can use its server id again at once, without waiting for its old lease to end.
+//! A stable id lets a restarted server reuse its server id without waiting for its old lease to expire.
 
 use std::{
     fs::{self, File, TryLockError},
@@ -14,12 +14,12 @@ use crate::{
     util::private_files::{close_to_others, create_file, create_folder, open_lock},
 };
 
-/// The file's name in the data folder.
+/// The file's name in the data directory.
 pub(super) const FILE: &str = "redis-node-id";
-/// An empty file in the data folder: the node has served with a clean secret, so a flaw is a new mistake.
+/// Marker file in the data directory: the node has run with a well-formed secret, so it now rejects a malformed one.
 pub(super) const CLEAN_MARK: &str = "secret-checked";
 
-/// A node's id, and the lock on its folder against a second process.
+/// A node's id and the exclusive lock on its data directory.
 #[derive(Debug)]
 pub(super) struct Identity {
     pub(super) node_id: NodeId,
@@ -55,7 +55,7 @@ impl Identity {
                 let new = folder.join(format!("{FILE}.new"));
                 let written = create_file(&new).and_then(|mut file| {
                     file.write_all(number.to_string().as_bytes())?;
-                    // Without it a power cut may leave an empty file, which is refused.
+                    // Sync before the rename, or a power failure could leave an empty file that fails the next start.
                     file.sync_all()
                 });
                 written.and_then(|()| fs::rename(&new, &path)).map_err(unusable)?;
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_keeps_the_number_and_serves_one_process() {
+    fn node_id_persists_and_directory_is_locked() {
         let folder = tempfile::tempdir().unwrap();
         let data = folder.path().join("a/b");
         let first = Identity::open(&data).unwrap();

@@ -1,4 +1,4 @@
-//! Decides when a login's keys are downloaded again: periodically, and at a limited rate for tokens with an unknown key.
+//! Schedules downloads of the login keys: periodically, and (rate-limited) when a token has an unknown key id.
 
 use std::time::Duration;
 
@@ -7,19 +7,20 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-/// The time after a successful download. So long a key that its provider has withdrawn may stay in use.
+/// Refresh interval after a successful download. A revoked key may be accepted for this long.
 const PERIOD: Duration = Duration::from_mins(5);
-/// The time after a failed download, and after one that a token has caused: anybody can make up a `kid`.
+/// Retry delay after a failed download. Also rate-limits downloads triggered by tokens, since anyone can forge a `kid`.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// Asks for a download. It is dropped when the keys are as new as they will get for now.
+/// A refresh request. The task drops the sender once the download has finished or was skipped.
 type Request = oneshot::Sender<()>;
 
 #[derive(Debug)]
 pub(super) struct KeyRefresh(mpsc::Sender<Request>);
 
 impl KeyRefresh {
-    /// Also returns the task, which never ends. `download` gives whether it has succeeded; `has_keys` is that of the first.
+    /// Returns the handle and its background task, which runs forever. `download` returns `true` on success. `has_keys`
+    /// is whether the initial download succeeded.
     pub(super) fn new<F: Future<Output = bool>>(
         has_keys: bool,
         download: impl FnMut() -> F,
@@ -28,7 +29,7 @@ impl KeyRefresh {
         (Self(sender), run(requests, next_download(has_keys), download))
     }
 
-    /// Returns after a download, or at once if a request has just caused one.
+    /// Triggers a download and waits for it. Returns immediately if rate-limited.
     pub(super) async fn request(&self) {
         let (request, dropped) = oneshot::channel();
         if self.0.send(request).await.is_ok() {
@@ -71,7 +72,8 @@ mod tests {
 
     const DOWNLOAD: Duration = Duration::from_secs(1);
 
-    /// Downloads fail while `fails` holds for the second in which they begin. The receiver gets that second at their end.
+    /// Starts a refresher with a fake download that fails if `fails(start_second)` is true. Each finished download
+    /// sends its start second to the returned receiver.
     fn start(has_keys: bool, fails: fn(u64) -> bool) -> (KeyRefresh, mpsc::UnboundedReceiver<u64>) {
         let (began, (log, downloads)) = (Instant::now(), mpsc::unbounded_channel());
         let (refresh, task) = KeyRefresh::new(has_keys, move || {
@@ -86,7 +88,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn keys_are_refreshed_every_five_minutes_and_every_ten_seconds_in_an_outage() {
+    async fn keys_refresh_periodically_and_retry_on_failure() {
         let (_refresh, mut downloads) = start(false, |second| (300..330).contains(&second));
         for second in [10, 311, 322, 333, 634] {
             assert_eq!(downloads.recv().await, Some(second));
@@ -94,7 +96,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn requests_wait_for_a_download_and_cause_one_in_ten_seconds() {
+    async fn refresh_requests_are_coalesced_and_rate_limited() {
         let (refresh, mut downloads) = start(true, |_| false);
         let began = Instant::now();
         let wait = async || {

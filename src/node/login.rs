@@ -20,7 +20,7 @@ use crate::{
     util::{changing_files::ChangingFiles, task::spawn},
 };
 
-/// The checks with the keys that are in use.
+/// Publishes the token verifier with the current keys.
 type Current = watch::Sender<Arc<SignedTokens>>;
 
 /// Verifies tokens with the last usable keys.
@@ -33,7 +33,7 @@ pub(super) struct ReloadingLogin {
 }
 
 impl ReloadingLogin {
-    /// Fails if the URL does not lead to keys.
+    /// Starts reloading the keys. Fails if the key URL returns something unusable.
     pub(super) async fn start(login: Login) -> Result<Self, ConfigError> {
         for warning in login.tokens.warnings() {
             tracing::warn!("{warning}");
@@ -83,7 +83,8 @@ async fn reload(path: &Path, current: &Current) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// An outage does not stop the start: the node may be needed for a majority, and for players who have a seat.
+/// Downloads the keys and starts refreshing them. A provider outage does not fail startup, because the quorum and
+/// players who already have a seat may depend on this node.
 async fn follow_url(url: String, current: Current) -> Result<(KeyRefresh, JoinHandle<()>), ConfigError> {
     let first = download_keys(url.clone(), current.clone()).await;
     match &first {

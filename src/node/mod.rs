@@ -1,6 +1,6 @@
 //! One game server as a process: builds the parts from the configuration, starts them, and stops them in order.
 //!
-//! [`Game`] is this for programs with rooms of their own; `roomraft node` is one without.
+//! [`Game`] is the entry point. `roomraft node` is a `Game` with only the built-in room.
 //!
 //! ```text
 //! configuration ─► backend ─► server (rooms, gateway) ─┐
@@ -60,7 +60,7 @@ use crate::{
 /// Time between two attempts to register while the backend does not answer.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// What a program adds to the server that the configuration describes.
+/// A game's customizations, applied on top of the configuration.
 #[derive(Default)]
 struct Setup {
     build: Vec<Box<dyn FnOnce(ServerBuilder) -> ServerBuilder + Send>>,
@@ -68,7 +68,7 @@ struct Setup {
     queues: Vec<(String, Queue)>,
 }
 
-/// Done with the server before it starts.
+/// A callback that runs after the server is built and before it starts.
 type Prepare = Box<dyn FnOnce(&Server) -> Result<(), InvalidRoomType> + Send>;
 
 /// Runs a node until a signal stops it. Prints one line once it serves players.
@@ -76,7 +76,7 @@ async fn run(config: NodeConfig, setup: Setup, mut signals: StopSignals) -> Resu
     let _crash_points = crash_point::arm();
     raise_open_files_limit();
     let build = async {
-        // A game's setup code or a hanging volume may block this thread.
+        // Handle the second signal in a separate task: the game's setup code or a hung volume may block this thread.
         let _forced_exit = StopSignals::listen().exit_on_second();
         settings_check::check(&config).await?;
         Node::build(&config, setup).await
@@ -88,7 +88,7 @@ async fn run(config: NodeConfig, setup: Setup, mut signals: StopSignals) -> Resu
             return Ok(());
         }
     };
-    // As late as possible, so that a SIGHUP handler of the game's own is installed by now.
+    // Handle SIGHUP as late as possible, so that a handler installed by the game is detected.
     let mut signals = signals.with_hangup();
     let _expiry: Vec<_> = config.findings.redis_certificates.iter().map(ExpiryMonitor::start).collect();
     let outcome = tokio::select! {
@@ -100,7 +100,7 @@ async fn run(config: NodeConfig, setup: Setup, mut signals: StopSignals) -> Resu
         }
         () = node.left.cancelled() => Ok(()),
     };
-    // A node that failed hands nothing over: its lease ends by itself.
+    // Skip the graceful stop after a failure. The node's lease simply expires.
     if outcome.is_ok() {
         tokio::select! {
             stopped = node.stop(config.drain_wait) => {
@@ -118,16 +118,16 @@ struct Node {
     backend: NodeBackend,
     server: Arc<Server>,
     left: CancellationToken,
-    /// Cancelled by the first signal: from then on the node says that it is not ready.
+    /// Cancelled by the first stop signal, which makes `/readyz` fail.
     stopping: CancellationToken,
     /// Where players connect.
     gateway_address: SocketAddr,
-    /// Delays their connections.
+    /// The task of the latency proxy, under `dev`.
     proxy: Option<AbortOnDropHandle<()>>,
     ops_address: SocketAddr,
     ops_stop: CancellationToken,
     ops_task: JoinHandle<()>,
-    /// Follows the file of the cluster secret.
+    /// The task that reloads the cluster secret when its file changes.
     renewal: Option<AbortOnDropHandle<()>>,
 }
 
@@ -178,13 +178,13 @@ impl Node {
         if config.dev.is_some() {
             tracing::info!("look at the rooms on http://{ops}/");
         }
-        // Tells whoever has started the program that players can come. A closed output is no error.
+        // Signal readiness to the parent process. A closed standard output is not an error.
         let _ = writeln!(std::io::stdout(), "ready server={server_id} gateway={gateway} ops={ops}");
         Err(NodeFault::Backend(self.backend.wait_for_fault().await))
     }
 
-    /// Registers the server, and tries again as long as the backend does not answer: after a power cut the other members
-    /// may come back much later than this one.
+    /// Registers the server, retrying while the backend is unavailable. After a power failure, the other members may
+    /// start much later than this one.
     async fn start(&self) -> Result<(), ServerError> {
         loop {
             match self.server.start().await {
@@ -197,8 +197,8 @@ impl Node {
         }
     }
 
-    /// Serves on for a while if it was stopped by a signal, so that a load balancer can see that it is not ready. Then
-    /// stops the rooms first, then the players' connections, then the backend, and the ops listener last.
+    /// Stops the rooms, the player connections, the backend and the ops listener, in that order. After a signal, first
+    /// keeps serving for `drain_wait` so that load balancers see `/readyz` fail.
     async fn stop(self, drain_wait: Duration) -> Result<(), NodeFault> {
         if self.stopping.is_cancelled() {
             tokio::time::sleep(drain_wait).await;
@@ -206,14 +206,14 @@ impl Node {
         let stopped = shutdown::stop(&self.server, &self.backend).await;
         drop((self.renewal, self.proxy));
         self.ops_stop.cancel();
-        // The token ends the task, which returns nothing.
+        // The task exits on cancellation and has no result.
         let _ = self.ops_task.await;
         stopped
     }
 }
 
-/// Builds the game server with its room types; its address is bound, but it is not started yet. `proxy`: where players
-/// connect instead.
+/// Builds and binds the game server with its room types, but does not start it. `proxy` is the
+/// address of the latency proxy, if any.
 async fn server(
     config: &NodeConfig,
     setup: Setup,
@@ -243,7 +243,8 @@ async fn server(
     }
     builder = setup.build.into_iter().fold(builder, |builder, change| change(builder));
     if config.dev.is_some() {
-        // Whatever the game's code has set, it serves only this machine, and drops only its own rooms.
+        // Override the game's address and adapter: `dev` must stay on loopback and never discard a
+        // real cluster's rooms.
         let listen = config.gateway.listen;
         builder =
             builder.bind_address(listen.ip()).port(if proxy.is_some() { 0 } else { listen.port() }).adapter(adapter);
@@ -271,10 +272,10 @@ async fn server(
     Ok(server)
 }
 
-/// Defines the game's queues. Without any, the built-in room type `relay` gets one of the same name.
+/// Defines the game's queues. If there are none, defines a `relay` queue for the built-in `relay` room type.
 fn define_queues(server: &Server, mut queues: Vec<(String, Queue)>, config: &NodeConfig) -> Result<(), NodeFault> {
     let relay = config.rooms.iter().find(|(room_type, spec)| room_type.as_str() == "relay" && spec.max_players > 1);
-    // Each type is registered twice, and a queue once: the most types that a node may have leave no entry for it.
+    // Each room type uses two of the `ROOM_TYPES_MAX` registry entries, and the queue needs one more.
     let has_room_for_queue = 2 * config.rooms.len() < ROOM_TYPES_MAX;
     if let Some((_, spec)) = relay.filter(|_| queues.is_empty() && has_room_for_queue) {
         let matcher = SkillMatcher::new().fill_wait(Duration::from_secs(1));

@@ -1,4 +1,4 @@
-//! Takes up a changed cluster secret while the node runs. Certificates in PEM files are followed by those who use them.
+//! Reloads the cluster secret when its file changes. PEM certificates are reloaded by the modules that use them.
 
 use std::{error::Error, path::PathBuf};
 
@@ -9,19 +9,19 @@ use crate::{
     util::{changing_files::ChangingFiles, threads},
 };
 
-/// The file of the cluster secret, and who must hear of a change.
+/// The cluster secret's file and the shared values to update when it changes.
 pub(super) struct SecretFile {
     pub(super) path: PathBuf,
     pub(super) changes: ChangingFiles,
     pub(super) secret: ClusterSecret,
-    /// The operators' token, if it follows from the secret.
+    /// The operator token, if it is derived from the secret.
     pub(super) token: Option<OpsToken>,
-    /// Whether a new line is accepted even if it looks like a mistake.
+    /// Whether to accept a new secret that looks malformed (`--secret-verbatim`).
     pub(super) verbatim: bool,
 }
 
 impl SecretFile {
-    /// Takes up each change. Never ends.
+    /// Reloads the secret on every change. Never returns.
     pub(super) async fn follow(mut self) {
         loop {
             self.changes.changed().await;
@@ -41,7 +41,7 @@ impl SecretFile {
 
     async fn read(&self) -> Result<ClusterSecret, Box<dyn Error + Send + Sync>> {
         let path = self.path.clone();
-        // Stretching a secret takes a tenth of a second of the processor.
+        // Key derivation takes about 100 ms of CPU time.
         let new = threads::blocking(move || config::secret(Some(&path))).await??.ok_or("there is no secret")?;
         match new.flaw_added_to(&self.secret) {
             Some(flaw) if !self.verbatim => Err(flaw.into()),

@@ -1,7 +1,7 @@
 //! Decides whether a node starts with a secret that has a comment, quotes or the like in it.
 //!
-//! A cluster that already runs with such a secret keeps it, since its certificates and its operators' token derive from it.
-//! Every other node refuses it. So one file never gives two different secrets.
+//! A cluster that already uses such a secret keeps it, because its certificates and operator token are derived from it.
+//! New nodes reject it. The text is never cleaned up, so the same file always yields the same secret.
 
 use std::path::Path;
 
@@ -20,7 +20,7 @@ const STEPS: &str = "To change it, finish each step on all nodes before the next
                      the output of `roomraft cert secret` the second line, (2) swap the two lines, (3) delete the old line. \
                      The commands are in src/guide/emergencies.md";
 
-/// Refuses a flawed secret, or warns of it. Must run before anything is written to the data folder or to Redis.
+/// Refuses a flawed secret, or warns of it. Must run before anything is written to the data directory or to Redis.
 pub(super) async fn check(config: &NodeConfig) -> Result<(), NodeFault> {
     let Some(flaw) = config.secret().and_then(ClusterSecret::flaw) else { return Ok(()) };
     if config.secret_verbatim || (!has(&config.backend, CLEAN_MARK) && may_have_run(&config.backend).await?) {
@@ -32,7 +32,7 @@ pub(super) async fn check(config: &NodeConfig) -> Result<(), NodeFault> {
     Err(ConfigError::new(&format!("{flaw}: {fix}")).into())
 }
 
-/// Leaves the [`CLEAN_MARK`] if the secret is clean. Blocks briefly.
+/// Creates the [`CLEAN_MARK`] file if the secret is well-formed. Blocks briefly.
 pub(super) fn remember(config: &NodeConfig) {
     if config.secret().is_some_and(|secret| secret.stays_clean)
         && let Some(folder) = data_dir(&config.backend)
@@ -45,10 +45,10 @@ pub(super) fn remember(config: &NodeConfig) {
 /// Whether this node, or its fleet on Redis, may have run with these settings before.
 pub(super) async fn may_have_run(backend: &Backend) -> Result<bool, NodeFault> {
     Ok(match backend {
-        // Servers on Redis often get an empty folder at each start.
+        // Also check Redis, because these servers often start with an empty data directory.
         Backend::Redis(options, _) => has(backend, identity::FILE) || fleet_exists(options).await?,
         Backend::Raft(..) => has(backend, "identity.json"),
-        // It leaves nothing behind that would tell.
+        // The memory backend leaves no trace of earlier runs, so assume there was one.
         Backend::Memory(_) => true,
     })
 }

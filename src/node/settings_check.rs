@@ -1,7 +1,6 @@
 //! Decides whether a node starts with a flawed setting or certificate.
 //!
-//! A new node refuses the serious ones. A node that may have run with them only warns, so that an update does not
-//! stop it.
+//! A new node rejects serious flaws. A node that may have run before only warns, so that upgrades keep working.
 
 use std::path::Path;
 
@@ -26,7 +25,8 @@ pub(super) async fn check(config: &NodeConfig) -> Result<(), NodeFault> {
     if let (Some(refusal), Ok(false)) = (&refusal, &may_start) {
         return Err(ConfigError::new(refusal).into());
     }
-    // Also if Redis refuses the login, which a flaw may explain. The endpoint warns of its certificate itself.
+    // Log the flaws before returning a Redis error, since they may be its cause. The QUIC endpoint
+    // logs certificate flaws itself.
     for flaw in &config.findings.flaws {
         tracing::warn!("{}", flaw.warning());
     }
@@ -34,7 +34,7 @@ pub(super) async fn check(config: &NodeConfig) -> Result<(), NodeFault> {
     secret_check::check(config).await
 }
 
-/// A node without peers works with any certificate.
+/// Checks the cluster certificate. A node without peers works with any certificate.
 fn cluster_certificate_flaw(config: &NodeConfig) -> Option<String> {
     let Backend::Raft(raft, _) = &config.backend else { return None };
     let ClusterSecurity::Pem { cert, .. } = &raft.security else { return None };
@@ -47,7 +47,7 @@ fn public_address_mismatch(config: &NodeConfig) -> Option<String> {
     Some(format!("{flaw}: players who are redirected to --public-address refuse it, unless a proxy terminates TLS"))
 }
 
-/// Leaves errors, and pipes, to the part that uses the file.
+/// Reads a certificate for an early check. Skips pipes, and ignores errors, which are reported when the file is used.
 fn read_ahead(flag: &'static str, path: &Path) -> Option<CertificateFile> {
     path.is_file().then(|| CertificateFile::chain(flag, path).ok())?
 }

@@ -1,7 +1,7 @@
 //! Stops the server and then its backend, in bounded time if the backend has stalled.
 //!
-//! A drain that makes progress has no time limit. But leases are renewed without the disk, so with a disk that hangs each
-//! step of the drain would wait for its own timeout.
+//! A drain has no time limit while it makes progress. Stalls need their own detection: lease renewal does not touch the
+//! disk, so a hung disk would make every drain step wait for its own timeout.
 
 use std::{pin::pin, time::Duration};
 
@@ -13,14 +13,14 @@ use crate::{adapter::RegistryBackend, raft::RaftAdapter, registry::Operation, se
 
 /// Time between two checks of the applied log index.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
-/// After this long without progress, a write shows whether the cluster is only idle. An earlier one would delay the drain
-/// on a slow disk.
+/// After this long without progress, a probe write distinguishes an idle cluster from a stalled one. Probing sooner
+/// would delay the drain on a slow disk.
 const PROBE_AFTER: Duration = Duration::from_secs(3);
-/// How long that write delays the next check.
+/// Timeout for the probe write.
 const PROBE_MAX: Duration = Duration::from_secs(1);
-/// How long the node may see no commit, unless the lease is longer.
+/// The backend counts as stalled after this long without a commit, or after the lease duration if that is longer.
 const STALL_MAX: Duration = Duration::from_secs(8);
-/// How long the rest of the stop may take if the cluster does not work.
+/// Timeout for the rest of the shutdown when the cluster is unhealthy.
 const DEGRADED_MAX: Duration = Duration::from_secs(7);
 
 pub(super) async fn stop(server: &Server, backend: &NodeBackend) -> Result<(), NodeFault> {

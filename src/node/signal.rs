@@ -15,9 +15,9 @@ use crate::{
 
 type Names = BoxStream<'static, &'static str>;
 
-/// Receives stop signals from its creation on, also while nothing waits for them.
+/// Listens for stop signals, and buffers those that arrive while no task is waiting.
 ///
-/// Create it early: the kernel discards the signals for which process 1 of a container has no handler.
+/// Create this early: the kernel discards unhandled signals sent to PID 1 of a container.
 pub(crate) struct StopSignals {
     requests: Fuse<Names>,
     hangups: Fuse<Names>,
@@ -58,7 +58,7 @@ impl StopSignals {
         }
     }
 
-    /// Ends the process at the second signal, until the handle is dropped.
+    /// Spawns a task that exits the process on the second signal. Dropping the handle cancels the task.
     pub(super) fn exit_on_second(mut self) -> AbortOnDropHandle<()> {
         AbortOnDropHandle::new(spawn(async move {
             let signal = self.second().await;

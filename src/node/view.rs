@@ -1,4 +1,4 @@
-//! This process's own status for operators: its place in the cluster, and whether it is ready.
+//! Reports this node's cluster status and readiness to the ops listener.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,7 +18,7 @@ use crate::{
 /// The time in which the backend must answer to count as reachable.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 
-/// The status of a whole process: its node's, its players', and that it is not ready any more once it stops.
+/// Implements [`NodeView`] for this process.
 pub(super) struct ProcessView {
     pub(super) backend: NodeBackend,
     pub(super) server: Arc<Server>,
@@ -99,7 +99,7 @@ fn cluster_status(status: RaftStatus) -> ClusterStatus {
     }
 }
 
-/// Raft remembers a leader until another one is elected, which never happens without a majority.
+/// Clears the leader if there is no quorum. Raft itself remembers the old leader until a new one is elected.
 fn without_stale_leader(status: ClusterStatus, holds_lease: bool) -> ClusterStatus {
     let voters = || status.members.iter().filter(|member| member.voter);
     let reaches_majority = 2 * voters().filter(|voter| voter.reachable).count() > voters().count();
@@ -127,7 +127,7 @@ fn serving(manager: &DistributedRoomManager) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    /// What one of five voters reports: its role, whether it names a leader, and whether it has a quorum.
+    /// Returns (role, knows a leader, has a quorum) as reported by one of five voters.
     fn reported(role: Role, quorum: bool, reachable: usize, holds_lease: bool) -> (Role, bool, bool) {
         let member = |number: usize| MemberStatus {
             node_id: number.to_string(),
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_leads_without_a_majority() {
+    fn no_leader_is_reported_without_a_majority() {
         let leaderless = (Role::Follower, false, false);
         assert_eq!(reported(Role::Leader, false, 2, true), leaderless);
         assert_eq!(reported(Role::Follower, false, 1, true), leaderless);
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_with_a_majority_is_named() {
+    fn leader_with_a_majority_is_reported() {
         assert_eq!(reported(Role::Leader, true, 1, false), (Role::Leader, true, true), "before the first poll");
         assert_eq!(reported(Role::Follower, true, 3, false), (Role::Follower, true, true));
         assert_eq!(reported(Role::Follower, true, 2, true), (Role::Follower, true, true), "it reaches only the leader");

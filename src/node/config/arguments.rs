@@ -1,7 +1,7 @@
-//! The flags of `node`, which are also its variables and the keys of its TOML file.
+//! The flags of `node`. Each is also an environment variable and a key in the TOML file.
 //!
-//! Everything is optional here, so that the three sources can be merged first. Defaults and ranges are
-//! checked where the values are read: the room manager's below, all others in [`super::NodeConfig`].
+//! All fields are optional, so that the three sources can be merged. Defaults and range checks are applied afterwards,
+//! in `manager_options` and [`super::NodeConfig`].
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -24,8 +24,8 @@ use crate::{
 
 /// Runs one game server in the foreground.
 ///
-/// Each flag can also be set as an environment variable (`ROOMRAFT_` and its name in upper case, with `_` for `-`) or as a
-/// key in the TOML file. Flags override variables, which override the file.
+/// Each flag can also be set as an environment variable (`ROOMRAFT_` and its name in upper case, with `_` for `-`) or
+/// as a key in the TOML file. Flags override variables, which override the file.
 #[derive(Debug, Clone, Default, Args, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub(crate) struct NodeArguments {
@@ -308,7 +308,7 @@ pub(crate) struct NodeArguments {
 }
 
 impl NodeArguments {
-    /// The room manager's options, from the flags that are about them.
+    /// Validates the room manager's flags and builds its options.
     pub(super) fn manager_options(
         &self,
         server_id: ServerId,

@@ -1,4 +1,4 @@
-//! The settings of `dev`: one Raft node on this machine, for a game's author.
+//! Settings of `dev`, which runs a single local Raft node for game development.
 
 use std::{
     env,
@@ -12,7 +12,7 @@ use clap::{Arg, Args, value_parser};
 use super::{ConfigError, Dev, NodeArguments, file};
 use crate::platform::RAFT_UNSUPPORTED;
 
-/// Settings that a shell or a file may hold for a real cluster. `dev` must not join that, or open its data.
+/// Cluster settings that `dev` ignores, so that it never joins a real cluster or opens a real node's data.
 const IGNORED: [&str; 19] = [
     "adapter",
     "advertise",
@@ -34,7 +34,7 @@ const IGNORED: [&str; 19] = [
     "secret-file",
     "server-id",
 ];
-/// No standby keeps copies, so a kill or a crash costs this much play.
+/// `dev` has no standby, so a crash loses up to one snapshot interval of play.
 const SNAPSHOT_INTERVAL_MS: i64 = 1000;
 
 /// Run one server on this machine that keeps its rooms across restarts, for writing a game
@@ -61,7 +61,7 @@ impl From<DevArguments> for NodeArguments {
     }
 }
 
-/// Merges the flags with their file, and replaces the settings of a cluster.
+/// Merges the flags with the configuration file, and replaces cluster settings with local ones.
 pub(super) fn settings(mut flags: NodeArguments, warnings: &mut Vec<String>) -> Result<NodeArguments, ConfigError> {
     let (dev, data_dir) = (flags.dev, flags.data_dir.take());
     let (given, ignored) = file::without(&file::merge_named(flags)?, &IGNORED)?;
@@ -80,7 +80,7 @@ pub(super) fn settings(mut flags: NodeArguments, warnings: &mut Vec<String>) -> 
         adapter: Some(adapter.to_owned()),
         server_id: Some("dev".to_owned()),
         listen: Some("127.0.0.1:0".to_owned()),
-        // Nobody connects to it. With a new address, each start would first wait a second for an answer at the former one.
+        // A fixed placeholder. If the address changed, each start would spend a second probing the old one.
         advertise: Some("127.0.0.1:7400".to_owned()),
         snapshot_interval_ms: given.snapshot_interval_ms.or(Some(SNAPSHOT_INTERVAL_MS)),
         ..given
@@ -96,7 +96,7 @@ pub(super) fn check_loopback(flag: &str, address: SocketAddr) -> Result<(), Conf
     Err(ConfigError::flag(flag, format!("dev serves only this machine, and {address} is no loopback address"), fix))
 }
 
-/// Keeps the help short, and a real node's `ROOMRAFT_DATA_DIR` out.
+/// Hides most flags from `--help`, and ignores `ROOMRAFT_DATA_DIR`, which may belong to a real node.
 fn adjust_flag(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
         "data_dir" => flag.env(None).help("Keep the data in this directory's roomraft-dev/PROGRAM [default: target]"),
@@ -105,10 +105,10 @@ fn adjust_flag(flag: Arg) -> Arg {
     }
 }
 
-/// A folder for each program: in the given directory, in the one that Cargo has built it in, or else in `./target`. It is never
-/// the given one itself, which may be a real node's.
+/// Returns `BASE/roomraft-dev/PROGRAM`, where `BASE` is `given`, Cargo's target directory, or `./target`. `given` is
+/// never used directly, because it may be a real node's data directory.
 fn own_data_dir(given: Option<&Path>, program: &Path) -> PathBuf {
-    // The lock is in the folder of a profile, such as `target/debug`.
+    // Cargo puts `.cargo-lock` in the profile directory, such as `target/debug`.
     let profile = program.ancestors().find(|folder| folder.join(".cargo-lock").is_file());
     let target = given.or(profile.and_then(Path::parent)).unwrap_or(Path::new("target"));
     target.join("roomraft-dev").join(program.file_stem().unwrap_or_default())
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_ignored_is_a_flag() {
+    fn every_ignored_setting_is_a_known_flag() {
         let flags = flag_names();
         assert!(IGNORED.iter().all(|name| flags.iter().any(|flag| flag == name)));
     }

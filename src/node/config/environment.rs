@@ -18,7 +18,7 @@ pub(crate) fn variable_warnings() -> Vec<String> {
 
 /// The filter in `RUST_LOG` or the default, and a warning if the variable is ignored.
 ///
-/// With the quotes or comment of an env file, a level would be read as a module name, and nothing would be logged.
+/// Strips quotes and comments left by env files. Otherwise the level would parse as a module name and disable logging.
 pub(crate) fn log_filter() -> (String, Option<String>) {
     let given = env::var("RUST_LOG").unwrap_or_default();
     let text = given.split('#').next().unwrap_or_default().trim().trim_matches(['"', '\'']);
@@ -29,7 +29,7 @@ pub(crate) fn log_filter() -> (String, Option<String>) {
     (filter.to_owned(), problem.map(|problem| format!("RUST_LOG {problem}: the default filter is used")))
 }
 
-/// Tokio panics on a value that it cannot read.
+/// Validates `TOKIO_WORKER_THREADS`, because Tokio panics on an invalid value.
 pub(crate) fn check_worker_threads() -> Result<(), ConfigError> {
     match env::var_os("TOKIO_WORKER_THREADS").map(|value| value.to_string_lossy().into_owned()) {
         Some(value) if value.parse::<NonZeroUsize>().is_err() => Err(ConfigError::new(&format!(
@@ -45,7 +45,7 @@ pub(super) fn ignored_variables() -> Vec<String> {
         flag_names().iter().map(|name| variable_of(name)).chain(secret::VARIABLES.map(str::to_owned)).collect();
     let warnings = env::vars_os().filter_map(|(name, value)| {
         let name = name.to_string_lossy();
-        // Windows finds a variable whatever its case.
+        // Variable names are case-insensitive on Windows.
         let name = if cfg!(windows) { name.to_uppercase().into() } else { name };
         if value.to_str().is_none() && secret::VARIABLES.contains(&&*name) {
             return Some(format!("the variable {name} is ignored: its value is not UTF-8 text"));
@@ -65,12 +65,12 @@ pub(super) fn variable_of(flag: &str) -> String {
     format!("{PREFIX}{}", flag.to_uppercase().replace('-', "_"))
 }
 
-/// `None` if Kubernetes has set the variable, as it sets `ROOMRAFT_PUBLIC_PORT` for a service `roomraft-public`.
+/// Returns `name` unless Kubernetes set that variable, such as `ROOMRAFT_PUBLIC_PORT` for a service `roomraft-public`.
 pub(super) fn unless_service_link(name: &'static str) -> Option<&'static str> {
     (!env::var(name).is_ok_and(|value| is_service_link(name, &value))).then_some(name)
 }
 
-/// The name at the start of a text. What follows may be a password, if the `=` was mistyped.
+/// Returns the leading name only. The rest of `text` may contain a password if the `=` was mistyped.
 pub(super) fn leading_name(text: &str) -> &str {
     text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != '-').next().unwrap_or_default()
 }
@@ -91,7 +91,7 @@ fn unknown(name: &str, value: &str, known: &[String]) -> Option<String> {
     Some(format!("the unknown variable {shown} is ignored: {hint}"))
 }
 
-/// Whether it is one of the variables that Kubernetes sets for each service in a pod's namespace.
+/// Whether `name` is a variable that Kubernetes sets for each service in a pod's namespace.
 fn is_service_link(name: &str, value: &str) -> bool {
     let is_address = ["tcp://", "udp://", "sctp://"].iter().any(|scheme| value.starts_with(scheme));
     let names_port = name.split("_PORT_").skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));

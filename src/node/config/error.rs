@@ -1,4 +1,4 @@
-//! Errors of the configuration, each in one line.
+//! One-line configuration errors.
 
 use std::{fmt::Display, path::Path};
 
@@ -13,12 +13,12 @@ use crate::util::saved_text::flaw;
 pub(crate) struct ConfigError(String);
 
 impl ConfigError {
-    /// From a text that names the flag and the fix itself.
+    /// Wraps a message that already names the flag and the fix.
     pub(crate) fn new(text: &impl ToString) -> Self {
         Self(without_passwords(&text.to_string()))
     }
 
-    /// An error of the flag `--name`, which is also the key `name` of the file.
+    /// Creates an error about the flag `--name` or the equivalent key in the file.
     pub(crate) fn flag(name: &str, problem: impl Display, fix: impl Display) -> Self {
         Self::new(&format!("--{name}: {problem}: {fix}"))
     }
@@ -31,7 +31,8 @@ impl ConfigError {
 
 /// clap's error for a bad command line, in one line.
 pub(crate) fn clap_line(error: &clap::Error) -> String {
-    // clap cuts an unknown flag at its first `=`. That can be in a password, which then has no `@` to recognise it by.
+    // clap truncates an unknown flag at the first `=`, possibly inside a URL's password. Redaction needs the `@` after
+    // the password, so print only the flag's name.
     if error.kind() == ErrorKind::UnknownArgument
         && let Some(ContextValue::String(argument)) = error.get(ContextKind::InvalidArg)
         && argument.starts_with("--")
@@ -68,10 +69,11 @@ fn is_short_flag(error: &clap::Error) -> bool {
     error.kind() == ErrorKind::UnknownArgument && argument.starts_with('-') && !argument.starts_with("--")
 }
 
-/// One line without the credentials of URLs. A typing error can put a URL into any message, and damage its scheme.
+/// Joins `text` into one line and redacts URL passwords. A typo can put a URL into any message,
+/// even without a valid scheme.
 fn without_passwords(text: &str) -> String {
     let hide = |word: &str| {
-        // `[user:password@]host` is advice on the syntax.
+        // Keep the syntax hint `[user:password@]host` intact.
         let (credentials, host) = word.rsplit_once('@').filter(|(_, host)| !host.starts_with(']'))?;
         Some(format!("{}:***@{host}", credentials.split_once(':')?.0))
     };

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::util::saved_text::{flaw::is_invisible, text_file};
 
-/// Reads the file that the flags name, if any, and overrides its values with them.
+/// Merges the `--config` file, if any, with the flags. Flags take precedence.
 pub(super) fn merge_named(flags: NodeArguments) -> Result<NodeArguments, ConfigError> {
     let Some(path) = &flags.config else { return Ok(flags) };
     let text = text_file::read(path).map_err(|problem| ConfigError::flag("config", problem, "name a TOML file"))?;
@@ -30,7 +30,7 @@ pub(super) fn merge(flags: &NodeArguments, path: &Path, text: &str) -> Result<No
     merged.map_err(|error| ConfigError::flag("config", "cannot be combined with the other settings", error))
 }
 
-/// The settings without those of these names, and the names that were among them.
+/// Removes the settings in `names`. Returns the remaining settings and the names that were set.
 pub(super) fn without<'n>(
     given: &NodeArguments,
     names: &[&'n str],
@@ -42,7 +42,7 @@ pub(super) fn without<'n>(
     rest.map_err(|error| ConfigError::new(&format!("the settings cannot be read: {error}")))
 }
 
-/// `toml::from_str` would compile the long code that reads the arguments also for lists, dates and spans.
+/// Avoids `toml::from_str`, which would also instantiate the large deserializer for arrays, dates and spans.
 fn parse(text: &str) -> Result<NodeArguments, toml::de::Error> {
     let entries = DeTable::parse(text)?.into_inner().into_iter().map(|(key, value)| (key.into_inner(), value));
     NodeArguments::deserialize(MapDeserializer::new(entries))
@@ -55,7 +55,7 @@ pub(super) fn given_values(arguments: &NodeArguments) -> serde_json::Result<Map<
     Ok(values)
 }
 
-/// What is wrong in the file, with the line and its key. The rest of the line is not shown: it may hold a password.
+/// Describes a TOML error by line number and key. Omits the value, which may contain a password.
 fn toml_problem(text: &str, error: &toml::de::Error) -> String {
     if let Some((key, _)) = error.message().strip_prefix("unknown field `").and_then(|rest| rest.split_once('`')) {
         return format!("unknown key {key:?}");
@@ -68,7 +68,7 @@ fn toml_problem(text: &str, error: &toml::de::Error) -> String {
     format!("line {}{key}: {}{}", index + 1, error.message(), hint(line))
 }
 
-/// Names what is hard to see in an editor.
+/// Returns a hint for mistakes that are hard to spot, such as invisible characters.
 fn hint(line: &str) -> String {
     let is_unusual = |c: &char| is_invisible(*c) || "\u{a0}“”„‘’–".contains(*c);
     match line.chars().find(is_unusual) {

@@ -1,15 +1,15 @@
-//! What is noticed while the configuration is read, before there is a log.
+//! Collects configuration problems found before logging is initialized.
 
 use super::{Backend, ConfigError, NodeArguments, SettingFlaw, environment::ignored_variables, split};
 use crate::certificate::CertificateFile;
 
-/// What a node reports or refuses when it starts.
+/// Configuration problems that a node reports at startup.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Findings {
     pub(crate) warnings: Vec<String>,
-    /// Warnings, except for those that stop a new node.
+    /// Suspicious settings. Some prevent a new node from starting; the rest are logged as warnings.
     pub(crate) flaws: Vec<SettingFlaw>,
-    /// To watch their expiry.
+    /// Certificates to monitor for expiry.
     pub(crate) redis_certificates: Vec<CertificateFile>,
 }
 
@@ -23,7 +23,8 @@ impl Findings {
         Self { warnings, flaws: SettingFlaw::in_arguments(flags), ..Self::default() }
     }
 
-    /// Checks the values that the file has added, and the tokens. Quotes inside a TOML string may be intended.
+    /// Checks the tokens and the values from the file. File values only cause warnings, since quotes inside a TOML
+    /// string may be intended.
     pub(super) fn check_merged(&mut self, given: &NodeArguments) {
         if given.secret_verbatim != Some(true) {
             self.flaws.extend(SettingFlaw::in_tokens());
@@ -45,7 +46,7 @@ impl Findings {
         is_wanted && has_relay
     }
 
-    /// Adds the findings to an error, which they may have caused.
+    /// Appends the findings to `error` as possible causes.
     pub(super) fn explain(&self, error: &ConfigError) -> ConfigError {
         let notes = self.flaws.iter().map(ToString::to_string).chain(self.warnings.iter().cloned());
         ConfigError::new(&notes.fold(error.to_string(), |line, note| format!("{line}. Note: {note}")))

@@ -1,4 +1,4 @@
-//! Finds the log format in settings that cannot be used otherwise, so that their error can be logged in it.
+//! Extracts the log format from an invalid configuration, so that the error is logged in the requested format.
 
 use std::{
     ffi::OsString,

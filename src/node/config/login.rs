@@ -1,4 +1,4 @@
-//! The part of a node's configuration about the players' login.
+//! Configuration of player authentication.
 
 use std::path::{Path, PathBuf};
 
@@ -19,9 +19,9 @@ pub(crate) struct Login {
 #[derive(Debug, Clone)]
 pub(crate) enum KeySource {
     File(PathBuf, ChangingFiles),
-    /// It can be read only once.
+    /// A pipe, which cannot be reloaded.
     Pipe,
-    /// Nothing is downloaded yet.
+    /// A key set URL. The keys are downloaded later.
     Url(String),
 }
 

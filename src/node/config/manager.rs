@@ -1,4 +1,4 @@
-//! The flags about where players and rooms go.
+//! Parses the flags for redirects and room placement.
 
 use super::{
     ConfigError, NodeArguments,

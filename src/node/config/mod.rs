@@ -1,4 +1,4 @@
-//! The configuration of a node. Flags override variables, then come the TOML file and the defaults.
+//! Node configuration. In order of precedence: flags, environment variables, the TOML file, defaults.
 //!
 //! Each error is a [`ConfigError`]: one line that names the flag or key and how to fix it. This module
 //! reads the TOML file, secrets, keys and Redis's PEM files; it opens no other files and no sockets.
@@ -60,19 +60,19 @@ const HOUR_MS: u64 = 3_600_000;
 /// The checked configuration of a node.
 #[derive(Debug, Clone)]
 pub(crate) struct NodeConfig {
-    /// The server's name, address, capacity and times.
+    /// The server's name, address, capacity, intervals and timeouts.
     pub(crate) manager: ManagerOptions,
     pub(crate) gateway: GatewayConfig,
     /// `None` for the gateway's default.
     pub(crate) rooms_per_address: Option<usize>,
-    /// How players of other servers come into the rooms of this one; `None` if they are redirected.
+    /// Options for relaying players between servers; `None` if players are always redirected.
     pub(crate) relay: Option<RelayOptions>,
     /// Whether other servers watch this process.
     pub(crate) fast_failover: bool,
     pub(crate) ops: SocketAddr,
-    /// Names by which operators may call the listener.
+    /// Host names that the ops listener accepts.
     pub(crate) ops_hosts: Vec<String>,
-    /// How long a stopping node serves on.
+    /// How long the node keeps serving after a stop signal.
     pub(crate) drain_wait: Duration,
     pub(crate) rooms: BTreeMap<RoomType, RelaySpec>,
     pub(crate) backend: Backend,
@@ -81,13 +81,13 @@ pub(crate) struct NodeConfig {
     pub(crate) log_format: LogFormat,
     /// The operators' token, if it is given and not derived from the secret.
     pub(crate) ops_token: Option<String>,
-    /// The key of the game's own backend.
+    /// The key that authenticates the game's backend service.
     pub(crate) backend_key: Option<String>,
-    /// The file of the cluster secret, if it is in one.
+    /// The cluster secret's file and its change detector, if the secret comes from a regular file.
     secret_file: Option<(PathBuf, ChangingFiles)>,
     /// Whether the operator accepts a secret that looks like a mistake.
     pub(crate) secret_verbatim: bool,
-    /// The players' login, unless the game has one of its own.
+    /// JWT authentication of players, used unless the game provides its own.
     pub(crate) login: Option<Login>,
     /// Set under the command `dev`.
     pub(crate) dev: Option<Dev>,
@@ -99,7 +99,7 @@ pub(crate) struct NodeConfig {
 pub(crate) struct Dev {
     /// Added to each round trip of a player.
     pub(crate) latency: Duration,
-    /// The most that is added beyond that.
+    /// Maximum random delay added on top of `latency`.
     pub(crate) jitter: Duration,
 }
 
@@ -108,11 +108,10 @@ pub(crate) struct Dev {
 pub(crate) enum Backend {
     Raft(Box<RaftConfig>, FixedTimeouts),
     Memory(MemoryOptions),
-    /// With the folder that holds the node's id.
+    /// The path is the data directory, which stores the node id.
     Redis(Box<RedisOptions>, PathBuf),
 }
 
-/// The form of the log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LogFormat {
     Text,
@@ -127,8 +126,8 @@ enum Kind {
 }
 
 impl NodeConfig {
-    /// Merges the flags with the file that they name, if any, and checks everything. `seats`: those of the largest room
-    /// of a program with rooms of its own, else 0.
+    /// Merges the flags with the `--config` file, if any, and validates the result. `seats` is the capacity of the
+    /// game's largest room type, or 0 if the program defines no room types.
     pub(crate) fn load(flags: NodeArguments, seats: u32) -> Result<Self, ConfigError> {
         let mut findings = Findings::new(&flags);
         let given = if flags.dev.is_some() { dev::settings(flags, &mut findings.warnings) } else { merged(flags) };
@@ -143,7 +142,8 @@ impl NodeConfig {
         config.map_err(|error| findings.explain(&error))
     }
 
-    /// A game serves the built-in room only if it is named, and where nothing speaks of a cluster, it needs none.
+    /// Applies the defaults for a game: no built-in room without `--room`, and the memory backend
+    /// without cluster settings.
     fn for_game(mut given: NodeArguments, seats: u32, findings: Findings) -> Result<Self, ConfigError> {
         let has_cluster = given.peers.is_some() || given.ca.is_some() || secret::is_given(given.secret_file.as_deref());
         if given.adapter.is_none() && !has_cluster {
@@ -183,8 +183,8 @@ impl NodeConfig {
     }
 
     fn checked(given: &NodeArguments, seats: u32, mut findings: Findings) -> Result<Self, ConfigError> {
-        // Looked at before the secret is read, so that no later change is missed. A pipe can be read only once, and is not
-        // followed.
+        // Start tracking the file before reading the secret, so that no change is missed. Pipes cannot be reread, so
+        // they are not tracked.
         let secret_file = given.secret_file.clone().filter(|path| path.is_file());
         let secret_file = secret_file.map(|path| (path.clone(), ChangingFiles::new([path])));
         let server_id = server_id(given.server_id.as_deref())?;
@@ -236,8 +236,7 @@ impl NodeConfig {
     }
 }
 
-/// Reads a configuration file as the program does, and checks what needs no other file. For tests that feed it with
-/// bytes of any kind.
+/// Fuzzing entry point: parses `bytes` as a configuration file and validates it for the memory backend.
 #[cfg(feature = "internals")]
 pub(crate) fn decode(bytes: &[u8]) -> Option<Vec<u8>> {
     let given =
@@ -248,7 +247,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<Vec<u8>> {
 
 fn merged(flags: NodeArguments) -> Result<NodeArguments, ConfigError> {
     let mut given = file::merge_named(flags)?;
-    // Who names a Redis and nothing else wants it: as clusters of one, the servers would never find each other.
+    // A Redis URL implies `--adapter redis`. Otherwise each server would form its own one-node cluster.
     if given.adapter.is_none() && given.redis_url.iter().flatten().any(RedisUrl::is_given) {
         given.adapter = Some("redis".to_owned());
     }
@@ -294,7 +293,7 @@ fn gateway(given: &NodeArguments) -> Result<GatewayConfig, ConfigError> {
     Ok(config)
 }
 
-/// The memory backend has one server; on redis, servers need a secret to know each other.
+/// Returns `None` on the memory backend (a single server), and on Redis without a secret to authenticate peers.
 fn relay(given: &NodeArguments, backend: &Backend) -> Result<Option<RelayOptions>, ConfigError> {
     let security = match backend {
         Backend::Memory(_) => return Ok(None),

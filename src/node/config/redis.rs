@@ -1,4 +1,4 @@
-//! The part of a node's configuration about Redis.
+//! Configuration of the Redis backend.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ use crate::{
     redis::{RedisOptions, RedisTls, name_problem as redis_name_problem, urls_problem as redis_urls_problem},
 };
 
-/// The longest time that something is kept: about a hundred years.
+/// Maximum TTL: about a hundred years.
 const KEPT_MAX_MS: u64 = 100 * 365 * 24 * HOUR_MS;
 
 /// A URL that may hold a password: not shown by `Debug`.
@@ -23,7 +23,7 @@ const KEPT_MAX_MS: u64 = 100 * 365 * 24 * HOUR_MS;
 pub(crate) struct RedisUrl(String);
 
 impl RedisUrl {
-    /// An empty variable says nothing.
+    /// An empty value counts as unset.
     pub(super) fn is_given(&self) -> bool {
         !self.0.trim().is_empty()
     }
@@ -41,7 +41,7 @@ impl fmt::Debug for RedisUrl {
     }
 }
 
-/// The options of the adapter; the node sets its id later.
+/// Builds the adapter's options. The node id is set later.
 pub(super) fn redis(given: &NodeArguments, findings: &mut Findings) -> Result<RedisOptions, ConfigError> {
     let urls = given.redis_url.iter().flatten().flat_map(|url| url.0.split(',')).map(str::trim);
     let urls: Vec<String> = urls.filter(|url| !url.is_empty()).map(str::to_owned).collect();
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_url_is_not_shown_with_its_password() {
+    fn debug_output_hides_the_url_password() {
         let url = RedisUrl::from("redis://:sesame@127.0.0.1".to_owned());
         let given = NodeArguments { redis_url: Some(vec![url]), ..NodeArguments::default() };
         assert!(!format!("{given:?}").contains("sesame"));

@@ -5,7 +5,7 @@ use clap::{ArgMatches, Args, Command, FromArgMatches};
 use super::{ConfigError, Findings, NodeArguments, SettingFlaw, merged, redis::redis};
 use crate::redis::RedisOptions;
 
-/// The flags that [`redis`] reads besides `--redis-…`, and the file that may hold them all.
+/// Flags without the `--redis-` prefix that [`redis`] also reads, plus `--config`.
 const OTHER_FLAGS: [&str; 5] = ["server_ttl_ms", "room_ttl_ms", "snapshot_ttl_ms", "room_snapshot_bytes_max", "config"];
 
 /// Takes names, variables and help from [`NodeArguments`], so that a node's settings work unchanged.

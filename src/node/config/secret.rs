@@ -19,7 +19,7 @@ const SECRET_VARIABLE: &str = "ROOMRAFT_SECRET";
 const SECRET_FILE_VARIABLE: &str = "ROOMRAFT_SECRET_FILE";
 /// The variable with the operators' token, if it is not derived from the secret.
 const OPS_TOKEN_VARIABLE: &str = "ROOMRAFT_OPS_TOKEN";
-/// The variable with the key by which the game's own backend takes seats for groups.
+/// The variable with the key that authorizes the game's backend service to reserve seats for groups.
 const BACKEND_KEY_VARIABLE: &str = "ROOMRAFT_BACKEND_KEY";
 
 /// The variable that may hold Redis's password itself.
@@ -52,29 +52,27 @@ fn secret_text(path: &Path) -> Result<String, ConfigError> {
     })
 }
 
-/// Whether there is a secret. It is not read: a file may be a pipe, which can be read once.
+/// Whether a secret is configured. Does not read the file, which may be a pipe that can be read only once.
 pub(super) fn is_given(file: Option<&Path>) -> bool {
     file.is_some() || variable(SECRET_VARIABLE).is_some()
 }
 
-/// The key of the game's own backend, from the environment.
 pub(super) fn backend_key() -> Option<String> {
     variable(BACKEND_KEY_VARIABLE).map(|key| key.trim().to_owned())
 }
 
-/// The operators' token from the environment.
 pub(crate) fn ops_token() -> Option<String> {
     variable(OPS_TOKEN_VARIABLE).map(|token| token.trim().to_owned())
 }
 
-/// Whether the command line names the secret's file, and not the environment.
+/// Whether `secret_file` came from the command line rather than the environment.
 pub(crate) fn is_from_command_line(secret_file: Option<&Path>) -> bool {
     secret_file.is_some_and(|file| std::env::var_os(SECRET_FILE_VARIABLE).is_none_or(|named| named != *file))
 }
 
 /// Redis's password from the file, else from the environment, else `None`.
 ///
-/// A flaw is only a warning: Redis may have been given the same text, and otherwise refuses it.
+/// A suspicious password only causes a warning, because Redis may be configured with the same text.
 pub(super) fn redis_password(file: Option<&Path>, warnings: &mut Vec<String>) -> Result<Option<String>, ConfigError> {
     let (source, password, flaw) = match (file, variable(REDIS_PASSWORD_VARIABLE)) {
         (Some(path), _) => {

@@ -1,6 +1,6 @@
-//! Recognises settings that include quotes, a line ending or the like, as env files pass them on.
+//! Detects stray quotes, line endings and similar artifacts of env files in settings.
 //!
-//! Such a value is never cleaned up: it may be the directory, name or token of a running node.
+//! Values are never corrected automatically: a node may already use them as its directory, name or token.
 
 use std::{fmt, path::Path};
 
@@ -24,13 +24,13 @@ const TRIMMED: [&str; 12] = [
     "room",
     "trusted-proxies",
 ];
-/// Variables without a flag that clients must match.
+/// Tokens shared with clients. These settings have an environment variable but no flag.
 const TOKENS: [&str; 2] = ["ops-token", "backend-key"];
 
-/// A setting that was probably not meant as it is read. Does not hold the value, which may be secret.
+/// A probable mistake in a setting. Does not store the value, which may be secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SettingFlaw {
-    /// As a flag, without the dashes in front.
+    /// The flag's name without leading dashes.
     name: String,
     problem: &'static str,
     /// False if the text may be intended, as in `/srv/$DATA`.
@@ -68,7 +68,8 @@ impl SettingFlaw {
         TOKENS.into_iter().filter_map(|name| Self::of(name, &std::env::var(variable_of(name)).ok()?))
     }
 
-    /// Only for settings that are hard to correct later: a node with an empty directory may belong to a running cluster.
+    /// Whether a new node refuses to start with this flaw. Limited to settings that are hard to correct later, because
+    /// the node may be joining a cluster that already uses the value.
     pub(crate) fn stops_new_node(&self, backend: &Backend) -> bool {
         let is_hard_to_change = match self.name.as_str() {
             "data-dir" | "server-id" => true,
@@ -78,7 +79,7 @@ impl SettingFlaw {
         self.is_certain && is_hard_to_change
     }
 
-    /// For a node that uses the value anyway.
+    /// Returns the warning to log when the node uses the value anyway.
     pub(crate) fn warning(&self) -> String {
         let steps = match self.name.as_str() {
             "data-dir" => "stop the node, move the directory to the intended path, then correct the setting",
@@ -93,7 +94,7 @@ impl SettingFlaw {
         format!("{self}. It is used as written. To change it, {steps}")
     }
 
-    /// For a node that does not start with the value.
+    /// Returns the error message for a node that refuses to start.
     pub(crate) fn refusal(&self) -> String {
         let to_keep = if self.is_token() { "set --secret-verbatim true" } else { "move it to the --config file" };
         format!("{self}: give nothing but the value. To use exactly this text, {to_keep}")
@@ -117,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_an_env_file_adds_is_named() {
+    fn env_file_artifacts_are_detected() {
         for (value, cause) in [
             ("\"/data\"", "quotes"),
             ("/data\r", "Windows line ending"),

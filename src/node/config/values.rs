@@ -32,7 +32,7 @@ impl Default for RelaySpec {
 const ROOM_FORM: &str =
     "write NAME=relay[,max_players=4,tick_rate=0,reconnect_grace_ms=10000,auto_dispose=true], such as arena=relay";
 
-/// The room types of all `--room` values.
+/// Parses all `--room` values into room types.
 pub(crate) fn rooms(texts: &[String]) -> Result<BTreeMap<RoomType, RelaySpec>, ConfigError> {
     let mut rooms = BTreeMap::new();
     for text in texts {
@@ -89,8 +89,8 @@ fn room(text: &str) -> Result<(RoomType, RelaySpec), ConfigError> {
     Ok((name, spec))
 }
 
-/// The largest `playerData` with which a room's snapshot still has half of its size for the room itself; `most` if that is
-/// less, and never under 1 KiB.
+/// Returns the `playerData` limit at which a full room's player data fills half a snapshot. The result is capped at
+/// `most`, but is at least 1 KiB.
 pub(crate) fn player_data_share(most: usize, snapshot_bytes_max: usize, seats: u32) -> usize {
     let seats = usize::try_from(seats).unwrap_or(usize::MAX).max(1);
     most.min(snapshot_bytes_max / 2 / seats).max(1024)
@@ -132,12 +132,12 @@ pub(crate) fn choice<T: Copy>(
     })
 }
 
-/// A value whose parser says itself what is wrong.
+/// Parses a value with `FromStr`, and prefixes any error with the flag's name.
 pub(crate) fn parsed<T: FromStr<Err: Display>>(name: &str, given: &str) -> Result<T, ConfigError> {
     T::from_str(given).map_err(|error| ConfigError::new(&format!("--{name}: {error}")))
 }
 
-/// The same, or the default if none was given.
+/// Like [`parsed`], but returns the default if no value was given.
 pub(crate) fn parsed_or_default<T: FromStr<Err: Display> + Default>(
     name: &str,
     given: Option<&str>,
@@ -145,7 +145,7 @@ pub(crate) fn parsed_or_default<T: FromStr<Err: Display> + Default>(
     given.map_or_else(|| Ok(T::default()), |given| parsed(name, given))
 }
 
-/// An address to listen on.
+/// Parses an `IP:PORT` address to listen on.
 pub(crate) fn socket(name: &str, given: Option<&str>, default: SocketAddr) -> Result<SocketAddr, ConfigError> {
     let Some(given) = given else { return Ok(default) };
     given.parse().map_err(|_| {
@@ -154,7 +154,7 @@ pub(crate) fn socket(name: &str, given: Option<&str>, default: SocketAddr) -> Re
     })
 }
 
-/// A host with its port, for others to connect to.
+/// Validates a `HOST:PORT` address to connect to.
 pub(crate) fn host_port(name: &str, given: &str) -> Result<String, ConfigError> {
     let given = given.trim();
     let parts = given.rsplit_once(':').filter(|(host, port)| {
@@ -172,7 +172,7 @@ pub(crate) fn whole_number(text: &str) -> Result<i64, String> {
     text.trim().parse().map_err(|_| "give a whole number".to_owned())
 }
 
-/// Reads a list, which may also be a single text in TOML.
+/// Deserializes a list of strings, or a single string as a list of one.
 pub(crate) fn one_or_many<'de, D, T>(deserializer: D) -> Result<Option<Vec<T>>, D::Error>
 where
     D: Deserializer<'de>,
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_room_type_says_what_is_wrong() {
+    fn room_type_errors_name_the_cause() {
         for (text, word) in [
             ("arena", "no kind"),
             ("=relay", "must not be empty"),

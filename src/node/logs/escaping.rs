@@ -12,7 +12,7 @@ use tracing_subscriber::{
 
 use crate::util::printable;
 
-/// The message and fields of a text line. The colours around them stay.
+/// Escapes the message and fields of a text log line, but not the surrounding colour codes.
 pub(super) struct TextFields;
 
 impl<'writer> FormatFields<'writer> for TextFields {
@@ -23,7 +23,7 @@ impl<'writer> FormatFields<'writer> for TextFields {
     }
 }
 
-/// Standard error, for whole lines.
+/// Writes to standard error with control characters escaped. Each write must consist of whole lines.
 pub(super) struct EscapedStderr;
 
 impl io::Write for EscapedStderr {

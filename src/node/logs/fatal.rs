@@ -15,7 +15,7 @@ use tracing_subscriber::fmt::{
 use super::escaping::EscapedStderr;
 use crate::{node::config::LogFormat, util::printable};
 
-/// Writes an error with the keys of every other JSON line.
+/// Writes an error in the same JSON schema as the other log lines.
 pub(crate) fn log_json_error(message: &str) {
     let mut timestamp = String::new();
     // Writing to a string cannot fail.
@@ -23,9 +23,10 @@ pub(crate) fn log_json_error(message: &str) {
     write(&json!({ "timestamp": timestamp, "level": "ERROR", "fields": { "message": message }, "target": "roomraft::node" }).to_string());
 }
 
-/// Replaces Rust's panic hook, which prints no JSON and escapes nothing. A hook of the program's own stays.
+/// Replaces the default panic hook, which neither prints JSON nor escapes its output. Keeps a custom hook.
 pub(super) fn log_panics(format: LogFormat) {
-    // Taking a hook installs the default one. If equal hooks should compare as different, that one just stays.
+    // `take_hook` installs the default hook, so the second call returns the default. A false mismatch of the pointers
+    // is harmless: the current hook stays.
     let (current, default) = (panic::take_hook(), panic::take_hook());
     let is_default = std::ptr::eq(current.as_ref(), default.as_ref());
     panic::set_hook(if is_default { Box::new(move |panic| log_panic(panic, format)) } else { current });

@@ -1,4 +1,4 @@
-//! Where a node's log lines go.
+//! Logging setup for a node.
 
 mod escaping;
 mod fatal;
@@ -19,8 +19,8 @@ use super::config::{ConfigError, LogFormat, log_filter};
 
 /// Writes logs to standard error, unless the program has set up its own.
 ///
-/// `RUST_LOG` sets the filter. The default is level info for roomraft and warnings for other crates. Of openraft only
-/// errors are shown: it warns of each message that a dead peer does not answer, which roomraft reports itself.
+/// `RUST_LOG` sets the filter. The default is `info` for roomraft, `error` for openraft and `warn` for other crates.
+/// openraft would warn about every message to a dead peer, which roomraft already reports.
 pub(super) fn to_standard_error(format: LogFormat) -> Result<(), ConfigError> {
     let (text, warning) = log_filter();
     let filter: Targets = text.parse().map_err(|error| {
@@ -37,7 +37,7 @@ pub(super) fn to_standard_error(format: LogFormat) -> Result<(), ConfigError> {
         }
         LogFormat::Json => logs.with(lines.json().with_writer(|| EscapedStderr)).try_init(),
     };
-    // It only fails if there is a subscriber already.
+    // `try_init` fails only if a subscriber is already installed.
     if installed.is_ok() {
         fatal::log_panics(format);
     }
@@ -47,8 +47,8 @@ pub(super) fn to_standard_error(format: LogFormat) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// openraft logs an error for each call or heartbeat that meets a stopped node or a new leader. The caller handles that, and
-/// a real failure is logged where it happens.
+/// Matches the errors that openraft logs when a call or heartbeat hits a stopped node or a leader change. Callers
+/// handle these cases, and real failures are logged elsewhere.
 fn is_routine_error(target: &str, level: Level) -> bool {
     const MODULES: [&str; 3] = ["openraft::raft", "openraft::core::heartbeat", "openraft::core::sm::handle"];
     level == Level::ERROR && MODULES.iter().any(|module| target.starts_with(module))
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn calls_that_meet_a_stop_are_routine_and_storage_failures_are_not() {
+    fn filter_hides_shutdown_but_not_storage_errors() {
         for target in ["openraft::raft", "openraft::raft::raft_inner", "openraft::raft::api::management"] {
             assert!(is_routine_error(target, Level::ERROR), "{target}");
         }
