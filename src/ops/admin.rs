@@ -1,4 +1,4 @@
-//! `POST /admin/*`: the operators' actions. Each needs the token and leaves a line in the log.
+//! `POST /admin/*`: operator actions. Each requires the token and writes an audit log line.
 
 use std::{io, net::SocketAddr, time::Duration};
 
@@ -27,15 +27,15 @@ use crate::{
     util::task::spawn_detached,
 };
 
-/// From where a request comes.
+/// The client's socket address.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Caller(pub(super) SocketAddr);
 
-/// What an action needs beside its path.
+/// Query parameters of an action.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub(super) struct Details {
-    /// The room, player or server. In the path, a proxy may change it: nginx merges slashes.
+    /// The room, player or server id. Safer here than in the path, which proxies may alter (nginx merges slashes).
     id: Option<String>,
     to: Option<ServerId>,
     reason: Option<String>,
@@ -83,7 +83,7 @@ pub(super) async fn admin(
         audit.finish(Outcome::Refused(problem.clone()));
         return failure(status, problem);
     }
-    // A task of its own: the action is finished even if the client disconnects.
+    // Spawn a task, so that the action completes even if the client disconnects.
     let work = spawn_detached(async move { respond(act(&state, &audit.action, details).await, audit) });
     work.await.unwrap_or_else(|error| failure(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
 }
@@ -106,7 +106,7 @@ async fn act(state: &OpsState, action: &str, details: Details) -> Result<Reply, 
     let (verb, name) = action.split_once('/').unwrap_or((action, ""));
     let reason = details.reason.unwrap_or_else(|| "ended by an operator".to_owned());
     let own = &state.manager.options().server_id;
-    // Behind a load balancer, the request may reach another server than was meant.
+    // A load balancer may have routed the request to the wrong server.
     if matches!(verb, "drain" | "leave") && !name.is_empty() && name != own.as_str() {
         return Err(conflict(format!("this is server {own}, not {name}: use the ops address of {name}")));
     }
@@ -142,7 +142,7 @@ async fn drain(state: &OpsState) -> Result<Reply, Refused> {
     if report.stayed() > 0 {
         return Ok(drained(&report));
     }
-    // A server that is cut off has nothing to report either, but the cluster knows nothing of its drain.
+    // A partitioned server also reports no remaining rooms, so confirm that the registry has recorded the drain.
     let problem = match state.manager.adapter().server(&state.manager.options().server_id).await {
         Ok(Some(server)) if server.status == ServerStatus::Online => "it still lists this server as online".to_owned(),
         Ok(_) => return Ok(drained(&report)),
@@ -187,7 +187,7 @@ fn ordered(room_id: &RoomId, outcome: Result<(), OrderError>) -> Result<Reply, R
 
 async fn kick(state: &OpsState, name: &str, reason: &str, ban: Duration) -> Result<Reply, Refused> {
     let player_id = player(name)?;
-    // First the ban: otherwise the player could come back in between.
+    // Ban before kicking, so that the player cannot rejoin in between.
     if !ban.is_zero() {
         state.manager.ban(&player_id, ban).await.map_err(|error| backend(&error))?;
     }

@@ -1,4 +1,4 @@
-//! The log line of an operator's request: who ordered what, and what came of it.
+//! Audit log of operator requests: the client, the action and its outcome.
 
 use std::io;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::{Stream, stream::poll_fn};
 use tokio::sync::mpsc;
 
-/// Logs one line when it is dropped, so that an interrupted action leaves one too.
+/// Writes its log line on drop, so that interrupted actions are logged too.
 #[derive(Debug)]
 pub(super) struct Audit {
     pub(super) from: String,
@@ -23,7 +23,7 @@ pub(super) enum Outcome {
     Interrupted,
     Refused(String),
     Failed(String),
-    /// With the result, if the action can have several.
+    /// The action succeeded, with optional details of the result.
     Done(Option<String>),
 }
 
@@ -32,7 +32,7 @@ impl Audit {
         self.outcome = outcome;
     }
 
-    /// Passes a download on, which counts as done only after its last piece.
+    /// Wraps a download stream, and logs the outcome when the stream ends or fails.
     pub(super) fn follow(self, mut pieces: mpsc::Receiver<io::Result<Bytes>>) -> impl Stream<Item = io::Result<Bytes>> {
         let mut audit = Some(self);
         poll_fn(move |context| {

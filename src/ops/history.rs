@@ -1,6 +1,6 @@
-//! The last quarter of an hour of this server in figures, for the charts of the operators' page.
+//! Keeps the last 15 minutes of this server's metrics, for the charts on the operator page.
 //!
-//! They are taken from the same text that `/metrics` gives, so that both always agree.
+//! Samples are parsed from the `/metrics` output, so the two always agree.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -12,24 +12,24 @@ use crate::clock::Clock;
 
 /// Time between two samples.
 const PERIOD: Duration = Duration::from_secs(5);
-/// A quarter of an hour.
+/// Enough samples for 15 minutes.
 const SAMPLES_MAX: usize = 180;
 
-/// The figures of one period.
+/// The metrics of one sampling period.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Sample {
-    /// When it ended, in milliseconds since 1970.
+    /// End of the period, as a Unix timestamp in milliseconds.
     at: u64,
-    /// Players connected to this server at that time.
+    /// Players connected to this server at the end of the period.
     connections: f64,
-    /// Players who got into a room, each second.
+    /// Joins per second.
     joins: f64,
-    /// How long that took them on average, in milliseconds; 0 if there were none.
+    /// Mean join latency in milliseconds; 0 if there were no joins.
     join_ms: f64,
-    /// Messages from players, each second.
+    /// Messages received from players per second.
     messages: f64,
-    /// How long the registry took on average to accept a change, in milliseconds; 0 if there were none.
+    /// Mean registry commit latency in milliseconds; 0 if there were no commits.
     commit_ms: f64,
 }
 
@@ -109,14 +109,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_metric_is_summed_over_its_labels_and_not_taken_for_another_one() {
+    fn metric_lookup_matches_exact_name_and_sums_labels() {
         let text = "# TYPE a counter\na{way=\"x y\"} 2\na{way=\"z\"} 3.5\na_total 9\n";
         let found = ["a", "a_total", "b"].map(|name| value(text, name).to_string());
         assert_eq!(found, ["5.5", "9", "0"]);
     }
 
     #[test]
-    fn a_sample_has_what_came_in_its_period() {
+    fn sample_computes_rates_from_counter_deltas() {
         let before = Sums { joins: 10.0, join_seconds: 1.0, messages: 100.0, ..Sums::default() };
         let now = Sums { joins: 20.0, join_seconds: 1.05, messages: 150.0, ..before };
         let sample = sample(7, 3.0, before, now);

@@ -1,7 +1,7 @@
-//! By which names the listener may be called.
+//! Validates the `Host` header to prevent DNS rebinding.
 //!
-//! A web page can have its own name point to an operator's machine and then read what the listener answers (DNS
-//! rebinding). The browser names the page's host in the request, so that such a request can be refused.
+//! A malicious web page can point its host name at an operator's machine and read the listener's responses. Such
+//! requests carry the page's name in `Host`, so unknown names are rejected.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -27,11 +27,12 @@ pub(super) async fn check(State(names): State<Arc<[String]>>, request: Request, 
     }
 }
 
-/// The host that the request names, unless it is an address, localhost or one of `names`. Browsers always name one.
+/// Returns the `Host` header if it must be rejected. IP addresses, localhost and `names` are allowed. So is a missing
+/// header, since browsers always send one.
 fn refused(headers: &HeaderMap, names: &[String]) -> Option<String> {
     let given = String::from_utf8_lossy(headers.get(header::HOST)?.as_bytes()).to_ascii_lowercase();
     let (host, port) = given.rsplit_once(':').unwrap_or((&given, ""));
-    // An IPv6 address has colons of its own.
+    // In an IPv6 address without a port, the last colon is part of the address.
     let host = if port.ends_with(']') { &given } else { host };
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     let known = bare.parse::<IpAddr>().is_ok()

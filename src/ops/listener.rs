@@ -25,13 +25,13 @@ use crate::util::{
     task::{boxed, spawn},
 };
 
-/// The time limit for the head of a request, and for an idle connection.
+/// Timeout for reading request headers. Also acts as the idle timeout.
 const HEAD_TIME: Duration = Duration::from_secs(10);
-/// The largest body of a request.
+/// Maximum size of a request body.
 const BODY_BYTES_MAX: usize = 64 * 1024;
-/// The largest head of a request. A single sign-on proxy forwards many kilobytes of cookies and tokens.
+/// Maximum size of the request headers. Single sign-on proxies forward many kilobytes of cookies and tokens.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
-/// How long a stopping listener waits for unfinished answers.
+/// How long shutdown waits for in-flight responses.
 const STOP_TIME: Duration = Duration::from_secs(1);
 
 /// The operators' listener, bound to its address.
@@ -49,7 +49,7 @@ impl OpsListener {
         Ok(Self { socket: TcpListener::bind(address).await? })
     }
 
-    /// The address on which it listens.
+    /// Returns the local address of the listener.
     ///
     /// # Errors
     /// If the socket is broken.
@@ -57,7 +57,7 @@ impl OpsListener {
         self.socket.local_addr()
     }
 
-    /// Answers requests until `stop`, then finishes the open answers, for 1 s at most.
+    /// Serves requests until `stop` is cancelled, then waits up to 1 s for in-flight responses.
     pub async fn serve(self, state: OpsState, stop: CancellationToken) {
         let (journal, history) = (Arc::new(Journal::default()), Arc::new(History::default()));
         let _work = [
@@ -69,7 +69,7 @@ impl OpsListener {
         self.serve_router(router(state, journal, history), Shares::of_this_process().operators, stop).await;
     }
 
-    /// For one connection more than `connections_max`, the one is ended that has waited longest for a request.
+    /// Serves `router`. At `connections_max`, a new connection evicts the one that has been idle longest.
     async fn serve_router(self, router: Router, connections_max: usize, stop: CancellationToken) {
         let service = router.layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX));
         let (connections, resting) = (Arc::new(Semaphore::new(connections_max)), Arc::new(Resting::default()));
@@ -85,14 +85,14 @@ impl OpsListener {
                         let connection = answer(stream, service, stop.clone());
                         tasks.spawn(boxed(async move {
                             tokio::select! {
-                                // An answer that is ready is written first.
+                                // Write a finished response before checking for eviction.
                                 biased;
                                 () = connection => {}
                                 () = visit.ended() => {}
                             }
                             drop(permit);
                         }));
-                        // Its request is read before further connections can take its place.
+                        // Let the new task read its request before later connections can evict it as idle.
                         tokio::task::yield_now().await;
                     }
                     Err(error) => pause_after(&error, "the ops listener").await,
@@ -104,12 +104,12 @@ impl OpsListener {
             () = accept => {}
         }
         tasks.close();
-        // Answers that are not written by then are lost; nothing depends on them.
+        // Abandon responses that are unfinished at the timeout. Nothing depends on them.
         let _ = tokio::time::timeout(STOP_TIME, tasks.wait()).await;
     }
 }
 
-/// A place for one more connection. If all are in the middle of a request, the first that finishes gives up its own.
+/// Acquires a connection permit, evicting an idle connection if needed. If all are busy, evicts the first to go idle.
 async fn make_room(connections: &Arc<Semaphore>, resting: &Resting) -> Result<OwnedSemaphorePermit, AcquireError> {
     if connections.available_permits() == 0 {
         tokio::select! {
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn idle_connections_keep_no_probe_out() {
+    async fn idle_connections_do_not_block_health_probes() {
         let (address, _stop) = service().await;
         let mut idle = Vec::new();
         for _ in 0..CONNECTIONS_MAX + 40 {
@@ -192,14 +192,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn connections_that_were_all_busy_when_a_probe_came_do_not_keep_it_out() {
+    async fn probe_is_served_once_a_busy_connection_finishes() {
         let (address, _stop) = service().await;
         let mut busy = Vec::new();
         for _ in 0..CONNECTIONS_MAX {
             let mut stream = TcpStream::connect(address).await.unwrap();
             let head = b"POST / HTTP/1.1\r\nhost: x\r\nexpect: 100-continue\r\ncontent-length: 1\r\n\r\n";
             stream.write_all(head).await.unwrap();
-            // The server asks for the body.
+            // Wait for `100 Continue`, which shows that the handler is running.
             stream.read_u8().await.unwrap();
             busy.push(stream);
         }
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn heads_and_bodies_have_a_limit() {
+    async fn oversized_headers_and_bodies_are_rejected() {
         let (address, _stop) = service().await;
         let head = format!("GET / HTTP/1.1\r\nhost: x\r\nlong: {}\r\n\r\n", "x".repeat(2 * HEAD_BYTES_MAX));
         assert!(exchange(address, head.as_bytes()).await.starts_with("HTTP/1.1 431"));

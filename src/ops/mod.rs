@@ -2,9 +2,9 @@
 //!
 //! The guide lists the [routes and metrics](crate::guide::monitoring).
 //!
-//! It reads the registry through the adapter, locally, and gets the state of the process from a
-//! [`NodeView`]. It decides nothing: a [`NodeControl`] executes the actions under `/admin/`. It answers
-//! only requests for an IP address or a configured host name.
+//! The listener reads the registry with local consistency, gets the process's state from a [`NodeView`], and delegates
+//! node actions under `/admin/` to a [`NodeControl`]. It only serves requests addressed to an IP address, localhost or
+//! a configured host name.
 
 mod admin;
 mod audit;
@@ -44,18 +44,18 @@ pub use token::OpsToken;
 use self::{history::History, journal::Journal};
 use crate::room::{DistributedRoomManager, DrainReport};
 
-/// The time limit for the answer to a `GET`, and for the body of a request. Actions under `/admin/` have no limit.
+/// Timeout for handling a `GET` and for reading a request body. Actions under `/admin/` have no timeout.
 const ANSWER_TIME: Duration = Duration::from_secs(10);
 
-/// What the registry does not know about this node.
+/// Provides the node's local state, which is not in the registry.
 #[async_trait]
 pub trait NodeView: Send + Sync + 'static {
     /// The node's state in its cluster, without waiting for the network.
     async fn cluster(&self) -> ClusterStatus;
-    /// Whether players can be sent here; the error says why not, for people.
+    /// Checks whether this node can accept players. The error is a human-readable reason.
     async fn readiness(&self) -> Result<(), String>;
 
-    /// A misconfiguration that `/readyz` names whether or not the node is ready. It may change with any release.
+    /// Returns a configuration warning that `/readyz` always includes. This method may change in any release.
     #[doc(hidden)]
     fn configuration_warning(&self) -> Option<String> {
         None
@@ -71,22 +71,22 @@ pub trait NodeView: Send + Sync + 'static {
 pub trait NodeControl: Send + Sync + 'static {
     /// Accepts no more players and moves every room to other servers. The node keeps running, without rooms.
     async fn drain(&self) -> DrainReport;
-    /// Drains the node, removes it from its cluster forever, and ends the process soon after.
+    /// Drains the node and permanently removes it from its cluster. The process exits shortly after.
     ///
     /// # Errors
-    /// Why the node is still a member, for people; the call may be repeated.
+    /// A human-readable reason why the node is still a member. The call can be retried.
     async fn leave(&self) -> Result<DrainReport, String>;
-    /// Copies all that the cluster knows, in pieces; the copy is of no use if an error is among them.
+    /// Streams a backup of the cluster's state in chunks. The backup is invalid if any item is an error.
     ///
     /// # Errors
-    /// Why there is none, for people.
+    /// A human-readable reason why the backup could not be started.
     async fn backup(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, String>;
 }
 
-/// What the listener needs to answer requests.
+/// State shared by the listener's request handlers.
 #[derive(Clone)]
 pub struct OpsState {
-    /// This server's rooms, and the way to the registry.
+    /// The room manager, which provides access to this server's rooms and to the registry.
     pub manager: DistributedRoomManager,
     /// The state of the node.
     pub node: Arc<dyn NodeView>,
@@ -94,9 +94,9 @@ pub struct OpsState {
     pub control: Arc<dyn NodeControl>,
     /// The token that `POST /admin/*` requires; without one, every such request is refused.
     pub token: Option<OpsToken>,
-    /// The key by which the game's own backend takes seats for groups; without one, only operators can.
+    /// The key that authorizes the game's backend service to reserve seats for groups. If `None`, only operators can.
     pub backend_key: Option<OpsToken>,
-    /// Names by which the listener may be called, besides addresses and `localhost`.
+    /// Host names that the listener accepts, besides IP addresses and `localhost`.
     pub hosts: Vec<String>,
 }
 
@@ -140,7 +140,7 @@ async fn readiness(State(state): State<OpsState>) -> Response {
     (status, Json(body)).into_response()
 }
 
-/// The error answer of every path: `{"error": …}`.
+/// Builds the error response used by all routes: `{"error": …}`.
 fn failure(status: StatusCode, error: impl Into<String>) -> Response {
     (status, Json(json!({ "error": error.into() }))).into_response()
 }

@@ -1,6 +1,6 @@
-//! `GET /`: the operators' page, three files that ask this listener for all that they show.
+//! `GET /`: the operator page. Its three static files fetch all data from this listener.
 //!
-//! Programs that do not ask for HTML get the list of paths.
+//! Clients that do not request HTML get a list of the routes.
 
 use axum::{
     extract::State,
@@ -10,7 +10,7 @@ use axum::{
 
 use super::OpsState;
 
-/// The page may load and ask nothing but this listener, and no other page may show it inside of itself.
+/// Content security policy: allows only same-origin resources and requests, and forbids framing.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 

@@ -1,4 +1,4 @@
-//! `POST /roomraft/reserve`: seats for a group, for the game's own backend.
+//! `POST /roomraft/reserve`: lets the game's backend service reserve seats for a group.
 
 use axum::{
     Json,
@@ -20,7 +20,7 @@ use crate::{
     room::{GroupRequest, JoinError},
 };
 
-/// The field of the body that a [`GroupRequest`] does not have.
+/// The body's `preferences` field, which is not part of [`GroupRequest`].
 #[derive(Deserialize)]
 struct Near {
     preferences: Option<Vec<Preferences>>,
@@ -28,14 +28,14 @@ struct Near {
 
 pub(super) async fn reserve(State(state): State<OpsState>, request: Request) -> Response {
     let headers = request.headers();
-    // Operators may do this too.
+    // Accept either the backend key or the operator token.
     if authorize(state.backend_key.as_ref(), headers).is_err()
         && let Err((status, problem)) = authorize_operator(&state, headers)
     {
         ::metrics::counter!("roomraft_ops_refused_total").increment(1);
         return failure(status, format!("{problem}: name that or ROOMRAFT_BACKEND_KEY"));
     }
-    // A stranger's body is never waited for, and nobody's for ever.
+    // Read the body only after authorization, and with a timeout.
     let (request, preferences) = match timeout(ANSWER_TIME, read_body(request)).await {
         Ok(Ok(request)) => request,
         Ok(Err(problem)) => return failure(StatusCode::BAD_REQUEST, problem),
@@ -56,7 +56,7 @@ pub(super) async fn reserve(State(state): State<OpsState>, request: Request) -> 
 }
 
 async fn read_body(request: Request) -> Result<(GroupRequest, Vec<Preferences>), String> {
-    // Foreign web pages can send other content types without a preflight request.
+    // Require JSON to prevent CSRF: other sites can send form content types without a CORS preflight.
     let content_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
     if !content_type.is_some_and(|name| name.trim().to_ascii_lowercase().ends_with("json")) {
         return Err("the request needs `Content-Type: application/json`".to_owned());

@@ -1,4 +1,4 @@
-//! Makes room for new connections: the one that has waited longest without a request is ended for them.
+//! Tracks idle connections, so that the one idle longest can be evicted for a new connection.
 
 use std::{
     collections::VecDeque,
@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-/// The connections for which nothing is being worked out, the one that rests longest first.
+/// Connections without a request in progress, ordered from longest idle to shortest.
 #[derive(Debug, Default)]
 pub(super) struct Resting {
     connections: Mutex<VecDeque<(u64, CancellationToken)>>,
@@ -25,7 +25,7 @@ pub(super) struct Resting {
     one_rests: Notify,
 }
 
-/// One connection, until it is dropped.
+/// Tracks one connection. Unregisters it on drop.
 #[derive(Debug)]
 pub(super) struct Visit {
     resting: Arc<Resting>,
@@ -34,7 +34,7 @@ pub(super) struct Visit {
 }
 
 impl Resting {
-    /// A new connection; it rests until its first request.
+    /// Registers a new connection, which is idle until its first request.
     pub(super) fn enter(self: &Arc<Self>) -> Arc<Visit> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let visit = Visit { resting: Arc::clone(self), number, ended: CancellationToken::new() };
@@ -42,7 +42,7 @@ impl Resting {
         Arc::new(visit)
     }
 
-    /// Ends the connection that rests longest, as soon as any does.
+    /// Evicts the connection that has been idle longest. Waits if none is idle.
     pub(super) async fn end_one(&self) {
         loop {
             let longest = self.connections.lock().pop_front();
@@ -55,7 +55,7 @@ impl Resting {
 }
 
 impl Visit {
-    /// Returns once the connection must make room for another one.
+    /// Completes when the connection is evicted.
     pub(super) async fn ended(&self) {
         self.ended.cancelled().await;
     }
@@ -76,7 +76,8 @@ impl Drop for Visit {
     }
 }
 
-/// A request is worked out to its end. After that the connection rests again, even while its answer is not read.
+/// Middleware that marks the connection busy while a handler runs. Afterwards the connection is idle, even if the
+/// client has not read the response.
 pub(super) async fn work(State(visit): State<Arc<Visit>>, request: Request, next: Next) -> Response {
     visit.work();
     let response = next.run(request).await;

@@ -25,13 +25,13 @@ const READ_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// It decides the order of commands.
+    /// The node orders and replicates commands.
     Leader,
-    /// It follows the leader and votes.
+    /// The node replicates the leader's log and votes.
     Follower,
-    /// It follows the leader without a vote.
+    /// The node replicates the leader's log but does not vote.
     Learner,
-    /// It asks for votes.
+    /// The node is requesting votes in an election.
     Candidate,
     /// There is no Raft cluster.
     #[default]
@@ -41,17 +41,17 @@ pub enum Role {
 /// A member of the cluster as this node knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct MemberStatus {
-    /// Its Raft id, as text, because it can be too large for a JSON number.
+    /// The member's Raft id. A string, because it can be too large for a JSON number.
     pub node_id: String,
-    /// The server that it runs.
+    /// The member's server id.
     pub server_id: Option<ServerId>,
     /// The address that other nodes connect to.
     pub addr: String,
-    /// Whether it votes.
+    /// Whether the member is a voter.
     pub voter: bool,
-    /// Whether this node's connection to it works.
+    /// Whether this node can reach the member.
     pub reachable: bool,
-    /// How many log entries it is behind; only the leader knows.
+    /// Replication lag in log entries. Only known on the leader.
     pub lag: Option<u64>,
 }
 
@@ -64,7 +64,7 @@ pub struct ClusterStatus {
     pub node_id: Option<String>,
     /// This node's role.
     pub role: Role,
-    /// Its term.
+    /// The current Raft term.
     pub term: u64,
     /// The leader's server; `None` without a quorum.
     pub leader: Option<ServerId>,
@@ -72,16 +72,16 @@ pub struct ClusterStatus {
     pub quorum: bool,
     /// The log index that was applied last.
     pub last_applied: u64,
-    /// Every member.
+    /// All members of the cluster.
     pub members: Vec<MemberStatus>,
-    /// How long the thread of consensus has worked since the start of the node.
+    /// Total busy time of the consensus thread since the node started.
     #[serde(skip)]
     pub busy: Duration,
 }
 
 impl ClusterStatus {
-    /// How many more voters may be lost before nothing can be changed any more; `None` without the raft backend, and before
-    /// the cluster has formed.
+    /// Returns how many more voters can fail without losing the quorum. `None` without the Raft
+    /// backend, or before the cluster has formed.
     pub fn spare_voters(&self) -> Option<usize> {
         let voters = self.members.iter().filter(|member| member.voter);
         let (all, living) =
@@ -100,7 +100,7 @@ struct Count {
 #[derive(Debug, Serialize)]
 struct Status {
     version: &'static str,
-    /// The newest one that this program reads and writes.
+    /// The newest data format that this binary supports.
     data_format: u32,
     adapter: &'static str,
     /// Whether the node was started with `dev`.
@@ -109,24 +109,23 @@ struct Status {
     server_id: ServerId,
     #[serde(flatten)]
     cluster: ClusterStatus,
-    /// How many more voters may be lost before nothing can be changed any more.
+    /// How many more voters can fail without losing the quorum.
     spare_voters: Option<usize>,
     servers: Vec<ServerRegistration>,
     rooms: Count,
     /// Rooms that several servers could not restore.
     failed_rooms: u64,
     players: Players,
-    /// Why the servers and counts are empty, if the registry could not be read.
+    /// Set if the registry could not be read. The server list and the counts are then empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     registry_error: Option<String>,
 }
 
-/// The players' count.
 #[derive(Debug, Serialize)]
 struct Players {
     #[serde(flatten)]
     count: Count,
-    /// Those of this gateway that are in rooms of other servers.
+    /// Players that this gateway relays to rooms on other servers.
     relayed: usize,
 }
 

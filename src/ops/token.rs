@@ -1,4 +1,4 @@
-//! The operators' token, and who may act with it.
+//! The operator token and the authorization of requests.
 
 use std::sync::Arc;
 
@@ -8,32 +8,32 @@ use sha2::{Digest, Sha256};
 
 use super::OpsState;
 
-/// Carries the token where a proxy needs `Authorization` for its own password.
+/// Alternative header for the token, for use behind a proxy that needs `Authorization` for its own login.
 const TOKEN_HEADER: &str = "x-roomraft-token";
 const FROM_ANOTHER_PAGE: (StatusCode, &str) = (StatusCode::FORBIDDEN, "requests from other web pages are refused");
 
-/// The token of requests that change something, sent as `Authorization: Bearer …`; kept as a hash, never printed. Clones
-/// share it: it can be replaced while the listener runs.
+/// The token that authorizes mutating requests, sent as `Authorization: Bearer …`. Stored as a hash and never printed.
+/// Clones share their state, so the token can be replaced while the listener runs.
 #[derive(Clone)]
 pub struct OpsToken(Arc<RwLock<Vec<[u8; 32]>>>);
 
 impl OpsToken {
-    /// The token with this text.
+    /// Creates a token that accepts `text`.
     pub fn new(text: &str) -> Self {
         Self::any_of(&[text])
     }
 
-    /// Any of these texts: during a change of the secret there are two.
+    /// Creates a token that accepts any of `texts`, such as the old and new value during a secret rotation.
     pub fn any_of(texts: &[impl AsRef<str>]) -> Self {
         Self(Arc::new(RwLock::new(hashes(texts))))
     }
 
-    /// From now on only these texts are accepted.
+    /// Replaces the accepted values in this token and all its clones.
     pub fn replace(&self, texts: &[impl AsRef<str>]) {
         *self.0.write() = hashes(texts);
     }
 
-    /// Compares in constant time, so that the time does not show where the texts differ.
+    /// Compares in constant time to prevent timing attacks.
     fn is(&self, text: &str) -> bool {
         let given = hash(text);
         let differs = |ours: &[u8; 32]| ours.iter().zip(given).fold(0, |found, (ours, theirs)| found | (ours ^ theirs));
@@ -55,7 +55,8 @@ impl std::fmt::Debug for OpsToken {
     }
 }
 
-/// Under `dev` no token is needed. Then only the browser's headers keep other pages out, so no proxy may change them.
+/// Authorizes an operator request. `dev` requires no token, so its cross-origin check is stricter and does not tolerate
+/// proxies that rewrite headers.
 pub(super) fn authorize_operator(state: &OpsState, headers: &HeaderMap) -> Result<(), (StatusCode, &'static str)> {
     if !state.manager.is_dev() {
         return authorize(state.token.as_ref(), headers);
@@ -73,20 +74,21 @@ pub(super) fn authorize(token: Option<&OpsToken>, headers: &HeaderMap) -> Result
     };
     let text = |name: &str| str::from_utf8(headers.get(name)?.as_bytes()).ok();
     let (own, bearer) = (text(TOKEN_HEADER), text("authorization").and_then(|value| value.strip_prefix("Bearer ")));
-    // Either will do: a login proxy may add the token itself.
+    // Accept the token in either header, since a login proxy may add it.
     if own.into_iter().chain(bearer).any(|given| token.is(given.trim())) {
         return Ok(());
     }
-    // A browser would take 401 for a refusal of the proxy's password.
+    // Send 403 to the operator page: on a 401 the browser would assume that the proxy rejected its password.
     let status = if own.is_some() { StatusCode::FORBIDDEN } else { StatusCode::UNAUTHORIZED };
     Err((status, "the operators' token is missing or wrong"))
 }
 
-/// Only this listener's own page may act for an operator. Proxies rewrite `Host`, so that comparison alone cannot decide.
+/// Detects cross-origin browser requests. Comparing `Origin` with `Host` is not enough, because proxies rewrite `Host`.
 fn is_from_another_page(headers: &HeaderMap) -> bool {
     let is_same_origin = match headers.get("sec-fetch-site") {
         Some(site) => site == "same-origin",
-        // Browsers omit it over plain HTTP. Another page needs a CORS preflight for this header, and none is granted.
+        // Browsers omit `Sec-Fetch-Site` over plain HTTP. The token header then proves the origin, because sending it
+        // cross-origin needs a CORS preflight, which is never granted.
         None => headers.contains_key(TOKEN_HEADER),
     };
     !is_same_origin && origin_differs_from_host(headers)
@@ -95,7 +97,7 @@ fn is_from_another_page(headers: &HeaderMap) -> bool {
 fn origin_differs_from_host(headers: &HeaderMap) -> bool {
     let Some(origin) = headers.get(header::ORIGIN) else { return false };
     let Some(host) = headers.get(header::HOST) else { return true };
-    // A proxy may serve it by HTTPS.
+    // Accept both schemes, since a proxy may terminate TLS.
     let page = [&b"http://"[..], b"https://"].into_iter().find_map(|scheme| origin.as_bytes().strip_prefix(scheme));
     page.is_none_or(|page| !page.eq_ignore_ascii_case(host.as_bytes()))
 }
@@ -110,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_token_opens_the_door_and_never_to_another_web_page() {
+    fn authorization_requires_token_and_same_origin() {
         let token = OpsToken::new("right");
         let bearer = |text| (header::AUTHORIZATION, text);
         assert_eq!(status(Some(&token), &[bearer("Bearer right")]), None);
@@ -131,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_works_behind_a_proxy_that_rewrites_the_host_and_has_a_password() {
+    fn token_header_works_behind_an_auth_proxy() {
         let proxied = |given, site: Option<&'static str>| {
             let mut headers = vec![
                 (header::HOST, "127.0.0.1:9400"),
@@ -150,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn during_a_change_of_the_secret_two_texts_are_accepted() {
+    fn both_tokens_are_accepted_during_rotation() {
         let token = OpsToken::any_of(&["new", "old"]);
         let clone = token.clone();
         assert!(clone.is("old") && clone.is("new"));
