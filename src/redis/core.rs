@@ -1,7 +1,7 @@
-//! Calls the scripts in Redis, and gives them the data that they lack.
+//! Calls the Lua scripts in Redis and supplies data that they need from other slots.
 //!
-//! A shard's script sees its own slot only. If it needs more, it changes nothing and replies with what it lacks: a copy
-//! of a server's record, or how many rooms a server has in other shards. The handle fetches that and calls it again.
+//! A shard's script can only access its own slot. If it needs a server's record or its room count in other shards, the
+//! script changes nothing and reports what is missing. The adapter fetches that data and calls the script again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +28,7 @@ use crate::{
     registry::Rejection,
 };
 
-/// A handle's calls to Redis; its subscriptions are in [`Bus`](super::events::Bus).
+/// The request side of a Redis adapter. Subscriptions are in [`Bus`](super::events::Bus).
 pub(super) struct Core {
     pub(super) options: RedisOptions,
     pub(super) link: Mutex<Option<Link>>,
@@ -37,11 +37,11 @@ pub(super) struct Core {
     pub(super) census: Mutex<Census>,
     pub(super) cache: ServerCache,
     pub(super) directory: Directory,
-    /// The servers that were registered through this handle.
+    /// The servers that were registered through this adapter.
     pub(super) own_servers: Mutex<BTreeMap<ServerId, Epoch>>,
-    /// Their types of named rooms.
+    /// The named room types served by `own_servers`.
     pub(super) named_types: Mutex<BTreeSet<RoomType>>,
-    /// The shards that have said that a sleeping room has a timer which is due.
+    /// Shards that reported a sleeping room with a due timer.
     pub(super) due_shards: Mutex<BTreeSet<ShardName>>,
 }
 
@@ -75,7 +75,7 @@ impl Core {
         *self.census.lock()
     }
 
-    /// Reads the census that comes next in a reply of the servers' script.
+    /// Updates the census from the next element of the servers script's reply.
     pub(super) fn note_census(&self, answer: &mut Answer) -> AdapterResult<()> {
         let mut reported = answer.list()?;
         let mut census = self.census.lock();
@@ -138,15 +138,14 @@ impl Core {
         self.shard_step(script, shard, &mut call, &[]).await?.done("a shard's script")
     }
 
-    /// Whether a server has ever had rooms in this shard, or could have had some.
+    /// Whether any server has ever been registered for this shard.
     async fn is_served(&self, shard: &ShardName) -> AdapterResult<bool> {
         let mut ask = redis::cmd("SISMEMBER");
         ask.arg(format!("{}shards", servers_base(&self.options.prefix))).arg(shard.as_str());
         Ok(self.link()?.query(&ask).await? == redis::Value::Int(1))
     }
 
-    /// Calls a script of one shard; `None` if no room of the shard fits. The data that the script lacked is in `call`
-    /// afterwards.
+    /// Calls a shard's script, adding missing data to `call` and retrying as needed. Returns `None` if no room matches.
     pub(super) async fn shard_call_maybe(
         &self,
         script: &Script,
@@ -160,7 +159,8 @@ impl Core {
             match self.shard_step(script, shard, call, extra).await? {
                 Outcome::Done(answer) => return Ok(Some(answer)),
                 Outcome::Nothing => return Ok(None),
-                // Players may ask for any name, and a shard that has got a copy is kept for ever.
+                // Do not create a shard for an unserved type: players can request any name, and
+                // shards are never deleted.
                 Outcome::Stale(_) if call.contains_key("hold_ms") && !self.is_served(shard).await? => return Ok(None),
                 Outcome::Stale(server_id) => {
                     let again = fetched.contains(&server_id);
@@ -202,8 +202,7 @@ impl Core {
         self.shard_call(script, &shard, call, extra).await
     }
 
-    /// Copies a server's record into a shard that lacks it. If calling the script again cannot help, it fails with the
-    /// reason.
+    /// Copies a server's record into a shard that lacks it. Fails if retrying the script would not help.
     async fn fetch_copy(&self, shard: &ShardName, call: &Arguments, server_id: &str, again: bool) -> AdapterResult<()> {
         let server_id = ServerId::new(server_id)?;
         let unknown = || AdapterError::from(Rejection::ServerUnknown(server_id.clone()));

@@ -1,19 +1,19 @@
 //! The names of shards, and the prefixes of keys in Redis.
 //!
 //! All keys of one shard have the same hash tag, so they are in one slot of a cluster. A generated room id contains the
-//! name of its shard: `arena__0-hk3j2k4l5m` is in `arena#0`. For a room id that a server chose, a separate key holds the
-//! name of the shard.
+//! name of its shard: `arena__0-hk3j2k4l5m` is in `arena#0`. For a room id that a server chose, a separate key holds
+//! the name of the shard.
 //!
-//! Handles of format 5 generate `arena#0-hk3j2k4l5m`, which needs escaping in URLs, and take the other form for a chosen
-//! id. While a fleet has such a handle, all generate that form.
+//! Format 5 adapters generate `arena#0-hk3j2k4l5m`, which needs escaping in URLs, and mistake the `__` form for a
+//! chosen id. While the fleet has such an adapter, all adapters generate the `#` form.
 
 use std::{fmt, ops::RangeInclusive};
 
 use crate::model::{RoomId, RoomType, ServerId};
 
-/// How many bytes of a room type are in a shard's name at most: with the number and a room's 11 digits it fits an id.
+/// Maximum bytes of the room type in a shard name. Leaves space in a room id for the shard number and 11 digits.
 const TYPE_BYTES_MAX: usize = 100;
-/// The length of a room's number in a generated id. It keeps chosen ids from being mistaken for generated ones.
+/// Length of the room number in a generated id. Checked so that chosen ids are not mistaken for generated ones.
 pub(super) const NUMBER_LENGTH: RangeInclusive<usize> = 10..=11;
 
 /// One shard of a room type, such as `arena#0`. A script changes one shard.
@@ -21,7 +21,6 @@ pub(super) const NUMBER_LENGTH: RangeInclusive<usize> = 10..=11;
 pub(super) struct ShardName(String);
 
 impl ShardName {
-    /// The shard of a type with this number.
     pub(super) fn new(room_type: &RoomType, number: u32) -> Self {
         Self(format!("{}#{number}", label(room_type)))
     }
@@ -47,7 +46,7 @@ impl ShardName {
         Self::new(room_type, number)
     }
 
-    /// The shard that a room's id names; `None` if a server chose the id.
+    /// Extracts the shard from a generated room id. Returns `None` if a server chose the id.
     pub(super) fn in_room_id(room_id: &RoomId) -> Option<Self> {
         let (shard, digits) = room_id.as_str().rsplit_once('-')?;
         let stem = shard.trim_end_matches(|letter: char| letter.is_ascii_digit());
@@ -59,7 +58,7 @@ impl ShardName {
         fits.then(|| Self(format!("{label}#{number}")))
     }
 
-    /// Whether rooms of this type may be in it.
+    /// Whether this shard belongs to `room_type`.
     pub(super) fn is_of_type(&self, room_type: &RoomType) -> bool {
         self.0.rsplit_once('#').is_some_and(|(own, _)| own == label(room_type))
     }
@@ -75,7 +74,7 @@ impl fmt::Display for ShardName {
     }
 }
 
-/// A type's part of a shard's name. One that is too long is cut, and gets a checksum to differ from others.
+/// Returns the room type's part of a shard name. A long type is truncated and gets a checksum to stay unique.
 fn label(room_type: &RoomType) -> String {
     let text = room_type.as_str();
     if text.len() <= TYPE_BYTES_MAX {
@@ -85,22 +84,22 @@ fn label(room_type: &RoomType) -> String {
     format!("{}~{:08x}", &text[..end], crc32fast::hash(text.as_bytes()))
 }
 
-/// The beginning of all keys of a shard.
+/// Returns the key prefix of a shard.
 pub(super) fn shard_base(prefix: &str, shard: &ShardName) -> String {
     format!("{prefix}{{{shard}}}:")
 }
 
-/// The beginning of all keys of the servers' slot. No shard has the same one, since a shard's name has a `#`.
+/// Returns the key prefix of the servers' slot. It cannot collide with a shard's, since shard names contain `#`.
 pub(super) fn servers_base(prefix: &str) -> String {
     format!("{prefix}{{servers}}:")
 }
 
-/// The beginning of the key for a room id that a server chose.
+/// Returns the key prefix for a room id that a server chose.
 pub(super) fn name_base(prefix: &str, room_id: &RoomId) -> String {
     format!("{prefix}{{name:{room_id}}}:")
 }
 
-/// The beginning of the key of a lock.
+/// Returns the key prefix of a lock.
 pub(super) fn lock_base(prefix: &str, key: &str) -> String {
     format!("{prefix}{{lock:{key}}}:")
 }
@@ -114,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_room_id_names_its_shard() {
+    fn shard_is_parsed_from_generated_room_ids() {
         assert_eq!(shard("arena#0-1z").as_deref(), Some("arena#0"));
         assert_eq!(shard("a#1-x#12-hk3j").as_deref(), Some("a#1-x#12"), "types may have dashes and hashes");
         assert_eq!(shard("arena__0-hk3j2k4l5m").as_deref(), Some("arena#0"));
@@ -135,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn long_types_have_shards_of_their_own_and_ids_that_fit() {
+    fn long_type_names_get_unique_shards_and_valid_ids() {
         let [one, two] = ["é", "è"].map(|end| RoomType::new(format!("{}{end}", "x".repeat(126))).expect("a type"));
         let names = [&one, &two].map(|room_type| ShardName::new(room_type, 63));
         assert_ne!(names[0], names[1]);

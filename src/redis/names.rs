@@ -1,7 +1,7 @@
-//! The keys that lead from a room id that a server chose to the room's shard.
+//! Name keys, which map a server-chosen room id to the room's shard.
 //!
-//! Such a key is in another slot than its room, so a Redis Cluster can lose it alone. Whoever misses one looks for the room
-//! in the shards, and writes the key again.
+//! A name key is in a different slot than its room, so a Redis Cluster can lose the key and keep the room. If a key is
+//! missing, the adapter searches the shards for the room and rewrites the key.
 
 use tokio::time::timeout;
 
@@ -18,7 +18,7 @@ use crate::{
     util::task::{join_all, spawn},
 };
 
-/// How long a room id that a server chose stays reserved while no room has it yet.
+/// How long a server-chosen room id stays reserved before its room is created.
 pub(super) const NAMING_MS: u64 = 60_000;
 /// The length of a private room's code.
 const CODE_LENGTH: usize = 8;
@@ -40,20 +40,20 @@ impl Core {
         }
     }
 
-    /// The shard of a named room, which follows from its id. A room of another type may have such an id, so only
-    /// [`shard_of`](Self::shard_of) can tell that there is no room.
+    /// Guesses a named room's shard from its id. A room of another type may have an id of the same form, so a miss must
+    /// be confirmed with [`shard_of`](Self::shard_of).
     pub(super) fn likely_shard(&self, room_id: &RoomId) -> Option<ShardName> {
         let (room_type, _) = room_id.type_and_key()?;
         let is_served = self.named_types.lock().contains(&room_type);
         is_served.then(|| ShardName::of_single(&room_type, room_id, self.options.shards))
     }
 
-    /// Looks for a room that has no name key. A part of Redis that does not answer counts as empty: nearly always, there is
-    /// no such room.
+    /// Searches the shards for a room without a name key, and restores the key. Unresponsive shards count as empty,
+    /// since the room almost never exists.
     async fn recover_name(&self, room_id: &RoomId) -> Option<ShardName> {
         let prefix = &self.options.prefix;
         let shards: Vec<ShardName> = match private_type_in(room_id) {
-            // A join by code tries an id of each type, and must not ask all shards for each.
+            // Search only this type's shards, because a join by code does one lookup per room type.
             Some(room_type) => ShardName::of_type(&room_type, self.options.shards).collect(),
             None => {
                 stored(&self.ask::<Vec<String>>(redis::Cmd::smembers(format!("{}shards", servers_base(prefix)))).await?)
@@ -64,7 +64,7 @@ impl Core {
             self.ask::<bool>(redis::Cmd::exists(key)).await?.then_some(shard)
         });
         let shard = join_all(reads).await.into_iter().flatten().next()?;
-        // The time 0 lets it be freed as soon as its room has ended.
+        // Timestamp 0 allows the key to be freed as soon as the room ends.
         let mut write = redis::Cmd::set(format!("{}shard", name_base(prefix, room_id)), format!("{shard}|0"));
         write.arg("NX");
         self.ask::<redis::Value>(write).await;
@@ -78,7 +78,7 @@ impl Core {
 
     /// Reserves a room id that a server chose, for a room in this shard.
     pub(super) async fn take_name(&self, room_id: &RoomId, shard: &ShardName) -> AdapterResult<()> {
-        // Restores the key of a room that has this id in another shard.
+        // The lookup restores a lost name key, so that a conflict with an existing room is detected.
         self.shard_of(room_id).await?;
         let base = name_base(&self.options.prefix, room_id);
         let mut call = arguments!({ "shard": shard.as_str() });
@@ -99,8 +99,8 @@ impl Core {
         Err(Rejection::RoomExists(room_id.clone()).into())
     }
 
-    /// Writes the name key of a new room with a generated id, so that handles of format 5 find the room after a rollback.
-    /// Nothing else reads it, so the join does not wait.
+    /// Writes a name key for a generated room id, so that format 5 adapters find the room after a rollback. Runs in the
+    /// background, since nothing else reads the key.
     pub(super) fn name_for_rollback(&self, room: &RoomRegistration) {
         let is_unknown_form = |shard: &ShardName| !room.room_id.as_str().starts_with(shard.as_str());
         let (Some(shard), Ok(link)) = (ShardName::in_room_id(&room.room_id).filter(is_unknown_form), self.link())
@@ -116,14 +116,14 @@ impl Core {
         });
     }
 
-    /// Ends the reservation of a room id that no room of this shard has any more.
+    /// Releases a room id that is no longer used in `shard`.
     pub(super) async fn free_name(&self, room_id: &RoomId, shard: &ShardName) -> AdapterResult<()> {
         let call = arguments!({ "shard": shard.as_str(), "free": true, "naming_ms": NAMING_MS });
         self.call(&scripts::NAMES, &name_base(&self.options.prefix, room_id), &call, &[]).await.map(|_| ())
     }
 }
 
-/// The type that the id of a private room names, such as `arena-K7QM2XWP`.
+/// Extracts the room type from a private room's id, such as `arena-K7QM2XWP`.
 fn private_type_in(room_id: &RoomId) -> Option<RoomType> {
     let (name, code) = room_id.as_str().rsplit_once('-')?;
     let is_code = code.len() == CODE_LENGTH && code.contains(char::is_uppercase) && !code.contains(char::is_lowercase);

@@ -12,9 +12,9 @@ use crate::{
 
 /// How many shards a room type may have.
 const SHARDS: RangeInclusive<u32> = 1..=64;
-/// The shortest lease of a server.
+/// Minimum server lease.
 const SERVER_TTL_MIN: Duration = Duration::from_millis(100);
-/// The longest prefix and the longest name of a channel, in bytes.
+/// Maximum length of the prefix and of the channel name, in bytes.
 const NAME_BYTES_MAX: usize = 128;
 
 /// Options of a [`RedisAdapter`](super::RedisAdapter).
@@ -22,35 +22,33 @@ const NAME_BYTES_MAX: usize = 128;
 /// No connection is opened before the adapter's `connect`.
 #[derive(Clone)]
 pub struct RedisOptions {
-    /// URLs with `redis://` or `rediss://`: one of a single server or of a node of a Redis Cluster, or several of one
-    /// Redis Cluster, or those of Sentinels with `?sentinel_master=NAME`. User and password are in them or in the fields
-    /// below. Never logged.
+    /// `redis://` or `rediss://` URLs of a single server, of one or more nodes of a Redis Cluster, or of Sentinels
+    /// (with `?sentinel_master=NAME`). Credentials can be in the URLs or in the fields below. Never logged.
     pub urls: Vec<String>,
-    /// The user; it replaces that of the URLs.
+    /// Overrides the user in the URLs.
     pub user: Option<String>,
-    /// The password; it replaces that of the URLs. Never logged.
+    /// Overrides the password in the URLs. Never logged.
     pub password: Option<String>,
     /// Certificates for `rediss://`; by default the system's root certificates and no client certificate.
     pub tls: RedisTls,
-    /// The prefix of all keys and channels, without braces; `dist:` by default. Handles with the same prefix share one
-    /// registry.
+    /// Prefix of all keys and channels; `dist:` by default. Must not contain braces. Adapters with
+    /// the same prefix share one registry.
     pub prefix: String,
     /// How long a server counts as alive after its last heartbeat; 30 s by default, 100 ms at least.
     pub server_ttl: Duration,
-    /// How long a room with an owner is kept after its last change by the owner or its last claim; zero, the default,
-    /// = for ever.
+    /// TTL of an owned room, counted from its last claim or change by the owner. Zero, the default, means no expiry.
     pub room_ttl: Duration,
-    /// How large snapshots may be, and how long they are kept; a day by default, zero = for ever.
+    /// Size limit and TTL of snapshots. The TTL is one day by default; zero means no expiry.
     pub snapshots: SnapshotTerms,
     /// The Pub/Sub channel of events, after the prefix; `distributed:events` by default.
     pub channel: String,
-    /// How many shards each room type has, 1 to 64; 1 by default. More are for a type that is too busy for one Redis
-    /// process. The number must be the same on all servers of a registry and can never be changed.
+    /// Shards per room type, 1 to 64; 1 by default. Use more if one type is too busy for one Redis process. The number
+    /// must be the same on all servers of a registry and can never be changed.
     pub shards: u32,
-    /// How long a call is tried before it fails with `Unavailable` or `Timeout`; 5 s by default.
+    /// Timeout of a call, including retries; 5 s by default. The call then fails with `Unavailable` or `Timeout`.
     pub call_max: Duration,
-    /// The node that the handle belongs to; random by default. After a crash, a server with a new node id can register
-    /// only when its former lease has ended; with the same node id it can register at once.
+    /// This node's id; random by default. After a crash, a server with the same node id can re-register immediately.
+    /// With a new id it must wait for its old lease to expire.
     pub node_id: NodeId,
     /// The source of time. With the system's clock, Redis uses its own time.
     pub clock: Clock,
@@ -59,14 +57,14 @@ pub struct RedisOptions {
 /// PEM texts for `rediss://`.
 #[derive(Clone, Default)]
 pub struct RedisTls {
-    /// The certificates of the authorities that may sign Redis's certificate; `None` = those of the system.
+    /// Trusted CA certificates. `None` uses the system trust store.
     pub ca: Option<Vec<u8>>,
     /// The client certificate and its private key, if Redis asks for one.
     pub identity: Option<(Vec<u8>, Vec<u8>)>,
 }
 
 impl RedisOptions {
-    /// The defaults, for these URLs.
+    /// Returns the default options for `urls`.
     pub fn new(urls: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self {
             urls: urls.into_iter().map(Into::into).collect(),
@@ -110,13 +108,13 @@ impl RedisOptions {
     }
 }
 
-/// What is wrong with a prefix or the name of a channel.
+/// Returns an error message if `name` is not a valid prefix or channel name.
 pub(crate) fn name_problem(name: &str) -> Option<String> {
     let bad = name.len() > NAME_BYTES_MAX || name.contains(|c: char| c.is_control() || matches!(c, '{' | '}'));
     bad.then(|| format!("give at most {NAME_BYTES_MAX} bytes, without {{ and }}"))
 }
 
-/// What is wrong with these URLs, without their passwords.
+/// Returns an error message if the URLs are invalid. The message contains no passwords.
 pub(crate) fn urls_problem(urls: &[String]) -> Option<String> {
     let form = "write redis://[user:password@]host:port, or rediss:// for TLS";
     if urls.is_empty() {
@@ -133,7 +131,7 @@ pub(crate) fn urls_problem(urls: &[String]) -> Option<String> {
     (names.len() > 1 || names.contains("")).then(|| "sentinel_master must be one name, the same in all URLs".to_owned())
 }
 
-/// The values of the parameter `sentinel_master`. If any URL has it, all are those of Sentinels.
+/// Collects the `sentinel_master` values. If any URL has this parameter, all URLs are treated as Sentinels.
 pub(super) fn sentinel_masters(urls: &[String]) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for url in urls.iter().filter_map(|url| redis::parse_redis_url(url)) {
@@ -152,7 +150,7 @@ impl RedisTls {
     }
 }
 
-/// Without the URLs and the password.
+/// Omits the URLs and the password.
 impl fmt::Debug for RedisOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RedisOptions")
@@ -169,7 +167,7 @@ impl fmt::Debug for RedisOptions {
     }
 }
 
-/// Without the private key.
+/// Omits the private key.
 impl fmt::Debug for RedisTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (ca, identity) = (self.ca.is_some(), self.identity.is_some());
@@ -182,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_password_is_shown() {
+    fn debug_output_and_errors_hide_passwords() {
         let options = RedisOptions {
             password: Some("sesame-1".to_owned()),
             tls: RedisTls { identity: Some((b"cert".to_vec(), b"sesame-2".to_vec())), ..RedisTls::default() },
@@ -195,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_used_is_named() {
+    fn validation_errors_name_the_invalid_option() {
         let good = RedisOptions::new(["redis://127.0.0.1:6379"]);
         assert!(good.check().is_ok());
         for (bad, word) in [

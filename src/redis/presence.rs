@@ -1,4 +1,4 @@
-//! Tells whether Redis holds a registry, without creating one as `connect` does.
+//! Checks whether Redis holds a registry. Unlike `connect`, this does not create one.
 
 use redis::Value;
 

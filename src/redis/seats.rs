@@ -28,13 +28,13 @@ use crate::{
 
 /// How many times a join is tried in a shard if its new room exceeds the server's capacity.
 const PLACINGS_MAX: usize = 3;
-/// How many unused reservations an address may have in one shard before those in the others are counted, so that an
-/// ordinary join stays one script call.
+/// Reservations that an IP address may hold in one shard before other shards are checked too. This
+/// keeps a typical join at one script call.
 const HELD_UNCOUNTED: u64 = 4;
 
 impl Core {
-    /// One script call if a type has one shard. With more, it looks for an open room first in the caller's own shard,
-    /// then in the others; a new room is made in the own one.
+    /// Reserves a seat, in one script call if the type has one shard. Otherwise searches the caller's shard for an open
+    /// room, then the other shards, and finally creates a room in the caller's shard.
     pub(super) async fn reserve_seat(&self, request: &SeatRequest) -> AdapterResult<SeatGrant> {
         limits::hold(request.hold_ms)?;
         let mut call = arguments!({
@@ -65,7 +65,7 @@ impl Core {
             }
         };
         if taken.is_none() {
-            // Where no shard was asked, nobody has looked at the caller yet.
+            // Validate the caller's registration, since possibly no script has done so.
             self.check_present(&request.caller).await?;
         }
         taken.ok_or_else(|| refusal.into())
@@ -101,7 +101,8 @@ impl Core {
         self.reserve_in_first(&[own], &call).await
     }
 
-    /// One script call if there is one shard. With more, it tries each tier in all shards before the next tier.
+    /// Reserves a seat in the nearest tier, trying each tier in all shards before the next. With
+    /// one shard this is a single script call.
     async fn reserve_nearest(
         &self,
         request: &SeatRequest,
@@ -134,8 +135,8 @@ impl Core {
         self.reserve_in_first(&[own], &plan(true, true, tiers)).await
     }
 
-    /// Reserves a seat in the first of these shards that has one. If that made a new room which exceeds its server's
-    /// capacity, the shard is asked again.
+    /// Reserves a seat in the first of `shards` that has one. Retries a shard if a new room
+    /// exceeded its server's capacity.
     async fn reserve_in_first(&self, shards: &[ShardName], call: &Arguments) -> AdapterResult<Option<SeatGrant>> {
         for shard in shards {
             for _ in 0..PLACINGS_MAX {
@@ -154,7 +155,7 @@ impl Core {
         Ok(None)
     }
 
-    /// Runs the join script in one shard, within the address's limit of reservations.
+    /// Runs the join script in one shard, enforcing the reservation limit per IP address.
     async fn join_in(&self, shard: &ShardName, call: &mut Arguments) -> AdapterResult<Option<Answer>> {
         call.insert("held_max".to_owned(), HELD_UNCOUNTED.into());
         match self.shard_call_maybe(&scripts::JOIN, shard, call, &[]).await {
@@ -166,7 +167,7 @@ impl Core {
         self.shard_call_maybe(&scripts::JOIN, shard, call, &[]).await
     }
 
-    /// The reservations of a join's address in all other shards. A shard that does not respond counts as empty.
+    /// Counts the client address's reservations in all other shards. Unresponsive shards count as empty.
     async fn held_elsewhere(&self, shard: &ShardName, join: &Arguments) -> AdapterResult<u64> {
         let shards = self.list(Some(&[])).await?.shards;
         let reads = shards.iter().filter(|other| *other != shard).map(|other| {
@@ -243,7 +244,7 @@ impl Core {
     }
 }
 
-/// Checks the wanted kind of room against the limits, and adds it to the arguments.
+/// Validates the requested room type, metadata and options, and adds them to `call`.
 fn describe(
     call: &mut Arguments,
     room_type: &RoomType,
@@ -260,7 +261,8 @@ fn describe(
     Ok(())
 }
 
-/// The two hashes of an address: of clients that return their reservations, and of others. None if it is unknown.
+/// Returns both variants of an address hash: odd for clients that present reservation ids, even for the rest. Empty if
+/// the address is unknown.
 fn held_by(address_hash: u64) -> Vec<String> {
     if address_hash == 0 { Vec::new() } else { vec![number(address_hash & !1), number(address_hash | 1)] }
 }

@@ -8,15 +8,15 @@
 //! | `C:NODE:rooms` | events of the node's rooms, requests to claim rooms or to send a heartbeat, answers to its requests and tickets | that node |
 //! | `C:NODE:{SHARD}` | the last two, from one shard | that node, on a Redis Cluster |
 //!
-//! A Redis Cluster copies a plain `PUBLISH` to all its nodes. So scripts prefer the sharded channel there, and publish
-//! events of rooms and players on `C` only while somebody subscribes to it.
+//! A Redis Cluster broadcasts a plain `PUBLISH` to all its nodes. On a cluster, scripts therefore prefer the sharded
+//! channel, and publish room and player events on `C` only while it has subscribers.
 
 use crate::{
     model::NodeId,
     redis::{keys::ShardName, options::RedisOptions},
 };
 
-/// The channels of one handle.
+/// The channel names of one adapter.
 #[derive(Debug)]
 pub(in crate::redis) struct Channels {
     pub(in crate::redis) all: String,
@@ -32,7 +32,7 @@ impl Channels {
         Self { fleet: format!("{all}:fleet"), rooms: format!("{messages}:rooms"), all, messages }
     }
 
-    /// The channel `rooms` of any node.
+    /// Returns the name of `node`'s `rooms` channel.
     pub(in crate::redis) fn rooms_of(&self, node: NodeId) -> String {
         format!("{}:{node}:rooms", self.all)
     }

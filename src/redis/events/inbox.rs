@@ -1,4 +1,4 @@
-//! Sorts the events that arrive from Redis into a handle's two queues.
+//! Routes events from Redis into the adapter's two queues.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -10,7 +10,7 @@ use crate::{
     model::{DistributedEvent, EventKind, EventPayload, Revision},
 };
 
-/// The field that marks an event on the channel of all events which is also sent to those whom it concerns.
+/// Marks an event on the `all` channel that is also published on the fleet channel or a node's channel.
 pub(in crate::redis) const ROUTED: &str = "routed";
 
 /// The kind of channel on which a message has arrived.
@@ -21,7 +21,7 @@ pub(in crate::redis) enum Source {
     Node,
 }
 
-/// A queue of events whose revisions only grow.
+/// An event queue with strictly increasing revisions.
 #[derive(Debug, Default)]
 pub(in crate::redis) struct Queue {
     pub(in crate::redis) hub: EventHub,
@@ -38,7 +38,7 @@ impl Queue {
         self.hub.publish([event]);
     }
 
-    /// Tells subscribers that events are missing, also those that resume from a revision before `until`.
+    /// Reports missed events to current subscribers, and to later ones that resume from before `until`.
     pub(super) fn lag(&self, until: Revision) {
         let mut last = self.last.lock();
         *last = next_revision(*last, until);
@@ -46,10 +46,10 @@ impl Queue {
     }
 }
 
-/// A handle's events.
+/// The event queues of one adapter.
 #[derive(Debug, Default)]
 pub(in crate::redis) struct Inbox {
-    /// Every event, while the handle subscribes to all.
+    /// All events. Only complete while the adapter subscribes to the `all` channel.
     pub(in crate::redis) all: Queue,
     /// The events of servers, of the application, and of this node's rooms.
     pub(in crate::redis) own: Queue,
@@ -58,7 +58,7 @@ pub(in crate::redis) struct Inbox {
 }
 
 impl Inbox {
-    /// Whether the queue `own` has all events that pass a filter.
+    /// Whether the `own` queue receives every event that matches `filter`.
     pub(in crate::redis) fn own_covers(filter: &EventFilter) -> bool {
         matches!(filter, EventFilter::Kind(kind)
             if is_of_server(kind) || matches!(kind, EventKind::RoomMessage | EventKind::Custom(_)))
@@ -82,7 +82,7 @@ impl Inbox {
             Source::Fleet => self.own.push(event),
             Source::All | Source::Node => {
                 if event.kind == EventKind::ServerOffline {
-                    // A handle of format 5 has orphaned the rooms, and asks nobody to claim them.
+                    // Format 5 adapters orphan rooms without sending a claim request, so synthesize one.
                     self.own.push(claim_request());
                 }
                 self.all.push(event.clone());
@@ -91,25 +91,25 @@ impl Inbox {
         }
     }
 
-    /// Tells all subscribers that they may have missed events.
+    /// Notifies all subscribers that they may have missed events.
     pub(super) fn lag(&self) {
         self.invalidate();
         self.all.lag(Revision::default());
         self.own.lag(Revision::default());
     }
 
-    /// Makes caches read everything again: Redis may have lost data, or changed it without a record.
+    /// Invalidates the caches, because Redis may have lost data or had untracked changes.
     pub(in crate::redis) fn invalidate(&self) {
         self.gaps.fetch_add(1, Ordering::Relaxed);
         self.server_changes.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Grows whenever a server may have registered or changed its status.
+    /// A counter that increases whenever a server may have registered or changed its status.
     pub(in crate::redis) fn server_changes(&self) -> u64 {
         self.server_changes.load(Ordering::Relaxed)
     }
 
-    /// Grows with each [`invalidate`](Self::invalidate).
+    /// Counts the calls to [`invalidate`](Self::invalidate).
     pub(in crate::redis) fn gaps(&self) -> u64 {
         self.gaps.load(Ordering::Relaxed)
     }
@@ -128,8 +128,8 @@ fn claim_request() -> DistributedEvent {
     DistributedEvent { kind, server_id: None, room_id: None, payload, timestamp: 0, revision: None }
 }
 
-/// The revision of an event that arrived after `last`. It is the event's own, or the next one after `last` if that is
-/// larger, as can happen after a failover or between shards: revisions only grow on a handle.
+/// Returns `revision` if it is greater than `last`, otherwise the successor of `last`. This keeps revisions increasing
+/// when events arrive out of order, as after a failover or from different shards.
 fn next_revision(last: Revision, revision: Revision) -> Revision {
     if revision > last {
         return revision;

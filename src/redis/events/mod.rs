@@ -1,8 +1,8 @@
-//! A handle's subscription to the plain [channels](self::channels).
+//! An adapter's subscription to the unsharded [channels](self::channels).
 //!
-//! Events are delivered at most once. If the subscription is lost, the bus subscribes again, on the next
-//! node of a cluster, and tells the subscribers that they may have missed events. It publishes none.
-//! Outside a cluster, it also subscribes again when requests go to another server, as after a failover.
+//! Events are delivered at most once. If the subscription is lost, the bus resubscribes (on a cluster, at the next
+//! node) and notifies subscribers that they may have missed events. Without a cluster, it also resubscribes when
+//! requests switch to another server, as after a failover. The bus does not publish events.
 
 pub(super) mod channels;
 pub(super) mod inbox;
@@ -33,19 +33,19 @@ use crate::{
     util::{backoff::Backoff, task::spawn},
 };
 
-/// How long all events are still received after the last subscriber to them has left, so that it can resume.
+/// How long to stay subscribed to the `all` channel after its last subscriber leaves, so that subscribers can resume.
 const ALL_LINGER: Duration = Duration::from_mins(1);
-/// The pause between attempts to subscribe again.
+/// Backoff for resubscribing.
 const RETRY: Backoff = Backoff { first: Duration::from_millis(50), max: Duration::from_secs(1) };
-/// How often in a row a subscription is moved to find the master. Limited, since a proxy may not count subscribers.
+/// Maximum consecutive resubscriptions to find the master. A proxy may always report zero subscribers.
 const MOVES_MAX: usize = 30;
 
-/// The beginning of a marker: a message that a handle sends to itself, to learn how far it has read.
+/// Prefix of a marker: a message that an adapter publishes to itself to detect when it has caught up.
 const MARKER: &str = "here:";
-/// How long a new subscriber waits at most for events that were published before it.
+/// Timeout for a new subscriber to wait until earlier events have arrived.
 const CATCH_UP: Duration = Duration::from_secs(1);
 
-/// A handle's subscription to events in Redis. Dropping it unsubscribes.
+/// An adapter's subscription to events in Redis. Unsubscribes on drop.
 #[derive(Debug)]
 pub(super) struct Bus {
     own_channel: String,
@@ -54,7 +54,7 @@ pub(super) struct Bus {
     _task: AbortOnDropHandle<()>,
 }
 
-/// The calls that wait for their marker, by its text.
+/// Calls that wait for a marker, keyed by the marker's text.
 type MarkerWaiters = Arc<Mutex<BTreeMap<String, oneshot::Sender<()>>>>;
 
 impl Bus {
@@ -91,7 +91,7 @@ impl Bus {
         Ok(Self { own_channel, waiting, requests_for_all, _task: task })
     }
 
-    /// Subscribes to the channel of all events. If that takes too long, subscribers get `Lagged` once it is done.
+    /// Subscribes to the `all` channel. After a timeout, subscribers receive `Lagged` once the subscription is active.
     pub(super) async fn receive_all(&self, link: &Link) {
         let (done, subscribed) = oneshot::channel();
         if self.requests_for_all.send(done).is_ok() {
@@ -99,8 +99,8 @@ impl Bus {
         }
     }
 
-    /// Waits until all events have arrived that were published before, so that a new subscriber does not get them. If
-    /// that takes too long, the subscriber may get older events, which does no harm.
+    /// Waits until all previously published events have arrived, so that a new subscriber does not receive them. After
+    /// a timeout the subscriber may receive older events, which is harmless.
     pub(super) async fn catch_up(&self, link: &Link) {
         let name = format!("{MARKER}{:032x}", rand::random::<u128>());
         let (came, coming) = oneshot::channel();
@@ -119,11 +119,11 @@ struct Listener {
     reconnections: watch::Receiver<()>,
     waiting: MarkerWaiters,
     requests: mpsc::UnboundedReceiver<oneshot::Sender<()>>,
-    /// The number of attempts to subscribe; it chooses the next node.
+    /// Counts subscription attempts, to pick nodes round-robin.
     turn: usize,
-    /// Whether the subscription may be on another server than the requests.
+    /// Whether the subscription and the request connection may be on different servers.
     needs_check: bool,
-    /// How many checks in a row have found it there.
+    /// Consecutive checks that found the subscription on the wrong server.
     moves: usize,
     /// When the program last had a subscription that needs all events.
     all_wanted_at: Option<Instant>,
@@ -133,7 +133,7 @@ struct Listener {
 struct Subscription {
     sink: PubSubSink,
     stream: PubSubStream,
-    /// Whether it includes the channel of all events.
+    /// Whether the subscription includes the `all` channel.
     has_all: bool,
 }
 
@@ -172,7 +172,7 @@ impl Listener {
         }
     }
 
-    /// Handles one message or request, or tests a silent subscription. Fails if the subscription is lost.
+    /// Handles one message or request, or pings an idle subscription. Fails if the subscription is lost.
     async fn step(&mut self, subscription: &mut Subscription) -> RedisResult<()> {
         let mut request = None;
         tokio::select! {
@@ -200,8 +200,8 @@ impl Listener {
         Ok(())
     }
 
-    /// Fails if the server that gets the requests does not have this subscription. A demoted master keeps its
-    /// subscribers, and gives them no events while it does not replicate.
+    /// Fails if the subscription is not on the server that handles requests. A demoted master keeps its subscribers,
+    /// but delivers no events unless it is replicating.
     async fn check_server(&mut self) -> RedisResult<()> {
         let Ok(link) = self.core.link() else { return Ok(()) };
         let receivers = link.try_query(&redis::Cmd::publish(&self.core.channels.messages, MARKER)).await;
@@ -221,7 +221,7 @@ impl Listener {
         self.has_legacy || self.all_wanted_at.is_some_and(|time| time.elapsed() < ALL_LINGER)
     }
 
-    /// Subscribes to the channel of all events, or unsubscribes from it, as needed.
+    /// Subscribes to or unsubscribes from the `all` channel, as needed.
     async fn adjust(&mut self, subscription: &mut Subscription) -> RedisResult<()> {
         let had_legacy = std::mem::replace(&mut self.has_legacy, self.core.census().has_legacy());
         let needs_all = self.needs_all();

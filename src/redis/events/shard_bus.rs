@@ -1,7 +1,8 @@
-//! A handle's subscriptions to its sharded [channels](super::channels) on a Redis Cluster, one connection to each master.
+//! An adapter's subscriptions to sharded [channels](super::channels) on a Redis Cluster, with one
+//! connection per master.
 //!
-//! Scripts use a plain channel where they find no subscriber, so nothing is lost while a subscription is missing, for
-//! example after a failover.
+//! Scripts fall back to an unsharded channel if the sharded one has no subscriber, so no events are lost while a
+//! subscription is missing, for example after a failover.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,7 +25,7 @@ use crate::{
 
 type Request = (Vec<ShardName>, oneshot::Sender<()>);
 
-/// Dropping it unsubscribes.
+/// Owns the sharded subscriptions. Unsubscribes on drop.
 #[derive(Debug)]
 pub(in crate::redis) struct ShardBus {
     requests: mpsc::UnboundedSender<Request>,
@@ -40,12 +41,12 @@ impl ShardBus {
         Self { requests, access, _task: AbortOnDropHandle::new(spawn(listener.run(received))) }
     }
 
-    /// Subscribes in these shards too. It waits for the first attempt, since a message on a sharded channel could
-    /// overtake an earlier one on a plain channel.
+    /// Adds subscriptions for `shards`. Waits for the first attempt, since a message on a sharded channel could
+    /// otherwise overtake an earlier one on an unsharded channel.
     pub(in crate::redis) async fn add(&self, shards: Vec<ShardName>) {
         let (done, attempted) = oneshot::channel();
         if self.requests.send((shards, done)).is_ok() {
-            // After a timeout the attempt goes on.
+            // After a timeout, the attempt continues in the background.
             let _ = timeout(self.access.attempt, attempted).await;
         }
     }
@@ -88,9 +89,9 @@ struct Listener {
     core: Arc<Core>,
     access: Arc<Access>,
     wanted: BTreeSet<String>,
-    /// By their addresses.
+    /// Connections keyed by the master's address.
     masters: BTreeMap<String, Master>,
-    /// The number of attempts to find masters; it chooses the node that is asked.
+    /// Counts master lookups, to query nodes round-robin.
     turn: usize,
 }
 
@@ -138,7 +139,7 @@ impl Listener {
         outcome
     }
 
-    /// The channels without a subscription, by their masters.
+    /// Returns the channels that lack a subscription, grouped by master.
     async fn locate_missing(&mut self) -> RedisResult<BTreeMap<String, (ConnectionInfo, Vec<String>)>> {
         let is_missing = |channel: &&String| self.masters.values().all(|master| !master.channels.contains(channel));
         let missing: Vec<String> = self.wanted.iter().filter(is_missing).cloned().collect();
@@ -159,7 +160,7 @@ impl Listener {
         Ok(located)
     }
 
-    /// The connection to a node, opened if there is none.
+    /// Returns the connection to `node`, opening it if necessary.
     async fn master(&mut self, node: ConnectionInfo) -> RedisResult<&mut Master> {
         let address = node.addr().to_string();
         let master = match self.masters.remove(&address) {

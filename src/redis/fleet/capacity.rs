@@ -1,10 +1,10 @@
 //! Keeps servers within their capacity if they have rooms in several shards.
 //!
-//! A script counts the rooms in its own shard exactly. The number in the other shards is read first and sent to the
-//! script, so it can be out of date when the script runs. Therefore the rooms are counted again after a new one is
-//! made, and the newest above the capacity are removed, unless somebody else has come into them by then.
+//! A script has an exact room count only for its own shard. The count for other shards is passed in and may be stale.
+//! So the adapter recounts after creating a room, and removes the new room if it exceeds the capacity, unless another
+//! player has joined it.
 //!
-//! A room that wakes is not counted again. For such rooms a recent number will do while the server is far from full.
+//! Waking a room does not trigger a recount. A recently cached count is used while the server is well below capacity.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +28,7 @@ use crate::{
 };
 
 impl Core {
-    /// Adds to a call that may wake a room how many rooms its caller had in other shards a moment ago, if that is known.
+    /// Adds the caller's cached room count in other shards, if known, to a call that may wake a room.
     pub(in crate::redis) fn tell_recent_count(&self, shard: &ShardName, call: &mut Arguments) {
         let caller = call.get("caller").and_then(Value::as_str).filter(|_| call.contains_key("room"));
         if let Some(rooms) = caller.and_then(|caller| self.cache.recent_rooms_outside(shard, caller)) {
@@ -36,7 +36,7 @@ impl Core {
         }
     }
 
-    /// Adds to `call` how many rooms a server has in other shards, and the same for all candidates of the call.
+    /// Adds the room counts in other shards to `call`, for `server_id` and for all candidate servers.
     pub(in crate::redis) async fn tell_counts(
         &self,
         shard: &ShardName,
@@ -68,7 +68,7 @@ impl Core {
         Ok(())
     }
 
-    /// Removes a new room again if its server has too many by now, and returns `false` then. `call` made the room.
+    /// Rechecks the capacity after `call` created `room`. Returns `false` if the room exceeded it and was removed.
     pub(in crate::redis) async fn keeps_capacity(
         &self,
         shard: &ShardName,
@@ -81,20 +81,21 @@ impl Core {
         let Some(record) = self.records(&[owner]).await?.pop() else { return Ok(true) };
         let capacity: u64 = parsed(&record.fields, "capacity")?;
         let registration = record.registration();
-        // The epoch of a new room is its number.
+        // A new room's epoch is also its creation sequence number.
         let reads = record.shards.iter().map(|shard| {
             let call = arguments!({ "op": "older", "registration": registration, "number": number(room.epoch.0) });
             timeout(PART_MAX, self.shard_plain(&scripts::READS, shard, call))
         });
         let mut older: u64 = 0;
-        // A shard that does not answer gets no new rooms: those that it has were counted before this one was made.
+        // Skip unresponsive shards: they cannot gain rooms, and their rooms were counted before this one was created.
         for mut answer in join_all(reads).await.into_iter().flatten().flatten() {
             older += answer.number::<u64>()?;
         }
         if older <= capacity {
             return Ok(true);
         }
-        // Whoever came meanwhile was promised a seat there: the server then has one room more than it wants.
+        // The script keeps the room if another player got a seat meanwhile. The server then exceeds
+        // its capacity by one.
         let withdrawal = arguments!({
             "op": "withdraw", "room": room.room_id, "epoch": number(room.epoch.0), "reason": "its server is full",
             "seats": u8::from(call.contains_key("seat")),

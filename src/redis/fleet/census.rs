@@ -1,22 +1,22 @@
-//! What a handle knows about its fleet, and how often it therefore does periodic work.
+//! Tracks the size of the fleet and derives the intervals of periodic work from it.
 //!
-//! Intervals grow with the number of servers, so that a fleet at rest costs Redis little more than its heartbeats.
+//! Intervals grow with the number of servers, so that an idle fleet costs Redis little more than its heartbeats.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Up to this size, work that involves every server is cheap enough: exact shares of orphaned rooms, and telling all
-/// servers of each migration.
+/// Largest fleet that can afford work involving every server: dividing orphaned rooms exactly, and
+/// broadcasting each migration.
 pub(in crate::redis) const SMALL_FLEET_MAX: u32 = 16;
-/// How many servers of a fleet check for deadlines in each turn, on average.
+/// Average number of servers that check for expired deadlines in each tick interval.
 const TICKING_SERVERS: f64 = 3.0;
-/// The longest time between two comparisons of a server's rooms with the registry.
+/// Maximum interval between reconciliations of a server's rooms with the registry.
 const COMPARISON_MAX: Duration = Duration::from_secs(30);
-/// How long after the last sign of a handle of format 5 the fleet still counts as mixed. By then each server has compared
-/// its rooms, which repairs its entry in the shards' index of loads.
+/// How long the fleet counts as mixed after a format 5 adapter was last seen. Long enough for every server to reconcile
+/// its rooms, which repairs the shards' load index.
 const LEGACY_LINGER: Duration = COMPARISON_MAX.saturating_add(Duration::from_secs(5));
-/// How old a list of servers may be that counts as current.
+/// Maximum age of a cached server list for local reads.
 pub(super) const LOCAL_AGE: Duration = Duration::from_millis(250);
 
 /// The state of the fleet, from the replies to heartbeats and ticks.
@@ -24,12 +24,11 @@ pub(super) const LOCAL_AGE: Duration = Duration::from_millis(250);
 pub(in crate::redis) struct Census {
     /// How many servers have a lease.
     pub(in crate::redis) servers: u32,
-    /// When a handle of format 5 was last known to use the registry. Its scripts publish only on the channel of all
-    /// events, and keep no index of changes.
+    /// When a format 5 adapter was last seen. Its scripts publish only on the `all` channel and keep no change index.
     pub(in crate::redis) legacy_at: Option<Instant>,
-    /// When this handle last sent a heartbeat.
+    /// Time of this adapter's last heartbeat.
     pub(super) heartbeat_at: Option<Instant>,
-    /// How many scripts of this handle have got no reply.
+    /// Number of this adapter's script calls that failed without a result.
     pub(in crate::redis) failures: u64,
 }
 
@@ -46,28 +45,28 @@ impl Census {
         is_within(self.legacy_at, LEGACY_LINGER)
     }
 
-    /// The probability that this handle ticks in a turn. Without a heartbeat within `patience` it always does: it would
-    /// not learn that the other servers are gone.
+    /// Returns the probability that this adapter runs a given tick. Without a heartbeat within `patience` it is 1,
+    /// because the server count may be stale and no other server may be left.
     pub(super) fn tick_probability(&self, patience: Duration) -> f64 {
         if is_within(self.heartbeat_at, patience) { (TICKING_SERVERS / f64::from(self.servers)).min(1.0) } else { 1.0 }
     }
 
-    /// Three comparisons a second in the whole fleet, up to 90 servers.
+    /// Scales the interval so that the whole fleet reconciles three times per second, up to 90 servers.
     pub(in crate::redis) fn comparison_interval(&self) -> Duration {
         (Duration::from_secs(1) * self.servers / 3).min(COMPARISON_MAX)
     }
 
-    /// How long a subscription may be silent before it is tested. An offer of a room lasts 10 s by default.
+    /// Idle time before a subscription is pinged. Stays below the default 10 s lifetime of a room offer.
     pub(in crate::redis) fn ping_interval(&self) -> Duration {
         (Duration::from_millis(100) * self.servers).clamp(Duration::from_secs(2), Duration::from_secs(6))
     }
 
-    /// Over how much time servers spread their reads of all servers: ten a second.
+    /// Maximum jitter before reloading the server list, for about ten reloads per second across the fleet.
     pub(super) fn reload_delay_max(&self) -> Duration {
         if self.is_large() { Duration::from_millis(100) * self.servers } else { Duration::ZERO }
     }
 
-    /// How old the loads of other servers may be for routing: a handle reads at most a hundred a second from a shard.
+    /// Maximum age of server loads for routing. Limits each adapter to reading 100 loads per second from a shard.
     pub(super) fn routing_age(&self) -> Duration {
         (Duration::from_millis(10) * self.servers).max(LOCAL_AGE)
     }
@@ -80,7 +79,7 @@ mod tests {
     const LEASE: Duration = Duration::from_secs(2);
 
     #[tokio::test(start_paused = true)]
-    async fn a_handle_whose_heartbeats_have_stopped_does_not_rely_on_others_to_tick() {
+    async fn adapter_always_ticks_without_recent_heartbeat() {
         let census = Census { servers: 300, heartbeat_at: Some(Instant::now()), ..Census::default() };
         assert!(census.tick_probability(LEASE) < 0.02);
         assert!(Census { servers: 0, ..census }.tick_probability(LEASE) >= 1.0);

@@ -1,4 +1,4 @@
-//! What a handle has read about servers, and how the changes that it reads are applied to that.
+//! An adapter's cache of server records and loads, with incremental updates.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -35,21 +35,21 @@ impl ServerRecord {
         Ok(Self { server_id: server_id.parse()?, fields, shards: stored(&shards) })
     }
 
-    /// The name under which a shard counts the rooms of this registration.
+    /// Returns `SERVER@EPOCH`, the key under which shards count this registration's rooms.
     pub(in crate::redis) fn registration(&self) -> String {
         let epoch = self.fields.get("epoch").map_or("0", String::as_str);
         format!("{}@{epoch}", self.server_id)
     }
 }
 
-/// What a handle has read about servers.
+/// The cached routing list and individual server records.
 #[derive(Debug, Default)]
 pub(in crate::redis) struct Directory {
     pub(super) list: tokio::sync::Mutex<List>,
     pub(super) records: Mutex<Records>,
 }
 
-/// Single records, which are discarded together.
+/// Individually fetched server records, which all expire together.
 #[derive(Debug, Default)]
 pub(super) struct Records {
     pub(super) begun_at: Duration,
@@ -64,7 +64,7 @@ pub(super) struct List {
     pub(super) gaps: u64,
     pub(super) server_changes: u64,
     pub(super) last: Option<Cached<ServerRegistration>>,
-    /// The stamp of the servers' slot at the last read.
+    /// Change cursor of the servers' slot at the last read.
     pub(super) since: Option<String>,
     /// The servers that are online, in order of their ids.
     pub(super) servers: ServerList,
@@ -83,7 +83,7 @@ impl List {
         self.servers.binary_search_by(|server| server.server_id.cmp(server_id))
     }
 
-    /// Applies a reply to `changes`.
+    /// Applies the reply of the `changes` operation.
     pub(super) fn apply_records(&mut self, answer: &mut Answer) -> AdapterResult<()> {
         let since = answer.text()?;
         for server_id in answer.texts()? {
@@ -105,7 +105,7 @@ impl List {
         Ok(())
     }
 
-    /// Applies a shard's reply to `loads`.
+    /// Applies a shard's reply to the `loads` operation.
     pub(super) fn apply_loads(&mut self, shard: ShardName, answer: &mut Answer) -> AdapterResult<()> {
         let (since, lines) = (answer.number()?, answer.texts()?);
         let (loads, mut changed) = (self.shards.entry(shard).or_default(), Vec::new());

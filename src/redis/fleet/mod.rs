@@ -1,4 +1,4 @@
-//! The servers in Redis: their records and leases, what each knows of the others, and the periodic work that they share.
+//! Server records and leases in Redis, their local caches, and the periodic work that servers share.
 
 mod capacity;
 pub(super) mod census;

@@ -1,8 +1,8 @@
-//! Finishes changes of servers that concern several slots.
+//! Completes server changes that span several slots.
 //!
-//! Such a change is done in steps, and each step may be repeated. The first one writes the server's record and a note
-//! of the remaining work. Then the shards are changed. The last step removes the note and publishes the event. Any
-//! handle that finds a note finishes the work, so a process that dies between two steps blocks nothing.
+//! Such a change runs in idempotent steps. The first writes the server's record and a pending-work entry. The next
+//! steps update the shards. The last removes the entry and publishes the event. Any adapter that finds an entry
+//! completes the work, so a crash between steps blocks nothing.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ use crate::{
     util::task::join_all,
 };
 
-/// A note of remaining work, in the servers' slot.
+/// A pending-work entry, stored in the servers' slot.
 #[derive(Debug, Clone, Deserialize)]
 pub(in crate::redis) struct Pending {
     pub(in crate::redis) server: ServerId,
@@ -43,8 +43,7 @@ impl Pending {
 }
 
 impl Core {
-    /// Finishes this work as far as the shards answer; the error is that of any shard that does not. The work of one
-    /// server never waits for that of another.
+    /// Completes `work` on all reachable shards, concurrently for each server. Returns an error if any shard fails.
     pub(in crate::redis) async fn finish(&self, work: &[Pending]) -> AdapterResult<()> {
         let mut of_servers: BTreeMap<&ServerId, Vec<&Pending>> = BTreeMap::new();
         for one in work {
@@ -53,7 +52,7 @@ impl Core {
         all_of(join_all(of_servers.values().map(|work| self.finish_one_server(work, of_servers.len()))).await)
     }
 
-    /// Ended registrations come first: a server is announced as offline before it is online again.
+    /// Sweeps ended registrations first, so that a server's offline event precedes its next online event.
     async fn finish_one_server(&self, work: &[&Pending], together: usize) -> AdapterResult<()> {
         let (ended, changed): (Vec<&Pending>, Vec<&Pending>) = work.iter().partition(|one| one.dispose.is_some());
         let swept = all_of(join_all(ended.into_iter().map(|one| self.sweep(one, together))).await);
@@ -74,7 +73,7 @@ impl Core {
         Ok((answer.fields()?, stored(&answer.texts()?)))
     }
 
-    /// `together`: how many servers this handle sweeps at the same time.
+    /// Orphans or disposes of an ended registration's rooms. `together` is the number of servers swept concurrently.
     async fn sweep(&self, work: &Pending, together: usize) -> AdapterResult<()> {
         let (_, shards) = self.record_of(&work.server).await?;
         let call = || {
@@ -92,7 +91,8 @@ impl Core {
         self.servers_call(&done).await.map(|_| ())
     }
 
-    /// Copies a server's record into its shards. Unless it `announces` that, the note of this work stays.
+    /// Copies a server's record into its shards. If `announces`, also publishes the event and
+    /// removes the pending entry.
     async fn copy_to_shards(&self, work: &Pending, announces: bool) -> AdapterResult<()> {
         let (record, shards) = self.record_of(&work.server).await?;
         if record.is_empty() {
@@ -156,7 +156,7 @@ impl Core {
     }
 }
 
-/// The first error of several steps, each of which was carried out as far as possible.
+/// Returns the first error, if any.
 fn all_of(outcomes: Vec<AdapterResult<()>>) -> AdapterResult<()> {
     outcomes.into_iter().collect()
 }

@@ -1,7 +1,7 @@
-//! The servers as joins need them, without reading all for each join.
+//! A cached server list for routing, so that a join need not read all servers.
 //!
-//! The list for routing is read once, when a router first needs it. From then on only changes are read: the servers' slot
-//! and each shard keep an index of their changes by stamp.
+//! The list is loaded when a router first needs it, and then updated incrementally. For this, the servers' slot and
+//! each shard keep an index of their changes.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -25,9 +25,9 @@ use crate::{
     util::task::join_all,
 };
 
-/// After this time at the latest, the whole list is read again. Redis keeps the ids of deleted servers for an hour.
+/// Maximum interval between full reloads. Must stay below the hour for which Redis keeps the ids of deleted servers.
 const RELOAD_AFTER: Duration = Duration::from_mins(30);
-/// How long a single record is cached. The event of a new registration is late while a shard does not answer.
+/// TTL of a cached record. Events alone are not enough, since an unresponsive shard delays registration events.
 const RECORD_AGE: Duration = Duration::from_secs(5);
 
 impl Core {
@@ -41,7 +41,7 @@ impl Core {
         let mut list = self.directory.list.lock().await;
         let (gaps, server_changes) = (self.inbox.gaps(), self.inbox.server_changes());
         if list.gaps != gaps {
-            // After a failover of Redis all servers have a gap: they must not all read everything at once.
+            // Add jitter: after a Redis failover, all servers would otherwise reload at once.
             let delay = census.reload_delay_max().mul_f64(rand::random());
             (list.gaps, list.last, list.reload_at) = (gaps, None, list.reload_at.min(asked_at + delay));
         }
@@ -57,7 +57,7 @@ impl Core {
         if let Some(last) = list.last.as_ref().filter(|last| last.serves(asked_at, age_max)) {
             return last.outcome.clone();
         }
-        // Without this reference the list is changed in place.
+        // Drop the cached `Arc`, so that the list is updated in place instead of cloned.
         list.last = None;
         let read_at = clock.boot();
         let outcome = self.read_changes(&mut list).await.map(|()| Arc::clone(&list.servers));
@@ -74,7 +74,7 @@ impl Core {
             (shard.clone(), timeout(PART_MAX, self.shard_plain(&scripts::READS, shard, call)).await)
         });
         for (shard, answer) in join_all(reads).await {
-            // A shard that does not answer keeps its last counts: no room begins or ends there meanwhile.
+            // Keep the last counts of an unresponsive shard. Its rooms cannot change while it is down.
             if let Ok(Ok(mut answer)) = answer {
                 list.apply_loads(shard, &mut answer)?;
             }

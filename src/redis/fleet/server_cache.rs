@@ -1,4 +1,4 @@
-//! The last list of servers that a handle has read, and the last counts of each shard.
+//! Caches the last server list and the last counts of each shard.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -12,14 +12,14 @@ use crate::{
     redis::{keys::ShardName, scripts::answer::Answer},
 };
 
-/// The most counts that are remembered.
+/// Maximum entries in the cache of counts.
 const COUNTS_KEPT: usize = 65_536;
 
 /// A server, and how many rooms are offered to it.
 #[derive(Debug, Clone)]
 pub(in crate::redis) struct ServerView {
     pub(in crate::redis) registration: ServerRegistration,
-    /// Rooms of other servers that are offered to it.
+    /// Number of rooms offered to this server.
     pub(in crate::redis) offered: u32,
 }
 
@@ -57,14 +57,13 @@ impl Counts {
     }
 }
 
-/// What was read last.
 #[derive(Debug, Default)]
 pub(in crate::redis) struct ServerCache {
-    /// The list of servers.
+    /// The most recently read server list.
     pub(in crate::redis) newest: tokio::sync::Mutex<Option<Cached<ServerView>>>,
-    /// The counts of registrations in the shards.
+    /// Last known counts, keyed by shard and registration.
     counts: Mutex<HashMap<(ShardName, String), Counts>>,
-    /// How many rooms a server had outside a shard, and when.
+    /// A server's room count outside a shard, with the time it was read.
     outside: Mutex<HashMap<(ShardName, String), (u32, Instant)>>,
 }
 
@@ -80,11 +79,11 @@ impl ServerCache {
         (counted_at.elapsed() < LOCAL_AGE).then_some(rooms)
     }
 
-    /// Remembers the counts of these registrations in a shard, and gives them back.
+    /// Caches and returns the counts of `registrations` in `shard`.
     pub(super) fn remember(&self, shard: &ShardName, registrations: &[String], counts: Vec<Counts>) -> Vec<Counts> {
         let mut kept = self.counts.lock();
         if kept.len() > COUNTS_KEPT {
-            // Mostly of registrations that have ended.
+            // At this size, most entries belong to ended registrations.
             kept.clear();
         }
         kept.extend(registrations.iter().map(|name| (shard.clone(), name.clone())).zip(counts.iter().copied()));
@@ -108,8 +107,8 @@ pub(in crate::redis) struct Cached<T> {
 }
 
 impl<T> Cached<T> {
-    /// Whether it answers a caller that accepts a list of this age. One read serves all callers that asked before it
-    /// began, and so does its failure: callers do not queue up.
+    /// Whether this result is fresh enough for a request made at `asked_at`. All callers that were waiting when the
+    /// read began share its result, even an error, so they do not each repeat the read.
     pub(super) fn serves(&self, asked_at: Duration, age_max: Duration) -> bool {
         self.read_at >= if self.outcome.is_ok() { asked_at.saturating_sub(age_max) } else { asked_at }
     }

@@ -49,8 +49,8 @@ impl Core {
         let epoch = Epoch(self.servers_call(&call).await?.number()?);
         self.own_servers.lock().insert(server.server_id.clone(), epoch);
         match join(self.finish_of(&server.server_id), self.sweep_unknown(&server.room_types)).await.0 {
-            // The note of this work stays, and shards fetch the record when they need it: a shard that is full or silent
-            // keeps no server from the others.
+            // One full or unreachable shard must not block registration. The pending entry remains, and shards fetch
+            // the record on demand.
             Err(error) if is_of_one_shard(&error) => {
                 tracing::warn!(server = %server.server_id, %error, "a part of Redis does not know of this server yet");
             }
@@ -103,8 +103,8 @@ impl Core {
         self.finish_of(&server.server_id).await
     }
 
-    /// Finds rooms of these types whose owner has no record, as when a Redis Cluster has lost the servers' slot. No lease
-    /// would end for them. After such a loss every server registers anew, so one failed attempt does no harm.
+    /// Sweeps rooms whose owner has no record, as after a Redis Cluster lost the servers' slot. No lease expiry would
+    /// release these rooms. Failures are ignored, since every server re-registers and repeats this after such a loss.
     async fn sweep_unknown(&self, room_types: &BTreeMap<RoomType, RoomTypeSpec>) {
         let shards = room_types.keys().flat_map(|room_type| ShardName::of_type(room_type, self.options.shards));
         let checks = shards.map(|shard| async move {

@@ -1,6 +1,6 @@
-//! The periodic work for the whole registry: ended leases, pending work, deadlines, rooms without an owner, unused ids.
+//! Periodic registry maintenance: expired leases, pending work, deadlines, orphaned rooms and unused ids.
 //!
-//! In each turn a few servers do it, chosen by chance, so no failure of a particular server stops it.
+//! A few randomly chosen servers run each tick, so maintenance does not depend on any one server.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,17 +34,17 @@ use crate::{
     },
 };
 
-/// The longest time between two checks for deadlines that have passed.
+/// Maximum interval between ticks.
 const TICK_MAX: Duration = Duration::from_secs(1);
-/// The most ticks under way.
+/// Maximum concurrent ticks.
 const TICKS_MAX: usize = 8;
-/// A third of the time for which a shard remembers a request for all events.
+/// Renewal interval of the request for all events: a third of its TTL in a shard.
 const REQUEST_PERIOD: Duration = Duration::from_secs(5);
-/// Of how many servers one tick finishes the pending work. Heartbeats must get through when hundreds die at once.
+/// Maximum servers whose pending work one tick completes, so that a mass failure does not starve heartbeats.
 const FINISHED_SERVERS_MAX: usize = 32;
 
-/// Ticks for ever. After an error it tries again the next time. A tick that waits for a part of Redis that does not answer
-/// holds up no later one.
+/// Runs ticks forever; the next tick retries failed work. Ticks run concurrently, so that an unresponsive shard does
+/// not delay later ones.
 pub(in crate::redis) async fn keep_ticking(core: Arc<Core>) {
     let turn = (core.options.server_ttl / 4).clamp(Duration::from_millis(10), TICK_MAX);
     let patience = core.options.server_ttl.saturating_add(core.options.call_max);
@@ -63,8 +63,8 @@ pub(in crate::redis) async fn keep_ticking(core: Arc<Core>) {
     }
 }
 
-/// Repeats the request for all events while the program subscribes to them. Ticks do not count subscribers on a node of a
-/// Redis Cluster that has no slots.
+/// Renews the request for all events while the program subscribes to them. Needed because the subscriber count in ticks
+/// misses Redis Cluster nodes without slots.
 pub(in crate::redis) async fn keep_requesting_events(core: Arc<Core>) {
     loop {
         sleep(REQUEST_PERIOD).await;
@@ -74,7 +74,7 @@ pub(in crate::redis) async fn keep_requesting_events(core: Arc<Core>) {
     }
 }
 
-/// The work of some servers, chosen at random so that concurrent ticks seldom do the same.
+/// Selects the work of a random subset of servers, so that concurrent ticks rarely overlap.
 fn some_of(mut work: Vec<Pending>) -> Vec<Pending> {
     let servers: BTreeSet<ServerId> = work.iter().map(|one| one.server.clone()).gather();
     let chosen = servers.into_iter().choose_multiple(&mut rand::rng(), FINISHED_SERVERS_MAX);
@@ -91,7 +91,7 @@ impl Core {
                 return Ok(());
             }
             self.finish(&work).await?;
-            // Asks at once for claims of the rooms that have just lost their owner.
+            // Tick again to request claims for the newly orphaned rooms immediately.
             self.tick_shards(&listing.shards, None).await
         };
         let tick = async { self.tick_shards(&listing.shards, self.audience().await).await };
@@ -104,7 +104,7 @@ impl Core {
         join_all(ticks).await.into_iter().collect()
     }
 
-    /// Also frees the ids of rooms that have ended. One that is not freed costs a hundred bytes.
+    /// Ticks one shard and frees the ids of ended rooms. A leaked id costs about 100 bytes.
     async fn tick_shard(&self, shard: &ShardName, audience: Option<&str>) -> AdapterResult<()> {
         let call = arguments!({ "op": "tick", "audience": audience, "naming_ms": NAMING_MS });
         let mut answer = self.shard_plain(&scripts::READS, shard, call).await?;
@@ -117,7 +117,7 @@ impl Core {
         join_all(calls).await.into_iter().try_for_each(|answer| answer.map(drop))
     }
 
-    /// On a Redis Cluster: whether any client subscribes to all events, on any node. In doubt, one does.
+    /// Returns whether the `all` channel has subscribers: "some" (also if unknown) or "none". `None` without a cluster.
     async fn audience(&self) -> Option<&'static str> {
         let link = self.link().ok().filter(|link| link.access().is_cluster())?;
         if self.census().has_legacy() {
@@ -129,7 +129,7 @@ impl Core {
         Some(if counts.is_some_and(|counts| counts.get(&self.channels.all) == Some(&0)) { "none" } else { "some" })
     }
 
-    /// Makes the shards of a Redis Cluster publish all events now, and not only from the next tick on.
+    /// Makes the shards of a Redis Cluster start publishing all events without waiting for the next tick.
     pub(in crate::redis) async fn request_all_events(&self) {
         let Some(access) = self.link().ok().map(|link| link.access()).filter(|access| access.is_cluster()) else {
             return;

@@ -1,4 +1,4 @@
-//! Reads servers: their records, with the counts of all shards.
+//! Reads server records and sums their counts over all shards.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,10 +31,10 @@ use crate::{
     util::{gather::Gather, task::join_all},
 };
 
-/// How long a read waits for one shard, or for pending work: the other shards must not wait for one that is silent.
+/// Timeout for reading one shard or completing pending work, so that an unresponsive shard does not block reads.
 pub(in crate::redis) const PART_MAX: Duration = Duration::from_secs(1);
 
-/// What is in the servers' slot: records, pending work, and the names of all shards.
+/// Contents of the servers' slot: records, pending work, and the names of all shards.
 #[derive(Debug, Default)]
 pub(in crate::redis) struct Listing {
     pub(in crate::redis) servers: Vec<ServerRecord>,
@@ -43,7 +43,7 @@ pub(in crate::redis) struct Listing {
 }
 
 impl Core {
-    /// The records of these servers, or of all, with the pending work and the shards of all.
+    /// Reads the records of `servers` (all if `None`), plus all pending work and all shard names.
     pub(in crate::redis) async fn list(&self, servers: Option<&[&ServerId]>) -> AdapterResult<Listing> {
         let mut call: Arguments = arguments!({ "op": "list" });
         if let Some(servers) = servers {
@@ -57,7 +57,6 @@ impl Core {
         Ok(Listing { servers, pending, shards })
     }
 
-    /// The records of these servers.
     pub(in crate::redis) async fn records(&self, servers: &[&ServerId]) -> AdapterResult<Vec<ServerRecord>> {
         self.servers_call(&arguments!({ "op": "records", "servers": servers })).await?.list()?.each(ServerRecord::read)
     }
@@ -92,14 +91,12 @@ impl Core {
         Ok(Arc::new(self.with_counts(listing.servers).await?))
     }
 
-    /// One server.
     pub(in crate::redis) async fn server_view(&self, server_id: &ServerId) -> AdapterResult<Option<ServerView>> {
         let listing = self.settled_list(Some(&[server_id])).await?;
         Ok(self.with_counts(listing.servers).await?.pop())
     }
 
-    /// Records after pending work is finished. If that fails, since a part of Redis does not answer, they are returned
-    /// anyway.
+    /// Completes pending work, then lists the records. Returns them even if the work fails or times out.
     async fn settled_list(&self, servers: Option<&[&ServerId]>) -> AdapterResult<Listing> {
         let mut listing = self.list(servers).await?;
         listing.pending.retain(|work| servers.is_none_or(|servers| servers.contains(&&work.server)));
@@ -125,8 +122,8 @@ impl Core {
         views.collect()
     }
 
-    /// Each server's counts over all shards, without the shard `except`. For a shard that does not answer they are those
-    /// of its last answer: while it is silent, no room there begins or ends.
+    /// Sums each server's counts over all shards but `except`. Uses the cached counts of an unresponsive shard, whose
+    /// rooms cannot change while it is down.
     pub(super) async fn counts(
         &self,
         servers: &[ServerRecord],

@@ -1,4 +1,4 @@
-//! Knows where Redis is, and opens connections to single nodes.
+//! Tracks the addresses of Redis nodes and opens connections to them.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -23,21 +23,21 @@ use crate::{
     redis::options::RedisOptions,
 };
 
-/// How many commands one connection queues at most; further ones wait until there is space.
+/// Capacity of a connection's command queue. Callers wait while it is full.
 const COMMANDS_QUEUED: usize = 1_024;
 
 /// Addresses, credentials and timeouts for Redis.
 pub(in crate::redis) struct Access {
-    /// Those of the URLs.
+    /// The nodes from the configured URLs.
     pub(super) endpoints: Vec<ConnectionInfo>,
-    /// The nodes of the Redis Cluster when it was last connected to: those of the URLs may all have ended since.
+    /// Cluster nodes discovered at the last connect. A fallback in case all configured nodes are gone.
     found: Mutex<Vec<ConnectionInfo>>,
-    /// The master that the Sentinels name, if the URLs are theirs.
+    /// The master reported by the Sentinels, if Sentinels are configured.
     master: Mutex<Option<NodeAddress>>,
     pub(in crate::redis) announced: AnnouncedNodes,
     certificates: TlsCertificates,
     tls: bool,
-    /// After the first connection, a failure is not blamed on the TLS settings.
+    /// Set after the first successful connection. Later errors omit the hints about TLS settings.
     has_connected: AtomicBool,
     is_cluster: AtomicBool,
     /// The timeout of one attempt of a command.
@@ -78,7 +78,7 @@ impl Access {
             tls,
             has_connected: AtomicBool::new(false),
             is_cluster: AtomicBool::new(false),
-            // Two attempts fit into a call.
+            // Allow two attempts within the call timeout.
             attempt: options.call_max / 2,
             opening: options.call_max / 4,
         };
@@ -93,7 +93,7 @@ impl Access {
         Ok(access)
     }
 
-    /// All known nodes that serve data, those of the URLs first.
+    /// Returns all known data nodes, starting with the configured ones.
     pub(super) fn nodes(&self) -> Vec<ConnectionInfo> {
         match self.master() {
             Some(master) => vec![self.endpoint(&master)],
@@ -118,7 +118,7 @@ impl Access {
         self.is_cluster.store(true, Ordering::Relaxed);
     }
 
-    /// Whether it has connected to a Redis Cluster.
+    /// Whether a connection to a Redis Cluster has been established.
     pub(in crate::redis) fn is_cluster(&self) -> bool {
         self.is_cluster.load(Ordering::Relaxed)
     }
@@ -129,7 +129,7 @@ impl Access {
         nodes.swap_remove(turn % nodes.len())
     }
 
-    /// The node that a `MOVED` error of `asked` names.
+    /// Returns the target of a `MOVED` error from the node `asked`.
     pub(in crate::redis) fn moved_to(&self, asked: &ConnectionInfo, error: &RedisError) -> Option<ConnectionInfo> {
         let (address, _) =
             error.redirect_node().filter(|_| error.kind() == ErrorKind::Server(ServerErrorKind::Moved))?;
@@ -137,7 +137,7 @@ impl Access {
         Some(self.endpoint(&announced_address(asked, host.trim_matches(['[', ']']), port.parse().ok()?)?))
     }
 
-    /// A client of the [`node`](Self::node) of this turn.
+    /// Creates a client for the [`node`](Self::node) selected by `turn`.
     pub(in crate::redis) fn client(&self, turn: usize) -> RedisResult<Client> {
         self.client_of(self.node(turn))
     }
@@ -153,7 +153,7 @@ impl Access {
             .set_pipeline_buffer_size(COMMANDS_QUEUED)
     }
 
-    /// Opens a RESP3 connection: the client library receives from sharded channels on no other.
+    /// Opens a RESP3 connection, which the client library requires for sharded channels.
     pub(in crate::redis) async fn open_for_pushes(
         &self,
         node: ConnectionInfo,
@@ -164,7 +164,7 @@ impl Access {
         client.get_multiplexed_async_connection_with_config(&self.config().set_push_sender(receiver)).await
     }
 
-    /// Gives a request the time of one attempt.
+    /// Applies the per-attempt timeout to `request`.
     pub(in crate::redis) async fn in_time<T>(&self, request: impl Future<Output = RedisResult<T>>) -> RedisResult<T> {
         timeout(self.attempt, request).await.unwrap_or_else(|_| Err(no_response()))
     }
@@ -182,8 +182,8 @@ impl Access {
 
     pub(super) fn cluster_client(&self, nodes: Vec<ConnectionInfo>) -> RedisResult<ClusterClient> {
         let mut builder = ClusterClient::builder(nodes)
-            // A node that does not answer is waited for twice: as one of these, and as one that has slots. Other calls wait
-            // as long whenever the connection looks for the owner of a slot.
+            // Keep this short: an unresponsive node costs the timeout twice, as a seed and as a slot owner. It also
+            // delays other calls during each slot refresh.
             .connection_timeout(self.opening * 3 / 4)
             .response_timeout(self.attempt)
             .tcp_settings(tcp_settings())
@@ -197,15 +197,15 @@ impl Access {
         builder.build()
     }
 
-    /// An announced node, under the name that its certificate needs.
+    /// Returns the endpoint of an announced node, using the host name that matches its certificate.
     fn endpoint(&self, announced: &NodeAddress) -> ConnectionInfo {
         self.endpoint_at(self.announced.names().get(announced).unwrap_or(announced))
     }
 
-    /// A node that no URL names, with the user, the password and the TLS of the first URL.
+    /// Builds the endpoint of a discovered node with the credentials and TLS settings of the first URL.
     pub(super) fn endpoint_at(&self, address: &NodeAddress) -> ConnectionInfo {
         let (host, port) = (address.host().to_owned(), address.port());
-        // In a list of Sentinels, the database is often written only once, at the end.
+        // In a list of Sentinel URLs, often only the last one has the database number.
         let database = self.endpoints.iter().map(|endpoint| endpoint.redis_settings().db()).find(|&number| number != 0);
         let settings = self.endpoints[0].redis_settings().clone().set_db(database.unwrap_or_default());
         let first = self.endpoints[0].clone().set_redis_settings(settings);
@@ -219,27 +219,28 @@ impl Access {
     }
 }
 
-/// With Nagle's algorithm, a request would wait up to a round trip for the acknowledgement of the one before.
+/// Disables Nagle's algorithm, which could delay a request by a round trip.
 fn tcp_settings() -> TcpSettings {
     TcpSettings::default().set_nodelay(true)
 }
 
-/// The results of [`check`].
+/// Cached results of `announced::check`.
 #[derive(Debug, Default)]
 pub(in crate::redis) struct AnnouncedNodes {
-    /// Those that were reached as announced.
+    /// Nodes that are reachable at their announced address.
     pub(super) direct: Mutex<HashSet<NodeAddress>>,
     pub(super) names: Mutex<HashMap<NodeAddress, NodeAddress>>,
 }
 
 impl AnnouncedNodes {
-    /// What to connect to instead of an announced address.
+    /// Maps announced addresses to the host names to connect to instead.
     pub(in crate::redis) fn names(&self) -> HashMap<NodeAddress, NodeAddress> {
         self.names.lock().clone()
     }
 }
 
-/// The address that the node `asked` means. As in the client library, a missing or wildcard host is that node's own.
+/// Resolves an address announced by the node `asked`. As in the client library, an empty or
+/// wildcard host means that node's own host.
 pub(in crate::redis) fn announced_address(asked: &ConnectionInfo, host: &str, port: u16) -> Option<NodeAddress> {
     match host {
         "?" => None,

@@ -1,7 +1,7 @@
 //! Checks the addresses that a Redis Cluster or a Sentinel announces.
 //!
-//! By default they are IP addresses, while certificates usually contain only names. Such a node is reached by the host
-//! name of a URL that resolves to its address. The certificate is always verified.
+//! Redis announces IP addresses by default, but certificates usually contain only host names. On a mismatch, the
+//! adapter connects through a configured host name that resolves to the address. The certificate is always verified.
 
 use std::net::IpAddr;
 
@@ -15,13 +15,13 @@ use crate::util::task::join_all;
 const NAME_ADVICE: &str = "Give a URL with each node's own host name, or make Redis announce host names \
     (cluster-announce-hostname and cluster-preferred-endpoint-type; on Sentinels, announce-hostnames)";
 
-/// Connects to a node that was not reached before, and records its name if it needs one.
+/// Tests the connection to a new node, and records a host name for it if its certificate requires one.
 pub(in crate::redis) async fn check(access: &Access, address: &NodeAddress) -> Result<(), Failure> {
     let known = &access.announced;
     if known.direct.lock().contains(address) {
         return Ok(());
     }
-    // The name may lead to another node by now.
+    // Resolve a cached name again, since it may now point to another node.
     let former_name = known.names.lock().get(address).cloned();
     if former_name.is_some() && former_name == name_of(access, address).await {
         return Ok(());
@@ -46,7 +46,7 @@ async fn check_by_name(access: &Access, address: &NodeAddress, mismatch: Failure
     Ok(())
 }
 
-/// The address with the host of a URL in place of its IP address. URLs with the same port come first.
+/// Finds a configured host name that resolves to `address`. Prefers URLs with the same port.
 async fn name_of(access: &Access, address: &NodeAddress) -> Option<NodeAddress> {
     let ip = address.host().parse().ok()?;
     let urls = access.endpoints.iter().filter_map(|endpoint| NodeAddress::try_from(endpoint.addr()).ok());
@@ -58,7 +58,7 @@ async fn name_of(access: &Access, address: &NodeAddress) -> Option<NodeAddress> 
     Some(NodeAddress::new(url.host(), address.port()))
 }
 
-/// Whether `ip` is the only resolved address of its family. A name with several would lead to any of those nodes.
+/// Whether `ip` is the only resolved address of its family. Otherwise the name could connect to a different node.
 fn is_only(ip: IpAddr, resolved: impl Iterator<Item = IpAddr>) -> bool {
     let mut family = resolved.filter(|other| other.is_ipv4() == ip.is_ipv4());
     family.next() == Some(ip) && family.all(|other| other == ip)
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_for_several_nodes_replaces_no_address() {
+    fn host_name_must_resolve_to_a_single_node() {
         let replaces = |all: &[&str]| is_only([10, 0, 0, 1].into(), all.iter().map(|ip| ip.parse().unwrap()));
         assert!(replaces(&["10.0.0.1", "fd00::1", "10.0.0.1"]));
         assert!(!replaces(&["10.0.0.1", "10.0.0.2"]));

@@ -21,8 +21,7 @@ enum Role {
 
 type Members = BTreeMap<NodeAddress, Role>;
 
-/// Connects by the URLs. Only if that fails, it takes the addresses that were found, since somebody else may have them
-/// by now.
+/// Connects through the configured URLs. Discovered addresses are only a fallback, since they may have been reassigned.
 pub(in crate::redis) async fn connect(access: &Access) -> Result<ClusterConnection, Failure> {
     let by_urls = connect_by(access, access.endpoints.clone()).await;
     let found = access.found();
@@ -44,15 +43,15 @@ async fn members(access: &Access, seed: ConnectionInfo) -> Result<Members, Failu
     match redis::cmd("CLUSTER").arg("SLOTS").query_async::<Vec<Vec<Value>>>(&mut connection).await {
         Ok(slots) => Ok(members_in(&slots, &seed)),
         Err(error) => {
-            // Has a better message for a Sentinel than "unknown command".
+            // If the node is a Sentinel, this fails with a clearer error than "unknown command".
             is_cluster_node(&mut connection).await?;
             Err(Failure::of_connecting(&error))
         }
     }
 }
 
-/// Reports the members that cannot be used, which the client library leaves out silently. Fails if none can, or if a
-/// master is misconfigured at the first connection. Later the other masters must stay in use.
+/// Logs unusable members, which the client library would skip silently. Fails if no member is usable. A misconfigured
+/// master fails only the first connect, so that reconnects keep the other masters available.
 async fn check(access: &Access, members: &Members) -> Result<(), Failure> {
     let outcomes = join_all(members.keys().map(|address| announced::check(access, address))).await;
     let none_is_usable = outcomes.iter().all(Result::is_err);
@@ -66,7 +65,7 @@ async fn check(access: &Access, members: &Members) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The nodes in the reply of `asked` to `CLUSTER SLOTS`, without those whose host is unknown.
+/// Parses the `CLUSTER SLOTS` reply of the node `asked`. Skips nodes with an unknown host.
 fn members_in(slots: &[Vec<Value>], asked: &ConnectionInfo) -> Members {
     let nodes = slots.iter().flat_map(|range| range.iter().skip(2).enumerate());
     let members = nodes.filter_map(|(position, node)| {

@@ -19,15 +19,15 @@ use crate::{
     util::{log_limit::log_limited, task::boxed},
 };
 
-/// A connection to a cluster is not replaced before it has this age.
+/// Minimum age of a cluster connection before it is replaced.
 const CLUSTER_AGE_MIN: Duration = Duration::from_millis(500);
 
-/// To which nodes a [`SharedConnection`] leads.
+/// The nodes that a [`SharedConnection`] connects to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::redis) enum Reach {
-    /// To all that the URLs name: one server, or every node of a cluster.
+    /// The single server, or every node of a cluster.
     All,
-    /// To one node; after a failure to the next one.
+    /// One node at a time, switching to the next after a failure.
     OneNode,
 }
 
@@ -37,7 +37,6 @@ pub(in crate::redis) enum Connection {
     Cluster(ClusterConnection),
 }
 
-/// What is sent to Redis.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::redis) enum Request<'a> {
     Command(&'a Cmd),
@@ -82,7 +81,7 @@ impl Connection {
             Request::Script { script, base, args } => {
                 let answer = self.query(&script_call("EVALSHA", &script.hash, base, args)).await;
                 match answer {
-                    // The code is sent with the keys, and not loaded before: Redis may redirect the call once more.
+                    // Use `EVAL` instead of `SCRIPT LOAD`, since the retry may be redirected to another node.
                     Err(error) if error.kind() == ErrorKind::Server(ServerErrorKind::NoScript) => {
                         self.query(&script_call("EVAL", &script.code, base, args)).await
                     }
@@ -102,8 +101,8 @@ impl Connection {
 
 /// The command that runs a script, given by its hash or its code.
 ///
-/// It names two keys that never exist. While a Redis Cluster moves their slot to another node, it therefore refuses the
-/// call (`TRYAGAIN`). With one key it would run the script on the new node, which does not have all data yet.
+/// The command declares two keys that never exist, so that a Redis Cluster rejects it with `TRYAGAIN` during a slot
+/// migration. With one key, the script would run on the target node before all data has arrived.
 fn script_call(command: &str, script: &str, base: &str, args: &[Vec<u8>]) -> Cmd {
     let mut call = redis::cmd(command);
     call.arg(script).arg(2).arg(base).arg(format!("{base}-")).arg(args);
@@ -115,7 +114,7 @@ fn script_call(command: &str, script: &str, base: &str, args: &[Vec<u8>]) -> Cmd
 pub(in crate::redis) struct SharedConnection {
     access: Arc<Access>,
     reach: Reach,
-    /// Where its tasks run.
+    /// The runtime that drives the connection.
     runtime: Handle,
     state: Arc<Mutex<State>>,
     opened: watch::Sender<()>,
@@ -126,9 +125,9 @@ struct State {
     present: Option<OpenConnection>,
     /// The outcome of the current attempt to connect.
     opening: Option<watch::Receiver<Option<Result<OpenConnection, Failure>>>>,
-    /// With Sentinels: the master to which both lead.
+    /// With Sentinels, the master that `present` and `opening` connect to.
     master: Option<NodeAddress>,
-    /// How many attempts to connect there were.
+    /// Number of connection attempts so far.
     turn: usize,
 }
 
@@ -150,12 +149,12 @@ impl SharedConnection {
         Self { access, reach, runtime, state: Arc::default(), opened: watch::Sender::new(()) }
     }
 
-    /// Changes each time the connection is opened.
+    /// Returns a receiver that is notified each time the connection is opened.
     pub(in crate::redis) fn reconnections(&self) -> watch::Receiver<()> {
         self.opened.subscribe()
     }
 
-    /// The connection, opened if there is none.
+    /// Returns the connection, opening it if necessary.
     pub(in crate::redis) async fn connection(&self) -> Result<OpenConnection, Failure> {
         let mut opening = {
             let mut state = self.state.lock();
@@ -190,7 +189,7 @@ impl SharedConnection {
                 Err(_) => Err(Failure::no_connection()),
             };
             let mut state = shared.state.lock();
-            // A change of the master starts a new attempt without waiting for this one.
+            // Do not store the result if a master change has started a newer attempt.
             if state.turn == turn + 1 {
                 state.opening = None;
                 if let Ok(opened) = &outcome {
@@ -203,8 +202,8 @@ impl SharedConnection {
         opening
     }
 
-    /// Has a connection that failed replaced. One to a cluster is used until the new one is open: perhaps only one node
-    /// does not answer, and the calls to all others must go on.
+    /// Discards a failed connection. A cluster connection stays in use until its replacement is open, because the
+    /// failure may affect only one node.
     pub(super) fn discard(&self, failed: &OpenConnection) {
         let mut state = self.state.lock();
         if state.present.as_ref().is_none_or(|present| present.turn != failed.turn) {

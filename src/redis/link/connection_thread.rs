@@ -1,13 +1,13 @@
-//! The thread on which a handle's connections to Redis are read and written.
+//! A dedicated I/O thread for an adapter's Redis connections.
 //!
-//! A connection belongs to the runtime that opened it. On the runtime of the rooms it would stand still while hooks
-//! compute, and the server's heartbeats with it.
+//! A connection is driven by the runtime that opened it. On the rooms' runtime, CPU-heavy hooks would stall the
+//! connection and delay the server's heartbeats.
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::adapter::{AdapterError, AdapterResult};
 
-/// Ends, with its connections, when it is dropped.
+/// Stops the thread and closes its connections on drop.
 #[derive(Debug)]
 pub(in crate::redis) struct ConnectionThread {
     handle: Handle,
@@ -31,7 +31,7 @@ impl ConnectionThread {
 impl Drop for ConnectionThread {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
-            // Does not wait, so a task may drop it.
+            // Shut down without blocking, so that dropping is safe inside an async task.
             runtime.shutdown_background();
         }
     }

@@ -1,10 +1,10 @@
-//! Warns where Redis is set to remove data while its memory is full: locks would be given out twice, and rooms vanish.
+//! Warns if Redis evicts keys when its memory is full. Eviction would lose rooms and grant locks twice.
 
 use redis::Value;
 
 use super::Link;
 
-/// Looks at the setting of each node.
+/// Checks the `maxmemory-policy` of each node.
 pub(in crate::redis) async fn warn_of_eviction(link: &Link) {
     let mut command = redis::cmd("INFO");
     command.arg("memory");
@@ -20,7 +20,7 @@ pub(in crate::redis) async fn warn_of_eviction(link: &Link) {
     }
 }
 
-/// The policy of the first node that removes data. Of a cluster, the answer has a text for each node.
+/// Returns the first policy other than `noeviction`. A cluster's reply has one `INFO` text per node.
 fn evicting_policy(answer: &Value) -> Option<&str> {
     let text = match answer {
         Value::BulkString(bytes) => std::str::from_utf8(bytes).ok()?,
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_node_that_removes_data_is_found() {
+    fn eviction_policy_is_detected_on_any_node() {
         let info = |policy: &str| Value::BulkString(format!("maxmemory:0\r\nmaxmemory_policy:{policy}\r\n").into());
         assert_eq!(evicting_policy(&info("noeviction")), None);
         assert_eq!(evicting_policy(&info("volatile-lru")), Some("volatile-lru"));

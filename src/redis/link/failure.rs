@@ -1,4 +1,4 @@
-//! Sorts Redis's errors by what they mean for a call: whether it may have changed something, and whether to retry.
+//! Classifies Redis errors by whether the call may have taken effect and whether to retry it.
 
 use redis::{ErrorKind, RedisError, ServerErrorKind};
 
@@ -11,18 +11,18 @@ pub(in crate::redis) struct Failure {
     problem: String,
 }
 
-/// What an error means for the attempt that failed.
+/// The class of a failed attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::redis) enum FailureKind {
     /// The credentials, the permissions or the kind of server are wrong.
     Denied,
-    /// Redis accepts no writes, and will not soon. Nothing was changed.
+    /// Redis rejects writes, and a quick retry will not help. Nothing was changed.
     Refused,
-    /// Redis cannot do it now, or cannot be reached: retry. Nothing was changed.
+    /// Redis is busy or unreachable. Nothing was changed, and the call can be retried.
     Temporary,
     /// The request was sent, but no response came. It may have been carried out.
     Lost,
-    /// Redis reports an error of this program or of its data.
+    /// The error indicates a bug in roomraft or damaged data.
     Broken,
 }
 
@@ -38,7 +38,7 @@ const WRONG_CREDENTIALS: &str = "Redis refuses the user or password";
 const NO_PERMISSION: &str = "the Redis user lacks a permission";
 const NAME_MISMATCH: &str = "Redis's certificate is for another name";
 
-/// The first match counts.
+/// Known causes. The first match wins.
 const CAUSES: &[Cause] = &[
     Cause {
         patterns: &["not valid for name", "NotValidForName"],
@@ -134,12 +134,12 @@ const CAUSES: &[Cause] = &[
 ];
 
 impl Failure {
-    /// For a request on an open connection.
+    /// Classifies the error of a request on an open connection.
     pub(in crate::redis) fn of(error: &RedisError) -> Self {
         let text = error.to_string();
         let says = |patterns: &[&str]| patterns.iter().any(|pattern| text.contains(pattern));
         if let Some(Cause { kind, summary, advice, .. }) = CAUSES.iter().find(|cause| says(cause.patterns)) {
-            // Further sentences are advice for other situations, such as changing the script.
+            // Keep only the first sentence. The rest is advice that does not apply, such as changing the script.
             let text = text.split(". ").next().unwrap_or_default();
             return Self::new(*kind, format!("{summary} ({text}): {advice}"));
         }
@@ -152,7 +152,7 @@ impl Failure {
         Self::new(kind, format!("Redis: {text}"))
     }
 
-    /// For an attempt to connect: it has changed nothing.
+    /// Classifies a connect error, which cannot have changed any data.
     pub(in crate::redis) fn of_connecting(error: &RedisError) -> Self {
         if error.kind() == ErrorKind::InvalidClientConfig {
             return Self::new(FailureKind::Denied, format!("Redis cannot be used as configured: {error}"));
@@ -162,7 +162,7 @@ impl Failure {
         Self { kind, ..failure }
     }
 
-    /// For the first exchange with one server. A mismatch of TLS settings shows only as a closed or silent connection.
+    /// Classifies an error of the first connect and adds a TLS hint: a TLS mismatch shows only as a close or a timeout.
     pub(super) fn of_handshake(error: &RedisError, tls: bool) -> Self {
         let failure = Self::of_connecting(error);
         let is_closed = error.is_connection_dropped() && !error.is_connection_refusal();
@@ -178,7 +178,7 @@ impl Failure {
         failure.reworded(|problem| format!("{problem}; {hint}"))
     }
 
-    /// There was no connection in time, so nothing was sent.
+    /// The failure for a connect timeout. No request was sent.
     pub(super) fn no_connection() -> Self {
         Self::new(FailureKind::Temporary, "no connection to Redis in time".to_owned())
     }
@@ -211,7 +211,7 @@ impl Failure {
         &self.problem
     }
 
-    /// The error for the caller; `unknown` = an earlier attempt may have been carried out.
+    /// Converts to an adapter error. `unknown` means that an attempt may have taken effect.
     pub(in crate::redis) fn into_error(self, unknown: bool) -> AdapterError {
         match self.kind {
             _ if unknown => AdapterError::Timeout(self.problem),

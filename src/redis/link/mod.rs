@@ -41,12 +41,12 @@ use crate::{
     util::{backoff::Backoff, log_limit::log_limited},
 };
 
-/// The pause after a failed attempt.
+/// Backoff between attempts.
 const RETRY: Backoff = Backoff { first: Duration::from_millis(10), max: Duration::from_millis(250) };
 /// If nothing was published for this long, the connection is tested with a ping before the next event.
 const TRUSTED: Duration = Duration::from_secs(1);
 
-/// A handle's connections for requests to Redis. Cheap to clone.
+/// An adapter's request connections to Redis. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(super) struct Link {
     inner: Arc<Inner>,
@@ -57,16 +57,16 @@ struct Inner {
     call_max: Duration,
     access: Arc<Access>,
     calls: SharedConnection,
-    /// In a cluster: to one node only, so that the events of one handle keep their order.
+    /// On a cluster, publishes through a single node to keep this adapter's events in order.
     publishing: SharedConnection,
-    /// The key for the script that publishes: some services refuse a script without one.
+    /// A dummy key for the publish script, since some hosted services reject scripts without keys.
     publishing_key: String,
     /// When an event was last published successfully.
     published: Mutex<Option<Instant>>,
     _thread: ConnectionThread,
 }
 
-/// Whether a request that may have been carried out is sent again.
+/// Whether to retry a request whose outcome is unknown.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Repeat {
     Always,
@@ -99,12 +99,11 @@ impl Link {
         pong.map(|_| link)
     }
 
-    /// Changes each time the connection for requests is opened, possibly to another server.
+    /// Returns a receiver that is notified each time the request connection is opened, possibly to another server.
     pub(super) fn reconnections(&self) -> watch::Receiver<()> {
         self.inner.calls.reconnections()
     }
 
-    /// The nodes that it connects to.
     pub(super) fn access(&self) -> Arc<Access> {
         Arc::clone(&self.inner.access)
     }
@@ -114,12 +113,12 @@ impl Link {
         self.call(&self.inner.calls, Repeat::Always, Request::Script { script, base, args }).await
     }
 
-    /// Runs a command that may be repeated without harm.
+    /// Runs an idempotent command, with retries.
     pub(super) async fn query(&self, command: &Cmd) -> AdapterResult<Value> {
         self.call(&self.inner.calls, Repeat::Always, Request::Command(command)).await
     }
 
-    /// Tries a command once, and keeps the connection if it fails: one dead replica fails a command to all nodes.
+    /// Tries a command once. Keeps the connection on failure, since one dead replica can fail a cluster-wide command.
     pub(super) async fn try_query(&self, command: &Cmd) -> Option<Value> {
         let open = self.inner.calls.connection().await.ok()?;
         self.inner.access.in_time(open.connection.send(Request::Command(command))).await.ok()
@@ -134,7 +133,7 @@ impl Link {
             self.call(shared, Repeat::Always, Request::Command(&redis::cmd("PING"))).await?;
         }
         let outcome = if is_cluster {
-            // Any node of a cluster passes events on to all others, also a replica.
+            // Every cluster node, even a replica, forwards published messages to all others.
             let mut commands = redis::pipe();
             for channel in channels {
                 commands.publish(channel, payload);
@@ -157,7 +156,7 @@ impl Link {
         loop {
             let failure = match self.attempt(shared, request, deadline).await {
                 Ok(value) => return Ok(value),
-                // The deadline has cut this attempt short, so the one before says more about the cause.
+                // The deadline cut this attempt short, so report the previous, more informative error.
                 Err(failure) if failure.kind == FailureKind::Temporary && Instant::now() >= deadline => {
                     previous.unwrap_or(failure)
                 }
@@ -167,7 +166,7 @@ impl Link {
             let hopeless = matches!(failure.kind, FailureKind::Denied | FailureKind::Refused | FailureKind::Broken);
             let forbidden = unknown && repeat == Repeat::Never;
             if failure.kind == FailureKind::Refused {
-                // Leases go on while Redis is full, so nothing else may speak of it.
+                // Log here: lease renewal still works while Redis is full, so the problem could go unnoticed.
                 log_limited!(warn, problem = failure.problem(), "Redis has refused to save something");
             }
             let pause = RETRY.pause(failures);

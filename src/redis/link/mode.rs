@@ -1,4 +1,4 @@
-//! Finds out what kind of server a URL leads to.
+//! Detects whether a URL points to a standalone server, a cluster node or a Sentinel.
 
 use std::collections::HashMap;
 
@@ -9,8 +9,7 @@ use super::{
     failure::{Failure, FailureKind},
 };
 
-/// Whether a server is a node of a Redis Cluster. One that does not say so is treated as a single server. Fails for a
-/// Sentinel.
+/// Whether the server is a Redis Cluster node. Returns `false` if the mode is unknown, and an error for a Sentinel.
 pub(super) async fn is_cluster_node(connection: &mut MultiplexedConnection) -> Result<bool, Failure> {
     let info: String = ask(connection, redis::cmd("INFO").arg("cluster")).await?;
     if info.contains("cluster_enabled:") {
@@ -26,7 +25,7 @@ pub(super) async fn is_cluster_node(connection: &mut MultiplexedConnection) -> R
     Ok(mode == "cluster")
 }
 
-/// Fails if the first URL leads to a Sentinel without a password. It refuses the master's, as if that were wrong.
+/// Fails if the first URL points to a passwordless Sentinel, which would otherwise look like a wrong password.
 pub(super) async fn reject_sentinel(access: &Access) -> Result<(), Failure> {
     let anonymous = access.node(0).set_redis_settings(RedisConnectionInfo::default());
     let Ok(mut connection) = access.connect(anonymous).await else { return Ok(()) };

@@ -1,11 +1,11 @@
-//! Finds the commands that the user's ACL lacks. A script that fails on one keeps its earlier writes, and the error of
-//! Redis 7.0 does not name the command.
+//! Checks the user's ACL for missing commands up front. A script that hits a forbidden command keeps its earlier
+//! writes, and the error from Redis 7.0 does not name the command.
 
 use serde_json::Value;
 
 use crate::redis::{core::Core, keys::servers_base, scripts};
 
-/// The required commands, after their arguments. `KEY` and `CHANNEL` stand for names with the prefix.
+/// Required commands as (sample arguments, command names). `KEY` and `CHANNEL` are placeholders for prefixed names.
 const COMMANDS: [(&str, &str); 6] = [
     ("", "TIME"),
     ("KEY", "DEL EXISTS GET HGETALL HKEYS HVALS MGET SCARD SMEMBERS SRANDMEMBER ZCARD"),
@@ -15,7 +15,7 @@ const COMMANDS: [(&str, &str); 6] = [
     ("CHANNEL 0", "PUBLISH"),
 ];
 
-/// A message that names the missing commands; `None` if there are none, or if Redis does not tell.
+/// Returns a message that lists the forbidden commands. `None` if all are allowed or the check fails.
 pub(in crate::redis) async fn missing_permissions(core: &Core) -> Option<String> {
     let prefix = &core.options.prefix;
     let base = servers_base(prefix);
@@ -25,7 +25,7 @@ pub(in crate::redis) async fn missing_permissions(core: &Core) -> Option<String>
     (!missing.is_empty()).then(|| format!("the Redis user may not run {missing}: {advice}"))
 }
 
-/// One call of each command, as a JSON array.
+/// Builds a sample call of each command, encoded as a JSON array.
 fn samples(key: &str, channel: &str) -> Vec<Vec<u8>> {
     let mut samples = Vec::new();
     for (arguments, names) in COMMANDS {
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_command_of_the_scripts_is_checked() {
+    fn acl_check_covers_every_script_command() {
         let checked: Vec<&str> = COMMANDS.iter().flat_map(|(_, names)| names.split(' ')).collect();
         for file in std::fs::read_dir("src/redis/scripts").unwrap() {
             let code = std::fs::read_to_string(file.unwrap().path()).unwrap();

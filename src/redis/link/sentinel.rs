@@ -1,8 +1,8 @@
-//! Asks Redis Sentinels for the address of the master, and follows it.
+//! Discovers the master through Redis Sentinels and tracks failovers.
 //!
-//! After a planned failover the old master accepts writes for several more seconds, and then discards them. So the
-//! Sentinels are polled, and the newest configuration counts. The client library's Sentinel client takes the first answer
-//! instead, and needs `ROLE` or `INFO`, which ACLs often forbid.
+//! After a planned failover, the old master accepts writes for several seconds and then discards them. This module
+//! therefore polls all Sentinels and uses the newest configuration. The client library's Sentinel support uses the
+//! first reply instead, and needs `ROLE` or `INFO`, which ACLs often forbid.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -28,7 +28,7 @@ use crate::{
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The Sentinels of the URLs.
+/// The configured Sentinels.
 pub(in crate::redis) struct Sentinels {
     access: Arc<Access>,
     master_name: String,
@@ -36,7 +36,7 @@ pub(in crate::redis) struct Sentinels {
 }
 
 impl Sentinels {
-    /// `None` unless the URLs are those of Sentinels.
+    /// Returns `None` unless a URL has the `sentinel_master` parameter.
     pub(in crate::redis) fn new(options: &RedisOptions, access: &Arc<Access>) -> Option<Self> {
         let master_name = sentinel_masters(&options.urls).pop_first()?;
         let members = options
@@ -65,7 +65,7 @@ impl Sentinels {
         runtime.spawn(boxed(start)).await.map_err(|_| Failure::no_connection())?
     }
 
-    /// Polls one Sentinel, so that a silent one does not delay the others.
+    /// Polls one Sentinel. Each has its own loop, so that an unresponsive one does not delay the others.
     async fn follow(&self, index: usize, mut sentinel: Sentinel, reports: &Mutex<Reports>, calls: &SharedConnection) {
         let mut last_problem = None;
         loop {
@@ -79,7 +79,7 @@ impl Sentinels {
             let changed = reports.lock().record(index, reply.ok());
             if let Some(master) = changed {
                 self.use_master(&master);
-                // Reconnects at once, so that the subscription follows without waiting for a request.
+                // Reconnect now, so that the subscription moves to the new master without waiting for a request.
                 if let Err(failure) = calls.connection().await {
                     tracing::warn!(problem = failure.problem(), "cannot connect to the new Redis master");
                 }
@@ -93,7 +93,7 @@ impl Sentinels {
     }
 }
 
-/// What one Sentinel knows.
+/// The master according to one Sentinel.
 #[derive(Clone, PartialEq, Eq)]
 struct Report {
     /// Grows with each failover.
@@ -103,13 +103,14 @@ struct Report {
 
 struct Reports {
     adopted: Report,
-    /// For each Sentinel; `None` while it does not answer.
+    /// The latest report of each Sentinel; `None` if its last poll failed.
     latest: Vec<Option<Report>>,
 }
 
 impl Reports {
-    /// Returns the master if it changes. Sentinels that were told a master anew start at epoch 0, so an older epoch
-    /// counts if most Sentinels report it and none reports anything else. A minority may have missed a failover.
+    /// Records a report, and returns the new master if it changed. A higher epoch always wins. Reconfigured Sentinels
+    /// restart at epoch 0, so a lower epoch wins if a majority reports it and none disagrees. A minority is not enough,
+    /// since it may have missed a failover.
     fn record(&mut self, index: usize, report: Option<Report>) -> Option<NodeAddress> {
         self.latest[index].clone_from(&report);
         let report =
@@ -124,7 +125,8 @@ impl Reports {
     }
 }
 
-/// The newest report. Without any, a temporary failure comes first: that Sentinel may still answer.
+/// Returns the report with the highest epoch. If all polls failed, prefers a temporary error so
+/// that the caller retries.
 fn newest(replies: Vec<Result<Report, Failure>>) -> Result<Report, Failure> {
     let best = replies.into_iter().max_by_key(|reply| match reply {
         Ok(report) => (Some(report.config_epoch), true),
@@ -136,13 +138,13 @@ fn newest(replies: Vec<Result<Report, Failure>>) -> Result<Report, Failure> {
 
 struct Sentinel {
     endpoint: ConnectionInfo,
-    /// Used only if the Sentinel refuses a request without them: often only the master has a password.
+    /// Sent only if the Sentinel rejects an anonymous request, since often only the master has a password.
     credentials: RedisConnectionInfo,
     connection: Option<MultiplexedConnection>,
 }
 
 impl Sentinel {
-    /// Takes the credentials of the URL, or else the master's. A Sentinel has no databases.
+    /// Uses the URL's credentials, or else the master's. Selects database 0, since Sentinels have no databases.
     fn new(url: &str, endpoint: &ConnectionInfo, master: &ConnectionInfo) -> Self {
         let own = url.into_connection_info().ok().filter(|own| own.redis_settings().password().is_some());
         let credentials = own.as_ref().unwrap_or(master).redis_settings().clone().set_db(0);
@@ -165,9 +167,9 @@ impl Sentinel {
         self.query(connection, name).await
     }
 
-    /// Keeps the connection if it works.
+    /// Queries the current master, and caches the connection on success.
     async fn query(&mut self, mut connection: MultiplexedConnection, name: &str) -> Result<Report, Failure> {
-        // During a failover, the first reply has the new epoch but still the old address.
+        // Query the address separately: during a failover, `SENTINEL MASTER` has the new epoch but the old address.
         let mut request = redis::pipe();
         request.cmd("SENTINEL").arg("MASTER").arg(name).cmd("SENTINEL").arg("GET-MASTER-ADDR-BY-NAME").arg(name);
         let (state, (host, port)): (BTreeMap<String, String>, (String, u16)) =
@@ -209,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_epoch_needs_a_majority_and_no_other_report() {
+    fn lower_epoch_needs_an_unopposed_majority() {
         let report = |config_epoch, host| Report { config_epoch, master: NodeAddress::new(host, 6379) };
         let mut reports = Reports { adopted: report(1, "old"), latest: vec![None; 3] };
         assert_eq!(reports.record(0, Some(report(0, "new"))), None);

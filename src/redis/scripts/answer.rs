@@ -12,13 +12,13 @@ pub(in crate::redis) type Fields = HashMap<String, String>;
 /// How a script ended.
 #[derive(Debug)]
 pub(in crate::redis) enum Outcome {
-    /// It is done; the rest of the reply is its result.
+    /// The script succeeded. The rest of the reply is its result.
     Done(Answer),
-    /// The shard has no copy of this server's record, or an old one.
+    /// The shard's copy of this server's record is missing or outdated.
     Stale(String),
     /// The script needs to know how many rooms this server has in other shards.
     Counts(String),
-    /// No room in this shard fits.
+    /// No room in this shard matches the request.
     Nothing,
 }
 
@@ -48,7 +48,7 @@ pub(in crate::redis) fn outcome(reply: Value) -> AdapterResult<Outcome> {
 }
 
 impl Outcome {
-    /// The result of a script that has no other outcome. `script` names it in the error.
+    /// Returns the result of `Done`, or an error that names `script` for any other outcome.
     pub(in crate::redis) fn done(self, script: &str) -> AdapterResult<Answer> {
         match self {
             Self::Done(answer) => Ok(answer),
@@ -93,7 +93,7 @@ impl Answer {
         text.parse().or_else(|_| damaged(&format!("has {text:?} instead of a number")))
     }
 
-    /// The next part as a list of its own.
+    /// Reads the next part as a nested list.
     pub(in crate::redis) fn list(&mut self) -> AdapterResult<Self> {
         Self::new(self.next()?)
     }
@@ -108,7 +108,7 @@ impl Answer {
         Ok(texts.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect())
     }
 
-    /// Reads all remaining parts in the same way.
+    /// Calls `read` until all parts are consumed.
     pub(in crate::redis) fn each<T>(mut self, read: impl Fn(&mut Self) -> AdapterResult<T>) -> AdapterResult<Vec<T>> {
         let mut all = Vec::with_capacity(self.0.len());
         while !self.0.as_slice().is_empty() {

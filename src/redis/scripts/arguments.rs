@@ -2,13 +2,13 @@
 
 use serde_json::{Map, Value};
 
-/// The longest duration that is sent, in milliseconds: added to the current time, it is still exact in Lua.
+/// Maximum duration in milliseconds. Keeps `now + duration` exactly representable as a Lua number.
 const TIME_MAX: u64 = 1 << 51;
 
 /// A script's arguments by their names.
 pub(in crate::redis) type Arguments = Map<String, Value>;
 
-/// A script's arguments from a JSON object.
+/// Builds script arguments from a JSON object literal.
 macro_rules! arguments {
     ($($json:tt)*) => {
         match serde_json::json!($($json)*) {
@@ -19,7 +19,7 @@ macro_rules! arguments {
 }
 pub(in crate::redis) use arguments;
 
-/// A duration in milliseconds as an argument, at most [`TIME_MAX`].
+/// Clamps a duration in milliseconds to [`TIME_MAX`].
 pub(in crate::redis) fn time(ms: u64) -> u64 {
     ms.min(TIME_MAX)
 }
@@ -29,7 +29,7 @@ pub(in crate::redis) fn number(number: u64) -> String {
     number.to_string()
 }
 
-/// A random name for one call, by which a script recognises a repetition.
+/// Returns a random idempotency key, which lets a script detect a retried call.
 pub(in crate::redis) fn call_name() -> String {
     format!("{:032x}", rand::random::<u128>())
 }

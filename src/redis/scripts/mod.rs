@@ -1,4 +1,4 @@
-//! The Lua scripts. Each begins with the limits that it uses and the files whose functions it needs.
+//! The Lua scripts. Each is assembled from the constants it uses and a list of source files.
 
 pub(super) mod answer;
 pub(super) mod arguments;
@@ -26,7 +26,7 @@ const LIMITS: [(&str, u64); 13] = [
     ("SHARE_MS", registry::SHARE_MS),
 ];
 
-/// A script, and the hash by which Redis finds it once it has run there.
+/// A script's source and its hash for `EVALSHA`.
 #[derive(Debug)]
 pub(super) struct Script {
     pub(super) code: String,
@@ -42,7 +42,7 @@ impl Script {
     }
 }
 
-/// `even if full`: Redis runs it when its memory is full too. Leases and locks must go on then, and what is over must go.
+/// Defines a script. `even if full` sets `allow-oom`, so that leases, locks and cleanup work when Redis is full.
 macro_rules! script {
     ($name:ident, even if full, $($file:literal),+) => { script!($name, "#!lua flags=allow-oom\n", [$($file),+]); };
     ($name:ident, $($file:literal),+) => { script!($name, "", [$($file),+]); };

@@ -22,17 +22,16 @@ fn damaged(what: &str, problem: impl std::fmt::Display) -> AdapterError {
     AdapterError::Damaged(format!("{what} in Redis: {problem}"))
 }
 
-/// Reads a value of the model whose JSON form is a single word.
+/// Parses an enum that serializes as a JSON string.
 fn word<T: serde::de::DeserializeOwned>(fields: &Fields, name: &str) -> AdapterResult<T> {
     let text = field(fields, name)?;
     serde_json::from_value(text.into()).map_err(|error| damaged(name, error))
 }
 
-/// Metadata as an object of texts, each the JSON of one value. The values stay text, since Lua's JSON would change
-/// numbers and empty lists.
+/// Encodes each metadata value as a JSON string, because a round trip through Lua would alter numbers and empty lists.
 ///
 /// # Errors
-/// `Invalid` for values that could not be read again: nobody could list the rooms any more.
+/// `Invalid` if a value could not be parsed back, which would break all room listings.
 pub(in crate::redis) fn metadata_texts(metadata: &Metadata) -> AdapterResult<Value> {
     let mut texts = Map::new();
     for (key, value) in metadata.entries() {
@@ -68,7 +67,7 @@ fn migration(fields: &Fields) -> AdapterResult<Option<RoomMigration>> {
     }))
 }
 
-/// The fields that a room takes over from the settings of its type.
+/// Encodes the fields that a room inherits from its type's settings.
 pub(in crate::redis) fn spec(spec: &RoomTypeSpec) -> AdapterResult<Arguments> {
     Ok(arguments!({
         "max": spec.max_players.to_string(),
@@ -86,7 +85,6 @@ fn failure(fields: &Fields) -> AdapterResult<Option<RoomFailure>> {
     Ok(Some(RoomFailure { attempts, reason: field(fields, "f_reason")?.to_owned(), release, tried }))
 }
 
-/// A room from its fields.
 pub(in crate::redis) fn room(fields: &Fields) -> AdapterResult<RoomRegistration> {
     Ok(RoomRegistration {
         room_id: parsed(fields, "id")?,
@@ -109,7 +107,7 @@ pub(in crate::redis) fn room(fields: &Fields) -> AdapterResult<RoomRegistration>
     })
 }
 
-/// The number that rooms are ordered by, oldest first.
+/// Returns the room's sequence number, which orders rooms by age.
 pub(in crate::redis) fn room_number(fields: &Fields) -> AdapterResult<u64> {
     parsed(fields, "number")
 }
@@ -127,7 +125,7 @@ pub(in crate::redis) fn token_text(token: &TokenHash) -> String {
     token.0.iter().flat_map(|byte| [digits(byte >> 4), digits(byte & 15)]).collect()
 }
 
-/// A seat from its text: state, deadline, origin, token and player.
+/// Parses a seat stored as `state|deadline|origin|token|player`.
 fn seat(seat_id: SeatId, text: &str) -> AdapterResult<Seat> {
     let parts: Vec<&str> = text.splitn(5, '|').collect();
     let [state, deadline, origin, hash, player] = parts[..] else {
@@ -157,7 +155,7 @@ pub(in crate::redis) fn grant(answer: &mut Answer) -> AdapterResult<SeatGrant> {
     Ok(SeatGrant { seat: seat(seat_id, &text)?, room: room(&answer.fields()?)?, created })
 }
 
-/// A server from its fields. Its counts are 0 here; the real ones are in the shards.
+/// Parses a server record. The counts are left at 0, since they are stored in the shards.
 pub(in crate::redis) fn server(server_id: &str, fields: &Fields) -> AdapterResult<ServerRegistration> {
     Ok(ServerRegistration {
         server_id: server_id.parse()?,
@@ -176,7 +174,7 @@ pub(in crate::redis) fn server(server_id: &str, fields: &Fields) -> AdapterResul
     })
 }
 
-/// The release of the game that a server runs, as text; `0` if its attributes do not say.
+/// Returns the game release from a server's metadata as text; `0` if it is not set.
 pub(in crate::redis) fn release(fields: &Fields) -> AdapterResult<String> {
     let attributes = metadata(field(fields, "metadata")?)?;
     Ok(number(attributes.entries().get("release").and_then(Value::as_u64).unwrap_or(0)))
