@@ -1,6 +1,6 @@
 //! An index of the open rooms by their attributes, so that a join with a filter does not read them all.
 //!
-//! A room is listed for its type and again for its owner, under *terms* that depend on how many attributes it has:
+//! Each room is indexed twice, by type and by owner. Its index *terms* depend on its number of attributes:
 //!
 //! | attributes | terms | a join reads |
 //! |---|---|---|
@@ -8,8 +8,8 @@
 //! | up to [`INDEXED_MAX`] | each attribute | those that have the rarest of the wanted attributes |
 //! | more | one for all such rooms | all of them |
 //!
-//! Terms are hashes. The caller checks each room that is found, so neither the hash function nor a collision changes a result.
-//! `redis/scripts/attributes.lua` has the same index.
+//! Terms are hashes. The caller checks each room that is found, so neither the hash function nor a collision changes a
+//! result. `redis/scripts/attributes.lua` has the same index.
 
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
@@ -22,9 +22,9 @@ use serde_json::Value;
 use super::records::RoomNumber;
 use crate::model::{Metadata, RoomRegistration, RoomType, ServerId, safe_integer};
 
-/// Up to so many attributes, a room is listed under each combination of them.
+/// Rooms with at most this many attributes are indexed under every combination of them.
 pub(crate) const COMBINED_MAX: usize = 4;
-/// Up to so many attributes, a room is listed under each one.
+/// Rooms with more attributes than this are not indexed by attribute.
 pub(crate) const INDEXED_MAX: usize = 32;
 
 #[derive(Debug, Clone, Copy, Hash)]
@@ -35,14 +35,14 @@ enum Term {
     Unindexed,
 }
 
-/// The open rooms of a type: all, or those of one server.
+/// The rooms to search: all open rooms of a type, or only those of one server.
 #[derive(Debug, Clone, Copy, Hash)]
 pub(super) struct Scope<'a> {
     pub(super) room_type: &'a RoomType,
     pub(super) owner: Option<&'a ServerId>,
 }
 
-/// How a room is listed.
+/// A room's index keys and the values they were computed from.
 #[derive(Debug)]
 struct Listing {
     owner: Option<ServerId>,
@@ -53,13 +53,13 @@ struct Listing {
 /// The open rooms that have attributes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AttributeIndex {
-    /// By the hash of scope and term, oldest first.
+    /// Pairs of `hash(scope, term)` and room number, so each term's rooms are sorted oldest first.
     entries: OrdSet<(u64, RoomNumber)>,
     listings: OrdMap<RoomNumber, Arc<Listing>>,
 }
 
 impl AttributeIndex {
-    /// Lists a room as it is now; `None` if it takes no players or has no attributes.
+    /// Reindexes a room. Pass `None` to remove a room that is not open or has no attributes.
     pub(super) fn update(&mut self, number: RoomNumber, open: Option<&RoomRegistration>) {
         if let Some(listing) = self.listings.get(&number) {
             if open.is_some_and(|room| room.server_id == listing.owner && room.metadata == listing.metadata) {
@@ -79,7 +79,8 @@ impl AttributeIndex {
         self.listings.insert(number, Arc::new(listing));
     }
 
-    /// The oldest room of those for which `fits` is true. Each of them must have the attributes `wanted`, which is not empty.
+    /// Returns the oldest room that `fits` accepts. `wanted` must not be empty, and `fits` must only accept rooms that
+    /// have all of its attributes.
     pub(super) fn oldest(
         &self,
         scope: Scope<'_>,
@@ -93,7 +94,7 @@ impl AttributeIndex {
         groups.into_iter().filter_map(|terms| self.oldest_under(scope, terms, &fits)).min()
     }
 
-    /// A room that fits is under each of the terms. Their lists are read in turns, so the shortest one ends the search.
+    /// Scans the terms' lists round-robin. A matching room is in every list, so the search ends with the shortest one.
     fn oldest_under(&self, scope: Scope<'_>, terms: &[Term], fits: impl Fn(RoomNumber) -> bool) -> Option<RoomNumber> {
         let keys = terms.iter().map(|term| hash((scope, term)));
         let mut lists: Vec<_> = keys.map(|key| self.entries.range((key, 0)..=(key, RoomNumber::MAX))).collect();
@@ -111,7 +112,7 @@ fn terms(metadata: &Metadata) -> Vec<Term> {
     (1..1 << hashes.len()).map(|mask| Term::Combination(sum(chosen(mask).map(|(_, hash)| *hash)))).collect()
 }
 
-/// `None` if there are too many.
+/// Returns `None` if there are more than `INDEXED_MAX` attributes.
 fn attribute_hashes(metadata: &Metadata) -> Option<Vec<u64>> {
     let entries = metadata.entries();
     (entries.len() <= INDEXED_MAX).then(|| entries.iter().map(attribute_hash).collect())
@@ -121,7 +122,7 @@ fn attribute_hash((key, value): (&String, &Value)) -> u64 {
     hash((key, value_hash(value)))
 }
 
-/// The same for values that a filter takes as equal.
+/// Hashes a value consistently with filter equality, so `3` and `3.0` have the same hash.
 fn value_hash(value: &Value) -> u64 {
     match value {
         Value::Null => 0,
@@ -151,7 +152,7 @@ mod tests {
 
     use super::*;
 
-    /// Rooms of two kinds in turns, each at a table of its own.
+    /// Builds a room with a unique `table`, alternating `mode` and `map`, and `further` extra attributes.
     fn room(number: RoomNumber, further: usize) -> RoomRegistration {
         let named = [("table", number), ("mode", number % 2), ("map", number % 2)];
         let further = (0..further).map(|count| (count.to_string(), 0));
@@ -160,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_reads_as_many_rooms_beside_a_thousand_as_beside_ten() {
+    fn search_cost_is_independent_of_room_count() {
         for (further, wanted) in [
             (0, json!({ "table": 9.0 })),
             (0, json!({ "mode": 0, "map": 1 })),
@@ -181,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_room_has_a_limited_number_of_entries_which_end_with_it() {
+    fn entries_are_bounded_and_removed_with_the_room() {
         let mut index = AttributeIndex::default();
         for further in (0..2 * INDEXED_MAX).chain([2000]) {
             index.update(1, Some(&room(1, further)));

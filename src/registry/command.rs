@@ -11,34 +11,34 @@ use crate::model::{
     SeatRelease, SeatRequest, ServerEpoch, ServerUpdate,
 };
 
-/// The author of commands: one process of a node.
+/// Identifies the process that proposed a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ProposerId {
-    /// The node.
+    /// The node id.
     pub node: u64,
-    /// Its process; larger at each start of the node. A newer process ends what is kept for the older one.
+    /// Increases with each start of the node. A newer incarnation discards the cached replies of the older one.
     pub incarnation: u64,
 }
 
-/// Author and number of a command, so that a command that arrives twice changes nothing the second time.
+/// Identifies a command for deduplication, so that a retried command is applied only once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommandId {
-    /// The author.
+    /// The process that proposed the command.
     pub proposer: ProposerId,
-    /// The author's number for this command; a retry has the same one.
+    /// The proposer's sequence number for this command. Retries reuse it.
     pub serial: u64,
-    /// The author has the outcome of every command below this number, so these need not be kept any longer.
+    /// The proposer has received all replies below this serial, so the registry can discard them.
     pub settled_below: u64,
 }
 
-/// An operation with its author and its time.
+/// An operation with its id and timestamp.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Command {
-    /// Cluster time in milliseconds, set by the leader. If it is older than the registry's, the registry's counts.
+    /// Cluster time in milliseconds, set by the leader. Ignored if it is earlier than the registry's current time.
     pub time_ms: u64,
-    /// Its author and number; `None` for the cluster's own bookkeeping, which may be applied twice.
+    /// The id for deduplication; `None` for internal commands that are safe to apply twice.
     pub id: Option<CommandId>,
-    /// What to do.
+    /// The operation to apply.
     pub operation: Operation,
 }
 
@@ -54,130 +54,130 @@ impl fmt::Display for Command {
     }
 }
 
-/// What to do. Each variant says which [`Reply`](super::Reply) it gives if it is not rejected or fenced.
+/// A change to the registry. Each variant documents the [`Reply`](super::Reply) that it returns on success.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Operation {
-    /// Only removes what has expired, as every command does first: locks, held and away seats, parked
-    /// rooms with an expired snapshot, servers that have long been offline. Gives `Done`.
+    /// Only runs the expiry step that precedes every command. That step removes expired locks, held and away seats,
+    /// parked rooms whose snapshot has expired, and long-offline servers. Returns `Done`.
     Tick,
-    /// Registers a server. If it was registered before, its rooms are orphaned. Gives `Epoch`.
+    /// Registers a server. If it was registered before, its rooms are orphaned. Returns `Epoch`.
     RegisterServer(NewServer),
-    /// Removes a server and disposes of its rooms. Gives `Done`.
+    /// Removes a server and disposes of its rooms. Returns `Done`.
     UnregisterServer(ServerEpoch),
-    /// Changes a server. Gives `Done`.
+    /// Changes a server. Returns `Done`.
     UpdateServer {
         /// The server, with the epoch of its registration.
         server: ServerEpoch,
-        /// What changes.
+        /// The fields to change.
         update: ServerUpdate,
     },
-    /// A server's lease has ended: it goes offline and its rooms are orphaned. Gives `Done`, also
+    /// Marks a server offline after its lease expired, and orphans its rooms. Returns `Done`, even
     /// if that registration no longer exists.
     ExpireServer {
         /// The server, with the epoch of its registration.
         server: ServerEpoch,
-        /// The reason, as text for people.
+        /// A human-readable reason.
         reason: String,
     },
-    /// Registers a room on a server. Gives `Room`.
+    /// Registers a room on a server. Returns `Room`.
     RegisterRoom {
-        /// The server that owns it, with the epoch of its registration.
+        /// The room's owner, with the epoch of its registration.
         server: ServerEpoch,
         /// The room.
         room: NewRoom,
     },
-    /// Removes a room with its seats and its snapshot. Gives `Done`, also if it is gone already.
+    /// Removes a room with its seats and its snapshot. Returns `Done`, even if it is gone already.
     UnregisterRoom {
         /// The room, with its owner's epoch.
         room: RoomEpoch,
-        /// The reason, as text for people.
+        /// A human-readable reason.
         reason: String,
     },
-    /// Changes a room. Gives `Done`.
+    /// Changes a room. Returns `Done`.
     UpdateRoom {
         /// The room, with its owner's epoch.
         room: RoomEpoch,
-        /// What changes.
+        /// The fields to change.
         update: RoomUpdate,
     },
-    /// Finds or makes a room and takes a seat in it, in one step. Gives `Seat`.
+    /// Atomically finds or creates a room and reserves a seat in it. Returns `Seat`.
     ReserveSeat(SeatRequest),
-    /// Marks a held or away seat as joined. Gives `Seat`.
+    /// Marks a held or away seat as joined. Returns `Seat`.
     ConfirmSeat(SeatConfirmation),
-    /// Frees seats in a server's rooms, or marks them as away; skips seats that no longer exist. Gives `Done`.
+    /// Frees seats in a server's rooms, or marks them as away; skips seats that no longer exist. Returns `Done`.
     ReleaseSeats {
         /// The owner of the rooms, with the epoch of its registration.
         server: ServerEpoch,
         /// The seats.
         releases: Vec<SeatRelease>,
     },
-    /// Makes a server the owner of an orphaned, parked or offered room, or gives its own room a new epoch, if the
-    /// room's epoch is the expected one. Gives `Room`, in state `Creating` if it never was live.
+    /// Makes a server the owner of an orphaned, parked or offered room, or renews the epoch of a room it already owns.
+    /// The room's epoch must match the claim's. Returns `Room`, in state `Creating` if the room was never live.
     ClaimRoom(RoomClaim),
-    /// Makes a server the owner of a fair share of the orphaned and then the parked rooms, within its capacity.
-    /// Orphaned rooms that were live and have no snapshot are disposed of. Gives `Rooms`.
+    /// Assigns a fair share of ownerless rooms to a server, within its capacity: orphaned rooms first, then parked
+    /// ones. Disposes of orphaned rooms that were live but have no snapshot. Returns `Rooms`.
     ClaimOrphans(OrphanClaim),
-    /// Saves a room's snapshot, if it is newer than the last. Gives `Done`.
+    /// Saves a room's snapshot, if it is newer than the last. Returns `Done`.
     SaveSnapshot {
         /// The room, with its owner's epoch.
         room: RoomEpoch,
-        /// Its version; must be above the last one's.
+        /// The snapshot's version, which must be greater than the stored one.
         version: u64,
         /// The encoded snapshot.
         bytes: Bytes,
-        /// How long it is kept once its room is parked, in milliseconds; 0 = for ever.
+        /// How long the snapshot is kept once the room is parked, in milliseconds; 0 means no expiry.
         ttl_ms: u64,
     },
-    /// Deletes a room's snapshot. Gives `Done`.
+    /// Deletes a room's snapshot. Returns `Done`.
     DeleteSnapshot(RoomEpoch),
-    /// Takes a lock that is free or has expired. Gives `Lock`, or the rejection `LockHeld`.
+    /// Takes a lock that is free or has expired. Returns `Lock`, or the rejection `LockHeld`.
     AcquireLock {
-        /// Its name, 1 to 512 bytes.
+        /// The lock's name, 1 to 512 bytes.
         key: String,
-        /// For how long, in milliseconds, from this command's time.
+        /// The lock's TTL in milliseconds, counted from this command's time.
         ttl_ms: u64,
     },
-    /// Frees a lock that is held with this token. Gives `Done`, or the rejection `LockNotHeld`.
+    /// Frees a lock that is held with this token. Returns `Done`, or the rejection `LockNotHeld`.
     ReleaseLock {
-        /// Its name.
+        /// The lock's name.
         key: String,
         /// The holder's token.
         token: LockToken,
     },
-    /// Sets a new time limit for a held lock. Gives `Done`, or the rejection `LockNotHeld`.
+    /// Sets a new time limit for a held lock. Returns `Done`, or the rejection `LockNotHeld`.
     ExtendLock {
-        /// Its name.
+        /// The lock's name.
         key: String,
         /// The holder's token.
         token: LockToken,
-        /// For how long, in milliseconds, from this command's time.
+        /// The new TTL in milliseconds, counted from this command's time.
         ttl_ms: u64,
     },
-    /// Offers a room to another server, which may claim it until the offer expires. The offer also ends
-    /// when that server goes offline or drains. Gives `Done`.
+    /// Offers a room to another server, which may claim it until the offer expires. The offer also ends when that
+    /// server goes offline or drains. Returns `Done`.
     OfferRoom(RoomOffer),
-    /// All members read this format: it is used from now on. Gives `Done`, also if a newer one is in use.
+    /// Switches to a format that all members support. Returns `Done`, even if a newer format is already in use.
     RaiseFormat(Format),
-    /// A room's owner could not restore it: the room is parked with the reason. Needs [`Format::Second`]. Gives `Done`.
+    /// Parks a room that its owner could not restore, and records the reason. Needs [`Format::Second`]. Returns `Done`.
     ParkFailedRoom {
         /// The room and the owner's epoch.
         room: RoomEpoch,
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
     },
-    /// Forgets that a room could not be restored: every server may try again. Needs [`Format::Second`]. Gives `Done`.
+    /// Resets a room's failed restore attempts, so that any server may retry. Needs [`Format::Second`]. Returns `Done`.
     RetryRoom(RoomId),
-    /// From now on a leader grants servers leases of this length at most. Needs [`Format::Third`]. Gives `Done`.
+    /// Sets the maximum length of the server leases that a leader may grant. Needs [`Format::Third`]. Returns `Done`.
     LimitLeases {
         /// The length in milliseconds.
         lease_ms: u64,
     },
-    /// A room fails again and again while it runs: it is parked with the reason, and only a newer release of the game may
-    /// try again. Needs [`Format::Fifth`]. Gives `Done`.
+    /// Parks a room that keeps failing while it runs, and records the reason. Only a newer release of the game may
+    /// retry. Needs [`Format::Fifth`]. Returns `Done`.
     GiveUpRoom {
         /// The room and the owner's epoch.
         room: RoomEpoch,
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
     },
 }

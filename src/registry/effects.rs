@@ -9,9 +9,9 @@ pub(super) type Outcome = Result<Reply, Refusal>;
 /// Why an operation changed nothing.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Refusal {
-    /// Its epoch is not the present one, which is given here.
+    /// The operation's epoch is stale. Holds the current epoch.
     Fenced(Epoch),
-    /// The rules do not allow it.
+    /// The operation violates a rule of the registry.
     Rejected(Rejection),
 }
 
@@ -39,7 +39,7 @@ pub(super) struct Effects {
     pub(super) now_ms: u64,
     changes: Vec<Change>,
     events: Vec<DistributedEvent>,
-    /// How many more records this command may touch beyond those that it names.
+    /// Remaining budget for deferrable work in this command, in records.
     steps_left: usize,
 }
 
@@ -48,12 +48,12 @@ impl Effects {
         Self { index, now_ms, changes: Vec::new(), events: Vec::new(), steps_left: steps_max }
     }
 
-    /// Whether work that can wait may go on in this command.
+    /// Whether this command has budget left for deferrable work.
     pub(super) fn may_go_on(&self) -> bool {
         self.steps_left > 0
     }
 
-    /// Counts records that were touched.
+    /// Charges `steps` records to the work budget.
     pub(super) fn spend(&mut self, steps: usize) {
         self.steps_left = self.steps_left.saturating_sub(steps);
     }

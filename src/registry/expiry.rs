@@ -8,8 +8,8 @@ use super::{
 use crate::model::RoomState;
 
 impl Registry {
-    /// Carries out what is due, as far as this command may; the rest follows with the next ones. So the rules about
-    /// locks and seats check for themselves whether a record has expired.
+    /// Processes expired deadlines within this command's work budget, and leaves the rest to later commands. Lock and
+    /// seat operations must therefore check for expiry themselves.
     pub(super) fn expire_due(&mut self, effects: &mut Effects) {
         while let Some(first) = self.deadlines.get_min().filter(|(deadline_ms, _)| *deadline_ms <= effects.now_ms) {
             if !effects.may_go_on() {

@@ -1,12 +1,12 @@
 //! Rooms that could not be restored.
 //!
-//! A claim of a room without an owner counts as an attempt until the room runs. A server that cannot restore it parks it
-//! with the reason; one that ends meanwhile, perhaps by this very room, leaves the attempt behind. Each registration of
-//! a server may try once, and after [`ATTEMPTS_MAX`] attempts only a newer release of the game may, or an operator
-//! clears the failure. So no such room is lost, and none goes round and takes one server after another with it.
+//! Claiming an ownerless room counts as a restore attempt, and the count is cleared once the room runs. A server that
+//! cannot restore the room parks it with the reason. If the server crashes instead, the attempt still counts. Each
+//! server registration gets one attempt. After [`ATTEMPTS_MAX`] attempts, only a newer release of the game may try,
+//! unless an operator clears the failure. This preserves the room but stops it from crashing every server in turn.
 //!
-//! The same holds for a room that a server could restore, but not run: it gives the room up after it has tried often enough,
-//! so no other server of this release tries.
+//! A room that is restored but keeps failing while it runs is handled similarly: its owner gives up on it, and no other
+//! server of the same release tries it.
 
 use super::{
     Format, Registry, Rejection, Reply,
@@ -19,16 +19,16 @@ use crate::model::{
     ServerRegistration,
 };
 
-/// How often a room may be claimed in vain before only a newer release may try.
+/// Failed restore attempts after which only a newer release may claim the room.
 pub(crate) const ATTEMPTS_MAX: u32 = 3;
-/// The least time, in milliseconds, for which the players of such a room keep their seats: first somebody has to repair or
-/// take back what is at fault.
+/// Minimum time that seats in a failed room are kept, in milliseconds. Long enough for a fix or a rollback.
 pub(crate) const SEATS_KEPT_MS: u64 = 3_600_000;
-/// The same once such a room runs again: by then nobody asks for it all the time any more.
+/// Minimum time that seats are kept after a failed room runs again, in milliseconds. Generous, because clients have
+/// stopped retrying by then.
 pub(crate) const REPAIRED_GRACE_MS: u64 = 600_000;
 
 impl Registry {
-    /// An owner gives up a room that it could not restore.
+    /// Parks a room that its owner could not restore.
     pub(super) fn park_failed_room(&mut self, effects: &mut Effects, room: &RoomEpoch, reason: &str) -> Outcome {
         let number = self.owned_room(room)?;
         if self.rooms.get(&number).is_none_or(|room| room.snapshot.is_none()) {
@@ -50,7 +50,7 @@ impl Registry {
         Ok(Reply::Done)
     }
 
-    /// An owner gives up a room that it could restore, but not run: other servers of this release could not either.
+    /// Parks a room that keeps failing while it runs, and blocks further attempts by the owner's release.
     pub(super) fn give_up_room(&mut self, effects: &mut Effects, room: &RoomEpoch, reason: &str) -> Outcome {
         let number = self.owned_room(room)?;
         let owner = self.rooms.get(&number).and_then(|room| room.registration.server_id.as_ref());
@@ -66,7 +66,7 @@ impl Registry {
         Ok(parked)
     }
 
-    /// A room that could not be restored runs again: from now on its players have some time to come back.
+    /// Restarts the reconnect grace period when a failed room runs again.
     pub(super) fn welcome_back(&mut self, effects: &mut Effects, number: RoomNumber) {
         let failure = self.rooms.get(&number).and_then(|room| room.registration.failure.as_ref());
         if self.format >= Format::Fifth && failure.is_some_and(RoomFailure::has_reason) {
@@ -74,7 +74,7 @@ impl Registry {
         }
     }
 
-    /// Keeps the seats of those who are away for the room's grace time from now on, and at least `at_least_ms`.
+    /// Resets the deadlines of away seats to the room's grace period from now, but at least `at_least_ms`.
     fn give_time_to_return(&mut self, effects: &mut Effects, number: RoomNumber, at_least_ms: u64) {
         let Some(room) = self.rooms.get(&number) else { return };
         let deadline_ms = effects.now_ms.saturating_add(room.grace_ms.max(at_least_ms));
@@ -83,8 +83,8 @@ impl Registry {
         }
     }
 
-    /// Forgets the failed attempts, so that every server may try again. The reason stays until the room runs: so it does not
-    /// expire meanwhile, and its players get time to come back.
+    /// Resets the failed attempts, so that any server may retry. Keeps the reason until the room runs, which prevents
+    /// expiry and later grants the players a new grace period.
     pub(super) fn clear_failure(&mut self, effects: &mut Effects, room_id: &RoomId) -> Outcome {
         let number = self.room_number(room_id).ok_or_else(|| Rejection::RoomUnknown(room_id.clone()))?;
         if self.rooms.get(&number).is_some_and(|room| room.registration.failure.is_some()) {
@@ -115,7 +115,7 @@ pub(crate) fn may_try(failure: &RoomFailure, release: u64, registration: Epoch) 
 }
 
 impl Room {
-    /// Counts an attempt of a server to restore this room; it ends when the room runs.
+    /// Records a restore attempt by `server`. The record is cleared when the room runs.
     pub(super) fn begin_attempt(&mut self, server: &Server) {
         let release = release_of(&server.registration);
         let failure = self.registration.failure.get_or_insert_default();
@@ -127,14 +127,14 @@ impl Room {
         failure.tried.push(server.registration.epoch);
     }
 
-    /// The newest release that has tried in vain, once only a newer one may try.
+    /// If all attempts are used up, returns the newest release that failed.
     pub(super) fn needs_newer_than(&self) -> Option<u64> {
         let failure = self.registration.failure.as_ref()?;
         (failure.attempts >= ATTEMPTS_MAX).then_some(failure.release)
     }
 }
 
-/// The release of the game that a server runs, from its attributes; 0 if it does not say.
+/// Returns the game release from a server's metadata; 0 if it is not set.
 fn release_of(server: &ServerRegistration) -> u64 {
     server.metadata.entries().get("release").and_then(serde_json::Value::as_u64).unwrap_or(0)
 }

@@ -1,9 +1,8 @@
-//! Which version of the rules and records a cluster uses.
+//! Versioning of the registry's rules and records.
 //!
-//! Every node applies the same commands and must reach the same state, also while the nodes of a cluster are updated
-//! one by one. So new rules begin with a command: the leader raises the format once every member announces that it can
-//! read the new one. From then on all nodes use it, from the same place in the log. A node that cannot read the present
-//! format is refused, with a message that says so.
+//! All nodes must reach the same state from the same commands, even during a rolling update. New rules are therefore
+//! enabled by a command: the leader raises the format once every member supports it, and all nodes switch at the same
+//! log index. A node that does not support the current format is rejected with an explanatory error.
 //!
 //! | format | since then |
 //! |---|---|
@@ -21,12 +20,12 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Format {
-    /// That of the first release.
+    /// The format of the first release.
     #[default]
     First,
     /// Limited work for each command; failed rooms are kept.
     Second,
-    /// The longest lease of a server is agreed on.
+    /// The registry stores the maximum server lease.
     Third,
     /// Players can return to the rooms of a lost server.
     Fourth,
@@ -42,7 +41,7 @@ impl Format {
     /// The newest format that this program reads and writes.
     pub const NEWEST: Self = Self::Seventh;
 
-    /// Its number, as nodes announce it: 1 for the first.
+    /// Returns the number that nodes announce for this format, starting at 1.
     pub fn number(self) -> u32 {
         match self {
             Self::First => 1,
@@ -55,7 +54,7 @@ impl Format {
         }
     }
 
-    /// The newest known format up to a number.
+    /// Returns the newest known format whose number is at most `number`.
     pub fn up_to(number: u32) -> Self {
         match number {
             0 | 1 => Self::First,
@@ -68,7 +67,7 @@ impl Format {
         }
     }
 
-    /// How many records one command may touch beyond those that it names.
+    /// Returns each command's budget for deferrable work, in records.
     pub(super) fn steps_max(self) -> usize {
         if self >= Self::Second { 500 } else { usize::MAX }
     }

@@ -1,9 +1,9 @@
-//! Frees the rooms of servers that are gone, some with each command.
+//! Incrementally releases the rooms of expired or unregistered servers.
 //!
-//! A server that has expired or was unregistered may own tens of thousands of rooms. It is marked as offline at once,
-//! which ends its ownership; its rooms are then orphaned or disposed of in steps, so that consensus is never held up.
-//! [`Registry::next_deadline`] asks for further commands until all are done. Only then subscribers hear that the
-//! server is offline: whoever wants to take its rooms over finds them free.
+//! Such a server may own tens of thousands of rooms. It is marked offline immediately, which ends its ownership. Its
+//! rooms are then orphaned or disposed of in batches, so that no command stalls consensus. [`Registry::next_deadline`]
+//! requests more commands until all rooms are done. The offline event is published last, so that subscribers find the
+//! rooms ready to claim.
 
 use super::{Registry, effects::Effects, limits, records::Leaving};
 use crate::model::{EventKind, EventPayload, ServerId, ServerStatus};
@@ -22,7 +22,7 @@ impl Registry {
         self.continue_handovers(effects);
     }
 
-    /// Frees rooms of servers that are gone, as far as this command may.
+    /// Releases rooms of offline servers within this command's work budget.
     pub(super) fn continue_handovers(&mut self, effects: &mut Effects) {
         while let Some(server_id) = self.leaving.get_min().cloned() {
             let Some(server) = self.servers.get(&server_id).cloned() else {

@@ -20,35 +20,35 @@ use crate::{
     model::{Epoch, RoomFailure, RoomId, RoomRegistration, Seat, SeatId, ServerId, ServerRegistration},
 };
 
-/// What a record describes.
+/// The type of a record, which determines its key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum RecordKind {
     /// Cluster time and the newest command's index; one record, with an empty key.
     Header,
-    /// A server, by its id.
+    /// A server, keyed by its id.
     Server,
-    /// A room with the metadata of its snapshot, by its id.
+    /// A room and its snapshot metadata, keyed by the room id.
     Room,
-    /// A seat, by the room's id, a zero byte, and the seat's id in 16 bytes.
+    /// A seat, keyed by the room id, a zero byte and the 16-byte seat id.
     Seat,
-    /// A lock, by its key.
+    /// A lock, keyed by its name.
     Lock,
-    /// The outcomes kept for a proposer, by node and incarnation, 8 bytes each.
+    /// A proposer's cached replies, keyed by node and incarnation (8 bytes each).
     Proposer,
 }
 
-/// One record.
+/// A key-value record of a serialized registry.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Record {
-    /// What it describes.
+    /// The type of the record.
     pub kind: RecordKind,
-    /// Its unique key within the kind.
+    /// The key, unique among records of this kind.
     pub key: Vec<u8>,
-    /// Its content.
+    /// The encoded value.
     pub value: Vec<u8>,
 }
 
-/// Why records do not make a registry.
+/// An error while restoring a registry from records.
 #[derive(Debug, thiserror::Error)]
 pub enum ImageError {
     /// There is no header.
@@ -59,7 +59,7 @@ pub enum ImageError {
     Malformed {
         /// The kind of the record.
         kind: RecordKind,
-        /// Why.
+        /// The decoding error.
         source: CodecError,
     },
     /// A key that is invalid for its kind, or does not fit its value.
@@ -73,7 +73,7 @@ pub enum ImageError {
     Dangling {
         /// The kind of the record.
         kind: RecordKind,
-        /// What is missing.
+        /// The missing server or room.
         missing: String,
     },
 }
@@ -129,7 +129,7 @@ struct RoomImage2 {
     failure: Option<StoredFailure>,
 }
 
-/// The fields of a [`RoomFailure`], which has a form of its own in JSON.
+/// Storage form of a [`RoomFailure`], separate from its JSON form.
 #[derive(Serialize, Deserialize)]
 struct StoredFailure(u32, String, u64, Vec<Epoch>);
 
@@ -147,7 +147,7 @@ impl Registry {
         std::iter::once(self.header()).chain(servers).chain(rooms).chain(seats).chain(locks).chain(proposers)
     }
 
-    /// The header: it changes with every command.
+    /// Returns the header record, which changes with every command.
     pub fn header(&self) -> Record {
         let first = HeaderImage { now_ms: self.now_ms, last_index: self.last_index };
         let value = match self.format {
@@ -161,8 +161,8 @@ impl Registry {
         Record { kind: RecordKind::Header, key: Vec::new(), value }
     }
 
-    /// What a store has to write for a change: kind and key of the record, and its new value; no value if the record
-    /// is to be deleted. `None` for the bytes of snapshots, which are not records.
+    /// Returns the kind, key and new value that a store must write for `change`. A value of `None` means deletion.
+    /// Returns `None` for snapshot bytes, which are not records.
     pub fn record(&self, change: &Change) -> Option<(RecordKind, Vec<u8>, Option<Vec<u8>>)> {
         let (kind, key, record) = match change {
             Change::Server(id) => {
@@ -193,7 +193,7 @@ impl Registry {
     /// Builds the registry that these records describe. Their order does not matter.
     ///
     /// # Errors
-    /// [`ImageError`] if they do not describe one; none of them is used then.
+    /// [`ImageError`] if the records are malformed, incomplete or inconsistent. Nothing is restored in that case.
     pub fn restore(records: impl IntoIterator<Item = Record>) -> Result<Self, ImageError> {
         let mut registry = Self::default();
         let mut effects = Effects::new(0, 0, usize::MAX);
@@ -386,10 +386,9 @@ fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     codec::encode(value).expect("records are plain data")
 }
 
-/// The version byte of records whose type has changed with [`Format::Second`]. A first record stays readable for as
-/// long as it is not written again.
+/// Version byte of records whose layout changed in [`Format::Second`]. Records in the first layout remain readable.
 const SECOND: u8 = 2;
-/// The same for [`Format::Third`].
+/// Version byte of records whose layout changed in [`Format::Third`].
 const THIRD: u8 = 3;
 
 #[expect(clippy::expect_used, reason = "as for `encode`")]

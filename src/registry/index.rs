@@ -1,7 +1,7 @@
 //! Adds, changes and removes the records of rooms, servers and locks, and updates every index.
 //!
-//! It has no rules: the operations decide, then call these functions. Each function adds the changed
-//! keys to the [`Effects`], so an operation cannot forget to write a change to disk.
+//! These functions validate nothing: operations check the rules before calling them. Each function adds the changed
+//! keys to the [`Effects`], so an operation cannot forget to persist a change.
 
 use std::sync::Arc;
 
@@ -18,12 +18,11 @@ pub(crate) const ORPHAN_MS: u64 = 30_000;
 pub(crate) const OFFLINE_MS: u64 = 60 * 60 * 1000;
 
 impl Registry {
-    /// The number of a room.
     pub(super) fn room_number(&self, room_id: &RoomId) -> Option<RoomNumber> {
         self.room_record(room_id).map(|room| room.number)
     }
 
-    /// A room by its id. If the registry made the id, the room's number is part of it, which saves a lookup in `named`.
+    /// Looks up a room by id. Generated ids contain the room number, which saves a lookup in `named`.
     pub(super) fn room_record(&self, room_id: &RoomId) -> Option<&Arc<Room>> {
         let numbered = number_in_name(room_id).and_then(|number| self.rooms.get(&number));
         let named = || self.named.get(room_id).and_then(|number| self.rooms.get(number));
@@ -64,7 +63,7 @@ impl Registry {
         Some(room)
     }
 
-    /// Changes anything of a room except its number, id, type and seats.
+    /// Applies `change` to a room and reindexes it. `change` must not modify the number, id, type or seats.
     pub(super) fn change_room(&mut self, effects: &mut Effects, number: RoomNumber, change: impl FnOnce(&mut Room)) {
         let Some(mut room) = self.rooms.remove(&number) else { return };
         self.remove_from_indexes(&room);
@@ -96,7 +95,7 @@ impl Registry {
         }
     }
 
-    /// Changes anything of a server except its id, its counts and its rooms.
+    /// Applies `change` to a server and reindexes it. `change` must not modify the id, counts or rooms.
     pub(super) fn change_server(
         &mut self,
         effects: &mut Effects,
@@ -108,7 +107,7 @@ impl Registry {
         let (was_online, old_deadline) = (server.is_online(), server_deadline(server));
         change(server);
         let (is_online, new_deadline) = (server.is_online(), server_deadline(server));
-        // A server that closes changes only the rooms that were open.
+        // When a server stops being online, only its open rooms need reindexing.
         let rooms: Vec<RoomNumber> = match (was_online, is_online) {
             (true, false) => server.open.values().flatten().copied().collect(),
             (false, true) => server.rooms.iter().copied().collect(),
@@ -147,8 +146,8 @@ impl Registry {
         effects.change(Change::Lock(name));
     }
 
-    /// Lists a room by its attributes after a change. Unlike with the other indexes, it is not removed first: that would hash
-    /// its attributes for each snapshot.
+    /// Updates a room's entry in the attribute index. Removing and re-adding it, as for the other indexes, would rehash
+    /// the attributes on every snapshot.
     pub(super) fn index_attributes(&mut self, number: RoomNumber) {
         let room = self.rooms.get(&number).map(|room| &room.registration);
         let is_open = |room: &&RoomRegistration| {
@@ -284,7 +283,7 @@ impl Room {
     }
 }
 
-/// The number at the end of an id, as in those that the registry makes.
+/// Parses the base-36 room number at the end of a generated id.
 fn number_in_name(room_id: &RoomId) -> Option<RoomNumber> {
     let (_, digits) = room_id.as_str().rsplit_once('-')?;
     u64::from_str_radix(digits, 36).ok()
@@ -298,7 +297,7 @@ fn room_deadline(room: &Room) -> Option<u64> {
     match room.registration.state {
         RoomState::Creating | RoomState::Live => room.offer().map(|offer| offer.deadline_ms),
         RoomState::Orphaned => Some(room.ownerless_since.saturating_add(ORPHAN_MS)),
-        // A room that could not be restored is kept until somebody can.
+        // A room that could not be restored never expires.
         RoomState::Parked if room.registration.failure.is_some() => None,
         RoomState::Parked => {
             let ttl_ms = match room.registration.sleep() {

@@ -6,24 +6,25 @@ use super::Rejection;
 use crate::model::{Metadata, NewRoom, NewServer, RoomType, RoomTypeSpec, ServerUpdate};
 use std::collections::BTreeMap;
 
-/// The largest `options` of a room, in bytes of JSON text.
+/// Maximum size of a room's `options`, in bytes of JSON.
 pub const OPTIONS_BYTES_MAX: usize = 16 * 1024;
-/// The largest metadata of a server or room, in bytes of JSON text.
+/// Maximum size of a server's or room's metadata, in bytes of JSON.
 pub const METADATA_BYTES_MAX: usize = 16 * 1024;
-/// The longest lock key, in bytes.
+/// Maximum length of a lock key, in bytes.
 pub const LOCK_KEY_BYTES_MAX: usize = 512;
-/// The most seats of one room.
+/// Maximum seats per room.
 pub const MAX_PLAYERS_MAX: u32 = 100_000;
-/// The most candidates of one seat request.
+/// Maximum candidate servers per seat request.
 pub const CANDIDATES_MAX: usize = 8;
-/// The most releases in one command.
+/// Maximum seat releases per command.
 pub const RELEASES_MAX: usize = 4096;
-/// The most rooms that one claim of orphans gets; the caller claims again for more.
+/// Maximum rooms per orphan claim. The caller repeats the claim to get more.
 pub const CLAIMED_ROOMS_MAX: usize = 256;
 /// The largest snapshot that any configuration allows, in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Each type that a game defines counts twice, since its private rooms have one of their own.
+/// Maximum room types per server. Each type that a game defines counts twice: once for public and
+/// once for private rooms.
 pub(crate) const ROOM_TYPES_MAX: usize = 256;
 const ADDRESS_BYTES_MAX: usize = 512;
 const REASON_BYTES_MAX: usize = 1024;
@@ -150,7 +151,7 @@ pub(crate) fn snapshot(bytes: usize) -> Check {
     at_most("the snapshot", bytes, SNAPSHOT_BYTES_MAX)
 }
 
-/// Cuts a reason that is too long instead of refusing it: it is only for people.
+/// Truncates an overlong reason instead of rejecting it, since it is only informational.
 pub(crate) fn reason(text: &str) -> String {
     let mut end = text.len().min(REASON_BYTES_MAX);
     while !text.is_char_boundary(end) {

@@ -1,4 +1,4 @@
-//! Locks: each is held for a limited time and has a token as proof; tokens only grow.
+//! Locks with a TTL and monotonically increasing fencing tokens.
 
 use super::{
     Registry, Rejection, Reply,

@@ -1,10 +1,9 @@
 //! The registry: servers, rooms, seats, locks and the metadata of snapshots.
 //!
-//! Pure: a [`Command`] goes in, an [`Applied`] comes out, and nothing else changes a registry. The
-//! same commands give the same state and the same bytes on every node. It reads no clock (time
-//! comes inside the command), uses no randomness, no I/O, no hash order; it holds no snapshot
-//! bytes. The code around it carries out what `Applied` says: the reply goes to the caller, the
-//! changes to the disk, the events to the subscribers.
+//! The registry is a deterministic state machine: applying a [`Command`] is the only way to change it, and returns an
+//! [`Applied`]. The same commands produce the same state and bytes on every node. It uses no clock (commands carry the
+//! time), randomness, I/O or hash order, and holds no snapshot bytes. The backend sends the reply to the caller, writes
+//! the changes to disk, and publishes the events.
 //!
 //! ```text
 //! Command ─ expire what is due ─ once per serial ─ operation ─┬─ Reply    to the caller
@@ -81,7 +80,7 @@ pub struct Registry {
     now_ms: u64,
     last_index: u64,
     format: Format,
-    /// The longest lease that a leader may have granted; 0 while none may.
+    /// Upper bound on the leases that leaders have granted; 0 until a leader sets it.
     lease_max_ms: u64,
     servers: OrdMap<ServerId, Arc<Server>>,
     rooms: OrdMap<RoomNumber, Arc<Room>>,
@@ -89,7 +88,7 @@ pub struct Registry {
     proposers: OrdMap<u64, Arc<Proposer>>,
     // The fields below are derived from those above; only `index` and `seat_records` change them.
     players: u64,
-    /// Rooms whose names do not end in their numbers.
+    /// Index of rooms whose id does not end in their room number.
     named: OrdMap<RoomId, RoomNumber>,
     types: OrdMap<RoomType, RoomsOfType>,
     attributes: AttributeIndex,

@@ -16,8 +16,7 @@ use crate::model::{
     EventKind, EventPayload, MigrationStage, RoomMigration, RoomOffer, RoomState, ServerId, ServerStatus,
 };
 
-/// The least time, in milliseconds, for which seats are kept while their room moves, or after its server was lost: the
-/// players did not leave, they have to connect to another server.
+/// Minimum time that seats are kept during a migration or failover, in milliseconds, so that players can reconnect.
 pub(crate) const MOVE_GRACE_MS: u64 = 15_000;
 
 impl Registry {
@@ -82,7 +81,7 @@ impl Registry {
         }
     }
 
-    /// Ends the offers to a server; those that return a room to it only with `returns_too`.
+    /// Withdraws the offers to a server. Offers that return a room to it are kept unless `returns_too` is set.
     pub(super) fn withdraw_offers_to(&mut self, effects: &mut Effects, server_id: &ServerId, returns_too: bool) {
         let Some(server) = self.servers.get(server_id) else { return };
         for number in &server.offered.clone() {

@@ -16,14 +16,14 @@ use crate::model::{
     RoomType, Seat, SeatState, ServerId,
 };
 
-/// After this time without an owner, in milliseconds, a server may claim a room beyond its fair share: the others had
-/// the time to claim theirs.
+/// Milliseconds after which an ownerless room may be claimed beyond a server's fair share. By then the other servers
+/// have had time to claim theirs.
 pub(crate) const SHARE_MS: u64 = 1000;
 
-/// How many rooms that a server may not try to restore are passed over to find one that it may.
+/// Maximum rooms to scan per list for one that the server is allowed to restore.
 pub(crate) const PASSED_OVER_MAX: usize = 1000;
 
-/// A list of rooms that wait, each with its place in the order.
+/// Selects a list of ownerless rooms, as pairs of sort key and room number.
 type Waiting = fn(&RoomsOfType) -> &OrdSet<(u64, RoomNumber)>;
 
 /// The lists of rooms without an owner, in the order in which they are claimed.
@@ -89,8 +89,7 @@ impl Registry {
         Ok(Reply::Rooms(taken.into_iter().filter_map(record).collect()))
     }
 
-    /// Whether a server can do anything for rooms of these types that have no owner: claim one, or have the lost ones
-    /// disposed of.
+    /// Whether an orphan claim by this server has work to do: a claimable room, or a lost room to dispose of.
     pub fn has_work_for(&self, server_id: &ServerId, room_types: &[RoomType]) -> bool {
         let of_types = || room_types.iter().filter_map(|room_type| self.types.get(room_type));
         let Some(server) = self.servers.get(server_id) else { return false };
@@ -98,15 +97,14 @@ impl Registry {
         of_types().any(|of_type| !of_type.lost.is_empty()) || can_claim()
     }
 
-    /// The room that has waited longest and that the server may try to run, with the time since when.
+    /// Returns the sort key and number of the longest-waiting room that `server` may claim.
     fn next_claimable(&self, server: &Server, room_types: &[RoomType], waiting: Waiting) -> Option<(u64, RoomNumber)> {
         let may_try = |entry: &&(u64, RoomNumber)| self.may_try(server, entry.1);
         let of_type = |room_type| waiting(self.types.get(room_type)?).iter().take(PASSED_OVER_MAX).find(may_try);
         room_types.iter().filter_map(of_type).min().copied()
     }
 
-    /// How many ownerless rooms the claimant may take, so that all servers that can take some end up with about as
-    /// many rooms.
+    /// Returns how many ownerless rooms the claimant may take, so that eligible servers end up evenly loaded.
     fn fair_share(&self, claimant: &Server, room_types: &[RoomType]) -> usize {
         let ownerless =
             |room_type| self.types.get(room_type).map_or(0, |of_type| of_type.orphaned.len() + of_type.parked.len());
@@ -139,16 +137,16 @@ impl Registry {
         }
     }
 
-    /// Makes a room orphaned: its server is lost, and it waits for another one to claim it.
+    /// Marks a room as orphaned after its server was lost, so that another server can claim it.
     pub(super) fn orphan_room(&mut self, effects: &mut Effects, number: RoomNumber) {
-        // Its players did not leave: they come back as soon as another server has the room.
+        // Keep the seats, so that players can reconnect once another server owns the room.
         let at_least_ms = if self.format >= Format::Fourth { MOVE_GRACE_MS } else { 0 };
         self.settle_seats(effects, number, at_least_ms);
         let now_ms = effects.now_ms;
         self.change_room(effects, number, |room| room.leave_owner(RoomState::Orphaned, now_ms));
     }
 
-    /// Parks an orphaned room that no server has claimed. It stays until its snapshot expires, or for ever.
+    /// Parks an orphaned room that no server has claimed. It stays until its snapshot expires, or forever.
     pub(super) fn park_room(&mut self, effects: &mut Effects, number: RoomNumber) {
         let now_ms = effects.now_ms;
         self.change_room(effects, number, |room| room.leave_owner(RoomState::Parked, now_ms));
@@ -158,8 +156,8 @@ impl Registry {
         }
     }
 
-    /// Marks the players of a room that loses its owner as away, for the room's grace time and at least `at_least_ms`.
-    /// Frees their seats if both are 0.
+    /// Marks joined players as away when a room loses its owner. Seats are kept for the room's grace period or
+    /// `at_least_ms`, whichever is longer, and are freed immediately if both are 0.
     pub(super) fn settle_seats(&mut self, effects: &mut Effects, number: RoomNumber, at_least_ms: u64) {
         let Some(room) = self.rooms.get(&number) else { return };
         let grace_ms = room.grace_ms.max(at_least_ms);
@@ -205,8 +203,8 @@ impl Registry {
     }
 }
 
-/// The migration after the claim of an offered room. `None` for a room that is taken back: no other server waits until
-/// it is live.
+/// Returns the migration state after an offer is claimed. `None` if the room returned to its previous owner, since no
+/// other server is waiting for it to go live.
 fn migration_once_claimed(offer: &RoomMigration) -> Option<RoomMigration> {
     let arriving = RoomMigration { stage: MigrationStage::Claimed, deadline_ms: 0, ..offer.clone() };
     (offer.stage == MigrationStage::Offered).then_some(arriving)

@@ -1,9 +1,13 @@
 //! Chooses the room for a player who asks for a room type: an open one, or a new one on the best server.
 //!
-//! The order is: the oldest open room on the caller's server; a seat held there for the player, whose
-//! reservation was lost; the oldest open room anywhere; a new room. If nearness counts: an open room, else
-//! a new one, in each tier of servers, the nearest tier first. The same command also takes the seat, so two
-//! joins at the same time cannot both get the last seat, nor both make a room.
+//! The order of preference is:
+//! 1. The oldest open room on the caller's server.
+//! 2. A seat held on that server for a player who lost the reservation id.
+//! 3. The oldest open room on any server.
+//! 4. A new room.
+//!
+//! Proximity routing instead tries each tier of servers, nearest first, for an open room and then a new one. The same
+//! command reserves the seat, so concurrent joins cannot both get the last seat or both create a room.
 
 use std::sync::Arc;
 
@@ -18,7 +22,7 @@ use super::{
 };
 use crate::model::{Metadata, NewRoom, RoomState, RoomType, SeatId, SeatRequest, ServerId};
 
-/// What kind of room a player wants.
+/// The room type, metadata filter and options of a join.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct WantedRoom<'a> {
     pub(super) room_type: &'a RoomType,
@@ -57,7 +61,7 @@ impl Registry {
             .unwrap_or_else(|| Err(Rejection::NoCapacity(room_type.clone()).into()))
     }
 
-    /// Goes through the tiers in order; a seat that is held for the player comes before them.
+    /// Uses a seat already held for the player, or else tries the tiers in order.
     pub(super) fn reserve_nearest(
         &mut self,
         effects: &mut Effects,
@@ -103,8 +107,8 @@ impl Registry {
         Some(number.map_err(Into::into).and_then(|number| self.take_seat(effects, number, request, true)))
     }
 
-    /// Gives the player a seat that is held for the same address in a room of this type on the caller's server. Returns
-    /// whether there was one.
+    /// Transfers a seat held for the player's IP address in a room of this type on the caller's
+    /// server. Returns whether one was found.
     fn adopt(&mut self, effects: &mut Effects, request: &SeatRequest, room_type: &RoomType) -> bool {
         self.held_room_of(request, room_type).is_some_and(|number| self.adopt_in(effects, request, number))
     }
@@ -130,7 +134,7 @@ impl Registry {
         self.attributes.oldest(scope, wanted, |number| open.contains(&number) && has_wanted(number))
     }
 
-    /// A room of the type on the caller's server in which a seat is held for the request's address.
+    /// Finds a room of this type on the caller's server that holds a seat for the player's IP address.
     fn held_room_of(&self, request: &SeatRequest, room_type: &RoomType) -> Option<RoomNumber> {
         if !self.is_known_by_address(request.address_hash) {
             return None;
@@ -167,7 +171,7 @@ fn new_room(server: &Server, wanted_room: WantedRoom<'_>) -> NewRoom {
 }
 
 impl Room {
-    /// Why the room takes no new player now; `None` if it does.
+    /// Returns why the room cannot accept a new player, or `None` if it can.
     pub(super) fn refusal(&self) -> Option<Rejection> {
         let registration = &self.registration;
         let room_id = || registration.room_id.clone();

@@ -1,4 +1,4 @@
-//! Applies each numbered command exactly once: its outcome is kept until its proposer has it.
+//! Deduplicates commands by caching each reply until its proposer has acknowledged it.
 
 use std::sync::Arc;
 
@@ -7,25 +7,25 @@ use serde::{Deserialize, Serialize};
 
 use super::{Change, CommandId, Operation, ProposerId, Registry, Rejection, Reply, effects::Effects};
 
-/// The outcomes that are kept for a node's present process.
+/// The cached replies for a node's current process.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Proposer {
-    /// The number of the process.
+    /// Increases with each start of the node.
     pub(super) incarnation: u64,
-    /// The process has the outcome of every command below this number.
+    /// The proposer has received all replies below this serial.
     pub(super) settled_below: u64,
-    /// The outcomes of the other commands, by number.
+    /// Unacknowledged replies, keyed by serial.
     pub(super) outcomes: OrdMap<u64, Arc<Reply>>,
 }
 
 impl Registry {
-    /// The number of the newest process of `node` that has sent a command; 0 if none has.
+    /// Returns the newest incarnation of `node` that has sent a command, or 0.
     #[cfg(feature = "raft")]
     pub(crate) fn incarnation_of(&self, node: u64) -> u64 {
         self.proposers.get(&node).map_or(0, |proposer| proposer.incarnation)
     }
 
-    /// Runs a command, unless it ran before: then it returns the same reply and changes nothing.
+    /// Runs a command, or returns the cached reply if it has already run.
     pub(super) fn run_once(&mut self, effects: &mut Effects, id: CommandId, operation: &Operation) -> Reply {
         let CommandId { proposer: id, serial, settled_below } = id;
         if let Some(proposer) = self.proposers.get(&id.node) {

@@ -14,7 +14,7 @@ impl Registry {
         self.now_ms
     }
 
-    /// The index of the newest command, which is how many were applied; 0 before the first.
+    /// The index of the last applied command; 0 before the first.
     pub fn last_index(&self) -> u64 {
         self.last_index
     }
@@ -29,8 +29,8 @@ impl Registry {
         self.lease_max_ms
     }
 
-    /// The next deadline, in milliseconds of cluster time. A `Tick` must be proposed then. 0 while work is left over
-    /// from earlier commands.
+    /// Returns when the next `Tick` must be proposed, in milliseconds of cluster time. Returns 0 while earlier commands
+    /// have left unfinished work.
     pub fn next_deadline(&self) -> Option<u64> {
         if !self.leaving.is_empty() {
             return Some(0);
@@ -38,7 +38,7 @@ impl Registry {
         self.deadlines.get_min().map(|(deadline_ms, _)| *deadline_ms)
     }
 
-    /// One server, in any status.
+    /// Looks up a server, regardless of its status.
     pub fn server(&self, server_id: &ServerId) -> Option<&ServerRegistration> {
         self.servers.get(server_id).map(|server| &server.registration)
     }
@@ -48,13 +48,12 @@ impl Registry {
         self.servers.values().map(|server| &server.registration)
     }
 
-    /// One room.
+    /// Looks up a room by id.
     pub fn room(&self, room_id: &RoomId) -> Option<&RoomRegistration> {
         self.room_record(room_id).map(|room| &room.registration)
     }
 
-    /// The rooms that match a filter, oldest first. If the filter names a server or a type, only the rooms of that one
-    /// are searched.
+    /// Returns the rooms that match `query`, oldest first. A filter by server or type uses an index.
     pub fn rooms(&self, query: &RoomQuery) -> Vec<RoomRegistration> {
         let passes = |room: &&Room| query.matches(&room.registration);
         let skipped = query.offset.unwrap_or(0);
@@ -63,7 +62,7 @@ impl Registry {
         picked.map(|room| room.registration.clone()).collect()
     }
 
-    /// The rooms that other servers offer to this one, oldest first.
+    /// Returns the rooms offered to `server_id`, oldest first.
     pub fn rooms_offered_to(&self, server_id: &ServerId) -> Vec<RoomRegistration> {
         let offered = self.servers.get(server_id).map(|server| &server.offered);
         offered.into_iter().flat_map(|numbers| self.numbered(numbers)).map(|room| room.registration.clone()).collect()
@@ -71,7 +70,7 @@ impl Registry {
 
     fn candidates(&self, query: &RoomQuery) -> Box<dyn Iterator<Item = &Room> + '_> {
         let of_server = query.server_id.as_ref().map(|id| self.servers.get(id).map(|server| &server.rooms));
-        // Players' lists cost nothing for rooms that sleep.
+        // Public listings use the `awake` index, so that sleeping rooms are not scanned.
         let is_public = query.is_private == Some(false);
         let of_type = query.room_type.as_ref().map(|room_type| {
             self.types.get(room_type).map(|of_type| if is_public { &of_type.awake } else { &of_type.all })
@@ -113,7 +112,7 @@ impl Registry {
         self.room_record(room_id)?.snapshot.as_ref()
     }
 
-    /// The same for all rooms that have one, oldest first.
+    /// Iterates over the metadata of all snapshots, oldest room first.
     #[cfg(feature = "raft")]
     pub(crate) fn snapshots(&self) -> impl Iterator<Item = (&RoomId, &SnapshotMeta)> {
         self.rooms.values().filter_map(|room| Some((&room.registration.room_id, room.snapshot.as_ref()?)))
@@ -124,8 +123,8 @@ impl Registry {
         self.rooms.len()
     }
 
-    /// The number of rooms that several servers could not restore: a newer release of the game may, or an operator lets all
-    /// try again.
+    /// The number of rooms that have used up their restore attempts and wait for a newer release or
+    /// an operator's retry.
     pub fn failed_room_count(&self) -> usize {
         self.types.values().map(|of_type| of_type.failed.len()).sum()
     }

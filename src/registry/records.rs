@@ -1,4 +1,4 @@
-//! The registry's internal records of servers, rooms and locks: the public records and what only the registry needs.
+//! Internal records of servers, rooms and locks, which extend the public records with bookkeeping fields.
 
 use std::sync::Arc;
 
@@ -10,53 +10,53 @@ use crate::model::{
     ServerStatus,
 };
 
-/// The index of the command that made a room: identifies it, is shorter than its id, and sorts rooms by age.
+/// The index of the command that created a room. Serves as a compact id that sorts rooms by age.
 pub(super) type RoomNumber = u64;
 
 /// Metadata of a room's snapshot; its bytes are stored elsewhere, by room and index.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotMeta {
-    /// Its version.
+    /// The snapshot's version.
     pub version: u64,
-    /// The epoch of the owner that saved it.
+    /// The epoch of the owner that saved the snapshot.
     pub epoch: crate::model::Epoch,
     /// Size of the encoded snapshot in bytes.
     pub size: u64,
     /// CRC-32 of the encoded snapshot.
     pub crc32: u32,
-    /// The index of the command that wrote it.
+    /// The index of the command that saved the snapshot.
     pub index: u64,
-    /// When it was saved, in milliseconds of cluster time.
+    /// When the snapshot was saved, in milliseconds of cluster time.
     pub saved_at: u64,
-    /// How long it is kept once its room is parked, in milliseconds; 0 = for ever.
+    /// How long the snapshot is kept once its room is parked, in milliseconds; 0 means no expiry.
     pub ttl_ms: u64,
 }
 
-/// How the rooms of a server that is gone are freed.
+/// Describes how to release the rooms of a server that went offline.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Leaving {
-    /// Why the server is gone, for people.
+    /// A human-readable reason why the server went offline.
     pub(super) reason: String,
-    /// Whether its rooms are disposed of, and its record removed, instead of waiting for another server.
+    /// If true, dispose of the rooms and remove the server. If false, orphan the rooms.
     pub(super) disposes: bool,
-    /// Whether subscribers are told at the end.
+    /// Whether to publish `ServerOffline` once all rooms are released.
     pub(super) announces: bool,
 }
 
-/// A server, and what is derived from its rooms.
+/// A server's registration and the indexes of its rooms.
 #[derive(Debug, Clone)]
 pub(super) struct Server {
     /// The record; its counts are derived and not written to disk.
     pub(super) registration: ServerRegistration,
-    /// When it went offline, in milliseconds of cluster time; 0 while it is not.
+    /// When the server went offline, in milliseconds of cluster time; 0 if it is not offline.
     pub(super) offline_at: u64,
-    /// Set while the rooms that it still owns are freed.
+    /// Set while the server's remaining rooms are being released.
     pub(super) leaving: Option<Leaving>,
-    /// The rooms that it owns.
+    /// Rooms that the server owns.
     pub(super) rooms: OrdSet<RoomNumber>,
-    /// The rooms that others offer to it; they count against its capacity.
+    /// Rooms offered to the server, which count against its capacity.
     pub(super) offered: OrdSet<RoomNumber>,
-    /// Its own rooms that take new players, by type.
+    /// Owned rooms that accept new players, by type.
     pub(super) open: OrdMap<RoomType, OrdSet<RoomNumber>>,
 }
 
@@ -80,14 +80,14 @@ impl Server {
         self.rooms_left() > 0
     }
 
-    /// How many more rooms it may get, not counting those that are already offered to it.
+    /// Returns the capacity left after subtracting owned and offered rooms.
     pub(super) fn rooms_left(&self) -> u32 {
         let offered = u32::try_from(self.offered.len()).unwrap_or(u32::MAX);
         self.registration.capacity.saturating_sub(self.registration.room_count).saturating_sub(offered)
     }
 }
 
-/// A room, its seats, and what only the registry knows of it.
+/// A room's registration, seats and internal bookkeeping.
 #[derive(Debug, Clone)]
 pub(super) struct Room {
     pub(super) number: RoomNumber,
@@ -95,11 +95,11 @@ pub(super) struct Room {
     pub(super) registration: RoomRegistration,
     /// How long a seat is kept when its player's connection, or the room's server, is lost.
     pub(super) grace_ms: u64,
-    /// When it became orphaned or parked, in milliseconds of cluster time.
+    /// When the room became orphaned or parked, in milliseconds of cluster time.
     pub(super) ownerless_since: u64,
-    /// Its last owner.
+    /// The previous owner, while the room has none.
     pub(super) last_server: Option<ServerId>,
-    /// Whether it was ever live. If so, it can only be restored, not created again.
+    /// Whether the room was ever live. If so, it can only be restored, not created again.
     pub(super) lived: bool,
     pub(super) snapshot: Option<SnapshotMeta>,
     pub(super) seats: OrdMap<SeatId, Arc<Seat>>,
@@ -108,11 +108,11 @@ pub(super) struct Room {
 /// The index in which a room is listed. It depends only on the room and on its owner's status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Standing {
-    /// It has an owner and takes no new players.
+    /// Owned, but not accepting new players.
     Closed,
-    /// It has an owner and takes new players.
+    /// Owned and accepting new players.
     Open,
-    /// Orphaned since this time, and to be claimed.
+    /// Orphaned since this time, and claimable.
     Orphaned(u64),
     /// Orphaned since this time, and cannot be restored: it was live and has no snapshot.
     Lost(u64),
@@ -120,12 +120,12 @@ pub(super) enum Standing {
     Parked(u64),
     /// Asleep, with a timer that is due at this wall-clock time; [`u64::MAX`] without one.
     Asleep(u64),
-    /// Not restored by several servers: only a release above this one may try again.
+    /// Out of restore attempts. Only a release newer than this one may retry.
     Failed(u64),
 }
 
 impl Room {
-    /// Its open offer to another server.
+    /// Returns the room's open offer to another server, if any.
     pub(super) fn offer(&self) -> Option<&RoomMigration> {
         self.registration.migration.as_ref().filter(|migration| migration.is_open())
     }
@@ -153,16 +153,16 @@ impl Room {
 #[derive(Debug, Clone, Default)]
 pub(super) struct RoomsOfType {
     pub(super) all: OrdSet<RoomNumber>,
-    /// All but those that sleep.
+    /// Rooms that are not asleep.
     pub(super) awake: OrdSet<RoomNumber>,
-    /// By the time of their first timer.
+    /// Sorted by the time of the room's next timer.
     pub(super) asleep: OrdSet<(u64, RoomNumber)>,
     pub(super) open: OrdSet<RoomNumber>,
-    /// By the time since which they are orphaned.
+    /// Sorted by the time at which the room was orphaned.
     pub(super) orphaned: OrdSet<(u64, RoomNumber)>,
     pub(super) lost: OrdSet<(u64, RoomNumber)>,
     pub(super) parked: OrdSet<(u64, RoomNumber)>,
-    /// By the release that has failed to restore them.
+    /// Sorted by the release that failed to restore the room.
     pub(super) failed: OrdSet<(u64, RoomNumber)>,
 }
 
@@ -171,11 +171,11 @@ pub(super) struct RoomsOfType {
 pub struct LockRecord {
     /// The holder's token.
     pub token: LockToken,
-    /// When it expires, in milliseconds of cluster time.
+    /// When the lock expires, in milliseconds of cluster time.
     pub deadline_ms: u64,
 }
 
-/// What happens at a deadline.
+/// The action to run at a deadline.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Due {
     /// A held or away seat becomes free.

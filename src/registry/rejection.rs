@@ -1,4 +1,4 @@
-//! Refusals by the registry's rules. They are normal replies, not faults.
+//! Reasons for rejecting a command. Rejections are normal replies, not faults.
 
 use serde::{Deserialize, Serialize};
 
@@ -40,16 +40,16 @@ pub enum Rejection {
     /// Every seat is taken.
     #[error("room {0} is full")]
     RoomFull(RoomId),
-    /// It takes no new players.
+    /// The room is locked and accepts no new players.
     #[error("room {0} is locked")]
     RoomLocked(RoomId),
-    /// It has no owner at present; it waits until another server claims it.
+    /// The room has no owner until another server claims it.
     #[error("room {0} has lost its server and is not yet taken over: try again shortly")]
     RoomOrphaned(RoomId),
-    /// It is parked: claim it first.
+    /// The room is parked and must be claimed first.
     #[error("room {0} is parked: it comes back when a server claims it")]
     RoomParked(RoomId),
-    /// The claim's epoch is not the present one, or another server owns the room.
+    /// The claim's epoch is not the current one, or another server owns the room.
     #[error("room {0} is owned by another server")]
     RoomOwned(RoomId),
     /// The seat does not exist, or it has expired.
@@ -58,14 +58,14 @@ pub enum Rejection {
     /// The session token does not belong to the seat.
     #[error("the session token does not belong to this seat of room {0}")]
     TokenMismatch(RoomId),
-    /// The snapshot is not newer than the one that is kept.
+    /// The snapshot is not newer than the stored one.
     #[error("snapshot version {offered} of room {room_id} is not above the kept version {kept}")]
     SnapshotOutdated {
         /// The room.
         room_id: RoomId,
         /// The version offered.
         offered: u64,
-        /// The version kept.
+        /// The stored version.
         kept: u64,
     },
     /// The room has no snapshot, so it cannot be parked or offered.
@@ -74,7 +74,7 @@ pub enum Rejection {
     /// Somebody else holds the lock.
     #[error("the lock is held by another")]
     LockHeld,
-    /// The token is not the present holder's, or the lock has expired.
+    /// The token is not the current holder's, or the lock has expired.
     #[error("the lock is not held with this token: it was released, or it has expired")]
     LockNotHeld,
     /// A field is out of its range.
@@ -93,10 +93,10 @@ pub enum Rejection {
     RoomFailed {
         /// The room.
         room_id: RoomId,
-        /// Why, as far as it is known.
+        /// The reason for the failure, if known.
         reason: String,
     },
-    /// One network address holds many seats for players who have not come.
+    /// The client's IP address has too many unused reservations.
     #[error("too many reservations from this network address: use them first, or try again shortly")]
     TooManyReservations,
 }

@@ -11,7 +11,7 @@ use crate::model::{DistributedEvent, Epoch, LockToken, RoomId, RoomRegistration,
 /// The outcome of one command, as its caller gets it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Reply {
-    /// It is done.
+    /// The operation succeeded and has no result.
     Done,
     /// A registration was granted.
     Epoch(Epoch),
@@ -23,9 +23,9 @@ pub enum Reply {
     Seat(Box<SeatGrant>),
     /// A lock was granted.
     Lock(LockToken),
-    /// The command's epoch is not the present one: its author is no longer the owner. Nothing was changed.
+    /// The command's epoch is stale, so its sender is no longer the owner. Nothing was changed.
     Fenced {
-        /// The present epoch; 0 if the server or the ownership no longer exists.
+        /// The current epoch; 0 if the server or the ownership no longer exists.
         present: Epoch,
     },
     /// Refused by the rules. Nothing was changed.
@@ -43,7 +43,7 @@ pub enum Change {
     Seat(RoomId, SeatId),
     /// A lock was added, changed or removed.
     Lock(Arc<str>),
-    /// The outcomes kept for a proposer changed.
+    /// A proposer's cached replies changed.
     Proposer(ProposerId),
     /// New snapshot bytes of a room, to be stored under the index of the command that wrote them.
     SnapshotSaved {
@@ -54,7 +54,7 @@ pub enum Change {
         /// The encoded snapshot.
         bytes: Bytes,
     },
-    /// The snapshot bytes of a room that the command with this index wrote are no longer needed.
+    /// The snapshot bytes stored under this room and index can be deleted.
     SnapshotDropped {
         /// The room.
         room_id: RoomId,
@@ -63,14 +63,13 @@ pub enum Change {
     },
 }
 
-/// The whole result of one command: the reply to the caller, the changes to the disk, the events to
-/// the subscribers.
+/// The full result of applying one command.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Applied {
-    /// For the caller.
+    /// The reply to send to the caller.
     pub reply: Reply,
-    /// For the disk. The registry's time and index change with every command and are not listed.
+    /// The records to persist. Excludes the registry's time and index, which change with every command.
     pub changes: Vec<Change>,
-    /// For the subscribers, in order, with their revisions.
+    /// The events to publish, in order, with their revisions.
     pub events: Vec<DistributedEvent>,
 }

@@ -1,35 +1,35 @@
-//! Takes a registry up again after a pause, such as the time between a backup and its return.
+//! Resumes a registry after downtime, such as between a backup and its restore.
 
 use std::ops::Range;
 
 use super::{Registry, effects::Effects, records::LockRecord};
 use crate::model::Seat;
 
-/// More commands than a cluster applies between a backup and its return. Epochs, lock tokens and ids of rooms come from the
-/// number of the command: those that were given out meanwhile are not given out again.
+/// Upper bound on the commands applied between a backup and its restore. Epochs, lock tokens and room ids derive from
+/// the command index, so skipping this many prevents their reuse.
 const COMMANDS_LOST_MAX: u64 = 1 << 32;
-/// Readings of a clock that is set, in microseconds: the years 2005 to 2112. JSON readers keep such numbers exactly.
+/// Plausible Unix times in microseconds: the years 2005 to 2112. JSON parsers represent these numbers exactly.
 const PLAUSIBLE_MICROS: Range<u64> = 1 << 50..1 << 52;
 
 impl Registry {
-    /// Continues the command numbers above any that a lost cluster has used.
+    /// Advances the command index past any index that the lost cluster may have used.
     ///
-    /// A fixed step would repeat numbers if one backup is restored twice. The time in microseconds does not: it grows faster
-    /// than a cluster applies commands.
+    /// Uses the current time in microseconds, which grows faster than a cluster applies commands. A fixed step is only
+    /// the fallback, because it reuses indexes if one backup is restored twice.
     pub(crate) fn skip_lost_commands(&mut self, now_ms: u64) {
         let micros = now_ms.saturating_mul(1000);
         let is_usable = PLAUSIBLE_MICROS.contains(&micros) && micros > self.last_index;
         self.last_index = if is_usable { micros } else { self.last_index + COMMANDS_LOST_MAX };
     }
 
-    /// Moves every deadline on by the time since the newest command: seats, locks, parked rooms and offline servers keep
-    /// the time that they had left. Not for a running cluster, whose nodes must all reach the same state.
+    /// Shifts all deadlines by the time since the last command, so that seats, locks, parked rooms and offline servers
+    /// keep their remaining time. Do not call this in a running cluster: the replicas would diverge.
     pub fn resume(&mut self, now_ms: u64) {
         self.skip_lost_commands(now_ms);
         self.set_time(self.now_ms.max(now_ms));
     }
 
-    /// Sets cluster time, forwards or back, and moves every deadline with it. Only for a copy of the registry.
+    /// Sets the cluster time, forwards or back, and shifts all deadlines with it. Never call this on a live replica.
     pub(crate) fn set_time(&mut self, now_ms: u64) {
         let before_ms = std::mem::replace(&mut self.now_ms, now_ms);
         if before_ms == now_ms {

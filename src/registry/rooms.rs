@@ -16,10 +16,9 @@ use crate::model::{
     ServerEpoch,
 };
 
-/// How much of its type a room's name contains at most: with a dash and 13 digits it still fits an id.
+/// Maximum bytes of the room type in a generated id. Leaves space for a dash and 13 digits.
 const TYPE_IN_NAME_BYTES_MAX: usize = 100;
-/// The least time, in milliseconds, for which seats are kept after a room's server was stopped and no other has taken the
-/// room: so long clients ask for it.
+/// Minimum time that seats are kept after an owner parks its room, in milliseconds. Matches how long clients retry.
 pub(crate) const PARKED_GRACE_MS: u64 = 60_000;
 
 impl Registry {
@@ -89,7 +88,7 @@ impl Registry {
         }
     }
 
-    /// Makes a room on a server that was checked before.
+    /// Creates a room on `owner`, which the caller must have validated.
     pub(super) fn make_room(
         &mut self,
         effects: &mut Effects,
@@ -123,8 +122,7 @@ impl Registry {
         Ok(number)
     }
 
-    /// Makes a name that no other room has or will get: it ends in the command's index. Only a room whose
-    /// server chose its name can already have it; then a `_` is added.
+    /// Generates a unique room id that ends in the command's index. Appends `_` if a server-chosen id collides with it.
     fn room_name(&self, room_type: &RoomType, number: RoomNumber) -> Result<RoomId, Rejection> {
         let mut end = room_type.as_str().len().min(TYPE_IN_NAME_BYTES_MAX);
         while !room_type.as_str().is_char_boundary(end) {
@@ -153,7 +151,7 @@ impl Registry {
         effects.room_event(EventKind::RoomDisposed, owner, &room.registration.room_id, payload);
     }
 
-    /// The room, if this epoch is the present one.
+    /// Returns the room's number if the given epoch still owns the room.
     pub(super) fn owned_room(&self, room: &RoomEpoch) -> Result<RoomNumber, Refusal> {
         let Some(record) = self.room_record(&room.room_id) else {
             return Err(Rejection::RoomUnknown(room.room_id.clone()).into());
@@ -162,7 +160,7 @@ impl Registry {
         match &registration.server_id {
             None => Err(Refusal::Fenced(Epoch(0))),
             Some(_) if registration.epoch != room.epoch => Err(Refusal::Fenced(registration.epoch)),
-            // Its server has lost it; it is only not orphaned yet.
+            // The owner is offline, but the handover has not orphaned this room yet.
             Some(owner) if self.is_gone(owner) => Err(Refusal::Fenced(Epoch(0))),
             Some(_) => Ok(record.number),
         }

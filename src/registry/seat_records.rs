@@ -94,7 +94,7 @@ fn held_address(seat: &Seat) -> Option<u64> {
     (seat.state == SeatState::Held && seat.address_hash != 0).then_some(seat.address_hash)
 }
 
-/// What one seat adds to the counts.
+/// One seat's contribution to the seat and player counts.
 #[derive(Debug, Clone, Copy)]
 struct Counts {
     seats: i32,

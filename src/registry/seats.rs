@@ -1,4 +1,4 @@
-//! Operations on seats: reserve, confirm and free. Players are only counted by their seats.
+//! Operations on seats: reserve, confirm and free. Player counts are derived from seats.
 
 use super::{
     Format, Registry, Rejection, Reply,
@@ -12,7 +12,7 @@ use crate::model::{
     SeatState, SeatTarget, ServerEpoch,
 };
 
-/// How many seats one network address may hold for players who have not come yet.
+/// Maximum unused reservations per IP address.
 pub(crate) const HELD_BY_ADDRESS_MAX: usize = 32;
 
 impl Registry {
@@ -42,7 +42,7 @@ impl Registry {
         };
         let moved = room.server_id.as_ref() != Some(&request.caller.server_id);
         if moved && seat.state == SeatState::Away && seat.token == Some(request.token) {
-            // The room moved before it let the player in: hold the seat, so that the player gets it there.
+            // The room moved before admitting the player. Hold the seat, so that the player can join on the new server.
             if let Some(room) = self.rooms.get(&number) {
                 announce_player(effects, room, &seat, EventKind::PlayerLeft);
             }
@@ -79,7 +79,7 @@ impl Registry {
         created: bool,
     ) -> Outcome {
         let owner = self.rooms.get(&number).and_then(|room| room.registration.server_id.as_ref());
-        // The player of a match is not connected to the caller, which only runs the queue.
+        // A matched player may be on any gateway: the caller only runs the matchmaking queue.
         let is_in_match = self.format >= Format::Sixth && request.seat_id.team().is_some();
         let local = owner == Some(&request.caller.server_id) && !is_in_match;
         if !local && !created && self.holds_too_many(request.address_hash) {
@@ -101,8 +101,8 @@ impl Registry {
         Ok(Reply::Seat(Box::new(SeatGrant { seat, room: room.registration.clone(), created })))
     }
 
-    /// Gives the player a seat that is held for the same address in this room, if the caller owns the room. Returns
-    /// whether there was one.
+    /// Transfers a seat held for the player's IP address in this room, if the caller owns the room.
+    /// Returns whether one was found.
     pub(super) fn adopt_in(&mut self, effects: &mut Effects, request: &SeatRequest, number: RoomNumber) -> bool {
         let owner = self.rooms.get(&number).and_then(|room| room.registration.server_id.as_ref());
         if owner != Some(&request.caller.server_id) || !self.is_known_by_address(request.address_hash) {
@@ -116,13 +116,13 @@ impl Registry {
         self.take_seat(effects, number, request, false).is_ok()
     }
 
-    /// Whether a player may take up a seat that is held for its address. A client that returns its reservation does not
-    /// need that: its hash is odd, and only counts towards [`HELD_BY_ADDRESS_MAX`].
+    /// Whether a held seat may be matched to a player by IP address. Clients that present reservation ids do not need
+    /// this. Their hash is odd, and is only used for [`HELD_BY_ADDRESS_MAX`].
     pub(super) fn is_known_by_address(&self, address_hash: u64) -> bool {
         address_hash != 0 && (self.format < Format::Second || address_hash.is_multiple_of(2))
     }
 
-    /// Whether an address holds as many seats as it may for players who have not come yet.
+    /// Whether an IP address has reached its limit of unused reservations.
     pub(super) fn holds_too_many(&self, address_hash: u64) -> bool {
         if self.format < Format::Second || address_hash == 0 {
             return false;
@@ -185,7 +185,7 @@ impl Registry {
         }
     }
 
-    /// Frees a seat; if it was joined or away, its player has left.
+    /// Frees a seat, and publishes `PlayerLeft` if it was joined or away.
     pub(super) fn free_seat(&mut self, effects: &mut Effects, number: RoomNumber, seat_id: SeatId) {
         let Some(room) = self.rooms.get(&number) else { return };
         let Some(seat) = room.seats.get(&seat_id) else { return };

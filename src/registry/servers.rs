@@ -132,7 +132,7 @@ impl Registry {
         self.servers.get(server_id).is_none_or(|server| server.registration.status == ServerStatus::Offline)
     }
 
-    /// The server, online or draining, if this epoch is the present one.
+    /// Returns the server if its epoch is current and it is online or draining.
     pub(super) fn registered_server(&self, server: &ServerEpoch) -> Result<&Arc<Server>, Refusal> {
         let unknown = || Rejection::ServerUnknown(server.server_id.clone());
         let record = self.servers.get(&server.server_id).ok_or_else(unknown)?;
@@ -145,7 +145,7 @@ impl Registry {
         Ok(record)
     }
 
-    /// The same, if it may get one more room.
+    /// Like `registered_server`, but the server must be online and have capacity for another room.
     pub(super) fn server_with_capacity(&self, server: &ServerEpoch) -> Result<&Arc<Server>, Refusal> {
         let record = self.registered_server(server)?;
         if !record.is_online() {

@@ -1,4 +1,4 @@
-//! Rooms that sleep. They are in none of the lists from which servers claim rooms by themselves.
+//! Sleeping rooms, which servers do not claim automatically.
 
 use super::{
     Registry, Rejection, Reply,
@@ -8,7 +8,8 @@ use super::{
 use crate::model::{EventKind, EventPayload, RoomEpoch, RoomState, RoomType, ServerEpoch, Sleep};
 
 impl Registry {
-    /// An owner gives up a room that nobody is in. A command that comes after a newer save is refused: that may have set a timer.
+    /// Puts an empty room to sleep. Rejected unless `version` is the latest snapshot, since a newer
+    /// one may have a timer.
     pub(super) fn put_to_sleep(
         &mut self,
         effects: &mut Effects,
@@ -26,14 +27,14 @@ impl Registry {
         self.change_room(effects, number, |room| {
             room.leave_owner(RoomState::Parked, now_ms);
             (room.registration.options, room.registration.failure) = (sleep.note(), None);
-            // A map that has become empty keeps its memory.
+            // The map is already empty, but only `clear` releases its memory.
             room.seats.clear();
         });
         effects.room_event(EventKind::RoomUpdated, owner.as_ref(), &room.room_id, EventPayload::None);
         Ok(Reply::Done)
     }
 
-    /// Gives a sleeping room to the server that asks for a seat in it, if that can run it.
+    /// Wakes a sleeping room on the server that requests a seat in it, if that server can run the room.
     pub(super) fn wake_for_seat(&mut self, effects: &mut Effects, number: RoomNumber, caller: &ServerEpoch) {
         let record = self.rooms.get(&number).map(|room| &room.registration);
         let Some(record) = record.filter(|record| record.is_asleep() && !record.is_locked) else { return };
@@ -45,7 +46,7 @@ impl Registry {
         }
     }
 
-    /// The sleeping rooms of a type with a timer that is due at this wall-clock time, the earliest first.
+    /// Returns the sleeping rooms of a type whose timer is due by `wall_ms`, earliest first.
     pub(crate) fn due_rooms(&self, room_type: &RoomType, wall_ms: u64) -> impl Iterator<Item = RoomEpoch> {
         let asleep = self.types.get(room_type).into_iter().flat_map(|of_type| &of_type.asleep);
         let due = asleep.take_while(move |(wakes_at, _)| *wakes_at <= wall_ms);

@@ -61,7 +61,7 @@ impl Registry {
         Ok(Reply::Done)
     }
 
-    /// Tells the store that the bytes of a room's present snapshot are no longer needed.
+    /// Tells the store that the bytes of a room's current snapshot are no longer needed.
     pub(super) fn drop_snapshot_bytes(&self, effects: &mut Effects, number: RoomNumber) {
         let Some(room) = self.rooms.get(&number) else { return };
         if let Some(snapshot) = &room.snapshot {
