@@ -14,7 +14,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 const DAY_SECONDS: u64 = 86_400;
 const NOTICE_SECONDS_MAX: u64 = 21 * DAY_SECONDS;
 
-/// Watches the certificates of one file, as they were read, until it is dropped.
+/// Monitors the expiry of the certificates loaded from one file. Stops when dropped.
 pub(crate) struct ExpiryMonitor {
     _task: Option<AbortOnDropHandle<()>>,
 }
@@ -24,9 +24,9 @@ pub(crate) struct ExpiryMonitor {
 pub(super) struct Validity {
     pub(super) not_before: u64,
     pub(super) not_after: u64,
-    /// Both times, for messages.
+    /// The period formatted for log messages.
     text: String,
-    /// In its file, from 1.
+    /// 1-based position of the certificate in its file.
     position: usize,
 }
 
@@ -55,7 +55,7 @@ impl ExpiryMonitor {
     }
 }
 
-/// Each call sets the metrics. It logs once for each stage and day.
+/// Returns a closure that updates the metrics and logs each stage at most once a day.
 fn reporter(flag: &'static str, file: String, validity: Validity) -> impl Fn() {
     move || {
         let now = Clock::system().wall_ms() / 1000;
@@ -74,7 +74,8 @@ fn reporter(flag: &'static str, file: String, validity: Validity) -> impl Fn() {
     }
 }
 
-/// Logs `warning`, unless this process has already done so today: the Raft and relay endpoints each read the same files.
+/// Logs `warning`, unless this process has already done so today: the Raft and relay endpoints each
+/// read the same files.
 pub(crate) fn warn_once_a_day(warning: &str) {
     static LOGGED: Mutex<Vec<(u64, String)>> = Mutex::new(Vec::new());
     let today = Clock::system().wall_ms() / 1000 / DAY_SECONDS;
@@ -129,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_notice_is_a_fifth_of_the_lifetime_and_three_weeks_at_most() {
+    fn expiry_warning_scales_with_lifetime_up_to_21_days() {
         for (lifetime, notice) in [(DAY_SECONDS, DAY_SECONDS / 5), (365 * DAY_SECONDS, 21 * DAY_SECONDS)] {
             let end = 10 + lifetime;
             let validity = Validity { not_before: 10, not_after: end, text: String::new(), position: 1 };

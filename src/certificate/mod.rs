@@ -45,7 +45,7 @@ pub(crate) enum Usage {
 }
 
 impl CertificateFile {
-    /// Reads a certificate and its intermediates. They are valid until the first of them expires.
+    /// Reads a certificate and its intermediates. The chain is valid until the earliest expiry.
     pub(crate) fn chain(flag: &'static str, path: &Path) -> Result<Self, FileError> {
         let content = read(path, pem::certificates)?;
         let file = Self { flag, path: shown_path(path), content, validity: None };
@@ -59,7 +59,7 @@ impl CertificateFile {
         Err(FileError { path: file.path, reason })
     }
 
-    /// Reads authorities. Bundles often keep expired ones, so the last to expire counts.
+    /// Reads a CA bundle. Bundles often contain expired certificates, so the latest expiry is monitored.
     pub(crate) fn authorities(flag: &'static str, path: &Path) -> Result<Self, FileError> {
         let content = read(path, pem::certificates)?;
         let file = Self { flag, path: shown_path(path), content, validity: None };
@@ -87,7 +87,7 @@ impl CertificateFile {
         &self.content.value
     }
 
-    /// The file as text that strict PEM parsers read.
+    /// Returns the content normalized for strict PEM parsers.
     pub(crate) fn pem(&self) -> &[u8] {
         &self.content.pem
     }
@@ -119,10 +119,10 @@ impl CertificateFile {
         checked.is_err().then(|| format!("{self} lacks the name {name} in its subjectAltName"))
     }
 
-    /// Whether it names no host and no IP address. Clients ignore the common name.
+    /// Whether the leaf certificate has no DNS name or IP address. Clients ignore the common name.
     #[cfg(feature = "gateway")]
     pub(crate) fn has_no_names(&self) -> bool {
-        // Only the error of a mismatch lists IP addresses too.
+        // Force a name mismatch: webpki exposes a certificate's IP addresses only in that error.
         let nobody = ServerName::from(std::net::IpAddr::from([0; 4]));
         let checked = self.leaf().and_then(|leaf| leaf.verify_is_valid_for_subject_name(&nobody));
         matches!(checked, Err(webpki::Error::CertNotValidForName(names)) if names.presented.is_empty())
@@ -132,7 +132,7 @@ impl CertificateFile {
         self.leaf().map(|leaf| leaf.valid_dns_names().map(str::to_owned).collect()).unwrap_or_default()
     }
 
-    /// Verifies the chain at the start of its validity: the present time is up to the [`ExpiryMonitor`].
+    /// Verifies the chain as of the start of its validity period. [`ExpiryMonitor`] checks the current time.
     pub(crate) fn verify(&self, authorities: &[CertificateDer<'_>], usage: Usage) -> Result<(), webpki::Error> {
         let anchors: Vec<_> = authorities.iter().map(webpki::anchor_from_trusted_cert).collect::<Result<_, _>>()?;
         let start = self.validities().map(|period| period.not_before).max().unwrap_or_default();
@@ -160,7 +160,7 @@ impl fmt::Display for CertificateFile {
     }
 }
 
-/// Without the text, which may include the private key.
+/// Omits the file's content, which may include the private key.
 impl fmt::Debug for CertificateFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

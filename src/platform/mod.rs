@@ -1,6 +1,6 @@
 //! Everything that differs between Linux, macOS and Windows.
 //!
-//! `unix` and `windows` have the same items, so other modules need no `cfg` for a system. The exception is the Raft log,
+//! `unix` and `windows` export the same items, so other modules need no platform `cfg`. The exception is the Raft log,
 //! whose library does not compile on Windows.
 #![cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports, reason = "each feature uses only a part"))]
 

@@ -1,4 +1,4 @@
-//! Pauses that double after each failure.
+//! Exponential backoff.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ pub(crate) struct Backoff {
 }
 
 impl Backoff {
-    /// The pause after it has doubled so many times.
+    /// Returns `first * 2^doublings`, capped at `max`.
     pub(crate) fn pause(self, doublings: u32) -> Duration {
         self.first.saturating_mul(2_u32.saturating_pow(doublings)).min(self.max)
     }

@@ -1,4 +1,4 @@
-//! Notices that files have changed, so that secrets and certificates are taken up while a node runs.
+//! Polls files for changes, so that secrets and certificates can be reloaded at runtime.
 
 use std::{
     fmt,
@@ -13,15 +13,14 @@ use tokio::time::sleep;
 
 use crate::util::threads;
 
-/// Time between two looks.
 const LOOK_AGAIN: Duration = Duration::from_secs(2);
-/// The most bytes of a file that are looked at. Secrets and chains of certificates are far smaller.
+/// Maximum bytes compared per file. Secrets and certificate chains are far smaller.
 const BYTES_MAX: u64 = 1024 * 1024;
 
-/// What each file holds; `None` if it cannot be read.
+/// The content of each file; `None` if it cannot be read.
 type Contents = Vec<Option<Vec<u8>>>;
 
-/// A few small files that may change.
+/// Detects changes in a few small files.
 #[derive(Clone)]
 pub(crate) struct ChangingFiles {
     paths: Arc<[PathBuf]>,
@@ -29,19 +28,19 @@ pub(crate) struct ChangingFiles {
 }
 
 impl ChangingFiles {
-    /// Remembers what the files hold now. To miss no change, call this before the files are read for use.
+    /// Records the current contents. Call this before loading the files, so that no change is missed.
     pub(crate) fn new(paths: impl IntoIterator<Item = PathBuf>) -> Self {
         let paths: Arc<[PathBuf]> = paths.into_iter().collect();
         Self { known: contents(&paths), paths }
     }
 
-    /// Waits until the files hold something else than before, for two looks in a row: who writes them may still be at it.
+    /// Waits for a change. The new contents must be equal in two consecutive polls, to skip partial writes.
     pub(crate) async fn changed(&mut self) {
         let mut last = None;
         loop {
             sleep(LOOK_AGAIN).await;
             let paths = Arc::clone(&self.paths);
-            // The error means that the runtime ends.
+            // This only fails while the runtime shuts down.
             let Ok(found) = threads::blocking(move || contents(&paths)).await else { continue };
             if found != self.known && last.as_ref() == Some(&found) {
                 self.known = found;
@@ -53,7 +52,7 @@ impl ChangingFiles {
 }
 
 impl fmt::Debug for ChangingFiles {
-    /// Without what they hold, which may be secret.
+    /// Omits the contents, which may be secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("ChangingFiles").field(&self.paths).finish()
     }
@@ -65,7 +64,7 @@ fn contents(paths: &[PathBuf]) -> Contents {
         File::open(path)?.take(BYTES_MAX).read_to_end(&mut bytes)?;
         Ok(bytes)
     };
-    // A pipe can be read only once, and that is left to its user.
+    // Skip pipes: reading one here would consume its data.
     paths.iter().map(|path| path.is_file().then(|| read(path).ok()).flatten()).collect()
 }
 
@@ -78,7 +77,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_change_is_told_once_and_only_when_it_is_complete() {
+    async fn change_is_reported_once_after_writes_settle() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("secret");
         fs::write(&path, "one").expect("written");
@@ -89,7 +88,7 @@ mod tests {
             files.changed().await;
             files
         });
-        // Halfway between two looks.
+        // Write halfway between two polls.
         sleep(LOOK_AGAIN / 2).await;
         for part in ["t", "tw", "two"] {
             fs::write(&path, part).expect("written");

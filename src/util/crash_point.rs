@@ -1,7 +1,6 @@
 //! Crash points: named places in the code where tests pause this process and then kill it.
 //!
-//! They use the crate `fail`. Without its feature `failpoints`, as in every release build, this
-//! module does nothing.
+//! Built on the `fail` crate. Without its `failpoints` feature, as in every release build, this module does nothing.
 
 #[cfg(feature = "cli")]
 use fail::FailScenario;
@@ -14,7 +13,7 @@ pub(crate) fn arm() -> Option<FailScenario<'static>> {
     fail::has_failpoints().then(FailScenario::setup)
 }
 
-/// Marks a place between two steps: does what tests have set for the point `name`, if anything.
+/// Runs the action that a test has configured for the crash point `name`, if any.
 pub(crate) async fn crash_point(name: &'static str) {
     if !fail::has_failpoints() {
         return;
@@ -22,6 +21,6 @@ pub(crate) async fn crash_point(name: &'static str) {
     if fail::list().iter().any(|(armed, _)| armed == name) {
         tracing::info!("crash point {name}");
     }
-    // The point may block. That must not stop a worker of the runtime, so that everything else goes on.
+    // The action may block, so keep it off the runtime's worker threads.
     let _ = threads::blocking(move || fail::fail_point!(name)).await;
 }

@@ -1,8 +1,9 @@
-//! The cryptography under every TLS connection.
+//! The crypto provider for all TLS connections.
 
 use rustls::crypto::{CryptoProvider, ring};
 
-/// That of ring, which any C compiler builds. It is named wherever it is used: a process may have several and no default.
+/// Returns the ring provider, which needs only a C compiler to build. Callers pass it explicitly, because a process may
+/// link several providers and have no default.
 #[allow(deprecated, reason = "newer versions of rustls prefer aws-lc, which needs more than a C compiler")]
 pub(crate) fn provider() -> CryptoProvider {
     ring::default_provider()

@@ -1,7 +1,7 @@
-//! Collects into ordered maps and sets. Their `collect` compiles a sort of its own at each use.
+//! A `collect` for B-tree maps and sets that compiles to less code: the standard one instantiates a sort per use.
 
 pub(crate) trait Gather: Iterator + Sized {
-    /// The same result as `collect`.
+    /// Like `collect`, but implemented with `Extend`.
     fn gather<C: Default + Extend<Self::Item>>(self) -> C {
         let mut all = C::default();
         all.extend(self);

@@ -1,19 +1,19 @@
-//! Log lines that a crowd or a stranger can cause at once: [`log_limited!`] writes at most one a second for each place in
-//! the code, and a [`LineLimit`] at most one in a time of its own.
+//! Rate limits for log lines that clients can trigger in bulk. [`log_limited!`] allows one line per second per call
+//! site. [`LineLimit`] supports a custom interval.
 
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// The shortest time between two lines of one kind, as a rule.
+/// Default minimum interval between two lines of one kind.
 pub(crate) const PAUSE: Duration = Duration::from_secs(1);
 
-/// Decides which lines of one kind are written.
+/// Rate limiter for one kind of log line.
 #[derive(Debug)]
 pub(crate) struct LineLimit {
-    /// The shortest time between two.
+    /// Minimum interval between two lines.
     pause: Duration,
-    /// When the last line was written, and how many were left out since.
+    /// Time of the last written line, and the number of lines suppressed since.
     last: Mutex<(Option<Instant>, u64)>,
 }
 
@@ -22,7 +22,7 @@ impl LineLimit {
         Self { pause, last: Mutex::new((None, 0)) }
     }
 
-    /// `Some` if a line may be written now: how many were left out since the last one.
+    /// If a line may be written now, returns the number of lines suppressed since the last one.
     pub(crate) fn admit(&self, now: Instant) -> Option<u64> {
         let mut last = self.last.lock();
         if last.0.is_some_and(|written| now.saturating_duration_since(written) < self.pause) {
@@ -34,8 +34,8 @@ impl LineLimit {
     }
 }
 
-/// Logs like `tracing::warn!` and its like, `log_limited!(warn, room = %id, "text")`, but from each place at most once
-/// a second; the next line then says as `left_out` how many there were in between. Those are logged at DEBUG.
+/// Logs at most once per second per call site: `log_limited!(warn, room = %id, "text")`. Suppressed lines are logged at
+/// DEBUG, and counted in the `left_out` field of the next line.
 macro_rules! log_limited {
     ($level:ident, $($line:tt)+) => {{
         static LIMIT: $crate::util::log_limit::LineLimit =
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_line_stands_for_all_that_came_meanwhile() {
+    fn next_line_reports_the_suppressed_count() {
         let (limit, start) = (LineLimit::every(PAUSE), Instant::now());
         assert_eq!(limit.admit(start), Some(0));
         assert_eq!((0..40_000).filter_map(|_| limit.admit(start + PAUSE / 2)).count(), 0);

@@ -1,4 +1,4 @@
-//! Small private helpers that several folders use. None knows of rooms or servers.
+//! Small internal helpers that are independent of rooms and servers.
 
 pub(crate) mod backoff;
 #[cfg(feature = "quic")]

@@ -1,29 +1,29 @@
-//! The files and sockets that the system lets this process open: who may take how many, and what to say when none is left.
+//! Divides the file descriptor limit among the listeners, and reports descriptor exhaustion.
 
 use std::io;
 
-/// What an operator can do about it.
+/// Advice for operators when file descriptors run out.
 pub(crate) const ADVICE: &str = "raise the limit of open files (ulimit -n, or LimitNOFILE of systemd)";
 /// `EMFILE` and `ENFILE`: the process, or the whole system, has no file descriptor left.
 const CODES: [i32; 2] = [24, 23];
 
-/// The lack of file descriptors, if an error's text tells of that. Libraries pass on the text and drop the code.
+/// Recovers an `EMFILE` or `ENFILE` error from a message, since some libraries keep the text but drop the code.
 pub(crate) fn shortage(text: &str) -> Option<io::Error> {
     let is_named = |error: &io::Error| error.to_string().split(" (").next().is_some_and(|words| text.contains(words));
     CODES.into_iter().map(io::Error::from_raw_os_error).find(|error| cfg!(unix) && is_named(error))
 }
 
-/// The most connections of each kind. What they leave is for the data folder, peers, witnesses and the game.
+/// Connection limits per kind. The remaining descriptors are reserved for storage, peers, witnesses and the game.
 #[cfg(feature = "gateway")]
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Shares {
-    /// The limit of the process.
+    /// The process's limit on open files.
     pub(crate) limit: usize,
-    /// To the gateway, from the moment when they are accepted.
+    /// Maximum gateway connections, counted from `accept`.
     pub(crate) players: usize,
-    /// To the gateway, while they are told why they are refused. Further ones are closed without a word.
+    /// Maximum gateway connections that are being sent a rejection. Further ones are closed without a response.
     pub(crate) refusals: usize,
-    /// To the ops listener.
+    /// Maximum connections to the ops listener.
     pub(crate) operators: usize,
 }
 
@@ -44,7 +44,7 @@ impl Shares {
     }
 }
 
-/// Waits after a listener has failed to accept a connection, and says why if descriptors are the reason.
+/// Backs off after a failed `accept`. Logs a warning if file descriptors are exhausted.
 #[cfg(feature = "gateway")]
 pub(crate) async fn pause_after(error: &io::Error, listener: &str) {
     if shortage(&error.to_string()).is_some() {
@@ -60,14 +60,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn players_leave_enough_for_the_log() {
+    fn connection_limit_reserves_file_descriptors() {
         for (limit, players) in [(1024, 512), (20_000, 19_488), (256, 128), (0, 1)] {
             assert_eq!(Shares::of(limit).players, players, "{limit} files");
         }
     }
 
     #[test]
-    fn all_listeners_together_leave_a_third_of_a_small_limit() {
+    fn combined_listener_limits_leave_spare_descriptors() {
         for limit in 16..20_000 {
             let Shares { players, refusals, operators, .. } = Shares::of(limit);
             assert!(limit - players - refusals - operators >= (limit / 3).min(192), "{limit} files");
@@ -76,7 +76,7 @@ mod tests {
 
     #[cfg(unix)]
     #[test]
-    fn a_shortage_is_recognised_in_the_texts_of_libraries() {
+    fn emfile_is_detected_in_wrapped_error_messages() {
         let error = io::Error::from(rustix::io::Errno::MFILE);
         for text in [format!("{error}; when opening a file"), format!("{error:?}")] {
             assert_eq!(shortage(&text).and_then(|found| found.raw_os_error()), error.raw_os_error());

@@ -1,10 +1,10 @@
-//! Escapes the characters with which players' text could move a terminal's cursor, forge a line, or hide or reorder text.
+//! Escapes control characters, so that player input cannot move the cursor, forge log lines, or hide or reorder text.
 //!
-//! The escapes are those of JSON, so that JSON text keeps its value.
+//! The escapes use JSON's `\uXXXX` syntax, so escaped JSON still parses to the same value.
 
 use icu_properties::{CodePointMapData, props::GeneralCategory};
 
-/// The text as one line.
+/// Escapes all control characters, including line feeds.
 pub(crate) fn line(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
@@ -17,7 +17,7 @@ pub(crate) fn line(text: &str) -> String {
     escaped
 }
 
-/// The text with its line feeds.
+/// Escapes all control characters except line feeds.
 pub(crate) fn lines(text: &str) -> String {
     text.split('\n').map(line).collect::<Vec<_>>().join("\n")
 }
@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn json_keeps_its_value() {
+    fn escaped_json_parses_to_the_same_value() {
         let value = json!({ "name": CONTROLS });
         let text = lines(&format!("{value:#}"));
         assert!(text.is_ascii());

@@ -1,4 +1,4 @@
-//! Files and folders that only their owner can read: what a node stores has its players' data.
+//! Creates files and directories with owner-only permissions, because a node stores player data.
 
 use std::{
     fs::{self, File},
@@ -8,12 +8,12 @@ use std::{
 
 use crate::platform::files::{make_private, private_directory, private_file};
 
-/// Creates a folder, and those above it, if they are missing. Blocks.
+/// Creates a directory and any missing parents. Blocks.
 pub(crate) fn create_folder(path: &Path) -> io::Result<()> {
     private_directory().recursive(true).create(path)
 }
 
-/// Creates an empty file, or empties an existing one, to write and read it. Blocks.
+/// Creates or truncates a file, and opens it for reading and writing. Blocks.
 pub(crate) fn create_file(path: &Path) -> io::Result<File> {
     private_file().read(true).write(true).create(true).truncate(true).open(path)
 }
@@ -23,8 +23,8 @@ pub(crate) fn open_lock(path: &Path) -> io::Result<File> {
     private_file().write(true).create(true).truncate(false).open(path)
 }
 
-/// Takes the rights of other users away from the files and folders named `own` in `folder`, and from all below them.
-/// `folder` itself is treated so only if it holds nothing else: it may be one that many use. Blocks.
+/// Recursively restricts the entries of `folder` listed in `own` to their owner. Restricts `folder` itself only if it
+/// has no other entries, since it may be shared. Blocks.
 pub(crate) fn close_to_others(folder: &Path, own: &[&str]) -> io::Result<()> {
     let mut holds_others = false;
     for entry in fs::read_dir(folder)? {
@@ -36,7 +36,7 @@ pub(crate) fn close_to_others(folder: &Path, own: &[&str]) -> io::Result<()> {
         }
     }
     if !holds_others && let Err(error) = make_private(folder) {
-        // It may belong to the system, like a mounted volume. What is in it is closed.
+        // Not fatal: a mounted volume may belong to another user, and the contents are already private.
         tracing::debug!(folder = %folder.display(), %error, "other users may list the data folder");
     }
     Ok(())
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_created_is_for_its_owner_alone() {
+    fn new_files_and_directories_are_owner_only() {
         let folder = tempfile::tempdir().unwrap();
         let below = folder.path().join("a/b");
         create_folder(&below).unwrap();
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_named_is_closed_and_a_shared_folder_stays_open() {
+    fn only_own_files_are_restricted_in_shared_directory() {
         let folder = tempfile::tempdir().unwrap();
         let [log, file, other] = ["log", "log/file", "other"].map(|name| folder.path().join(name));
         fs::create_dir(&log).unwrap();

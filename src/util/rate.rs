@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Each action costs the time that it takes at the allowed rate. This is the time up to which all is spent.
+/// The limiter's state: the time at which all spent cost is paid off. An action costs `1 / rate`.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Budget(Option<Instant>);
 
@@ -13,7 +13,7 @@ impl Budget {
         self.0 = Some(self.0.unwrap_or(now).max(now) + cost);
     }
 
-    /// How long it takes until at most `burst` is spent in advance.
+    /// Returns how long to wait until the outstanding cost is at most `burst`.
     pub(crate) fn debt(self, now: Instant, burst: Duration) -> Duration {
         self.0.map_or(Duration::ZERO, |until| until.saturating_duration_since(now).saturating_sub(burst))
     }

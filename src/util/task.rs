@@ -1,5 +1,5 @@
-//! Runs futures side by side. The code for that is compiled once for each type of future, about 100 functions; boxed
-//! futures with the same output share one copy.
+//! Wrappers for spawning and joining futures that reduce code size. The originals instantiate about 100 functions per
+//! future type. Boxed futures with the same output type share one instantiation.
 
 use std::any::Any;
 
@@ -17,7 +17,7 @@ pub(crate) fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 's
     tokio::spawn(boxed(task))
 }
 
-/// Starts a task that goes on if the returned future is dropped. Its output is boxed too, so all outputs share one copy.
+/// Spawns a task that keeps running if the returned future is dropped. Also boxes the output to reduce code size.
 pub(crate) fn spawn_detached<T: Send + 'static>(
     task: impl Future<Output = T> + Send + 'static,
 ) -> impl Future<Output = Result<T, JoinError>> + Send + 'static {
@@ -25,7 +25,7 @@ pub(crate) fn spawn_detached<T: Send + 'static>(
     async move { task.await.map(restore) }
 }
 
-/// The same for a task that is aborted if the returned future is dropped.
+/// Like [`spawn_detached`], but aborts the task if the returned future is dropped.
 pub(crate) fn spawn_attached<T: Send + 'static>(
     task: impl Future<Output = T> + Send + 'static,
 ) -> impl Future<Output = Result<T, JoinError>> + Send + 'static {
@@ -33,12 +33,12 @@ pub(crate) fn spawn_attached<T: Send + 'static>(
     async move { task.await.map(restore) }
 }
 
-/// For the `spawn` of a runtime, a tracker or a set.
+/// Boxes a future before it is spawned on a runtime handle, `TaskTracker` or `JoinSet`.
 pub(crate) fn boxed<T>(task: impl Future<Output = T> + Send + 'static) -> BoxFuture<'static, T> {
     Box::pin(task)
 }
 
-/// Use this in place of the function of `futures_util`. All outputs share one copy of that.
+/// Replaces `futures_util`'s `join_all`, with one instantiation for all output types.
 pub(crate) fn join_all<'a, T: Send + 'static>(
     futures: impl IntoIterator<Item: Future<Output = T> + Send + 'a>,
 ) -> BoxFuture<'a, Vec<T>> {
@@ -50,7 +50,7 @@ pub(crate) fn join_all<'a, T: Send + 'static>(
     Box::pin(async move { restore_all(all.await) })
 }
 
-/// The same for `try_join_all`, which returns at the first error.
+/// Like [`join_all`], but returns at the first error.
 #[cfg(any(feature = "redis", feature = "gateway"))]
 pub(crate) fn try_join_all<'a, T: Send + 'static, E: Send + 'a>(
     futures: impl IntoIterator<Item: Future<Output = Result<T, E>> + Send + 'a>,
@@ -63,7 +63,7 @@ pub(crate) fn try_join_all<'a, T: Send + 'static, E: Send + 'a>(
     Box::pin(async move { all.await.map(restore_all) })
 }
 
-/// A branch of `select!` for a timer that may be off: without a time it never returns.
+/// Sleeps until `time`, or forever if it is `None`. Useful for an optional timer in `select!`.
 pub(crate) async fn until(time: Option<Instant>) {
     match time {
         Some(time) => tokio::time::sleep_until(time).await,
@@ -75,7 +75,7 @@ fn erase<T: Send + 'static>(output: T) -> Erased {
     Box::new(output)
 }
 
-/// Takes a task's output out of its box.
+/// Downcasts a type-erased task output.
 pub(super) fn restore<T: 'static>(output: Erased) -> T {
     *output.downcast().unwrap_or_else(|_| unreachable!("it is what the task has returned"))
 }

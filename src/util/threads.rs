@@ -1,7 +1,7 @@
-//! Threads beside those of the caller's runtime: for work that blocks, and for tasks that nothing else may hold up.
+//! Runs blocking work and latency-sensitive tasks outside the caller's worker threads.
 //!
-//! A simulation runs a whole cluster on one thread, so that the same seed always gives the same run. On a thread that
-//! has called `do_everything_here`, nothing is handed to another one.
+//! Simulations run a whole cluster on one thread to be deterministic. After a thread calls `do_everything_here`, this
+//! module runs all of its work on that thread.
 
 use std::{
     any::Any,
@@ -13,25 +13,25 @@ use std::{
 use futures_util::future::BoxFuture;
 use tokio::{runtime::Runtime, sync::oneshot, task::JoinError};
 
-/// How long a thread waits at its end for work that blocks, such as the lookup of a name.
+/// How long a stopping thread waits for blocking work, such as a DNS lookup.
 const LEFTOVERS_MAX: Duration = Duration::from_secs(3);
 
 thread_local! {
     static EVERYTHING_HERE: Cell<bool> = const { Cell::new(false) };
 }
 
-/// From now on this thread does itself what it would give to others, and blocks meanwhile. For simulations and tests only.
+/// Makes the current thread run blocking work and background tasks itself. For simulations and tests only.
 #[cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "only simulations see it from outside"))]
 pub fn do_everything_here() {
     EVERYTHING_HERE.set(true);
 }
 
-/// Does work that blocks, where it holds up nobody. The error is a panic, or the end of the runtime.
+/// Runs `work` on the blocking thread pool. Fails if `work` panics or the runtime shuts down.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
     if EVERYTHING_HERE.get() {
         return Ok(work());
     }
-    // All callers share one type of task: see `util::task`.
+    // Erase the types to reduce code size; see `util::task`.
     let work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send> = Box::new(move || Box::new(work()));
     tokio::task::spawn_blocking(work).await.map(super::task::restore)
 }
@@ -40,14 +40,14 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
 #[cfg_attr(not(feature = "raft"), allow(dead_code, reason = "only a Raft node waits for the end of its thread"))]
 #[derive(Debug)]
 pub(crate) enum OwnThread {
-    /// The other half is dropped at the thread's end. Joining it would block a thread of the one that waits.
+    /// The thread drops the sender when it exits. Unlike a join, this can be awaited without blocking.
     Thread(oneshot::Receiver<()>),
-    /// In a simulation.
+    /// A task that stands in for the thread in a simulation.
     Task(tokio::task::JoinHandle<()>),
 }
 
 impl OwnThread {
-    /// Starts a thread that ends with `task`.
+    /// Runs `task` on a new thread, which exits when the task completes.
     pub(crate) fn start(name: &str, task: impl Future<Output = ()> + Send + 'static) -> io::Result<Self> {
         Self::start_boxed(name, Box::pin(task))
     }
@@ -59,7 +59,7 @@ impl OwnThread {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (ends, ended) = oneshot::channel();
         let run = move || {
-            // Dropped last, also by a panic.
+            // Declared first so that it is dropped last, even during a panic.
             let _ends = ends;
             let runtime = runtime;
             runtime.block_on(task);
@@ -69,10 +69,10 @@ impl OwnThread {
         Ok(Self::Thread(ended))
     }
 
-    /// Returns once it has ended, by itself or by a panic.
+    /// Waits until the thread exits or panics.
     #[cfg(feature = "raft")]
     pub(crate) async fn ended(self) {
-        // Why it ended is told elsewhere.
+        // The cause of the exit is reported elsewhere.
         match self {
             Self::Thread(ended) => drop(ended.await),
             Self::Task(task) => drop(task.await),
@@ -80,8 +80,7 @@ impl OwnThread {
     }
 }
 
-/// Ends a runtime, and what still blocks in it if that ends soon. A dead name server or disk may hold it up for ever, and
-/// with it the end of the process.
+/// Shuts down a runtime with a timeout. A dead name server or disk could otherwise block process exit forever.
 fn end(runtime: Runtime) {
     let began = Instant::now();
     runtime.shutdown_timeout(LEFTOVERS_MAX);
@@ -100,7 +99,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_thread_ends_although_a_call_in_it_never_returns() {
+    async fn thread_exits_despite_a_stuck_blocking_call() {
         let (_never, answer) = mpsc::channel::<()>();
         let (begins, begun) = oneshot::channel();
         let stuck = move || {

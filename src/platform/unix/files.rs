@@ -36,7 +36,7 @@ pub(crate) fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result
     file.read_at(buffer, offset)
 }
 
-/// A standard stream as an unbuffered file.
+/// Duplicates a standard stream's descriptor as an unbuffered `File`.
 pub(crate) fn duplicate(stream: impl AsFd) -> io::Result<File> {
     stream.as_fd().try_clone_to_owned().map(File::from)
 }
@@ -51,7 +51,7 @@ pub(crate) fn is_standard_output(path: &Path) -> bool {
     let (Ok(named), Ok(output)) = (fs::metadata(path), duplicate(io::stdout()).and_then(|file| file.metadata())) else {
         return false;
     };
-    // On macOS, the entries of `/dev/fd` can have another device number than the files behind them.
+    // On macOS, `/dev/fd` entries can report a different device number than the underlying files.
     let same_device = named.dev() == output.dev() || is_stream_name(path);
     same_device && named.ino() == output.ino() && !named.file_type().is_char_device()
 }

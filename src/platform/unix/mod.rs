@@ -24,7 +24,7 @@ pub(crate) fn boot_time() -> Duration {
     read_clock(clock)
 }
 
-/// The same for all processes and containers on one running kernel. On Linux only.
+/// Returns an id shared by all processes and containers on the same running kernel. Linux only.
 pub(crate) fn machine_name() -> Option<String> {
     let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     boot_id.get(..8).map(str::to_owned)

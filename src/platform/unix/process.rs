@@ -22,7 +22,7 @@ pub(crate) fn open_files_limit() -> Option<u64> {
     getrlimit(Resource::Nofile).current
 }
 
-/// Raises that limit as far as this process may.
+/// Raises the soft limit on open files to the allowed maximum.
 pub(crate) fn raise_open_files_limit() {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let wanted = maximum.or(cfg!(target_vendor = "apple").then_some(MACOS_OPEN_MAX));

@@ -6,14 +6,14 @@ use tokio::net::{TcpSocket, TcpStream};
 /// Whether [`limit`] has an effect.
 pub(crate) const CAN_LIMIT: bool = cfg!(target_os = "linux");
 
-/// Has a socket that is not connected yet announce this size in its handshake.
+/// Sets the MSS that `socket` advertises in its handshake. Call this before connecting.
 pub(crate) fn limit(socket: &TcpSocket, bytes: u32) {
     if CAN_LIMIT && let Err(error) = SockRef::from(socket).set_tcp_mss(bytes) {
         tracing::debug!(%error, "cannot set the TCP segment size");
     }
 }
 
-/// The size in use, if it is known. It is at most what the other end has announced.
+/// Returns the effective MSS, if known. It never exceeds the value that the peer advertised.
 pub(crate) fn size(stream: &TcpStream) -> Option<u32> {
     SockRef::from(stream).tcp_mss().ok().filter(|_| CAN_LIMIT)
 }

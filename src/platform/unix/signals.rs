@@ -1,4 +1,4 @@
-//! Signal handlers. Each is installed by the call, which needs a Tokio runtime, and stays for the life of the process.
+//! Signal handlers. Installing one requires a Tokio runtime, and it stays installed until the process exits.
 
 use std::{fs, io, process::Command, sync::LazyLock};
 
@@ -8,14 +8,14 @@ use futures_util::{
 };
 use tokio::signal::unix::{SignalKind, signal};
 
-/// The names of the signals that request a stop, as they arrive.
+/// Returns a stream that yields the signal's name for each SIGTERM or SIGINT.
 pub(crate) fn stop_requests() -> io::Result<BoxStream<'static, &'static str>> {
     Ok(stream::select(named(SignalKind::terminate(), "SIGTERM")?, named(SignalKind::interrupt(), "Ctrl-C")?).boxed())
 }
 
-/// The same for a closed terminal. Empty if the process ignores SIGHUP (`nohup`) or, on Linux, has its own handler.
+/// Returns a stream of SIGHUP signals. Empty if the process ignores SIGHUP (`nohup`) or, on Linux, already handles it.
 pub(crate) fn hangups() -> io::Result<BoxStream<'static, &'static str>> {
-    // Checked only once, because our own handler changes the answer.
+    // Check only once: later checks would find the handler installed here.
     static IS_TAKEN: LazyLock<bool> = LazyLock::new(|| {
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
         ignores_or_handles_hangup(&status).unwrap_or_else(child_survives_hangup)
@@ -34,7 +34,7 @@ fn ignores_or_handles_hangup(status: &str) -> Option<bool> {
     Some((mask("SigIgn:")? | mask("SigCgt:")?) & 1 == 1)
 }
 
-/// For systems without `/proc`: `sigaction` needs unsafe code, but a child inherits ignored signals.
+/// Detects an ignored SIGHUP without `/proc` or an unsafe `sigaction` call: child processes inherit ignored signals.
 fn child_survives_hangup() -> bool {
     Command::new("/bin/sh").args(["-c", "kill -HUP $$"]).output().is_ok_and(|output| output.status.success())
 }
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sighup_is_left_to_nohup_and_to_the_programs_own_handler() {
+    fn ignored_or_handled_sighup_is_detected() {
         for (ignored, caught, taken) in [(0x1000, 0x4442, false), (0x1001, 0x4442, true), (0x1000, 0x4443, true)] {
             let status = format!("SigBlk:\t0000000000000001\nSigIgn:\t{ignored:016x}\nSigCgt:\t{caught:016x}\n");
             assert_eq!(ignores_or_handles_hangup(&status), Some(taken), "{status}");

@@ -18,7 +18,7 @@ use tokio::net::TcpSocket;
 pub(crate) const RAFT_UNSUPPORTED: Option<&str> =
     Some("the Raft backend does not run on Windows, because its log needs Unix: use WSL (Windows Subsystem for Linux)");
 
-/// `Instant` counts suspended time here, but does not expose its origin. The offset keeps times away from zero.
+/// On Windows, `Instant` counts suspended time but hides its origin. The one-hour offset keeps values well above zero.
 pub(crate) fn boot_time() -> Duration {
     static START: LazyLock<Instant> = LazyLock::new(Instant::now);
     Duration::from_hours(1) + START.elapsed()
@@ -28,7 +28,7 @@ pub(crate) fn machine_name() -> Option<String> {
     None
 }
 
-/// Windows allows this by default. Its `SO_REUSEADDR` would let a second server bind a port that is in use.
+/// Windows allows rebinding by default. `SO_REUSEADDR` there would let a second server bind a port that is in use.
 pub(crate) fn allow_rebind(_: &TcpSocket) -> io::Result<()> {
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The maximum segment size of TCP connections is not used here.
+//! Stubs: the TCP maximum segment size is not used on Windows.
 
 use tokio::net::{TcpSocket, TcpStream};
 

@@ -1,4 +1,4 @@
-//! Finds encoded keys in text as editors, shells and env files leave it.
+//! Extracts encoded keys from text that editors, shells or env files may have mangled.
 
 use base64::{
     Engine,
@@ -8,7 +8,7 @@ use base64::{
 
 const BASE64: GeneralPurpose = GeneralPurpose::new(&STANDARD, NO_PAD.with_decode_allow_trailing_bits(true));
 
-/// The content of the first PEM block, whatever became of its line breaks.
+/// Decodes the first PEM block, even if its line breaks were changed or removed.
 pub(crate) fn first_pem_block(text: &str) -> Option<Vec<u8>> {
     let (_label, rest) = text.split_once("-----BEGIN")?.1.split_once("-----")?;
     let is_header = |line: &str| line.contains(':');
@@ -23,7 +23,7 @@ pub(crate) fn encoded_values(text: &str) -> Vec<Vec<u8>> {
     runs.flat_map(|run| [base64(run), hex(run)]).flatten().collect()
 }
 
-/// All digits of the text, decoded at each alignment: parts of a damaged key show up in one of the results.
+/// Decodes all base64 and hex digits at every alignment, so that fragments of a damaged key appear in some result.
 pub(crate) fn encoded_fragments(text: &str) -> Vec<Vec<u8>> {
     let aligned = |digits: String, group: usize| {
         (0..group).filter_map(move |skip| digits.get(skip..).map(|rest| rest[..rest.len() / group * group].to_owned()))
@@ -33,7 +33,7 @@ pub(crate) fn encoded_fragments(text: &str) -> Vec<Vec<u8>> {
     as_base64.chain(as_hex.filter_map(|digits| hex(&digits))).collect()
 }
 
-/// Decodes either alphabet, with or without padding.
+/// Decodes standard or URL-safe base64, with or without padding.
 pub(crate) fn base64(text: &str) -> Option<Vec<u8>> {
     BASE64.decode(text.trim_end_matches('=').replace('-', "+").replace('_', "/")).ok()
 }

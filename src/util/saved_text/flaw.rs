@@ -1,11 +1,12 @@
-//! Recognises what was saved along with a value by mistake. Each result completes a sentence, and never quotes the value.
+//! Detects stray text in a value, such as quotes or a comment. Each result is a message fragment that follows the
+//! setting's name and never includes the value.
 
 const COMMENT: &str = "is a comment, which counts as the value and can be guessed";
 const TRAILING_COMMENT: &str = "ends with a comment, which counts as part of the value";
 pub(crate) const ASSIGNMENT: &str = "begins with a variable name, which counts as part of the value";
 pub(crate) const UNEXPANDED: &str = "has shell syntax ($ or ~) that was not expanded";
 
-/// The flaw of a line in a file with a secret or password. `is_only_word`: whether the file holds a single word.
+/// Checks one line of a secret or password file. `is_only_word` is whether the whole file is a single word.
 pub(crate) fn of_secret_line(line: &str, is_only_word: bool) -> Option<&'static str> {
     let visible = line.trim_start_matches('\u{feff}');
     // Generated passwords may begin with `#`, and base64 with two slashes.
@@ -15,7 +16,7 @@ pub(crate) fn of_secret_line(line: &str, is_only_word: bool) -> Option<&'static 
     of_value(line).or_else(|| is_assignment(line).then_some(ASSIGNMENT))
 }
 
-/// What is wrong with a value that is used without trimming.
+/// Checks a setting that is used without trimming.
 #[cfg(feature = "cli")]
 pub(crate) fn of_setting(value: &str) -> Option<&'static str> {
     if value.contains("-----BEGIN") {
@@ -37,7 +38,7 @@ pub(crate) fn of_setting(value: &str) -> Option<&'static str> {
     }
 }
 
-/// `$NAME` or ` #comment` inside a value.
+/// Detects `$NAME` or ` #comment` inside a value. Either may be intentional.
 #[cfg(feature = "cli")]
 pub(crate) fn possible_in_setting(value: &str) -> Option<&'static str> {
     let has = |mark: &str, next: fn(char) -> bool| value.split(mark).skip(1).any(|rest| rest.starts_with(next));
@@ -48,7 +49,7 @@ pub(crate) fn possible_in_setting(value: &str) -> Option<&'static str> {
     }
 }
 
-/// The flaws that any value can have.
+/// Checks for the flaws common to secrets and settings.
 pub(crate) fn of_value(value: &str) -> Option<&'static str> {
     const QUOTES: [char; 8] = ['"', '\'', '`', '“', '”', '„', '‘', '’'];
     if value.starts_with('\u{feff}') {

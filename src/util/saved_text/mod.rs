@@ -1,7 +1,7 @@
-//! Secrets, keys, certificates and settings as editors, shells and env files leave them.
+//! Handles secrets, keys, certificates and settings that editors, shells or env files have mangled.
 //!
-//! PEM is repaired (`pem`, `encoded`). A secret or setting is never changed, since a running cluster may depend on it as it
-//! is: its flaw is only named (`flaw`, `secret_flaw`).
+//! PEM text is repaired (`pem`, `encoded`). Flaws in secrets and settings are only reported (`flaw`, `secret_flaw`),
+//! since a running cluster may depend on the exact value.
 
 #[cfg(feature = "gateway")]
 pub(crate) mod encoded;
@@ -29,7 +29,7 @@ pub(crate) fn unescape(text: &str) -> String {
     text.replace("\\n", "\n").replace("\\r", "\n").replace('\\', "")
 }
 
-/// A path for a message. People also put a key or secret where its file name belongs, and that must not be logged.
+/// Formats a path for logging. Redacts it if it looks like a key or secret passed instead of a file name.
 pub(crate) fn shown_path(path: &Path) -> String {
     let text = path.display().to_string();
     let is_random = text.len() >= 20
@@ -42,7 +42,7 @@ pub(crate) fn shown_path(path: &Path) -> String {
     text
 }
 
-/// Base64 has slashes too, but it mixes upper and lower case and does not begin with an existing directory.
+/// Distinguishes a path from base64 with slashes, which mixes cases and does not start with an existing directory.
 fn is_likely_path(text: &str) -> bool {
     let has_both_cases = text.contains(char::is_uppercase) && text.contains(char::is_lowercase);
     let first_component = Path::new(text).ancestors().filter(|part| part.file_name().is_some()).last();

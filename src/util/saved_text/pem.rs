@@ -1,4 +1,4 @@
-//! Reads PEM as editors, `cat` and env files leave it.
+//! A lenient PEM parser for files mangled by editors, `cat` or env files.
 //!
 //! rustls silently skips a block whose `BEGIN` is not at the start of a line, so the layout is repaired first.
 
@@ -9,7 +9,7 @@ use super::{normalize, unescape, without_comments};
 const BEGIN: &str = "-----BEGIN ";
 const DAMAGED: &str = "its PEM text is damaged or incomplete";
 
-/// What an unreadable file may contain, each with the reason; the first match counts.
+/// Pairs of a substring and the error to report if an unparsable file contains it. The first match wins.
 const CERTIFICATE_CAUSES: &[(&str, &str)] = &[
     ("BEGIN CERTIFICATE-", DAMAGED),
     ("CERTIFICATE REQUEST", "it is a signing request: give the certificate that the authority issued for it"),
@@ -32,13 +32,13 @@ pub(crate) struct Parsed<T> {
     pub(crate) pem: Vec<u8>,
 }
 
-/// At least one certificate.
+/// Parses all certificates. Fails if there are none.
 pub(crate) fn certificates(bytes: &[u8]) -> Result<Parsed<Vec<CertificateDer<'static>>>, String> {
     let parse = |pem: Vec<u8>| {
         let value: Vec<_> = CertificateDer::pem_slice_iter(&pem).collect::<Result<_, _>>().ok()?;
         (!value.is_empty()).then_some(Parsed { value, pem })
     };
-    // The repair may uncover a damaged block in a file that works without it.
+    // Fall back to the original bytes: repairing can expose a damaged block that rustls would have skipped.
     parse(repair(bytes).into()).or_else(|| parse(bytes.into())).ok_or_else(|| cause(bytes, CERTIFICATE_CAUSES))
 }
 
@@ -47,7 +47,7 @@ pub(crate) fn private_key(bytes: &[u8]) -> Result<Parsed<PrivateKeyDer<'static>>
     parse(bytes.into()).or_else(|| parse(repair(bytes).into())).ok_or_else(|| cause(bytes, KEY_CAUSES))
 }
 
-/// How many certificates a person sees in the file, readable or not.
+/// Counts the certificate blocks in a file, including unparsable ones.
 pub(crate) fn certificate_count(bytes: &[u8]) -> usize {
     let text = repair(bytes);
     let labels = || text.lines().filter(|line| line.contains("CERTIFICATE") || line.contains(" PKCS7"));
@@ -62,7 +62,7 @@ fn repair(bytes: &[u8]) -> String {
 
 fn markers_on_own_lines(line: &str) -> String {
     let prefix = line.split_once(BEGIN).map_or("", |(prefix, _)| prefix.trim_end());
-    // Any other prefix may have been put there to disable an authority.
+    // Leave lines with any other prefix alone: it may be there to disable a CA certificate.
     if !(prefix.is_empty() || prefix.ends_with(['"', '\'', '=']) || prefix.ends_with("-----")) {
         return line.to_owned();
     }
@@ -71,7 +71,7 @@ fn markers_on_own_lines(line: &str) -> String {
     label_ends.iter().fold(line, |line, end| line.replace(end, &format!("{end}\n")))
 }
 
-/// rustls's own errors may quote the key.
+/// Explains a parse failure. Avoids the rustls error, which may quote the key.
 fn cause(bytes: &[u8], causes: &[(&str, &'static str)]) -> String {
     let text = repair(bytes);
     match causes.iter().find(|(mark, _)| text.contains(mark)) {
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_the_same_however_it_was_saved() {
+    fn key_is_parsed_despite_mangled_formatting() {
         for saved in as_saved(&block("PRIVATE KEY")) {
             assert_eq!(private_key(&saved).unwrap().value.secret_der(), [1, 2, 3, 4, 5, 6]);
         }
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unusable_key_names_the_cause() {
+    fn key_parse_errors_name_the_cause() {
         for (text, cause) in [
             (block("ENCRYPTED PRIVATE KEY"), "passphrase"),
             (block("RSA PRIVATE KEY").replace("AQID", "Proc-Type: 4,ENCRYPTED\n\nAQID"), "passphrase"),

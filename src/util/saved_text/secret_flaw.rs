@@ -1,4 +1,4 @@
-//! Recognises lines of a secret that hold something besides the secret.
+//! Detects stray text, such as comments or quotes, in a cluster secret.
 
 use base64::{
     Engine,
@@ -7,7 +7,7 @@ use base64::{
 
 use super::flaw::of_secret_line;
 
-/// A line that was probably not meant as it is read.
+/// A probable mistake in one line of the secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("line {line} of the cluster secret {problem}")]
 pub(crate) struct SecretFlaw {
@@ -15,7 +15,7 @@ pub(crate) struct SecretFlaw {
     problem: &'static str,
 }
 
-/// The lines that are not empty, trimmed, each with its flaw.
+/// Yields each non-empty line, trimmed, with its flaw if any.
 pub(crate) fn checked_lines(text: &str) -> impl Iterator<Item = (&str, Option<SecretFlaw>)> {
     let is_one_word = text.split_whitespace().count() == 1;
     let lines = text.lines().map(str::trim).zip(1..).filter(|(text, _)| !text.is_empty());
@@ -25,7 +25,7 @@ pub(crate) fn checked_lines(text: &str) -> impl Iterator<Item = (&str, Option<Se
     })
 }
 
-/// Recognises the output of `roomraft cert secret` as `kubectl get secret` shows it.
+/// Detects a generated secret that was base64-encoded again, as in the output of `kubectl get secret`.
 fn encoded_twice(line: &str) -> Option<&'static str> {
     let inner = URL_SAFE_NO_PAD.decode(STANDARD.decode(line).ok()?.trim_ascii()).ok()?;
     (inner.len() == 32).then_some("is a generated secret encoded as base64 again (`base64 -d` decodes it)")
@@ -40,7 +40,7 @@ mod tests {
     }
 
     #[test]
-    fn what_surrounds_a_secret_is_named_with_its_line() {
+    fn secret_flaws_report_their_cause_and_line() {
         let encoded = STANDARD.encode(URL_SAFE_NO_PAD.encode([7; 32]) + "\n");
         let cases = [
             (encoded.as_str(), 1, "base64"),

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::shown_path;
 
-/// The error names the file.
+/// Reads a text file. The error message includes the path.
 pub(crate) fn read(path: &Path) -> Result<String, String> {
     let bytes = std::fs::read(path).map_err(|error| format!("{} cannot be read ({error})", shown_path(path)))?;
     decode(bytes).ok_or_else(|| format!("{} is not saved as UTF-8", path.display()))
