@@ -19,7 +19,7 @@ use tokio_util::{
 };
 use tower_http::limit::RequestBodyLimitLayer;
 
-use super::{OpsState, admin::Caller, history::History, journal::Journal, resting, resting::Resting, router};
+use super::{OpsState, admin::Caller, history::History, journal::Journal, resting, resting::IdleConnections, router};
 use crate::util::{
     open_files::{Shares, pause_after},
     task::{boxed, spawn},
@@ -72,7 +72,7 @@ impl OpsListener {
     /// Serves `router`. At `connections_max`, a new connection evicts the one that has been idle longest.
     async fn serve_router(self, router: Router, connections_max: usize, stop: CancellationToken) {
         let service = router.layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX));
-        let (connections, resting) = (Arc::new(Semaphore::new(connections_max)), Arc::new(Resting::default()));
+        let (connections, resting) = (Arc::new(Semaphore::new(connections_max)), Arc::new(IdleConnections::default()));
         let tasks = TaskTracker::new();
         let accept = async {
             loop {
@@ -110,12 +110,15 @@ impl OpsListener {
 }
 
 /// Acquires a connection permit, evicting an idle connection if needed. If all are busy, evicts the first to go idle.
-async fn make_room(connections: &Arc<Semaphore>, resting: &Resting) -> Result<OwnedSemaphorePermit, AcquireError> {
+async fn make_room(
+    connections: &Arc<Semaphore>,
+    resting: &IdleConnections,
+) -> Result<OwnedSemaphorePermit, AcquireError> {
     if connections.available_permits() == 0 {
         tokio::select! {
             biased;
             permit = Arc::clone(connections).acquire_owned() => return permit,
-            () = resting.end_one() => {}
+            () = resting.evict_one() => {}
         }
     }
     Arc::clone(connections).acquire_owned().await

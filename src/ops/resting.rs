@@ -19,42 +19,42 @@ use tokio_util::sync::CancellationToken;
 
 /// Connections without a request in progress, ordered from longest idle to shortest.
 #[derive(Debug, Default)]
-pub(super) struct Resting {
+pub(super) struct IdleConnections {
     connections: Mutex<VecDeque<(u64, CancellationToken)>>,
     next: AtomicU64,
-    one_rests: Notify,
+    became_idle: Notify,
 }
 
 /// Tracks one connection. Unregisters it on drop.
 #[derive(Debug)]
-pub(super) struct Visit {
-    resting: Arc<Resting>,
+pub(super) struct TrackedConnection {
+    resting: Arc<IdleConnections>,
     number: u64,
     ended: CancellationToken,
 }
 
-impl Resting {
+impl IdleConnections {
     /// Registers a new connection, which is idle until its first request.
-    pub(super) fn enter(self: &Arc<Self>) -> Arc<Visit> {
+    pub(super) fn enter(self: &Arc<Self>) -> Arc<TrackedConnection> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        let visit = Visit { resting: Arc::clone(self), number, ended: CancellationToken::new() };
+        let visit = TrackedConnection { resting: Arc::clone(self), number, ended: CancellationToken::new() };
         visit.rest();
         Arc::new(visit)
     }
 
     /// Evicts the connection that has been idle longest. Waits if none is idle.
-    pub(super) async fn end_one(&self) {
+    pub(super) async fn evict_one(&self) {
         loop {
             let longest = self.connections.lock().pop_front();
             match longest {
                 Some((_, ended)) => return ended.cancel(),
-                None => self.one_rests.notified().await,
+                None => self.became_idle.notified().await,
             }
         }
     }
 }
 
-impl Visit {
+impl TrackedConnection {
     /// Completes when the connection is evicted.
     pub(super) async fn ended(&self) {
         self.ended.cancelled().await;
@@ -62,7 +62,7 @@ impl Visit {
 
     fn rest(&self) {
         self.resting.connections.lock().push_back((self.number, self.ended.clone()));
-        self.resting.one_rests.notify_one();
+        self.resting.became_idle.notify_one();
     }
 
     fn work(&self) {
@@ -70,7 +70,7 @@ impl Visit {
     }
 }
 
-impl Drop for Visit {
+impl Drop for TrackedConnection {
     fn drop(&mut self) {
         self.work();
     }
@@ -78,7 +78,7 @@ impl Drop for Visit {
 
 /// Middleware that marks the connection busy while a handler runs. Afterwards the connection is idle, even if the
 /// client has not read the response.
-pub(super) async fn work(State(visit): State<Arc<Visit>>, request: Request, next: Next) -> Response {
+pub(super) async fn work(State(visit): State<Arc<TrackedConnection>>, request: Request, next: Next) -> Response {
     visit.work();
     let response = next.run(request).await;
     visit.rest();

@@ -154,7 +154,7 @@ impl Core {
         extra: &[u8],
     ) -> AdapterResult<Option<Answer>> {
         let mut fetched: Vec<String> = Vec::new();
-        self.tell_recent_count(shard, call);
+        self.add_recent_count(shard, call);
         loop {
             match self.shard_step(script, shard, call, extra).await? {
                 Outcome::Done(answer) => return Ok(Some(answer)),
@@ -167,7 +167,7 @@ impl Core {
                     self.fetch_copy(shard, call, &server_id, again).await?;
                     fetched.push(server_id);
                 }
-                Outcome::Counts(server_id) => self.tell_counts(shard, call, &server_id).await?,
+                Outcome::Counts(server_id) => self.add_room_counts(shard, call, &server_id).await?,
             }
         }
     }

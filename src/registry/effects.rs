@@ -49,7 +49,7 @@ impl Effects {
     }
 
     /// Whether this command has budget left for deferrable work.
-    pub(super) fn may_go_on(&self) -> bool {
+    pub(super) fn has_budget(&self) -> bool {
         self.steps_left > 0
     }
 

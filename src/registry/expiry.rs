@@ -12,7 +12,7 @@ impl Registry {
     /// seat operations must therefore check for expiry themselves.
     pub(super) fn expire_due(&mut self, effects: &mut Effects) {
         while let Some(first) = self.deadlines.get_min().filter(|(deadline_ms, _)| *deadline_ms <= effects.now_ms) {
-            if !effects.may_go_on() {
+            if !effects.has_budget() {
                 return;
             }
             effects.spend(1);

@@ -67,7 +67,7 @@ impl Registry {
     }
 
     /// Restarts the reconnect grace period when a failed room runs again.
-    pub(super) fn welcome_back(&mut self, effects: &mut Effects, number: RoomNumber) {
+    pub(super) fn restart_grace_after_failure(&mut self, effects: &mut Effects, number: RoomNumber) {
         let failure = self.rooms.get(&number).and_then(|room| room.registration.failure.as_ref());
         if self.format >= Format::Fifth && failure.is_some_and(RoomFailure::has_reason) {
             self.give_time_to_return(effects, number, REPAIRED_GRACE_MS);

@@ -34,7 +34,7 @@ impl Registry {
                 continue;
             };
             for number in &server.rooms {
-                if !effects.may_go_on() {
+                if !effects.has_budget() {
                     return;
                 }
                 effects.spend(1 + self.rooms.get(number).map_or(0, |room| room.seats.len()));

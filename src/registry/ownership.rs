@@ -129,7 +129,7 @@ impl Registry {
     fn dispose_of_lost(&mut self, effects: &mut Effects, room_type: &RoomType) {
         let Some(lost) = self.types.get(room_type).map(|of_type| of_type.lost.clone()) else { return };
         for (_, number) in &lost {
-            if !effects.may_go_on() {
+            if !effects.has_budget() {
                 return;
             }
             effects.spend(1 + self.rooms.get(number).map_or(0, |room| room.seats.len()));

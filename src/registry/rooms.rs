@@ -54,7 +54,7 @@ impl Registry {
             let at_least_ms = if self.format >= Format::Fifth { PARKED_GRACE_MS } else { 0 };
             self.settle_seats(effects, number, at_least_ms);
         } else if update.state == Some(RoomState::Live) {
-            self.welcome_back(effects, number);
+            self.restart_grace_after_failure(effects, number);
         }
         let Some(before) = self.rooms.get(&number).map(|room| room.registration.clone()) else {
             return Err(Rejection::RoomUnknown(room.room_id.clone()).into());

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use crate::util::threads;
 
-const LOOK_AGAIN: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum bytes compared per file. Secrets and certificate chains are far smaller.
 const BYTES_MAX: u64 = 1024 * 1024;
 
@@ -38,7 +38,7 @@ impl ChangingFiles {
     pub(crate) async fn changed(&mut self) {
         let mut last = None;
         loop {
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
             let paths = Arc::clone(&self.paths);
             // This only fails while the runtime shuts down.
             let Ok(found) = threads::blocking(move || contents(&paths)).await else { continue };
@@ -82,21 +82,21 @@ mod tests {
         let path = folder.path().join("secret");
         fs::write(&path, "one").expect("written");
         let mut files = ChangingFiles::new([path.clone()]);
-        assert!(timeout(LOOK_AGAIN * 5, files.changed()).await.is_err(), "nothing has changed");
+        assert!(timeout(POLL_INTERVAL * 5, files.changed()).await.is_err(), "nothing has changed");
 
         let changing = tokio::spawn(async move {
             files.changed().await;
             files
         });
         // Write halfway between two polls.
-        sleep(LOOK_AGAIN / 2).await;
+        sleep(POLL_INTERVAL / 2).await;
         for part in ["t", "tw", "two"] {
             fs::write(&path, part).expect("written");
             assert!(!changing.is_finished());
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
-        let mut files = timeout(LOOK_AGAIN * 5, changing).await.expect("told").expect("no panic");
+        let mut files = timeout(POLL_INTERVAL * 5, changing).await.expect("told").expect("no panic");
         assert_eq!(files.known, [Some(b"two".to_vec())]);
-        assert!(timeout(LOOK_AGAIN * 5, files.changed()).await.is_err(), "it is told once");
+        assert!(timeout(POLL_INTERVAL * 5, files.changed()).await.is_err(), "it is told once");
     }
 }

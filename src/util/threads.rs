@@ -14,7 +14,7 @@ use futures_util::future::BoxFuture;
 use tokio::{runtime::Runtime, sync::oneshot, task::JoinError};
 
 /// How long a stopping thread waits for blocking work, such as a DNS lookup.
-const LEFTOVERS_MAX: Duration = Duration::from_secs(3);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 thread_local! {
     static EVERYTHING_HERE: Cell<bool> = const { Cell::new(false) };
@@ -83,8 +83,8 @@ impl OwnThread {
 /// Shuts down a runtime with a timeout. A dead name server or disk could otherwise block process exit forever.
 fn end(runtime: Runtime) {
     let began = Instant::now();
-    runtime.shutdown_timeout(LEFTOVERS_MAX);
-    if began.elapsed() >= LEFTOVERS_MAX {
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
+    if began.elapsed() >= SHUTDOWN_TIMEOUT {
         let thread = thread::current();
         tracing::warn!(thread = thread.name(), "a name server or a disk does not answer: the thread ends without it");
     }

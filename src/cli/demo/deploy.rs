@@ -40,7 +40,7 @@ const READY_MAX: Duration = Duration::from_secs(30);
 
 /// The impact of the deployment on players.
 #[derive(Debug, Default)]
-pub(super) struct Felt {
+pub(super) struct Impact {
     players: usize,
     answers: u64,
     rooms: usize,
@@ -55,7 +55,7 @@ pub(super) struct Felt {
 }
 
 /// Starts the players, deploys release 2, rolls back to release 1, and returns the results.
-pub(super) async fn deploy(cluster: &mut Cluster, nodes: usize, players: usize) -> Result<Felt, String> {
+pub(super) async fn deploy(cluster: &mut Cluster, nodes: usize, players: usize) -> Result<Impact, String> {
     let progress = Progress::new();
     let tell = |text: String| progress.tell(&text);
     tell(format!("starting {nodes} nodes with the first release of a game"));
@@ -72,8 +72,8 @@ pub(super) async fn deploy(cluster: &mut Cluster, nodes: usize, players: usize) 
     sleep(CALM).await;
     let ops = cluster.living().next().map(|node| node.ops.clone()).unwrap_or_default();
     let before = rooms(&ops).await?;
-    let mut felt = Felt { players, rooms: before.len(), ..Felt::default() };
-    tell(format!("{players} players in {} rooms say 20 numbers a second each", felt.rooms));
+    let mut impact = Impact { players, rooms: before.len(), ..Impact::default() };
+    tell(format!("{players} players in {} rooms say 20 numbers a second each", impact.rooms));
     for release in [2, 1] {
         let began = Instant::now();
         for place in 0..nodes {
@@ -81,23 +81,24 @@ pub(super) async fn deploy(cluster: &mut Cluster, nodes: usize, players: usize) 
             cluster.restart(place, &program(release)).await.map_err(|error| error.to_string())?;
             wait_until_ready(&cluster.places()[place].ops).await?;
         }
-        felt.deployed.push(began.elapsed());
+        impact.deployed.push(began.elapsed());
         tell(format!("release {release} runs on every node after {}", seconds(began.elapsed())));
         turn.send_modify(|turn| *turn += 1);
         sleep(CALM).await;
     }
     let after = rooms(&ops).await?;
-    felt.lost
+    impact
+        .lost
         .extend(before.keys().filter(|room| !after.contains_key(*room)).map(|room| format!("the room {room} is gone")));
     drop(turn);
     while let Some(player) = playing.join_next().await {
         let player = player.map_err(|error| error.to_string())?;
-        felt.answers += player.answers;
-        felt.stayed.extend(player.stayed);
-        felt.restarted.extend(player.restarted);
-        felt.lost.extend(player.lost);
+        impact.answers += player.answers;
+        impact.stayed.extend(player.stayed);
+        impact.restarted.extend(player.restarted);
+        impact.lost.extend(player.lost);
     }
-    Ok(felt)
+    Ok(impact)
 }
 
 fn program(release: u32) -> Vec<String> {
@@ -117,7 +118,7 @@ async fn wait_until_ready(ops: &str) -> Result<(), String> {
 
 /// The impact of the deployment on one player.
 #[derive(Default)]
-struct PlayerFelt {
+struct PlayerImpact {
     answers: u64,
     stayed: Vec<Duration>,
     restarted: Vec<Duration>,
@@ -133,8 +134,8 @@ struct Silence {
 }
 
 /// Sends consecutive numbers until `turns` closes. Each change of `turns` starts a new measurement period.
-async fn play(gateways: Vec<String>, mut turns: watch::Receiver<u32>) -> PlayerFelt {
-    let mut felt = PlayerFelt::default();
+async fn play(gateways: Vec<String>, mut turns: watch::Receiver<u32>) -> PlayerImpact {
+    let mut impact = PlayerImpact::default();
     let joined = async {
         let (client, events) = Client::connect(gateways, ClientConfig::default()).await?;
         client.join(JoinOptions::room_type(RoomType::new(ROOM_TYPE)?)).await?;
@@ -142,7 +143,7 @@ async fn play(gateways: Vec<String>, mut turns: watch::Receiver<u32>) -> PlayerF
     };
     let (client, mut events) = match joined.await {
         Ok(joined) => joined,
-        Err(error) => return PlayerFelt { lost: Some(format!("a player did not get in: {error}")), ..felt },
+        Err(error) => return PlayerImpact { lost: Some(format!("a player did not get in: {error}")), ..impact },
     };
     let (mut last, mut silence) = (Instant::now(), Silence::default());
     let mut is_calm = true;
@@ -154,20 +155,20 @@ async fn play(gateways: Vec<String>, mut turns: watch::Receiver<u32>) -> PlayerF
                 turns.mark_unchanged();
                 let Silence { longest, is_cut } = std::mem::take(&mut silence);
                 if !std::mem::take(&mut is_calm) {
-                    if is_cut { felt.restarted.push(longest) } else { felt.stayed.push(longest) }
+                    if is_cut { impact.restarted.push(longest) } else { impact.stayed.push(longest) }
                 }
             }
         }
         if let Err(problem) = say(&client, &mut events, number, &mut silence).await {
-            felt.lost = Some(problem);
-            return felt;
+            impact.lost = Some(problem);
+            return impact;
         }
-        felt.answers += 1;
+        impact.answers += 1;
         silence.longest = silence.longest.max(last.elapsed());
         last = Instant::now();
         sleep(PAUSE).await;
     }
-    felt
+    impact
 }
 
 /// Resends `number` until the room acknowledges it.
@@ -194,7 +195,7 @@ async fn say(client: &Client, events: &mut Events, number: u64, silence: &mut Si
     }
 }
 
-impl Display for Felt {
+impl Display for Impact {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let times: Vec<String> = self.deployed.iter().map(|time| seconds(*time)).collect();
         writeln!(f, "deployed            release 2 in {}, taken back in {}", times[0], times[1])?;

@@ -21,7 +21,7 @@ use clap::Args;
 use self::{
     cluster::Cluster,
     page::Page,
-    play::{go_on, play},
+    play::{keep_running, play},
     report::Report,
 };
 use super::{Failure, output};
@@ -74,7 +74,7 @@ async fn demo(arguments: &Arguments) -> Result<(), String> {
     if arguments.keep && is_complete {
         tokio::select! {
             _ = signals.next() => {}
-            Err(problem) = go_on(&mut cluster, &page, players) => outcome = Err(problem),
+            Err(problem) = keep_running(&mut cluster, &page, players) => outcome = Err(problem),
         }
     }
     let stopped = cluster.stop().await.map_err(|error| format!("cannot remove all nodes and data ({error})"));
@@ -83,21 +83,21 @@ async fn demo(arguments: &Arguments) -> Result<(), String> {
 
 async fn show_deployment(mut cluster: Cluster, arguments: &Arguments, mut signals: StopSignals) -> Result<(), String> {
     let players = arguments.players.unwrap_or(100).into();
-    let felt = tokio::select! {
-        felt = deploy::deploy(&mut cluster, arguments.nodes.into(), players) => felt,
+    let impact = tokio::select! {
+        impact = deploy::deploy(&mut cluster, arguments.nodes.into(), players) => impact,
         signal = signals.next() => Err(format!("the demo was stopped by {signal}")),
     };
     let stopped = cluster.stop().await.map_err(|error| format!("cannot remove all nodes and data ({error})"));
-    let felt = felt?;
-    output::line(&format!("\n{felt}"));
-    for lost in &felt.lost {
+    let impact = impact?;
+    output::line(&format!("\n{impact}"));
+    for lost in &impact.lost {
         output::line(&format!("BROKEN: {lost}"));
     }
-    if felt.lost.is_empty() {
+    if impact.lost.is_empty() {
         output::line("Nobody and nothing was lost.");
         return stopped;
     }
-    Err(format!("{} things were lost: see above", felt.lost.len()))
+    Err(format!("{} things were lost: see above", impact.lost.len()))
 }
 
 /// Prints the summary. Returns an error if a guarantee was violated.

@@ -109,7 +109,7 @@ fn start_bots(
 }
 
 /// Keeps the bots playing and handles kill requests from the page. Returns only on error.
-pub(super) async fn go_on(cluster: &mut Cluster, page: &Page, players: usize) -> Result<Infallible, String> {
+pub(super) async fn keep_running(cluster: &mut Cluster, page: &Page, players: usize) -> Result<Infallible, String> {
     let room_type = RoomType::new(ROOM_TYPE).map_err(|error| error.to_string())?;
     cluster.revive().await.map_err(|error| error.to_string())?;
     let board = Arc::new(Board::new(players, cluster.gateways()));

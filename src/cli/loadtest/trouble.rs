@@ -14,7 +14,7 @@ pub(super) enum Trouble {
     NoConnection(String),
     #[error("the connection to {address} was lost: {problem}")]
     ConnectionLost { address: String, problem: String },
-    #[error("{address} refused {call}: {code}, {message}{}", way_out(.code))]
+    #[error("{address} refused {call}: {code}, {message}{}", advice(.code))]
     Refused { address: String, call: &'static str, code: ErrorCode, message: String },
     #[error("{address} did not answer {call} within {patience:?}")]
     NoAnswer { address: String, call: &'static str, patience: Duration },
@@ -31,7 +31,7 @@ pub(super) enum Trouble {
     Moved { address: String },
 }
 
-fn way_out(code: &ErrorCode) -> &'static str {
+fn advice(code: &ErrorCode) -> &'static str {
     match code {
         ErrorCode::NotFound => ": --room-type names the type to play, which its nodes must serve",
         _ => "",

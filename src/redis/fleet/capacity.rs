@@ -29,7 +29,7 @@ use crate::{
 
 impl Core {
     /// Adds the caller's cached room count in other shards, if known, to a call that may wake a room.
-    pub(in crate::redis) fn tell_recent_count(&self, shard: &ShardName, call: &mut Arguments) {
+    pub(in crate::redis) fn add_recent_count(&self, shard: &ShardName, call: &mut Arguments) {
         let caller = call.get("caller").and_then(Value::as_str).filter(|_| call.contains_key("room"));
         if let Some(rooms) = caller.and_then(|caller| self.cache.recent_rooms_outside(shard, caller)) {
             call.insert("recent".to_owned(), rooms.into());
@@ -37,7 +37,7 @@ impl Core {
     }
 
     /// Adds the room counts in other shards to `call`, for `server_id` and for all candidate servers.
-    pub(in crate::redis) async fn tell_counts(
+    pub(in crate::redis) async fn add_room_counts(
         &self,
         shard: &ShardName,
         call: &mut Arguments,
