@@ -42,7 +42,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     } else {
         explain(&plan);
         if arguments.yes {
-            output::line("done: start this node again, then the others with empty data folders");
+            output::line("done: start this node again, then the others with empty data directories");
         }
     }
     if arguments.yes || arguments.check {

@@ -57,7 +57,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
             let folder = folder.display();
             output::line(&format!(
                 "{folder} is the first node of a new cluster. Start it with `roomraft node --data-dir {folder}`, then the \
-                 other nodes with empty data folders and this one among their --peers"
+                 other nodes with empty data directories and this one among their --peers"
             ));
         }
     }

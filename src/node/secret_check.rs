@@ -38,7 +38,7 @@ pub(super) fn remember(config: &NodeConfig) {
         && let Some(folder) = data_dir(&config.backend)
         && let Err(error) = create_file(&folder.join(CLEAN_MARK))
     {
-        tracing::warn!(%error, "cannot create {CLEAN_MARK} in the data folder");
+        tracing::warn!(%error, "cannot create {CLEAN_MARK} in the data directory");
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) async fn check(State(names): State<Arc<[String]>>, request: Request, 
             ::metrics::counter!("roomraft_ops_refused_total").increment(1);
             let host: String = host.chars().take(64).collect();
             let problem =
-                format!("{host:?} is no known name of this node: use its address, or add the name to --ops-hosts");
+                format!("{host:?} is not a known name of this node: use its address, or add the name to --ops-hosts");
             failure(StatusCode::MISDIRECTED_REQUEST, problem)
         }
     }

@@ -102,7 +102,7 @@ impl RedisOptions {
             return Some(format!("a server TTL of {:?}: give {SERVER_TTL_MIN:?} or more", self.server_ttl));
         }
         if self.call_max.is_zero() {
-            return Some("no time for a call: give a call_max above zero".to_owned());
+            return Some("the call timeout is zero: give a call_max above zero".to_owned());
         }
         named("prefix", &self.prefix).or_else(|| named("channel", &self.channel)).or_else(|| urls_problem(&self.urls))
     }

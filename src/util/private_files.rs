@@ -37,7 +37,7 @@ pub(crate) fn close_to_others(folder: &Path, own: &[&str]) -> io::Result<()> {
     }
     if !holds_others && let Err(error) = make_private(folder) {
         // Not fatal: a mounted volume may belong to another user, and the contents are already private.
-        tracing::debug!(folder = %folder.display(), %error, "other users may list the data folder");
+        tracing::debug!(folder = %folder.display(), %error, "other users may list the data directory");
     }
     Ok(())
 }

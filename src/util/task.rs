@@ -77,7 +77,7 @@ fn erase<T: Send + 'static>(output: T) -> Erased {
 
 /// Downcasts a type-erased task output.
 pub(super) fn restore<T: 'static>(output: Erased) -> T {
-    *output.downcast().unwrap_or_else(|_| unreachable!("it is what the task has returned"))
+    *output.downcast().unwrap_or_else(|_| unreachable!("the task returned this type"))
 }
 
 fn restore_all<T: 'static>(outputs: Vec<Erased>) -> Vec<T> {

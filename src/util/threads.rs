@@ -21,7 +21,7 @@ thread_local! {
 }
 
 /// Makes the current thread run blocking work and background tasks itself. For simulations and tests only.
-#[cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "only simulations see it from outside"))]
+#[cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "exported only for simulations"))]
 pub fn do_everything_here() {
     EVERYTHING_HERE.set(true);
 }
@@ -86,7 +86,7 @@ fn end(runtime: Runtime) {
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     if began.elapsed() >= SHUTDOWN_TIMEOUT {
         let thread = thread::current();
-        tracing::warn!(thread = thread.name(), "a name server or a disk does not answer: the thread ends without it");
+        tracing::warn!(thread = thread.name(), "the thread exits without waiting for a stuck DNS lookup or disk call");
     }
 }
 

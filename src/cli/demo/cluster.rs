@@ -114,7 +114,7 @@ impl Cluster {
         process::terminate(node.child.id().ok_or_else(|| Error::other("the node has ended already"))?)?;
         let ended = timeout(READY_TIME, node.child.wait()).await.map_err(|_| Error::other("the node does not stop"))?;
         if !ended?.success() {
-            return Err(Error::other(format!("{} did not stop in order: {}", node.server_id, node.last_log_line())));
+            return Err(Error::other(format!("{} did not stop cleanly: {}", node.server_id, node.last_log_line())));
         }
         *node = Node::start(self.folder.path(), &node.server_id, node.ports, program, &self.peers)?;
         node.ready(Instant::now() + READY_TIME).await

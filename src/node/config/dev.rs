@@ -93,7 +93,7 @@ pub(super) fn check_loopback(flag: &str, address: SocketAddr) -> Result<(), Conf
         return Ok(());
     }
     let fix = format!("give 127.0.0.1:{}, or start without dev", address.port());
-    Err(ConfigError::flag(flag, format!("dev serves only this machine, and {address} is no loopback address"), fix))
+    Err(ConfigError::flag(flag, format!("dev serves only this machine, and {address} is not a loopback address"), fix))
 }
 
 /// Hides most flags from `--help`, and ignores `ROOMRAFT_DATA_DIR`, which may belong to a real node.

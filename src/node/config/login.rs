@@ -51,7 +51,7 @@ fn is_url(text: &str) -> bool {
 
 fn from_url(url: &str, audiences: Vec<String>) -> Result<(SignedTokens, KeySource), ConfigError> {
     if !url.starts_with("https://") {
-        return Err(ConfigError::flag("jwt-key", "anybody on the way could replace keys from http://", "use https://"));
+        return Err(ConfigError::flag("jwt-key", "keys from http:// could be replaced in transit", "use https://"));
     }
     if audiences.is_empty() {
         let fix = "set --jwt-audience, or tokens for other applications of the provider would be accepted";

@@ -33,7 +33,7 @@ pub(super) fn place(given: &NodeArguments) -> Result<Place, ConfigError> {
         let fix = "write degrees north and east, such as 50.11,8.68";
         let numbers = text.split_once(',').map(|(north, east)| (north.trim().parse(), east.trim().parse()));
         let Some((Ok(latitude), Ok(longitude))) = numbers else {
-            return Err(ConfigError::flag("coordinates", format!("{text:?} is no place"), fix));
+            return Err(ConfigError::flag("coordinates", format!("{text:?} is not a pair of coordinates"), fix));
         };
         Coordinates::new(latitude, longitude).map_err(|error| ConfigError::new(&format!("--coordinates: {error}")))
     });

@@ -24,7 +24,7 @@ use super::config::{ConfigError, LogFormat, log_filter};
 pub(super) fn to_standard_error(format: LogFormat) -> Result<(), ConfigError> {
     let (text, warning) = log_filter();
     let filter: Targets = text.parse().map_err(|error| {
-        ConfigError::new(&format!("RUST_LOG: {text:?} is no filter ({error}): give one such as info"))
+        ConfigError::new(&format!("RUST_LOG: {text:?} is not a valid filter ({error}): give one such as info"))
     })?;
     let shows_all = filter.would_enable("openraft", &Level::DEBUG);
     let relevant = filter_fn(move |line| shows_all || !is_routine_error(line.target(), *line.level()));

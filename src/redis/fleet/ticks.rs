@@ -56,7 +56,7 @@ pub(in crate::redis) async fn keep_ticking(core: Arc<Core>) {
             let core = Arc::clone(&core);
             ticks.spawn(boxed(async move {
                 if let Err(error) = core.tick().await {
-                    tracing::debug!(%error, "passed deadlines in Redis are not handled yet");
+                    tracing::debug!(%error, "cannot process expired deadlines in Redis yet");
                 }
             }));
         }

@@ -167,7 +167,7 @@ impl Link {
             let forbidden = unknown && repeat == Repeat::Never;
             if failure.kind == FailureKind::Refused {
                 // Log here: lease renewal still works while Redis is full, so the problem could go unnoticed.
-                log_limited!(warn, problem = failure.problem(), "Redis has refused to save something");
+                log_limited!(warn, problem = failure.problem(), "Redis has refused a write");
             }
             let pause = RETRY.pause(failures);
             if hopeless || forbidden || Instant::now() + pause >= deadline {
