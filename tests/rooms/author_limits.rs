@@ -1,4 +1,4 @@
-//! A room that exceeds a limit is told once, and loses nothing else.
+//! Exceeding a limit calls the room's `on_error` once and has no other effect.
 
 use roomraft::prelude::*;
 
@@ -26,7 +26,7 @@ fn nested(depth: usize) -> Value {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_too_large_to_relay_is_reported_and_reaches_direct_players() {
+async fn unrelayable_message_still_reaches_direct_players() {
     let mut table = Table::new(RoomConfig::new()).await;
     table.run([Binary(32 * MIB), Broadcast(json!(1))]).await;
     while table.ann.next().await != json!({ "binary": 32 * MIB }) {}
@@ -34,7 +34,7 @@ async fn a_message_too_large_to_relay_is_reported_and_reaches_direct_players() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_larger_than_the_send_queue_arrives_between_others() {
+async fn message_larger_than_send_queue_arrives_in_order() {
     let mut table = Table::new(RoomConfig::new()).await;
     table.run([Broadcast(json!(1)), Binary(5 * MIB), Broadcast(json!(2))]).await;
     assert_eq!(table.ann.next_of("event").await, 1);
@@ -51,7 +51,7 @@ async fn a_state_larger_than_the_send_queue_arrives() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn refused_metadata_keeps_the_old_and_the_lock_of_the_same_hook() {
+async fn rejected_metadata_does_not_undo_other_changes() {
     let mut table = Table::new(RoomConfig::new()).await;
     for (name, cause) in [(json!("x".repeat(16 * 1024)), "at most 16384"), (nested(130), "levels deep")] {
         table.run([Metadata(json!("old")), Metadata(name.clone()), Metadata(name), Lock]).await;
@@ -68,7 +68,7 @@ fn a_room_type_with_oversized_metadata_is_invalid() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_oversized_snapshot_is_reported_again_only_after_one_that_fits() {
+async fn oversized_snapshot_is_reported_once_per_episode() {
     let mut table = Table::new(RoomConfig::new()).await;
     for _ in 0..2 {
         table.run([Hide(MIB)]).await;
@@ -89,7 +89,7 @@ async fn a_failed_save_keeps_the_events_of_earlier_hooks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_unwritable_view_does_not_hold_up_the_others() {
+async fn unserializable_view_does_not_block_other_views() {
     let (table, mut ben) = (Table::new(RoomConfig::new().tick_rate(20)).await, Guest::new("ben"));
     ben.enter(&table.manager).await;
     ben.next_of("joined").await;

@@ -1,4 +1,4 @@
-//! What a room can do: with its players, with its record, with time.
+//! The room API: messages, kicks, locks, metadata and ticks.
 
 use roomraft::{
     model::PlayerId,
@@ -12,7 +12,7 @@ use crate::fixtures::{
 };
 
 #[tokio::test]
-async fn a_room_sends_to_all_to_all_but_one_and_to_one() {
+async fn broadcast_and_send_reach_the_right_players() {
     let backend = backend();
     let manager = serving(&backend, "s1", seats(4), &Script::default()).await;
     let (mut ann, mut bob) = (Guest::new("ann"), Guest::new("bob"));
@@ -36,7 +36,7 @@ async fn a_room_sends_to_all_to_all_but_one_and_to_one() {
 }
 
 #[tokio::test]
-async fn a_kicked_player_is_told_leaves_once_and_frees_its_seat() {
+async fn kick_notifies_the_player_and_frees_the_seat() {
     let backend = backend();
     let script = Script::default();
     let manager = serving(&backend, "s1", seats(2), &script).await;
@@ -56,7 +56,7 @@ async fn a_kicked_player_is_told_leaves_once_and_frees_its_seat() {
 }
 
 #[tokio::test]
-async fn a_player_can_be_made_to_leave_by_its_handle() {
+async fn player_handle_can_remove_the_player() {
     let backend = backend();
     let script = Script::default();
     let manager = serving(&backend, "s1", seats(2), &script).await;
@@ -66,7 +66,7 @@ async fn a_player_can_be_made_to_leave_by_its_handle() {
     say(&manager, &bob, "quit", Value::Null).await;
     eventually("bob has left", async || script.count("leave bob of its own") == 1).await;
     let room = manager.room(&room).expect("ann is in it");
-    // From outside of a hook as well.
+    // `leave` also works outside a hook.
     room.player(&ann.id).expect("ann is in it").leave("by an admin");
     room.wait_until_ended().await;
     assert_eq!(script.count("leave ann by an admin"), 1);
@@ -94,7 +94,7 @@ async fn lock_and_metadata_reach_the_registry() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ticks_come_at_their_rate() {
+async fn ticks_run_at_the_configured_rate() {
     let backend = backend();
     let script = Script::default();
     let config = RoomConfig { tick_rate: 20, ..RoomConfig::default() };
@@ -106,7 +106,7 @@ async fn ticks_come_at_their_rate() {
 }
 
 #[tokio::test]
-async fn a_message_from_elsewhere_reaches_the_room() {
+async fn remote_message_reaches_the_room() {
     let backend = backend();
     let script = Script::default();
     let owner = serving(&backend, "s1", seats(4), &script).await;
@@ -123,7 +123,7 @@ async fn a_message_from_elsewhere_reaches_the_room() {
 }
 
 #[tokio::test]
-async fn a_message_of_a_player_that_is_in_no_room_is_an_error() {
+async fn message_from_an_unseated_player_is_an_error() {
     let backend = backend();
     let manager = serving(&backend, "s1", seats(4), &Script::default()).await;
     let nobody = PlayerId::new("nobody").expect("a valid id");

@@ -12,7 +12,7 @@ use crate::fixtures::{
 };
 
 #[tokio::test]
-async fn rooms_go_on_at_another_backend_with_id_state_and_metadata() {
+async fn carry_over_keeps_id_state_and_metadata() {
     let (old, new) = (backend(), backend());
     let script = Script::saving();
     let source = serving(&old, "s1", seats(4), &script).await;

@@ -1,4 +1,4 @@
-//! Many players that come, go, break off and come back on several servers at once.
+//! Many players join, leave, disconnect and reconnect concurrently on several servers.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use crate::fixtures::{
 const PLAYERS: usize = 24;
 const ROUNDS: usize = 12;
 
-/// Joins, following redirects; gives the session and where it is.
+/// Joins, following redirects. Returns the session and the manager that owns the room.
 async fn follow<'m>(
     guest: &Guest,
     managers: &'m [DistributedRoomManager],
@@ -47,7 +47,7 @@ async fn live(player: usize, managers: &[DistributedRoomManager]) {
     for round in 0..ROUNDS {
         let guest = Guest::new(&format!("p{player}-{round}"));
         let (session, manager) = follow(&guest, managers, (player + round) % managers.len()).await;
-        // The room may end at any moment only when this player is out of it.
+        // The room cannot end while this player is in it.
         manager.handle_message(&guest.id, "say", json!(round)).await.expect("it is in its room");
         let fate = rand::rng().random_range(0..4);
         match fate {
@@ -56,7 +56,7 @@ async fn live(player: usize, managers: &[DistributedRoomManager]) {
             _ => {
                 guest.drop_connection(manager);
                 let back = guest.again();
-                // In time, or a moment too late: both must be told apart cleanly.
+                // The reconnect races with the grace period: it must either resume the session or fail.
                 if let Ok(outcome) = back.reconnect(manager, &session.session_token).await {
                     assert_eq!(outcome, JoinOutcome::Joined(session));
                 }
@@ -68,7 +68,7 @@ async fn live(player: usize, managers: &[DistributedRoomManager]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn churn_leaves_nothing_behind() {
+async fn churn_leaks_no_rooms_or_players() {
     let backend = backend();
     let script = Script::default();
     let config = RoomConfig { reconnect_grace: Duration::from_millis(5), ..seats(3) };

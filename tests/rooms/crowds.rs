@@ -1,4 +1,4 @@
-//! Many rooms and players that do the same at once.
+//! Batching and throttling when many rooms and players act at once.
 
 use std::{
     io,
@@ -20,7 +20,7 @@ use crate::fixtures::{
 
 const ROOMS: usize = 200;
 
-/// The lines that are logged on this thread.
+/// Captures this thread's log output.
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<Vec<u8>>>);
 
@@ -47,7 +47,7 @@ impl<'a> MakeWriter<'a> for Log {
 }
 
 fn logged() -> (Log, tracing::subscriber::DefaultGuard) {
-    // While only one subscriber exists, tracing disables a log line for good if another test's thread reaches it first.
+    // With only one subscriber, `tracing` permanently disables a callsite that another test's thread reaches first.
     let _ = tracing::subscriber::set_global_default(tracing::subscriber::NoSubscriber::new());
     let log = Log::default();
     let lines = tracing_subscriber::fmt().with_max_level(tracing::Level::INFO).with_ansi(false);
@@ -55,7 +55,7 @@ fn logged() -> (Log, tracing::subscriber::DefaultGuard) {
     (log, guard)
 }
 
-/// A server that can run all the rooms, on a backend that waits when it is told to.
+/// Starts a high-capacity server on a backend whose calls the test can block.
 async fn spacious(snapshots: Duration, script: &Script) -> (Arc<Flaky>, DistributedRoomManager) {
     let flaky = Arc::new(Flaky::new(backend()));
     let manager = bare(&(Arc::clone(&flaky) as Arc<dyn DistributedAdapter>), "s1", |options| {
@@ -68,7 +68,7 @@ async fn spacious(snapshots: Duration, script: &Script) -> (Arc<Flaky>, Distribu
 }
 
 #[tokio::test]
-async fn when_a_crowd_leaves_its_seats_are_released_in_a_few_writes_and_its_rooms_fill_no_log() {
+async fn mass_leave_batches_writes_and_log_lines() {
     let (log, _guard) = logged();
     let (flaky, manager) = spacious(Duration::ZERO, &Script::default()).await;
     let guests: Vec<Guest> = (0..ROOMS).map(|number| Guest::new(&format!("guest-{number}"))).collect();
@@ -91,7 +91,7 @@ async fn when_a_crowd_leaves_its_seats_are_released_in_a_few_writes_and_its_room
 }
 
 #[tokio::test]
-async fn periodic_snapshots_take_turns_and_a_save_that_a_game_asks_for_does_not_wait() {
+async fn explicit_save_bypasses_the_snapshot_queue() {
     let script = Script::saving();
     let (flaky, manager) = spacious(Duration::from_millis(50), &script).await;
     let adapter = Arc::clone(&flaky) as Arc<dyn DistributedAdapter>;
@@ -122,13 +122,13 @@ async fn periodic_snapshots_take_turns_and_a_save_that_a_game_asks_for_does_not_
 }
 
 #[tokio::test]
-async fn a_hook_that_takes_long_is_named_in_the_log() {
+async fn slow_hook_is_logged_by_name() {
     let (log, _guard) = logged();
     let (_flaky, manager) = spacious(Duration::ZERO, &Script::default()).await;
     let ann = Guest::new("ann");
     ann.enter(&manager).await;
     say(&manager, &ann, "compute", json!(1)).await;
-    // A process writes one such line a second, and another test may have caused it.
+    // Retry, because this line is limited to one per second per process and another test may have triggered it.
     let is_logged = async || {
         say(&manager, &ann, "compute", json!(120)).await;
         log.lines("a hook took long") > 0

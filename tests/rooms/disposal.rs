@@ -1,4 +1,4 @@
-//! When a room ends, and when it must not.
+//! Room disposal.
 
 use roomraft::room::RoomConfig;
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use crate::fixtures::{
 };
 
 #[tokio::test]
-async fn the_last_player_takes_the_room_with_it() {
+async fn room_is_disposed_when_the_last_player_leaves() {
     let backend = backend();
     let script = Script::default();
     let manager = serving(&backend, "s1", seats(4), &script).await;
@@ -26,7 +26,7 @@ async fn the_last_player_takes_the_room_with_it() {
 }
 
 #[tokio::test]
-async fn a_room_made_by_call_waits_for_its_first_player() {
+async fn created_room_waits_for_its_first_player() {
     let backend = backend();
     let manager = serving(&backend, "s1", seats(4), &Script::default()).await;
     let room = manager.create(&probe_type(), json!({ "by": "call" })).await.expect("capacity");
@@ -37,7 +37,7 @@ async fn a_room_made_by_call_waits_for_its_first_player() {
 }
 
 #[tokio::test]
-async fn a_room_without_auto_dispose_stays() {
+async fn empty_room_survives_without_auto_dispose() {
     let backend = backend();
     let config = RoomConfig { auto_dispose: false, ..RoomConfig::default() };
     let manager = serving(&backend, "s1", config, &Script::default()).await;
@@ -49,7 +49,7 @@ async fn a_room_without_auto_dispose_stays() {
 }
 
 #[tokio::test]
-async fn a_held_seat_keeps_the_room() {
+async fn held_seat_prevents_disposal() {
     let backend = backend();
     let script = Script::default();
     let owner = serving(&backend, "s1", seats(4), &script).await;
@@ -70,14 +70,14 @@ async fn a_held_seat_keeps_the_room() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_join_during_dispose_revives_no_zombie() {
+async fn join_racing_with_disposal_gets_a_live_room() {
     let backend = backend();
     let script = Script::default();
     let manager = serving(&backend, "s1", seats(4), &script).await;
     for round in 0..40 {
         let (ann, mut bob) = (Guest::new(&format!("a{round}")), Guest::new(&format!("b{round}")));
         ann.enter(&manager).await;
-        // Later and later within the 50 ms that releases are gathered, and the disposal after them.
+        // Delay the join more in each round, to race with the 50 ms release batch and the disposal after it.
         let join = async {
             for _ in 0..round * 4 {
                 tokio::task::yield_now().await;
@@ -100,7 +100,7 @@ async fn a_join_during_dispose_revives_no_zombie() {
 }
 
 #[tokio::test]
-async fn a_room_that_disposes_of_itself_tells_its_players() {
+async fn dispose_notifies_all_players() {
     let backend = backend();
     let script = Script::default();
     let manager = serving(&backend, "s1", seats(4), &script).await;

@@ -1,4 +1,4 @@
-//! A server hands all its rooms on.
+//! Draining a server.
 
 use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 
@@ -14,7 +14,7 @@ use crate::fixtures::{
 };
 
 #[tokio::test]
-async fn a_drained_server_has_spread_its_rooms_evenly_and_stays_up() {
+async fn drain_spreads_rooms_evenly_and_keeps_sessions() {
     let backend = backend();
     let script = Script::saving();
     let source = serving(&backend, "s1", seats(1), &script).await;
@@ -41,7 +41,7 @@ async fn a_drained_server_has_spread_its_rooms_evenly_and_stays_up() {
     assert!(source.rooms().is_empty() && !source.is_serving());
     assert!(matches!(Guest::new("late").enter_fails(&source).await, JoinError::Unavailable(_)));
     for (number, session) in sessions.iter().enumerate() {
-        // Asked where it was, a player learns where its room is.
+        // Reconnecting to the drained server redirects to the new owner.
         let mut guest = Guest::new(session.player_id.as_str());
         let redirect = redirected(guest.reconnect(&source, &session.session_token).await);
         let there = others.iter().find(|manager| redirect.address.starts_with(manager.options().server_id.as_str()));
@@ -57,7 +57,7 @@ async fn a_drained_server_has_spread_its_rooms_evenly_and_stays_up() {
 }
 
 #[tokio::test]
-async fn what_nobody_can_take_is_parked_with_its_snapshot_and_what_has_no_state_ends() {
+async fn drain_parks_or_disposes_rooms_that_cannot_move() {
     let backend = backend();
     let script = Script::saving();
     let source = serving(&backend, "s1", seats(4), &script).await;
@@ -95,7 +95,7 @@ async fn what_nobody_can_take_is_parked_with_its_snapshot_and_what_has_no_state_
 }
 
 #[tokio::test]
-async fn a_snapshot_that_the_backend_has_lost_is_written_again_before_the_room_leaves() {
+async fn drain_rewrites_a_lost_snapshot() {
     for has_heir in [true, false] {
         let backend = backend();
         let source = serving(&backend, "s1", seats(4), &Script::saving()).await;
@@ -113,7 +113,7 @@ async fn a_snapshot_that_the_backend_has_lost_is_written_again_before_the_room_l
 }
 
 #[tokio::test]
-async fn a_server_that_never_ran_has_nothing_to_drain() {
+async fn drain_before_start_does_nothing() {
     let backend = backend();
     let manager = bare(&backend, "s1", |_| {});
     assert_eq!(manager.drain().await.rooms, []);
@@ -123,7 +123,7 @@ async fn a_server_that_never_ran_has_nothing_to_drain() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_room_that_all_have_left_ends_however_often_it_moves_but_one_that_waits_for_its_first_player_stays() {
+async fn migrated_empty_room_ends_only_if_it_had_players() {
     let backend = backend();
     let script = Script::saving();
     let first = serving(&backend, "s1", seats(4), &script).await;

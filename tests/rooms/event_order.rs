@@ -1,4 +1,4 @@
-//! A hook's messages arrive after the state that it has changed.
+//! A hook's messages arrive after the hook's state changes.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ fn configs() -> [RoomConfig; 5] {
     [new(), new().tick_rate(20), new().tick_rate(50), new().patch_rate(1), new().tick_rate(1).patch_rate(1)]
 }
 
-/// Reads up to the event with this number, and checks that none is lost or ahead of the state. Counts the patches.
+/// Reads events up to `last`, asserting that none is lost or ahead of the state. Returns the number of patches.
 async fn read_events(guest: &mut Guest, last: u64) -> usize {
     let (mut state, mut heard, mut patches) = (0, 0, 0);
     while heard < last {
@@ -64,7 +64,7 @@ async fn ask(table: &Table, id: u64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_brings_its_patch_forward() {
+async fn response_flushes_the_pending_patch() {
     for config in configs() {
         let mut table = Table::new(config).await;
         let start = Instant::now();
@@ -78,7 +78,7 @@ async fn an_answer_brings_its_patch_forward() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_greedy_client_causes_a_bounded_number_of_patches_and_fewer_in_a_large_room() {
+async fn request_flood_causes_a_bounded_patch_rate() {
     for (others, patches_max) in [(1, 150), (49, 50)] {
         let mut table = Table::new(RoomConfig::new().max_players(50)).await;
         let mut guests: Vec<Guest> = (0..others).map(|number| Guest::new(&format!("guest-{number}"))).collect();
@@ -98,7 +98,7 @@ async fn a_greedy_client_causes_a_bounded_number_of_patches_and_fewer_in_a_large
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_order_holds_while_the_room_saves() {
+async fn events_stay_ordered_during_saves() {
     let mut table = Table::new(RoomConfig::new()).await;
     for number in 1..=40 {
         if number % 7 == 2 {
@@ -111,14 +111,14 @@ async fn the_order_holds_while_the_room_saves() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_event_follows_the_private_view_too() {
+async fn event_arrives_after_the_private_view() {
     let mut table = Table::new(RoomConfig::new()).await;
     table.run([PutOwn(json!("ace")), Broadcast(json!("dealt"))]).await;
     assert_eq!(received(&mut table.ann).await, json!([["$own", { "Ok": "ace" }], ["event", "dealt"]]));
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_event_waits_only_for_the_private_view_of_its_receiver() {
+async fn event_does_not_wait_for_other_players_views() {
     let (mut table, mut ben) = (Table::new(RoomConfig::new().tick_rate(20)).await, Guest::new("ben"));
     ben.enter(&table.manager).await;
     ben.next_of("joined").await;
@@ -133,7 +133,7 @@ async fn an_event_waits_only_for_the_private_view_of_its_receiver() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn messages_and_greetings_are_not_delayed_while_the_state_is_unchanged() {
+async fn messages_are_not_delayed_if_state_is_unchanged() {
     for config in configs() {
         let (mut table, mut ben) = (Table::new(config).await, Guest::new("ben"));
         let start = Instant::now();
@@ -149,7 +149,7 @@ async fn messages_and_greetings_are_not_delayed_while_the_state_is_unchanged() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_messages_share_the_comparisons_of_a_large_state() {
+async fn large_state_is_not_diffed_for_every_message() {
     let mut table = Table::new(RoomConfig::new()).await;
     table.run([Grow(900_000)]).await;
     table.ann.next_of("$state").await;
@@ -164,7 +164,7 @@ async fn many_messages_share_the_comparisons_of_a_large_state() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn waiting_events_arrive_before_a_player_or_its_room_goes() {
+async fn pending_events_are_flushed_on_leave_or_room_exit() {
     for end in ["leave", "dispose", "move", "stop"] {
         let mut table = Table::new(RoomConfig::new()).await;
         table.run([Put(json!(1)), Broadcast(json!(1))]).await;
@@ -182,7 +182,7 @@ async fn waiting_events_arrive_before_a_player_or_its_room_goes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reconnect_on_the_same_connection_gets_the_whole_state() {
+async fn same_connection_reconnect_gets_the_full_state() {
     let mut table = Table::new(RoomConfig::new()).await;
     table.ann.reconnect(&table.manager, &table.token).await.expect("her seat");
     assert_eq!(received(&mut table.ann).await, json!([["$state", { "value": null }]]));

@@ -1,4 +1,4 @@
-//! A game's faults stay in their room.
+//! Errors and panics in game code affect only their own room.
 
 use std::sync::atomic::Ordering;
 
@@ -15,7 +15,7 @@ use crate::fixtures::{
 };
 
 #[tokio::test]
-async fn a_panic_ends_its_room_alone() {
+async fn panic_ends_only_its_own_room() {
     let backend = backend();
     let script = Script::default();
     let manager = serving(&backend, "s1", seats(1), &script).await;
@@ -35,7 +35,7 @@ async fn a_panic_ends_its_room_alone() {
 }
 
 #[tokio::test]
-async fn an_error_of_a_hook_reaches_on_error_and_the_room_goes_on() {
+async fn hook_error_calls_on_error_and_room_continues() {
     let backend = backend();
     let script = Script::default();
     let manager = serving(&backend, "s1", seats(1), &script).await;
@@ -50,7 +50,7 @@ async fn an_error_of_a_hook_reaches_on_error_and_the_room_goes_on() {
 }
 
 #[tokio::test]
-async fn a_factory_that_panics_leaves_nothing() {
+async fn panicking_factory_leaks_no_room() {
     let backend = backend();
     let manager = bare(&backend, "s1", |_| {});
     manager.define::<Probe>("probe", seats(1), || panic!("as told")).expect("a valid type");
@@ -63,7 +63,7 @@ async fn a_factory_that_panics_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn after_a_panic_a_saved_room_goes_on_from_its_last_state() {
+async fn room_restarts_from_its_snapshot_after_a_panic() {
     let backend = backend();
     let script = Script::saving();
     let manager = serving(&backend, "s1", seats(3), &script).await;
@@ -92,7 +92,7 @@ async fn after_a_panic_a_saved_room_goes_on_from_its_last_state() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_room_that_panics_again_and_again_waits_for_a_newer_release() {
+async fn crash_looping_room_waits_for_a_newer_release() {
     let backend = backend();
     let script = Script::saving();
     let manager = serving(&backend, "s1", seats(1), &script).await;
@@ -123,7 +123,7 @@ async fn a_room_that_panics_again_and_again_waits_for_a_newer_release() {
     assert_eq!(ann.next_of("welcome-back").await["written"], "kept");
 }
 
-/// A room that promises something, fails, and tries to save what is left of it.
+/// Confirms its second sale, panics, and then tries to save the inconsistent state in `on_error`.
 struct Shop {
     sold: u32,
 }
@@ -165,7 +165,7 @@ impl RoomHooks for Shop {
 }
 
 #[tokio::test]
-async fn what_a_hook_has_said_and_done_before_it_panics_goes_back_with_the_state() {
+async fn panic_rolls_back_state_messages_and_lock() {
     let backend = backend();
     let manager = bare(&backend, "s1", |_| {});
     manager.define("probe", seats(1), || Shop { sold: 0 }).expect("a valid type");
@@ -185,7 +185,7 @@ async fn what_a_hook_has_said_and_done_before_it_panics_goes_back_with_the_state
 }
 
 #[tokio::test]
-async fn a_saved_room_outlives_a_panic_over_its_first_visitor() {
+async fn saved_room_survives_a_panic_in_its_first_join() {
     let backend = backend();
     let script = Script::saving();
     let manager = serving(&backend, "s1", seats(2), &script).await;

@@ -1,4 +1,4 @@
-//! What a game's author meets on the first day.
+//! Basic features for game authors: views, player data and the test kit.
 
 use roomraft::{
     game::{TestGame, TestRoom},
@@ -39,7 +39,7 @@ impl Room for Race {
 }
 
 #[test]
-fn a_view_with_json_is_rounded_and_the_saved_state_is_not() {
+fn rounding_applies_to_views_but_not_to_snapshots() {
     let mut race = TestRoom::<Race>::new();
     let ada = race.join("ada");
     race.restart();
@@ -48,7 +48,7 @@ fn a_view_with_json_is_rounded_and_the_saved_state_is_not() {
 }
 
 #[test]
-fn player_data_is_read_as_a_type_or_the_field_is_named() {
+fn data_as_parses_or_names_the_invalid_field() {
     let mut race = TestRoom::<Race>::new();
     race.try_join("ada", json!({ "name": "Ada", "lane": 3.0 })).unwrap();
     assert_eq!(race.runners[0].name, "Ada");
@@ -71,7 +71,7 @@ impl Room for Stadium {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_test_cluster_has_several_types_and_players_with_data() {
+async fn test_cluster_supports_many_types_and_player_data() {
     let game = TestGame::new().room::<Race>("race").single::<Stadium>("stadium").share("faster");
     let mut cluster = game.clone().start(2).await;
     let mut fan = cluster.join_type("fan", "stadium", Value::Null).await;
@@ -86,7 +86,7 @@ async fn a_test_cluster_has_several_types_and_players_with_data() {
 }
 
 #[test]
-fn a_test_room_starts_from_a_saved_state_in_each_of_its_forms() {
+fn from_saved_accepts_every_snapshot_format() {
     let fields = json!({ "runners": [{ "name": "Ada", "x": 1.25 }] });
     let saved = TestRoom::<Race>::from_saved(&fields).saved();
     assert_eq!(saved["state"], fields);
@@ -100,6 +100,6 @@ fn a_test_room_starts_from_a_saved_state_in_each_of_its_forms() {
 
 #[test]
 #[should_panic(expected = "runners[0]: missing field `x`")]
-fn a_saved_state_that_lacks_a_field_fails_the_test() {
+fn from_saved_panics_on_a_missing_field() {
     TestRoom::<Race>::from_saved(json!({ "runners": [{ "name": "Ada" }] }));
 }

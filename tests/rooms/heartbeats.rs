@@ -1,4 +1,4 @@
-//! A server's lease while its rooms compute.
+//! Lease renewal while hooks block all worker threads.
 
 use std::{
     sync::{Arc, Condvar, Mutex, PoisonError},
@@ -16,11 +16,11 @@ use tokio::{runtime::Runtime, sync::Semaphore};
 
 use crate::fixtures::cluster::{bare, eventually, record};
 
-/// The threads of the rooms, and so the rooms that keep all of them busy.
+/// Number of worker threads. One room blocks each.
 const THREADS: usize = 2;
 const LEASE: Duration = Duration::from_millis(1_200);
 
-/// Keeps threads busy until it is opened.
+/// Blocks threads until it is opened.
 #[derive(Default)]
 struct Gate {
     opened: Mutex<bool>,
@@ -68,7 +68,7 @@ impl RoomHooks for Stubborn {
     }
 }
 
-/// A server on a runtime of its own, all of whose threads are busy with hooks.
+/// A server on a separate runtime whose workers are all blocked in hooks.
 struct Busy {
     backend: Arc<dyn DistributedAdapter>,
     server: DistributedRoomManager,
@@ -81,7 +81,7 @@ impl Busy {
     async fn new() -> Self {
         let options = MemoryOptions { server_ttl: LEASE, ..MemoryOptions::default() };
         let backend: Arc<dyn DistributedAdapter> = Arc::new(MemoryAdapter::new(options));
-        // Here, so that the end of leases is noticed whatever the rooms do.
+        // Connect on the test's runtime, so that blocked rooms cannot stall lease expiry.
         backend.connect().await.expect("memory");
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(THREADS).enable_all().build();
         let runtime = runtime.expect("threads");
@@ -140,7 +140,7 @@ fn stubborn(
 }
 
 #[tokio::test]
-async fn hooks_that_compute_for_three_seconds_cost_no_registration() {
+async fn lease_survives_hooks_blocking_for_three_seconds() {
     let busy = Busy::new().await;
     let before = busy.registration().await.expect("it is registered");
     eventually("it is renewed for three seconds", async || {

@@ -1,4 +1,4 @@
-//! Finding, making and filling rooms.
+//! Finding, creating and filling rooms.
 
 use std::sync::atomic::Ordering;
 
@@ -16,7 +16,7 @@ use crate::fixtures::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn finding_and_creating_are_two_steps() {
+async fn concurrent_joins_create_only_one_room() {
     let backend = backend();
     let (script, gate) = Script::gated();
     let mut managers = Vec::new();
@@ -25,7 +25,7 @@ async fn finding_and_creating_are_two_steps() {
     }
     let guests: Vec<Guest> = (0..8).map(|number| Guest::new(&format!("p{number}"))).collect();
     let joins = guests.iter().zip(managers.iter().cycle()).map(|(guest, manager)| guest.join_type(manager));
-    // While `on_create` waits every join is under way.
+    // Block `on_create` until all joins are in flight.
     let (outcomes, ()) = tokio::join!(join_all(joins), async {
         eventually("the room is being made", async || script.creations() == 1).await;
         eventually("all have a seat", async || {
@@ -42,7 +42,7 @@ async fn finding_and_creating_are_two_steps() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_free_seat_fifty_joins() {
+async fn only_one_of_fifty_joins_gets_the_last_seat() {
     let backend = backend();
     let script = Script::default();
     let owner = serving(&backend, "s1", seats(1), &script).await;
@@ -59,7 +59,7 @@ async fn one_free_seat_fifty_joins() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn overfull_rooms_do_not_come_about() {
+async fn concurrent_joins_never_overfill_a_room() {
     let backend = backend();
     let script = Script::default();
     let first = serving(&backend, "s1", seats(10), &script).await;
@@ -81,7 +81,7 @@ async fn overfull_rooms_do_not_come_about() {
 }
 
 #[tokio::test]
-async fn a_timed_out_create_makes_no_second_room_and_leaves_no_seat() {
+async fn cancelled_join_leaks_no_room_or_seat() {
     let backend = backend();
     let (script, gate) = Script::gated();
     let manager = serving(&backend, "s1", seats(4), &script).await;
@@ -108,7 +108,7 @@ async fn a_timed_out_create_makes_no_second_room_and_leaves_no_seat() {
 }
 
 #[tokio::test]
-async fn a_failed_on_create_leaves_nothing() {
+async fn failed_on_create_leaks_no_room() {
     let backend = backend();
     let script = Script::default();
     script.fail_create.store(true, Ordering::SeqCst);
@@ -143,7 +143,7 @@ async fn joins_before_start_and_after_stop_are_refused() {
 }
 
 #[tokio::test]
-async fn a_type_that_nobody_serves_is_not_found_and_a_full_cluster_unavailable() {
+async fn join_fails_for_unknown_type_or_full_cluster() {
     let backend = backend();
     let script = Script::default();
     let manager = bare(&backend, "s1", |options: &mut ManagerOptions| options.capacity = 1);
@@ -163,7 +163,7 @@ async fn a_type_that_nobody_serves_is_not_found_and_a_full_cluster_unavailable()
 }
 
 #[tokio::test]
-async fn a_join_by_query_finds_or_makes_a_room_with_these_attributes() {
+async fn join_finds_or_creates_a_room_by_metadata() {
     let backend = backend();
     let script = Script::default();
     let config = RoomConfig { metadata: [("mode", "duel"), ("map", "isle")].into_iter().collect(), ..seats(4) };
@@ -200,7 +200,7 @@ async fn a_player_is_in_one_room_at_a_time() {
 }
 
 #[tokio::test]
-async fn the_response_comes_before_what_on_join_sent() {
+async fn join_response_precedes_on_join_messages() {
     let backend = backend();
     let manager = serving(&backend, "s1", seats(4), &Script::default()).await;
     let mut guest = Guest::new("p1");
@@ -210,7 +210,7 @@ async fn the_response_comes_before_what_on_join_sent() {
 }
 
 #[tokio::test]
-async fn a_player_that_on_join_refuses_has_no_seat_and_hears_only_why() {
+async fn refused_player_gets_no_seat_and_no_messages() {
     let backend = backend();
     let script = Script::default();
     let manager = serving(&backend, "s1", seats(4), &script).await;
@@ -231,7 +231,7 @@ async fn a_player_that_on_join_refuses_has_no_seat_and_hears_only_why() {
 }
 
 #[tokio::test]
-async fn a_room_placed_on_another_server_is_made_there_before_its_player_arrives() {
+async fn remote_room_is_created_before_its_player_arrives() {
     let backend = backend();
     let here = Script::default();
     let there = Script::default();

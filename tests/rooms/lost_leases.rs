@@ -1,4 +1,4 @@
-//! No hook begins while the server's lease is over, whatever the room was waiting for when it ended.
+//! No hook starts while the server's lease is expired, regardless of what the room was waiting for.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -20,7 +20,7 @@ struct Server {
     flaky: Arc<Flaky>,
     clock: Clock,
     script: Script,
-    /// Hooks that wait take a permit of it.
+    /// Each permit unblocks one waiting hook.
     gate: Arc<Semaphore>,
 }
 
@@ -46,7 +46,7 @@ impl Server {
         (server, ann)
     }
 
-    /// Ends the lease, lets the rooms go on through `gate`, and checks that they call no hook.
+    /// Expires the lease, opens `gate`, and asserts that no hook starts.
     async fn lose_lease(&self, gate: &Semaphore) {
         self.flaky.silent.store(true, Ordering::SeqCst);
         self.clock.advance(Duration::from_secs(15));
@@ -59,7 +59,7 @@ impl Server {
         assert_eq!(self.script.journal(), before, "another server may have the room by now");
     }
 
-    /// Ends the lease during a hook, which then does `action`.
+    /// Expires the lease during a hook, which then performs `action`.
     async fn lose_lease_before(&self, player: &Guest, action: &str) {
         say(&self.manager, player, "wait, then", json!(action)).await;
         self.await_hook("waiting").await;
@@ -76,7 +76,7 @@ impl Server {
 }
 
 #[tokio::test]
-async fn a_room_whose_snapshot_arrives_after_the_lease_is_restored_only_once_it_is_renewed() {
+async fn restore_waits_for_lease_renewal() {
     let backend = backend();
     let former = serving(&backend, "s0", seats(4), &Script::saving()).await;
     Guest::new("ann").enter(&former).await;
@@ -91,7 +91,7 @@ async fn a_room_whose_snapshot_arrives_after_the_lease_is_restored_only_once_it_
 }
 
 #[tokio::test]
-async fn a_player_whom_a_late_hook_removes_leaves_only_once_the_lease_is_renewed() {
+async fn on_leave_waits_for_lease_renewal() {
     let (server, ann) = Server::with_player().await;
     server.lose_lease_before(&ann, "quit").await;
     server.resume_heartbeats();
@@ -99,7 +99,7 @@ async fn a_player_whom_a_late_hook_removes_leaves_only_once_the_lease_is_renewed
 }
 
 #[tokio::test]
-async fn a_room_that_a_late_hook_disposes_of_ends_only_once_the_lease_is_renewed() {
+async fn on_dispose_waits_for_lease_renewal() {
     let (server, mut ann) = Server::with_player().await;
     server.lose_lease_before(&ann, "dispose").await;
     server.resume_heartbeats();
@@ -108,7 +108,7 @@ async fn a_room_that_a_late_hook_disposes_of_ends_only_once_the_lease_is_renewed
 }
 
 #[tokio::test]
-async fn a_room_that_was_lost_meanwhile_gets_no_last_hooks() {
+async fn no_hooks_run_after_ownership_is_lost() {
     let (server, ann) = Server::with_player().await;
     server.lose_lease_before(&ann, "dispose").await;
     let before = server.script.journal();
@@ -119,7 +119,7 @@ async fn a_room_that_was_lost_meanwhile_gets_no_last_hooks() {
 }
 
 #[tokio::test]
-async fn a_server_that_stops_without_a_lease_leaves_its_rooms_to_their_next_owner() {
+async fn stop_without_a_lease_does_not_dispose_rooms() {
     let (server, _ann) = Server::with_player().await;
     server.lose_lease(&server.gate).await;
     server.clock.advance(Duration::from_mins(1));

@@ -1,4 +1,4 @@
-//! Rooms and their manager on the memory backend: several managers on one backend are a cluster.
+//! Tests of rooms and the room manager. Managers that share a memory backend form a cluster.
 #![expect(clippy::expect_used, reason = "a helper of a test that cannot go on fails it")]
 
 mod author_limits;

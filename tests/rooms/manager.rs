@@ -1,4 +1,4 @@
-//! The rest of the manager's table: types, rooms, servers, advice.
+//! The manager's API for room types, lookups, server lists and routing.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::fixtures::{
 };
 
 #[test]
-fn options_have_the_defaults_of_the_reference() {
+fn options_have_the_documented_defaults() {
     let options = ManagerOptions::new("s1", "host", 3000).expect("a valid name");
     assert_eq!(options.heartbeat_interval, Duration::from_secs(5));
     assert_eq!(options.snapshot_interval, Duration::from_secs(30));
@@ -27,7 +27,7 @@ fn options_have_the_defaults_of_the_reference() {
 }
 
 #[tokio::test]
-async fn a_type_that_cannot_be_is_refused_by_name() {
+async fn invalid_room_type_error_names_the_cause() {
     let manager = bare(&backend(), "s1", |_| {});
     let script = Script::default();
     let probe = || Probe::new(&Script::default());
@@ -79,7 +79,7 @@ async fn options_that_are_too_large_are_refused() {
 }
 
 #[tokio::test]
-async fn routes_are_local_elsewhere_new_or_none() {
+async fn route_reflects_room_location_and_capacity() {
     let backend = backend();
     let first = serving(&backend, "s1", seats(1), &Script::default()).await;
     let second = bare(&backend, "s2", |options| options.capacity = 1);

@@ -1,4 +1,4 @@
-//! A room goes to another server while both live.
+//! Room migration between two running servers.
 
 use std::{
     collections::BTreeMap,
@@ -24,7 +24,7 @@ fn id(manager: &DistributedRoomManager) -> ServerId {
     manager.options().server_id.clone()
 }
 
-/// Two servers and a player in a room of the first.
+/// A source server and a target server on one backend.
 struct Pair {
     backend: Arc<dyn DistributedAdapter>,
     source: DistributedRoomManager,
@@ -40,7 +40,7 @@ impl Pair {
         Self { backend, source, target, script }
     }
 
-    /// Rooms that save, and whose `wait` waits for a permit.
+    /// A pair whose rooms save state and block on the message `wait` until they get a permit.
     async fn gated(config: RoomConfig) -> (Self, Arc<Semaphore>) {
         let (mut script, gate) = Script::gated();
         script.saves = true;
@@ -50,7 +50,7 @@ impl Pair {
 }
 
 #[tokio::test]
-async fn a_room_moves_with_its_state_and_its_players_also_without_a_grace_period() {
+async fn migration_keeps_state_and_players() {
     let Pair { backend, source, target, script } = Pair::new(seats(4), Script::saving()).await;
     let mut ann = Guest::new("ann");
     let session = ann.enter(&source).await;
@@ -82,7 +82,7 @@ async fn a_room_moves_with_its_state_and_its_players_also_without_a_grace_period
 }
 
 #[tokio::test]
-async fn what_is_queued_at_the_freeze_follows_the_room_in_order() {
+async fn queued_messages_are_forwarded_in_order() {
     let (Pair { source, target, script, .. }, gate) = Pair::gated(seats(4)).await;
     let ann = Guest::new("ann");
     let bob = Guest::new("bob");
@@ -92,7 +92,7 @@ async fn what_is_queued_at_the_freeze_follows_the_room_in_order() {
     let room = source.room(&session.room_id).expect("it runs here");
     let to = id(&target);
     let (moved, ()) = tokio::join!(source.migrate_room(&session.room_id, &to), async {
-        // The order to leave is in the mailbox by now: the hook holds it up.
+        // The migration request is now in the mailbox, behind the blocked hook.
         for number in 0..5 {
             say(&source, &ann, "append", json!(number)).await;
         }
@@ -115,7 +115,7 @@ async fn what_is_queued_at_the_freeze_follows_the_room_in_order() {
 }
 
 #[tokio::test]
-async fn who_is_still_on_the_way_hears_afterwards_what_was_said_there() {
+async fn messages_are_buffered_for_migrating_players() {
     let config = RoomConfig { reconnect_grace: Duration::from_secs(30), ..seats(4) };
     let Pair { source, target, .. } = Pair::new(config, Script::saving()).await;
     let (ann, bob) = (Guest::new("ann"), Guest::new("bob"));
@@ -134,7 +134,7 @@ async fn who_is_still_on_the_way_hears_afterwards_what_was_said_there() {
     for number in 0..4 {
         assert_eq!(second.next_of("said").await, json!(number), "each once, in order");
     }
-    // From now on a player who is away misses what is said, as always.
+    // After the first reconnect, messages to a disconnected player are dropped as usual.
     second.drop_connection(&target);
     say(&target, &first, "say", json!(4)).await;
     say(&target, &first, "say", json!(5)).await;
@@ -145,7 +145,7 @@ async fn who_is_still_on_the_way_hears_afterwards_what_was_said_there() {
 }
 
 #[tokio::test]
-async fn what_follows_a_room_never_overtakes_a_player_that_is_back() {
+async fn forwarded_input_is_dropped_after_a_reconnect() {
     let Pair { backend, source, target, script } = Pair::new(seats(4), Script::saving()).await;
     let ann = Guest::new("ann");
     let session = ann.enter(&source).await;
@@ -168,7 +168,7 @@ async fn what_follows_a_room_never_overtakes_a_player_that_is_back() {
 }
 
 #[tokio::test]
-async fn a_player_that_was_coming_in_is_sent_after_the_room_with_its_seat() {
+async fn join_during_migration_keeps_its_seat() {
     let (Pair { backend, source, target, script }, gate) = Pair::gated(seats(2)).await;
     let ann = Guest::new("ann");
     let session = ann.enter(&source).await;
@@ -190,7 +190,7 @@ async fn a_player_that_was_coming_in_is_sent_after_the_room_with_its_seat() {
     moved.expect("the target takes it");
     let redirect = redirected(came);
     assert_eq!((&redirect.address, &redirect.room_id), (&"s2.example:3000".to_owned(), &session.room_id));
-    // The room has two seats: without its own this player would not get in.
+    // Both seats are taken, so this join succeeds only with the reservation.
     let place = joined(bob.join_room(&target, &session.room_id, redirect.reservation).await);
     assert_eq!(place.player_id, bob.id);
     assert_eq!(script.count(r#"join bob {"name":"bob"}"#), 1, "with its data, once");
@@ -198,7 +198,7 @@ async fn a_player_that_was_coming_in_is_sent_after_the_room_with_its_seat() {
 }
 
 #[tokio::test]
-async fn a_session_is_resumed_where_the_room_went() {
+async fn reconnect_during_migration_is_redirected() {
     let (Pair { source, target, .. }, gate) = Pair::gated(seats(4)).await;
     let ann = Guest::new("ann");
     let session = ann.enter(&source).await;
@@ -217,7 +217,7 @@ async fn a_session_is_resumed_where_the_room_went() {
 }
 
 #[tokio::test]
-async fn a_room_that_the_target_cannot_restore_goes_on_at_its_source() {
+async fn room_stays_on_source_if_target_cannot_restore() {
     let Pair { backend, source, target, script } = Pair::new(seats(4), Script::saving()).await;
     let mut ann = Guest::new("ann");
     let session = ann.enter(&source).await;
@@ -232,7 +232,7 @@ async fn a_room_that_the_target_cannot_restore_goes_on_at_its_source() {
     let row = record(&backend, &session.room_id).await.expect("it lives");
     assert_eq!((row.server_id, row.state, row.migration), (Some(id(&source)), RoomState::Live, None));
     assert!(row.epoch > before.epoch, "it was claimed twice");
-    // Its player never noticed, and has its seat for good.
+    // The player is still connected and keeps its seat.
     say(&source, &ann, "save", Value::Null).await;
     assert_eq!(ann.next_of("saved").await, 1);
     say(&source, &ann, "write", json!("newer")).await;
@@ -249,7 +249,7 @@ async fn a_room_that_the_target_cannot_restore_goes_on_at_its_source() {
     assert_eq!(back.next_of("welcome-back").await, json!({ "written": "newer" }));
 }
 
-/// A server that is registered and does nothing.
+/// Registers a server that never responds.
 async fn mute(backend: &Arc<dyn DistributedAdapter>, name: &str, capacity: u32) -> ServerId {
     let server_id = ServerId::new(name).expect("a valid id");
     let spec = RoomTypeSpec { max_players: 4, ..RoomTypeSpec::default() };
@@ -267,7 +267,7 @@ async fn mute(backend: &Arc<dyn DistributedAdapter>, name: &str, capacity: u32) 
 }
 
 #[tokio::test]
-async fn a_room_whose_target_does_not_answer_goes_on_at_its_source() {
+async fn room_stays_on_source_if_target_times_out() {
     let backend = backend();
     let script = Script::saving();
     let source = bare(&backend, "s1", |options| options.migration_timeout = Duration::from_millis(300));
@@ -285,7 +285,7 @@ async fn a_room_whose_target_does_not_answer_goes_on_at_its_source() {
 }
 
 #[tokio::test]
-async fn a_target_that_goes_offline_meanwhile_is_not_waited_for() {
+async fn migration_fails_fast_if_target_goes_offline() {
     let backend = backend();
     let script = Script::saving();
     let source = bare(&backend, "s1", |options| options.migration_timeout = Duration::from_mins(5));
@@ -306,7 +306,7 @@ async fn a_target_that_goes_offline_meanwhile_is_not_waited_for() {
 }
 
 #[tokio::test]
-async fn what_cannot_move_stays_and_says_why() {
+async fn rejected_migration_reports_the_cause() {
     let Pair { backend, source, target, script } = Pair::new(seats(4), Script::saving()).await;
     let full = mute(&backend, "full", 0).await;
     let session = Guest::new("ann").enter(&source).await;

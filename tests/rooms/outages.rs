@@ -1,4 +1,4 @@
-//! What happens while the registry does not answer, and after.
+//! Behaviour during and after registry outages.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -20,7 +20,7 @@ use crate::fixtures::{
     probe::Script,
 };
 
-/// A backend, and a flaky way to it.
+/// Returns a backend, a fault-injecting wrapper around it, and that wrapper as an adapter.
 fn flaky() -> (Arc<dyn DistributedAdapter>, Arc<Flaky>, Arc<dyn DistributedAdapter>) {
     let backend = backend();
     let flaky = Arc::new(Flaky::new(Arc::clone(&backend)));
@@ -29,7 +29,7 @@ fn flaky() -> (Arc<dyn DistributedAdapter>, Arc<Flaky>, Arc<dyn DistributedAdapt
 }
 
 #[tokio::test]
-async fn a_lost_answer_takes_no_second_seat() {
+async fn retry_after_a_lost_response_takes_one_seat() {
     let (backend, flaky, adapter) = flaky();
     let manager = serving(&adapter, "s1", seats(4), &Script::default()).await;
     flaky.lost_answers.store(2, Ordering::SeqCst);
@@ -39,7 +39,7 @@ async fn a_lost_answer_takes_no_second_seat() {
 }
 
 #[tokio::test]
-async fn a_server_whose_lease_ends_before_it_has_heard_of_it_registers_again() {
+async fn server_reregisters_if_lease_expires_at_startup() {
     let (_, flaky, adapter) = flaky();
     flaky.short_leases.store(2, Ordering::SeqCst);
     let manager = serving(&adapter, "s1", seats(4), &Script::default()).await;
@@ -48,10 +48,10 @@ async fn a_server_whose_lease_ends_before_it_has_heard_of_it_registers_again() {
 }
 
 #[tokio::test]
-async fn an_answer_that_outlives_its_registration_starts_no_room() {
+async fn seat_grant_from_an_old_epoch_starts_no_room() {
     let (backend, flaky, adapter) = flaky();
     flaky.grant_gate.set(Semaphore::new(0)).expect("not set before");
-    // The event about the new room would start it as well.
+    // Drop events, because the creation event would also start the room.
     flaky.deaf.store(true, Ordering::SeqCst);
     let script = Script::default();
     let manager = bare(&adapter, "s1", |options| options.heartbeat_interval = Duration::from_millis(20));
@@ -73,7 +73,7 @@ async fn an_answer_that_outlives_its_registration_starts_no_room() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_seat_whose_grant_was_never_heard_of_is_freed() {
+async fn seat_is_freed_if_all_grant_responses_are_lost() {
     let (backend, flaky, adapter) = flaky();
     let manager = serving(&adapter, "s1", seats(4), &Script::default()).await;
     let room = manager.create(&probe_type(), Value::Null).await.expect("capacity");
@@ -85,7 +85,7 @@ async fn a_seat_whose_grant_was_never_heard_of_is_freed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_quorum_joins_are_refused_and_what_was_left_to_say_is_said_later() {
+async fn outage_rejects_joins_and_defers_updates() {
     let (backend, flaky, adapter) = flaky();
     let script = Script::saving();
     let manager = serving(&adapter, "s1", seats(4), &script).await;
@@ -128,7 +128,7 @@ async fn nobody_gets_a_seat_in_a_room_that_is_ending() {
 }
 
 #[tokio::test]
-async fn a_missed_event_is_made_good_by_comparison() {
+async fn reconciliation_recovers_from_a_missed_event() {
     let (_, flaky, deaf) = flaky();
     flaky.deaf.store(true, Ordering::SeqCst);
     let script = Script::default();
@@ -142,7 +142,7 @@ async fn a_missed_event_is_made_good_by_comparison() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_on_create_that_never_ends_is_given_up_and_leaves_nothing() {
+async fn hanging_on_create_times_out_and_leaks_no_room() {
     let backend = backend();
     let (script, gate) = Script::gated();
     let manager = serving(&backend, "s1", seats(4), &script).await;
@@ -155,7 +155,7 @@ async fn an_on_create_that_never_ends_is_given_up_and_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn a_server_whose_lease_has_ended_does_nothing_until_it_is_renewed() {
+async fn server_pauses_while_its_lease_is_expired() {
     let (_backend, flaky, adapter) = flaky();
     let clock = Clock::manual(1_000_000);
     let manager = bare(&adapter, "s1", |options| {
@@ -168,7 +168,7 @@ async fn a_server_whose_lease_has_ended_does_nothing_until_it_is_renewed() {
     ann.enter(&manager).await;
     ann.next_of("welcome").await;
     flaky.silent.store(true, Ordering::SeqCst);
-    // The lease is 15 s long; a server keeps back a tenth of it.
+    // The lease lasts 15 s, and a server stops 10 % early as a safety margin.
     clock.advance(Duration::from_millis(14_500));
     assert!(!manager.is_serving());
     let outcome = Guest::new("bob").enter_fails(&manager).await;
@@ -178,14 +178,14 @@ async fn a_server_whose_lease_has_ended_does_nothing_until_it_is_renewed() {
         tokio::task::yield_now().await;
     }
     assert_eq!(ann.waiting(), 0, "nothing is said by a server that may have been replaced");
-    // The next heartbeat renews it.
+    // The next heartbeat renews the lease.
     flaky.silent.store(false, Ordering::SeqCst);
     assert_eq!(ann.next_of("said").await, "later");
     assert!(manager.is_serving());
 }
 
 #[tokio::test]
-async fn a_server_stops_without_the_cluster_once_its_lease_is_over() {
+async fn stop_gives_up_after_the_lease_expires() {
     let (_backend, flaky, adapter) = flaky();
     let clock = Clock::manual(1_000_000);
     let manager = bare(&adapter, "s1", |options| options.clock = clock.clone());
@@ -203,7 +203,7 @@ async fn a_server_stops_without_the_cluster_once_its_lease_is_over() {
 }
 
 #[tokio::test]
-async fn a_stop_that_the_cluster_does_not_hear_of_at_once_loses_no_room_and_no_state() {
+async fn stop_during_a_short_outage_loses_no_state() {
     let (backend, flaky, adapter) = flaky();
     let clock = Clock::manual(1_000_000);
     let manager = bare(&adapter, "s1", |options| {
@@ -216,7 +216,7 @@ async fn a_stop_that_the_cluster_does_not_hear_of_at_once_loses_no_room_and_no_s
     let room = ann.enter(&manager).await.room_id;
     manager.save_snapshot(&room).await.expect("a first snapshot");
     say(&manager, &ann, "write", json!("after the snapshot")).await;
-    // An election: nobody answers, and the lease is over before somebody does.
+    // Simulate an election: the backend is unavailable until after the lease has expired.
     flaky.unavailable.store(true, Ordering::SeqCst);
     flaky.silent.store(true, Ordering::SeqCst);
     let stopping = tokio::spawn({
@@ -237,7 +237,7 @@ async fn a_stop_that_the_cluster_does_not_hear_of_at_once_loses_no_room_and_no_s
 }
 
 #[tokio::test]
-async fn a_room_that_cannot_be_looked_up_is_not_taken_for_one_that_excludes_other_seats() {
+async fn failed_side_seat_lookup_returns_unavailable() {
     let (backend, flaky, adapter) = flaky();
     let (manager, script) = (serving(&adapter, "s1", seats(4), &Script::default()).await, Script::default());
     manager.set_beside_other_seats(RoomType::new("lobby").expect("a valid type"), true);

@@ -28,7 +28,7 @@ async fn a_redirect_carries_room_id_and_reservation() {
     assert!(redirect.reservation.is_some() && redirect.session_token.is_none());
     assert_eq!(record(&backend, room.id()).await.map(|row| (row.player_count, row.seat_count)), Some((0, 1)));
 
-    // The player may have another id by now: the seat's counts.
+    // The reservation's player id overrides the id of the new connection.
     let mut arrived = Guest::new("somebody");
     arrived.data = ann.data.clone();
     let joined_room = joined(arrived.join_room(&owner, &redirect.room_id, redirect.reservation).await);
@@ -51,7 +51,7 @@ async fn a_join_by_id_redirects_too() {
 }
 
 #[tokio::test]
-async fn a_reservation_that_is_over_still_leads_to_a_seat() {
+async fn join_with_an_expired_reservation_gets_a_seat() {
     let backend = backend();
     let script = Script::default();
     let owner = serving(&backend, "s1", seats(1), &script).await;
@@ -69,18 +69,18 @@ async fn a_reservation_that_is_over_still_leads_to_a_seat() {
     })
     .await;
     assert_eq!(joined(late.join_room(&owner, &redirect.room_id, redirect.reservation).await).room_id, *room.id());
-    // Where the room is full meanwhile, another one of its type serves.
+    // If the room is full, the player gets another room of the same type.
     let later = Guest::new("later");
     let elsewhere = joined(later.join_room(&owner, &redirect.room_id, redirect.reservation).await);
     assert_ne!(elsewhere.room_id, *room.id());
-    // And where the room is gone as well.
+    // The fallback also applies if the room no longer exists.
     let gone = RoomId::new("probe-zzz").expect("a valid id");
     joined(Guest::new("last").join_room(&owner, &gone, Some(SeatId(1))).await);
     assert_eq!(owner.rooms().len(), 3);
 }
 
 #[tokio::test]
-async fn an_old_client_that_lost_its_reservation_finds_its_seat_by_its_origin() {
+async fn legacy_client_finds_its_held_seat_by_address() {
     let backend = backend();
     let script = Script::default();
     let owner = serving(&backend, "s1", seats(1), &script).await;
@@ -101,7 +101,7 @@ async fn an_old_client_that_lost_its_reservation_finds_its_seat_by_its_origin() 
 }
 
 #[tokio::test]
-async fn a_reservation_is_good_once_and_for_its_room_alone() {
+async fn reservation_can_be_used_only_once() {
     let backend = backend();
     let config = RoomConfig { reconnect_grace: Duration::from_mins(10), ..seats(4) };
     let owner = serving(&backend, "s1", config.clone(), &Script::default()).await;

@@ -1,4 +1,4 @@
-//! Nobody hears of a join that the room refuses.
+//! Other players see no trace of a refused join.
 
 use roomraft::{game::TestRoom, prelude::*};
 
@@ -23,7 +23,7 @@ async fn only_the_messages_of_the_refused_join_are_dropped() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_player_who_returns_after_a_move_hears_only_of_accepted_joins() {
+async fn refused_join_is_not_replayed_after_migration() {
     let table = Table::new(RoomConfig::new()).await;
     let other = server(table.manager.adapter(), "s2", RoomConfig::new()).await;
     table.manager.migrate_room(&table.room, &other.options().server_id).await.expect("moved");
@@ -35,7 +35,7 @@ async fn a_player_who_returns_after_a_move_hears_only_of_accepted_joins() {
 }
 
 #[test]
-fn a_test_room_warns_only_of_a_refusal_that_changed_the_state() {
+fn test_room_warns_if_a_refused_join_changes_state() {
     let mut room = TestRoom::<Sandbox>::new();
     let ann = room.join("ann");
     assert_eq!(room.try_join("banned", Value::Null).expect_err("refused").to_string(), "you are banned");

@@ -28,7 +28,7 @@ async fn enter(manager: &DistributedRoomManager, guest: &Guest) -> JoinedRoom {
 }
 
 #[tokio::test]
-async fn a_message_goes_to_the_others_with_its_sender() {
+async fn message_is_relayed_to_others_with_the_sender_id() {
     let backend = backend();
     let manager = relaying(&backend).await;
     let (mut ann, mut bob) = (Guest::new("ann"), Guest::new("bob"));
@@ -41,7 +41,7 @@ async fn a_message_goes_to_the_others_with_its_sender() {
 }
 
 #[tokio::test]
-async fn the_state_is_shared_and_a_null_deletes() {
+async fn set_updates_shared_state_and_null_deletes() {
     let backend = backend();
     let manager = relaying(&backend).await;
     let (mut ann, mut bob) = (Guest::new("ann"), Guest::new("bob"));
@@ -67,7 +67,7 @@ async fn the_state_is_shared_and_a_null_deletes() {
 }
 
 #[tokio::test]
-async fn what_does_not_fit_is_told_to_its_sender_alone() {
+async fn invalid_set_is_reported_only_to_its_sender() {
     let backend = backend();
     let manager = relaying(&backend).await;
     let (mut ann, mut bob) = (Guest::new("ann"), Guest::new("bob"));
@@ -103,7 +103,7 @@ async fn the_state_survives_a_restart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn messages_wait_for_others_no_longer_than_the_room_allows() {
+async fn messages_are_batched_for_one_flush_interval() {
     let backend = backend();
     let manager = bare(&backend, "s1", |_| {});
     let interval = Duration::from_millis(20);

@@ -1,4 +1,4 @@
-//! Requests at the rates and in the numbers of a busy game.
+//! Requests under heavy load.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -17,7 +17,7 @@ use crate::fixtures::{
 
 const MINUTE: Duration = Duration::from_mins(1);
 
-/// Counts what it is told.
+/// Counts `add` requests.
 #[derive(Default, Serialize, Deserialize)]
 struct Counter {
     count: u64,
@@ -32,7 +32,7 @@ impl Room for Counter {
     }
 }
 
-/// Tells the counter as its options say.
+/// Sends `add` requests to the counter. Its creation options set how many, or when the room ends.
 #[derive(Default, Serialize, Deserialize)]
 struct Reporter {
     left: u64,
@@ -96,10 +96,10 @@ async fn saved(manager: &DistributedRoomManager, room: &RoomId) -> Value {
 }
 
 #[tokio::test(start_paused = true)]
-async fn requests_that_hundreds_of_newer_ones_have_overtaken_are_handled() {
+async fn long_delayed_requests_are_still_handled() {
     let (manager, flaky) = server(backend()).await;
     count(&manager).await;
-    // The first twenty are lost with their repetitions, while all others arrive.
+    // Drop the first twenty requests and their retries, but deliver all others.
     flaky.drops_requests_below.store(21, Ordering::SeqCst);
     let room = manager.create(&"reporter".parse().expect("a type"), json!(2_000)).await.expect("capacity");
     sleep(Duration::from_secs(11)).await;
@@ -109,11 +109,11 @@ async fn requests_that_hundreds_of_newer_ones_have_overtaken_are_handled() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_room_keeps_nothing_of_matches_that_have_their_answers() {
+async fn dedup_entries_are_freed_once_senders_finish() {
     for life in ["end at once", "end after the answer", "go on"] {
         let (manager, _) = server(backend()).await;
         for _ in 0..20 {
-            // One that ends in `on_create` is an error for its creator.
+            // `create` fails if the room disposes of itself in `on_create`.
             let _ = manager.create(&"reporter".parse().expect("a type"), json!(life)).await;
         }
         eventually("all have reported", async || count(&manager).await == 20).await;
@@ -124,7 +124,7 @@ async fn a_room_keeps_nothing_of_matches_that_have_their_answers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_room_that_could_still_repeat_its_request_is_not_forgotten() {
+async fn dedup_entry_is_kept_while_the_sender_may_retry() {
     let (manager, flaky) = server(backend()).await;
     count(&manager).await;
     flaky.unregister_gate.get_or_init(|| Semaphore::new(0));
@@ -135,7 +135,7 @@ async fn a_room_that_could_still_repeat_its_request_is_not_forgotten() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_unanswered_requests_are_repeated_less_often() {
+async fn retries_back_off_with_many_pending_requests() {
     let (manager, flaky) = server(backend()).await;
     flaky.drops_messages.store(true, Ordering::SeqCst);
     join_all((0..1_000).map(|_| manager.request::<u64>("counter", "add", &(), Duration::from_secs(20)))).await;
@@ -144,7 +144,7 @@ async fn many_unanswered_requests_are_repeated_less_often() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_player_who_uses_up_the_rooms_requests_leaves_others_theirs() {
+async fn one_player_cannot_exhaust_the_request_limit() {
     let (manager, flaky) = server(backend()).await;
     let (eve, mut ann) = (Guest::new("eve"), Guest::new("ann"));
     let room = ann.enter(&manager).await.room_id;

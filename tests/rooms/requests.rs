@@ -1,4 +1,4 @@
-//! Requests of players, rooms and programs.
+//! Requests sent by players, by rooms and through the manager.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -20,7 +20,7 @@ use crate::fixtures::{
 
 const MINUTE: Duration = Duration::from_mins(1);
 
-/// A server with shops, and perhaps the bank.
+/// Starts a server with shops, and with the bank if `has_bank` is set.
 async fn serving(backend: &Arc<dyn DistributedAdapter>, name: &str, has_bank: bool) -> DistributedRoomManager {
     let manager = bare(backend, name, |_| {});
     manager.define("probe", Shop::CONFIG, hosted::<Shop>).expect("a valid type");
@@ -51,7 +51,7 @@ async fn accounts(manager: &DistributedRoomManager) -> Vec<String> {
     manager.request("bank", "accounts", &(), MINUTE).await.expect("an answer")
 }
 
-/// Moves a player's room, and brings the player there.
+/// Migrates the guest's room and reconnects the guest to the new owner.
 async fn follow(guest: &Guest, from: &DistributedRoomManager, to: &DistributedRoomManager) -> Guest {
     let room = from.player_room(&guest.id).expect("it is in a room");
     let token = room.player(&guest.id).and_then(|player| player.session_token()).expect("a session");
@@ -62,7 +62,7 @@ async fn follow(guest: &Guest, from: &DistributedRoomManager, to: &DistributedRo
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_repetition_gets_the_first_answer_also_after_a_move() {
+async fn retry_gets_the_cached_answer_after_migration() {
     let backend = backend();
     let (first, second) = (serving(&backend, "s1", false).await, serving(&backend, "s2", false).await);
     let mut ann = Guest::new("ann");
@@ -81,7 +81,7 @@ async fn a_repetition_gets_the_first_answer_also_after_a_move() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_and_its_repetition_wait_for_the_save() {
+async fn original_and_cached_answers_wait_for_the_save() {
     let (backend, flaky) = gated(&backend());
     let manager = serving(&backend, "s1", false).await;
     let mut ann = Guest::new("ann");
@@ -98,13 +98,13 @@ async fn an_answer_and_its_repetition_wait_for_the_save() {
 }
 
 #[tokio::test]
-async fn an_answer_whose_save_has_failed_is_not_given_to_a_repetition() {
+async fn answer_is_not_replayed_if_its_save_failed() {
     let manager = serving(&backend(), "s1", false).await;
     let mut ann = Guest::new("ann");
     ann.enter(&manager).await;
     ann.next_of("$state").await;
     ask(&manager, &ann, 1, "buy", &"x".repeat(1 << 20)).await;
-    // The whole state follows the failure.
+    // The room resends the full state after the failed save.
     ann.next_of("$state").await;
     ask(&manager, &ann, 1, "buy", "").await;
     assert_eq!(ann.next_of("$response").await["error"]["code"], "TIMEOUT");
@@ -120,7 +120,7 @@ async fn a_request_that_causes_a_panic_gets_a_final_error() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_room_that_moves_with_an_unanswered_request_sends_it_again() {
+async fn pending_request_is_resent_after_migration() {
     let backend = backend();
     let (slow, flaky) = gated(&backend);
     let (first, second) = (serving(&backend, "s1", false).await, serving(&backend, "s2", false).await);
@@ -136,7 +136,7 @@ async fn a_room_that_moves_with_an_unanswered_request_sends_it_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_leaves_only_after_the_save_of_its_room() {
+async fn outgoing_request_waits_for_the_save() {
     let backend = backend();
     let (slow, flaky) = gated(&backend);
     let shops = serving(&slow, "s1", false).await;
@@ -150,7 +150,7 @@ async fn a_request_leaves_only_after_the_save_of_its_room() {
     assert_eq!(ann.next_of("$response").await["data"], 1);
 }
 
-/// Reports to the bank that it was created.
+/// Sends a request to the bank from `on_create`.
 #[derive(Default, Serialize, Deserialize)]
 struct Founder {}
 
@@ -165,7 +165,7 @@ impl Room for Founder {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_of_on_create_waits_for_its_save_too() {
+async fn request_from_on_create_waits_for_the_save() {
     let backend = backend();
     let (slow, flaky) = gated(&backend);
     let (founders, banks) = (bare(&slow, "s1", |_| {}), serving(&backend, "s2", true).await);
@@ -179,7 +179,7 @@ async fn a_request_of_on_create_waits_for_its_save_too() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_test_player_repeats_its_request_across_a_crash() {
+async fn test_player_retries_its_request_after_a_crash() {
     let mut cluster = TestCluster::start::<Shop>("shop", 2).await;
     let mut ada = cluster.join("ada").await;
     assert_eq!(ada.request("buy", json!({ "id": "hat" })).await, Ok(json!(1)));
@@ -191,7 +191,7 @@ async fn a_test_player_repeats_its_request_across_a_crash() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_empty_room_stays_for_its_answer_and_a_disposed_one_still_delivers() {
+async fn requests_from_empty_or_disposed_rooms_complete() {
     let backend = backend();
     let (slow, flaky) = gated(&backend);
     let shops = serving(&backend, "s1", false).await;
@@ -214,7 +214,7 @@ async fn an_empty_room_stays_for_its_answer_and_a_disposed_one_still_delivers() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn concurrent_requests_of_a_program_are_handled_once_while_the_room_moves() {
+async fn manager_requests_run_once_during_migrations() {
     let backend = backend();
     let servers = [serving(&backend, "s1", true).await, serving(&backend, "s2", true).await];
     let (program, bank) = (serving(&backend, "s3", false).await, RoomId::new("bank").expect("an id"));
@@ -226,7 +226,7 @@ async fn concurrent_requests_of_a_program_are_handled_once_while_the_room_moves(
     let keep_moving = async {
         loop {
             for (from, to) in [(&servers[0], &servers[1]), (&servers[1], &servers[0])] {
-                // It may be on the other server.
+                // This fails if the bank is on the other server.
                 moves += usize::from(from.migrate_room(&bank, &to.options().server_id).await.is_ok());
                 sleep(Duration::from_millis(3)).await;
             }
@@ -243,7 +243,7 @@ async fn concurrent_requests_of_a_program_are_handled_once_while_the_room_moves(
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_failure_says_whether_the_request_was_handled() {
+async fn request_errors_distinguish_handled_from_unhandled() {
     let (backend, flaky) = gated(&backend());
     let manager = serving(&backend, "s1", true).await;
     manager.define_single("old", RoomConfig::new(), RelayRoom::default).expect("a valid name");
@@ -270,7 +270,7 @@ async fn each_failure_says_whether_the_request_was_handled() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn players_and_messages_do_not_reach_the_hook_for_rooms() {
+async fn remote_requests_cannot_be_forged() {
     let manager = serving(&backend(), "s1", true).await;
     let (mut eve, bank) = (Guest::new("eve"), RoomId::new("bank").expect("an id"));
     joined(eve.join_room(&manager, &bank, None).await);
@@ -283,7 +283,7 @@ async fn players_and_messages_do_not_reach_the_hook_for_rooms() {
 }
 
 #[test]
-fn a_test_room_answers_and_its_own_requests_survive_a_restart_and_time_out() {
+fn test_room_simulates_requests_and_timeouts() {
     let mut shop = TestRoom::<Shop>::new();
     let ada = shop.join("ada");
     assert_eq!(shop.request(&ada, Order::Buy { id: "hat".into() }), Ok(json!(1)));
@@ -304,7 +304,7 @@ fn a_test_room_answers_and_its_own_requests_survive_a_restart_and_time_out() {
 }
 
 #[test]
-fn a_room_with_too_many_unanswered_requests_is_told_at_once() {
+fn request_above_the_pending_limit_fails_at_once() {
     let mut shop = TestRoom::<Shop>::new();
     let ada = shop.join("ada");
     for _ in 0..256 {

@@ -1,4 +1,4 @@
-//! Servers that stop, start again, or lose their place.
+//! Servers that stop, restart or lose their registration.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -24,7 +24,7 @@ async fn state_of(manager: &DistributedRoomManager, guest: &mut Guest) -> Value 
 }
 
 #[tokio::test]
-async fn a_server_that_starts_again_goes_on_with_its_rooms() {
+async fn restarted_server_restores_its_rooms() {
     let lab = Lab::new().await;
     let handle = lab.handle();
     let script = Script::saving();
@@ -47,7 +47,7 @@ async fn a_server_that_starts_again_goes_on_with_its_rooms() {
 }
 
 #[tokio::test]
-async fn a_player_that_the_snapshot_does_not_know_comes_in_anew_on_its_seat() {
+async fn player_missing_from_snapshot_rejoins_its_seat() {
     let lab = Lab::new().await;
     let (backend, handle) = (lab.backend(), lab.handle());
     let script = Script::saving();
@@ -67,7 +67,7 @@ async fn a_player_that_the_snapshot_does_not_know_comes_in_anew_on_its_seat() {
 }
 
 #[tokio::test]
-async fn a_player_that_had_joined_again_after_the_snapshot_has_its_new_seat() {
+async fn seat_taken_after_snapshot_replaces_the_old_one() {
     let lab = Lab::new().await;
     let (backend, handle) = (lab.backend(), lab.handle());
     let script = Script::saving();
@@ -88,7 +88,7 @@ async fn a_player_that_had_joined_again_after_the_snapshot_has_its_new_seat() {
 }
 
 #[tokio::test]
-async fn a_room_that_never_was_saved_is_disposed_of() {
+async fn unsaved_room_is_disposed_after_a_crash() {
     let lab = Lab::new().await;
     let (backend, handle) = (lab.backend(), lab.handle());
     let script = Script::default();
@@ -102,7 +102,7 @@ async fn a_room_that_never_was_saved_is_disposed_of() {
 }
 
 #[tokio::test]
-async fn a_room_that_cannot_be_restored_is_kept_until_a_server_can() {
+async fn room_is_parked_until_a_server_can_restore_it() {
     let lab = Lab::new().await;
     let (backend, handle) = (lab.backend(), lab.handle());
     let script = Script::saving();
@@ -133,7 +133,7 @@ async fn a_room_that_cannot_be_restored_is_kept_until_a_server_can() {
 }
 
 #[tokio::test]
-async fn a_graceful_stop_parks_rooms_and_a_join_by_id_brings_them_back() {
+async fn stop_parks_rooms_and_join_by_id_restores_them() {
     let backend = backend();
     let script = Script::saving();
     let first = serving(&backend, "s1", graceful(), &script).await;
@@ -160,7 +160,7 @@ async fn a_graceful_stop_parks_rooms_and_a_join_by_id_brings_them_back() {
 }
 
 #[tokio::test]
-async fn a_server_that_stops_while_it_restores_a_room_leaves_the_saved_state_as_it_is() {
+async fn stop_during_restore_keeps_the_snapshot() {
     let (backend, script) = (backend(), Script::saving());
     let first = serving(&backend, "s1", graceful(), &script).await;
     let ann = Guest::new("ann");
@@ -186,7 +186,7 @@ async fn a_server_that_stops_while_it_restores_a_room_leaves_the_saved_state_as_
 }
 
 #[tokio::test]
-async fn a_parked_room_comes_back_for_a_session_and_by_call() {
+async fn parked_room_is_restored_by_reconnect_or_api_call() {
     let backend = backend();
     let script = Script::saving();
     let first = serving(&backend, "s1", graceful(), &script).await;
@@ -207,7 +207,7 @@ async fn a_parked_room_comes_back_for_a_session_and_by_call() {
 }
 
 #[tokio::test]
-async fn while_a_server_drains_nobody_joins() {
+async fn draining_server_rejects_joins() {
     let backend = backend();
     let (script, gate) = Script::gated();
     gate.add_permits(1);
@@ -226,7 +226,7 @@ async fn while_a_server_drains_nobody_joins() {
         gate.add_permits(1);
     });
     stopped.expect("connected");
-    // It had no state to save.
+    // The room had no state to save, so it was disposed of.
     assert_eq!(script.count("dispose"), 1);
     assert_eq!(manager.query_distributed_rooms(&RoomQuery::default()).await.expect("connected"), []);
 }
@@ -246,7 +246,7 @@ async fn an_abrupt_stop_disposes_of_everything() {
 }
 
 #[tokio::test]
-async fn a_server_that_lost_its_place_stops_its_rooms_and_registers_again() {
+async fn unregistered_server_stops_rooms_and_reregisters() {
     let backend = backend();
     let script = Script::default();
     let manager = bare(&backend, "s1", |options| options.heartbeat_interval = Duration::from_millis(20));

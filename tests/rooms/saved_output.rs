@@ -1,4 +1,4 @@
-//! Nothing that a hook lets out after `ctx.save()` leaves its room while a crash could undo the hook.
+//! If a hook calls `ctx.save()`, its output is held back until a crash can no longer undo the hook.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -20,7 +20,7 @@ use crate::fixtures::{
 #[derive(Debug, Clone, Copy)]
 struct Payer(&'static str, bool);
 
-/// What has reached the outside, except players.
+/// Records the side effects seen outside the room, other than messages to players.
 #[derive(Default, Clone)]
 struct Ledger(Arc<Mutex<Vec<&'static str>>>);
 
@@ -174,7 +174,7 @@ async fn the_output_of_a_restored_room_waits_for_its_save() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_output_of_a_room_that_ends_waits_until_the_registry_has_removed_it() {
+async fn final_output_waits_until_the_room_is_unregistered() {
     for payer in
         [Payer("on_input", true), Payer("on_input", false), Payer("on_leave", false), Payer("on_dispose", false)]
     {
@@ -195,7 +195,7 @@ async fn the_output_of_a_room_that_ends_waits_until_the_registry_has_removed_it(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_prize_is_paid_once_if_its_room_is_taken_over_before_it_has_ended() {
+async fn takeover_during_disposal_duplicates_no_output() {
     for is_saved in [false, true] {
         let (lab, payer) = (Lab::new().await, Payer("on_input", true));
         let Server { manager: first, flaky, ledger } = Server::start(lab.handle(), "s1", payer).await;
@@ -219,7 +219,7 @@ async fn a_prize_is_paid_once_if_its_room_is_taken_over_before_it_has_ended() {
         }
         gate.add_permits(1);
         assert_eq!(output(&ledger, &mut ann).await, [""; 0]);
-        // Only a request is saved with the room.
+        // Requests are the only output stored in the snapshot.
         assert_eq!(output(&second_ledger, &mut ann).await, ["request"][..usize::from(is_saved)]);
     }
 }

@@ -1,4 +1,4 @@
-//! Connections that end, and players that come back.
+//! Disconnects and reconnects.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ fn graceful(grace: Duration) -> RoomConfig {
 const LONG: Duration = Duration::from_mins(10);
 
 #[tokio::test]
-async fn without_a_grace_period_a_lost_connection_is_a_leave() {
+async fn disconnect_without_grace_period_removes_player() {
     let backend = backend();
     let script = Script::default();
     let manager = serving(&backend, "s1", seats(4), &script).await;
@@ -31,7 +31,7 @@ async fn without_a_grace_period_a_lost_connection_is_a_leave() {
 }
 
 #[tokio::test]
-async fn a_closed_connection_is_seen_without_word_of_it() {
+async fn room_detects_a_closed_connection_by_itself() {
     let backend = backend();
     let script = Script::default();
     let manager = serving(&backend, "s1", seats(4), &script).await;
@@ -43,7 +43,7 @@ async fn a_closed_connection_is_seen_without_word_of_it() {
 }
 
 #[tokio::test]
-async fn a_player_that_comes_back_keeps_its_id_its_data_and_its_seat() {
+async fn reconnect_keeps_player_id_data_and_seat() {
     let backend = backend();
     let script = Script::default();
     let manager = serving(&backend, "s1", graceful(LONG), &script).await;
@@ -71,7 +71,7 @@ async fn a_player_that_comes_back_keeps_its_id_its_data_and_its_seat() {
 }
 
 #[tokio::test]
-async fn grace_time_outs_leave_the_count_right() {
+async fn grace_period_expiry_frees_the_seat() {
     let backend = backend();
     let script = Script::default();
     let manager = serving(&backend, "s1", graceful(Duration::from_millis(30)), &script).await;
@@ -93,7 +93,7 @@ async fn grace_time_outs_leave_the_count_right() {
 }
 
 #[tokio::test]
-async fn the_last_connection_has_the_seat() {
+async fn newest_connection_takes_over_the_seat() {
     let backend = backend();
     let script = Script::default();
     let manager = serving(&backend, "s1", graceful(LONG), &script).await;
@@ -102,7 +102,7 @@ async fn the_last_connection_has_the_seat() {
     let mut second = first.again();
     joined(second.reconnect(&manager, &session.session_token).await);
     assert!(first.connection.is_closed());
-    // The older connection's end says nothing about the player.
+    // Closing the replaced connection must not disconnect the player.
     first.drop_connection(&manager);
     say(&manager, &second, "say", json!(1)).await;
     assert_eq!(second.next_of("said").await, 1);
@@ -110,7 +110,7 @@ async fn the_last_connection_has_the_seat() {
 }
 
 #[tokio::test]
-async fn a_connection_that_has_ended_takes_no_seat_from_one_that_lives() {
+async fn closed_connection_cannot_take_over_a_seat() {
     let backend = backend();
     let (script, gate) = Script::gated();
     gate.add_permits(1);
@@ -120,7 +120,7 @@ async fn a_connection_that_has_ended_takes_no_seat_from_one_that_lives() {
     say(&manager, &ann, "wait", Value::Null).await;
     let gone = ann.again();
     let (refused, ()) = tokio::join!(gone.reconnect(&manager, &session.session_token), async {
-        // By now its wish waits in the room's mailbox: the hook holds it up.
+        // The reconnect request is now in the mailbox, behind the blocked hook.
         tokio::task::yield_now().await;
         gone.connection.close();
         gate.add_permits(1);
@@ -132,7 +132,7 @@ async fn a_connection_that_has_ended_takes_no_seat_from_one_that_lives() {
 }
 
 #[tokio::test]
-async fn a_token_of_another_making_is_not_found() {
+async fn forged_session_token_returns_not_found() {
     let backend = backend();
     let manager = serving(&backend, "s1", graceful(LONG), &Script::default()).await;
     let ann = Guest::new("ann");
@@ -148,7 +148,7 @@ async fn a_token_of_another_making_is_not_found() {
 }
 
 #[tokio::test]
-async fn a_server_without_the_room_redirects_with_the_token() {
+async fn reconnect_on_another_server_is_redirected() {
     let backend = backend();
     let owner = serving(&backend, "s1", graceful(LONG), &Script::default()).await;
     let other = serving(&backend, "s2", graceful(LONG), &Script::default()).await;

@@ -1,4 +1,4 @@
-//! What is kept of a room, and when.
+//! Contents and timing of room snapshots.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::fixtures::{
 };
 
 #[tokio::test]
-async fn a_save_goes_on_when_the_backend_has_it() {
+async fn save_returns_after_the_snapshot_is_stored() {
     let backend = backend();
     let manager = serving(&backend, "s1", seats(4), &Script::saving()).await;
     let mut ann = Guest::new("ann");
@@ -43,7 +43,7 @@ async fn a_room_without_state_has_nothing_to_save() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn periodic_snapshots_are_written_only_when_something_has_changed() {
+async fn periodic_snapshots_skip_unchanged_state() {
     let backend = backend();
     let script = Script::saving();
     let manager = bare(&backend, "s1", |options| options.snapshot_interval = Duration::from_secs(30));
@@ -73,7 +73,7 @@ async fn periodic_snapshots_are_written_only_when_something_has_changed() {
 }
 
 #[tokio::test]
-async fn a_save_under_an_older_ownership_is_refused_and_ends_the_room() {
+async fn fenced_save_is_rejected_and_ends_the_room() {
     let backend = backend();
     let script = Script::saving();
     let manager = bare(&backend, "s1", |options| options.enable_failover = false);
@@ -96,7 +96,7 @@ async fn a_save_under_an_older_ownership_is_refused_and_ends_the_room() {
 }
 
 #[tokio::test]
-async fn a_snapshot_goes_with_its_room() {
+async fn snapshot_is_deleted_with_its_room() {
     let backend = backend();
     let manager = serving(&backend, "s1", seats(4), &Script::saving()).await;
     let ann = Guest::new("ann");

@@ -1,4 +1,4 @@
-//! Rooms that go on from their standby's copy. Two servers share the memory backend, and are partners over loopback.
+//! Failover from a standby's copy. Two servers share the memory backend and are partners over loopback.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -24,7 +24,7 @@ use crate::fixtures::flaky::Flaky;
 /// A score at which the room cannot be restored.
 const CURSED: u64 = 13;
 
-/// Is saved only when it starts, after a join and on request.
+/// A room that is saved only at creation, after a join and on request.
 #[derive(Default, Serialize, Deserialize)]
 struct Board<const COPY_RATE: u32> {
     score: u64,
@@ -65,7 +65,7 @@ impl Server {
         let identity = Identity::new(NodeId(rand::random()), server_id.clone(), None);
         let endpoint = Endpoint::bind(([127, 0, 0, 1], 0).into(), identity, &security).expect("a free port");
         let metadata = Attribute::publish(&endpoint.local_addr().expect("bound").to_string(), None, &Metadata::EMPTY);
-        // The types' own interval replaces this one.
+        // Each room type overrides this interval.
         let snapshot_interval = Duration::from_millis(1);
         let options = ManagerOptions { server_id, metadata, snapshot_interval, ..ManagerOptions::default() };
         let backend = Arc::new(Flaky::new(Arc::clone(backend) as _));
@@ -106,7 +106,7 @@ impl Pair {
         self.owner.manager.join(request).await.expect("a seat");
     }
 
-    /// A room with the score 1 whose snapshot after the join is written, so that no other follows by itself.
+    /// Creates a room with score 1 and waits for the post-join snapshot, which is the last automatic one.
     async fn settled(&self, room_type: &str) -> RoomId {
         let room = self.create(room_type).await;
         self.join(&room, room.as_str()).await;
@@ -132,7 +132,7 @@ impl Pair {
         until(async || self.copied(room) == Some(score)).await;
     }
 
-    /// The owner does nothing more, and its registration ends.
+    /// Simulates a crash: cuts the owner off and ends its registration.
     async fn kill_owner(&self) {
         self.owner.partners.close();
         self.owner.backend.unavailable.store(true, Ordering::SeqCst);
@@ -140,7 +140,7 @@ impl Pair {
         self.backend.register_server(restarted).await.expect("a registration");
     }
 
-    /// The room as it runs on the standby's server.
+    /// Waits until the standby runs the room, and returns a fresh snapshot.
     async fn taken_over(&self, room: &RoomId) -> RoomSnapshot {
         until(async || self.standby.manager.save_snapshot(room).await.is_ok()).await;
         self.stored(room).await.expect("a snapshot")
@@ -160,7 +160,7 @@ async fn until(mut holds: impl AsyncFnMut() -> bool) {
 }
 
 #[tokio::test]
-async fn a_new_room_goes_on_with_its_state_and_its_players() {
+async fn new_room_fails_over_with_state_and_players() {
     let pair = Pair::start().await;
     let room = pair.create("copied").await;
     assert!(pair.stored(&room).await.is_some(), "the registry keeps an orphan only with a snapshot");
@@ -173,7 +173,7 @@ async fn a_new_room_goes_on_with_its_state_and_its_players() {
 }
 
 #[tokio::test]
-async fn a_type_without_copies_goes_back_to_its_snapshot() {
+async fn room_without_copies_rolls_back_to_its_snapshot() {
     let pair = Pair::start().await;
     let (uncopied, copied) = tokio::join!(pair.settled("uncopied"), pair.settled("copied"));
     pair.tell(&uncopied, "set", 7).await;
@@ -184,7 +184,7 @@ async fn a_type_without_copies_goes_back_to_its_snapshot() {
 }
 
 #[tokio::test]
-async fn a_requested_save_beats_an_older_copy_even_if_the_registry_had_that_state_already() {
+async fn save_of_unchanged_state_supersedes_older_copy() {
     let pair = Pair::start().await;
     let room = pair.settled("copied").await;
     let version = pair.stored(&room).await.expect("a snapshot").version;
@@ -198,7 +198,7 @@ async fn a_requested_save_beats_an_older_copy_even_if_the_registry_had_that_stat
 }
 
 #[tokio::test]
-async fn nothing_is_copied_while_a_requested_save_holds_the_output_back() {
+async fn copying_pauses_during_an_explicit_save() {
     let pair = Pair::start().await;
     let (room, other) = tokio::join!(pair.settled("copied"), pair.settled("copied"));
     pair.set_and_copy(&room, 2).await;
@@ -213,7 +213,7 @@ async fn nothing_is_copied_while_a_requested_save_holds_the_output_back() {
 }
 
 #[tokio::test]
-async fn what_a_panic_has_rolled_back_does_not_return_from_a_copy_that_was_not_withdrawn() {
+async fn copy_from_before_a_panic_is_not_restored() {
     let pair = Pair::start().await;
     let room = pair.settled("copied").await;
     pair.set_and_copy(&room, 7).await;
@@ -227,7 +227,7 @@ async fn what_a_panic_has_rolled_back_does_not_return_from_a_copy_that_was_not_w
 }
 
 #[tokio::test]
-async fn a_room_whose_copy_cannot_be_restored_goes_on_from_its_snapshot_on_the_same_server() {
+async fn unrestorable_copy_falls_back_to_the_snapshot() {
     let pair = Pair::start().await;
     let room = pair.settled("copied").await;
     pair.set_and_copy(&room, CURSED).await;
@@ -238,7 +238,7 @@ async fn a_room_whose_copy_cannot_be_restored_goes_on_from_its_snapshot_on_the_s
 }
 
 #[tokio::test]
-async fn the_copy_of_a_room_that_ends_is_deleted() {
+async fn copy_is_deleted_when_its_room_ends() {
     let pair = Pair::start().await;
     let room = pair.settled("copied").await;
     pair.set_and_copy(&room, 7).await;

@@ -1,4 +1,4 @@
-//! Rooms with a fixed step apply numbered inputs once, also across the loss of their server.
+//! Fixed-step rooms apply each numbered input once, even across a failover.
 
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ impl Room for Typist {
 }
 
 #[test]
-fn waiting_inputs_and_the_tick_are_saved_and_a_wrong_input_fails_alone() {
+fn input_queue_survives_restart_and_invalid_input() {
     let mut room = TestRoom::<Typist>::new().strict();
     let ada = room.join("ada");
     for input in [json!("a"), json!(7), json!("b")] {
@@ -73,7 +73,7 @@ fn waiting_inputs_and_the_tick_are_saved_and_a_wrong_input_fails_alone() {
 }
 
 #[test]
-fn only_after_a_restore_a_second_of_inputs_is_applied_at_once() {
+fn input_catch_up_is_faster_after_a_restore() {
     let applied_in_a_tick = |is_restored| {
         let mut room = TestRoom::<Typist>::new().strict();
         let ada = room.join("ada");
@@ -88,7 +88,7 @@ fn only_after_a_restore_a_second_of_inputs_is_applied_at_once() {
         room.advance(TICK);
         room.text.matches('b').count()
     };
-    // A quarter of a second beyond this tick; all but the buffer.
+    // Normally a tick catches up by at most 250 ms of inputs. After a restore it applies all but the input buffer.
     assert_eq!([false, true].map(applied_in_a_tick), [6, 18]);
 }
 
@@ -107,7 +107,7 @@ fn steps_without_ticks_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_a_crash_a_client_may_repeat_everything_and_only_what_was_lost_is_applied() {
+async fn inputs_resent_after_a_crash_are_deduplicated() {
     let mut cluster = TestCluster::start::<Typist>("typist", 3).await;
     let mut ada = cluster.join("ada").await;
     for (number, letter) in (1..).zip("abc".chars()) {
@@ -125,7 +125,7 @@ async fn after_a_crash_a_client_may_repeat_everything_and_only_what_was_lost_is_
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_input_that_panics_is_applied_neither_from_the_snapshot_nor_when_it_is_repeated() {
+async fn panicking_input_is_never_reapplied() {
     let cluster = TestCluster::start::<Typist>("typist", 1).await;
     let mut ada = cluster.join("ada").await;
     for (number, letter) in (1..).zip(".a!".chars()) {

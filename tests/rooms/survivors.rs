@@ -1,4 +1,4 @@
-//! What the other servers do, and leave, when one is slow or lost.
+//! Takeover decisions when a server is slow or dead.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::fixtures::{
     probe::{Probe, Script},
 };
 
-/// A server that sends heartbeats only when it is told to.
+/// Starts a server that sends heartbeats only when the test calls `beat`.
 async fn server(lab: &Lab, name: &str, capacity: u32, script: &Script) -> DistributedRoomManager {
     let manager = bare(&lab.handle(), name, |options| {
         options.heartbeat_interval = Duration::from_hours(1);
@@ -35,7 +35,7 @@ fn keeping() -> RoomConfig {
     RoomConfig { reconnect_grace: Duration::from_hours(1), ..seats(1) }
 }
 
-/// A player in a room of this server whose state is kept.
+/// Joins a room on `manager` and saves its state.
 async fn kept(manager: &DistributedRoomManager, name: &str) -> Guest {
     let mut guest = Guest::new(name);
     guest.enter(manager).await;
@@ -46,12 +46,12 @@ async fn kept(manager: &DistributedRoomManager, name: &str) -> Guest {
 }
 
 #[tokio::test]
-async fn one_missed_ping_delists_no_room() {
+async fn missed_heartbeats_within_lease_cause_no_takeover() {
     let lab = Lab::new().await;
     let (slow, other) =
         (server(&lab, "s1", 10, &Script::saving()).await, server(&lab, "s2", 10, &Script::saving()).await);
     let _ann = kept(&slow, "ann").await;
-    // Five seconds apart by default: two pings in a row do not come.
+    // Heartbeats are 5 s apart by default, so each round misses two.
     for _ in 0..3 {
         lab.pass(14);
         beat(&slow).await;
@@ -64,7 +64,7 @@ async fn one_missed_ping_delists_no_room() {
 }
 
 #[tokio::test]
-async fn where_survivors_are_full_a_room_has_no_server_until_there_is_capacity() {
+async fn orphaned_room_waits_for_free_capacity() {
     let lab = Lab::new().await;
     let script = Script::saving();
     let (dying, full) = (server(&lab, "s1", 10, &script).await, server(&lab, "s2", 1, &script).await);
@@ -89,11 +89,11 @@ async fn where_survivors_are_full_a_room_has_no_server_until_there_is_capacity()
 }
 
 #[tokio::test(start_paused = true)]
-async fn rooms_of_a_dead_server_do_not_wait_for_each_other() {
+async fn takeover_does_not_pause_between_batches() {
     let lab = Lab::new().await;
     let script = Script::saving();
     let (dying, other) = (server(&lab, "s1", 2_000, &script).await, server(&lab, "s2", 2_000, &script).await);
-    // One claim takes 500.
+    // Rooms are claimed in batches of 500.
     let mut players = Vec::new();
     for number in 0..1_200 {
         players.push(kept(&dying, &format!("player-{number}")).await);
@@ -108,7 +108,7 @@ async fn rooms_of_a_dead_server_do_not_wait_for_each_other() {
 }
 
 #[tokio::test]
-async fn a_player_that_was_sent_to_a_dead_server_in_vain_gets_its_seat_when_the_room_is_taken_over() {
+async fn reconnect_avoiding_dead_owner_waits_for_takeover() {
     let lab = Lab::new().await;
     let script = Script::saving();
     let (dying, other) = (server(&lab, "s1", 10, &script).await, server(&lab, "s2", 10, &script).await);
@@ -135,7 +135,7 @@ async fn a_player_that_was_sent_to_a_dead_server_in_vain_gets_its_seat_when_the_
 }
 
 #[tokio::test]
-async fn rooms_of_two_types_made_of_one_kind_are_each_restored_as_their_own() {
+async fn rooms_are_restored_by_their_own_type_factory() {
     let lab = Lab::new().await;
     let (ranked, casual) = (Script::saving(), Script::saving());
     let serve = async |name: &str| {

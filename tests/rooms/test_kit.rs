@@ -1,4 +1,4 @@
-//! What a game's author can test of a cluster: servers that die, are cut off, and are updated while people play.
+//! `TestCluster` simulates crashes, partitions and updates for game authors.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ impl Room for First {
     }
 }
 
-/// The next version, with one more field. It can be taken back.
+/// The next version, with one more field. Version 1 can still read its snapshots.
 #[derive(Default, Serialize, Deserialize)]
 struct Second {
     score: u32,
@@ -56,7 +56,7 @@ async fn a_room_outlives_its_server() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_goes_out_and_is_taken_back_while_people_play() {
+async fn state_survives_a_rolling_update_and_rollback() {
     let mut cluster = TestCluster::start::<First>("arena", 3).await;
     let mut ada = cluster.join("ada").await;
     ada.say("score", 3).await;
@@ -73,14 +73,14 @@ async fn a_release_goes_out_and_is_taken_back_while_people_play() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_that_is_cut_off_gives_its_rooms_up_and_takes_new_ones_later() {
+async fn partitioned_server_loses_rooms_and_later_rejoins() {
     let mut cluster = TestCluster::start::<First>("arena", 2).await;
     let mut ada = cluster.join("ada").await;
     ada.say("score", 3).await;
     ada.sees(|state| state["score"] == 3).await;
     let first = ada.server();
     cluster.cut(first, Duration::from_secs(5)).await;
-    // What is said to it before its lease ends is lost with it.
+    // Wait for the lease to expire: messages sent to the isolated server before then are lost.
     tokio::time::sleep(Duration::from_secs(3)).await;
     ada.say("score", 4).await;
     ada.sees(|state| state["score"] == 7).await;
@@ -93,7 +93,7 @@ async fn a_server_that_is_cut_off_gives_its_rooms_up_and_takes_new_ones_later() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_that_stands_still_keeps_its_rooms_only_if_it_wakes_in_time() {
+async fn server_keeps_rooms_only_through_a_short_pause() {
     let mut cluster = TestCluster::start::<First>("arena", 2).await;
     let mut ada = cluster.join("ada").await;
     ada.say("score", 3).await;
@@ -110,7 +110,7 @@ async fn a_server_that_stands_still_keeps_its_rooms_only_if_it_wakes_in_time() {
     }
 }
 
-/// Remembers how long its longest tick was.
+/// Records the largest `dt` of any tick.
 #[derive(Default, Serialize, Deserialize)]
 struct Race {
     ticks: u32,
@@ -128,7 +128,7 @@ impl Room for Race {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_time_in_which_a_room_stands_still_does_not_count() {
+async fn tick_delta_excludes_a_server_pause() {
     let mut cluster = TestCluster::start::<Race>("race", 1).await;
     let mut ada = cluster.join("ada").await;
     ada.sees(|state| state["ticks"].as_u64() > Some(2)).await;
@@ -139,7 +139,7 @@ async fn the_time_in_which_a_room_stands_still_does_not_count() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_player_who_only_listens_follows_its_room_from_a_living_server() {
+async fn idle_player_follows_its_room_off_a_paused_server() {
     let mut cluster = TestCluster::start::<Race>("race", 2).await;
     let mut ada = cluster.join("ada").await;
     ada.sees(|state| state["ticks"].as_u64() > Some(10)).await;

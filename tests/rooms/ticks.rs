@@ -1,4 +1,4 @@
-//! Ticks and input share a room's time.
+//! Fair scheduling between ticks and input.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::fixtures::cluster::{Guest, backend, bare, say};
 
-/// Has 30 ticks a second, and takes this long for a tick and for a message.
+/// A 30 Hz room whose ticks and messages take a configurable time.
 #[derive(Clone)]
 struct Busy {
     tick: Duration,
@@ -53,7 +53,7 @@ async fn busy(tick_ms: u64, message_ms: u64) -> (DistributedRoomManager, Guest) 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_room_whose_ticks_are_late_handles_all_that_has_arrived_before_the_next() {
+async fn slow_ticks_do_not_starve_input() {
     let (manager, mut ann) = busy(50, 0).await;
     sleep(Duration::from_secs(1)).await;
     let start = Instant::now();

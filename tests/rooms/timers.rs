@@ -50,7 +50,7 @@ impl Room for Kitchen {
 }
 
 #[test]
-fn timers_fire_in_order_unless_they_are_replaced_or_cancelled() {
+fn timers_fire_in_order_unless_replaced_or_cancelled() {
     let mut room = TestRoom::<Kitchen>::new().strict();
     let ada = room.join("ada");
     for input in [
@@ -103,7 +103,7 @@ fn ticks_do_not_delay_a_timer() {
 }
 
 #[test]
-fn a_timer_beyond_the_limit_is_reported_and_not_set() {
+fn oversized_timer_is_rejected_with_a_warning() {
     let mut room = TestRoom::<Kitchen>::new();
     let (ada, name) = (room.join("ada"), "x".repeat(100_000));
     room.say(&ada, Input::After(name.clone(), 1));
@@ -112,7 +112,7 @@ fn a_timer_beyond_the_limit_is_reported_and_not_set() {
 }
 
 #[test]
-fn a_release_without_timers_refuses_a_state_that_has_some() {
+fn state_with_timers_is_unreadable_by_old_releases() {
     let mut room = TestRoom::<Kitchen>::new().strict();
     let ada = room.join("ada");
     room.say(&ada, Input::After("egg".into(), 1));
@@ -122,7 +122,7 @@ fn a_release_without_timers_refuses_a_state_that_has_some() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_timer_keeps_its_time_through_a_move_and_a_crash() {
+async fn timer_deadline_survives_migration_and_crash() {
     let mut cluster = TestCluster::start::<Kitchen>("kitchen", 3).await;
     let (mut ada, began) = (cluster.join("ada").await, Instant::now());
     ada.request("after", ("egg", 30)).await.unwrap();
@@ -134,7 +134,7 @@ async fn a_timer_keeps_its_time_through_a_move_and_a_crash() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn overdue_timers_fire_in_order_before_any_input_and_a_repeating_one_only_once() {
+async fn overdue_timers_fire_once_in_order_before_input() {
     let mut cluster = TestCluster::start::<Kitchen>("kitchen", 1).await;
     let mut ada = cluster.join("ada").await;
     for (kind, name, seconds) in [("after", "egg", 300), ("every", "stir", 70), ("at", "noon", 200)] {
@@ -148,7 +148,7 @@ async fn overdue_timers_fire_in_order_before_any_input_and_a_repeating_one_only_
 }
 
 #[tokio::test(start_paused = true)]
-async fn timers_wait_while_a_server_lacks_them() {
+async fn timers_wait_until_all_servers_support_them() {
     let cluster = TestCluster::start::<Kitchen>("kitchen", 1).await;
     let (mut ada, manager) = (cluster.join("ada").await, cluster.manager(0));
     let (server_id, adapter) = (ServerId::new("older").unwrap(), manager.adapter());
@@ -166,7 +166,7 @@ async fn timers_wait_while_a_server_lacks_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn players_are_told_the_time_of_shown_timers_only() {
+async fn players_receive_only_shown_timers() {
     use crate::fixtures::cluster::{Guest, joined, say};
 
     async fn timers(guest: &mut Guest) -> Value {
@@ -184,7 +184,7 @@ async fn players_are_told_the_time_of_shown_timers_only() {
     assert_eq!(timers(&mut ada).await, json!({}));
     sleep(SECOND).await;
     let due = Instant::now() + SECOND * 10;
-    // They are told with the next patch.
+    // Timers are sent with the next patch, so compute the time left on arrival.
     let left = || json!({ "egg": due.duration_since(Instant::now()).as_millis() });
     say(&manager, &ada, "after", json!(["egg", 10])).await;
     assert_eq!(timers(&mut ada).await, left());

@@ -1,4 +1,4 @@
-//! Rooms whose state and messages have types.
+//! Rooms with typed state and messages.
 
 use std::{
     collections::BTreeMap,
@@ -21,16 +21,15 @@ use crate::fixtures::{
 
 #[derive(Deserialize)]
 enum Order {
-    /// Counts only once it is saved.
+    /// Buys an item. The confirmation waits for the save.
     Buy(String),
     Wave,
-    /// Asks somebody else for the price.
+    /// Looks up the price asynchronously.
     Ask,
     /// Ends the shop.
     Close,
 }
 
-/// Sells things.
 #[derive(Default, Serialize, Deserialize)]
 struct Shop {
     sold: BTreeMap<String, PlayerId>,
@@ -39,7 +38,7 @@ struct Shop {
     till: Vec<u32>,
 }
 
-/// What the shop looks up elsewhere.
+/// A mock price service.
 struct Prices(Mutex<Option<oneshot::Receiver<u32>>>);
 
 impl Room for Shop {
@@ -103,7 +102,7 @@ async fn state(guest: &mut Guest) -> (Value, bool) {
 }
 
 #[tokio::test]
-async fn players_see_the_whole_state_and_then_what_changes() {
+async fn players_get_the_full_state_and_then_patches() {
     let backend = backend();
     let manager = serving(&backend, "s1").await;
     let (mut ann, mut ben) = (Guest::new("ann"), Guest::new("ben"));
@@ -125,7 +124,7 @@ async fn players_see_the_whole_state_and_then_what_changes() {
 }
 
 #[tokio::test]
-async fn both_states_are_announced_to_exactly_those_who_get_both() {
+async fn both_marker_is_sent_only_if_both_views_change() {
     let manager = serving(&backend(), "s1").await;
     let (mut ann, mut ben) = (Guest::new("ann"), Guest::new("ben"));
     let next = async |guest: &mut Guest, count| {
@@ -147,7 +146,7 @@ async fn both_states_are_announced_to_exactly_those_who_get_both() {
 }
 
 #[tokio::test]
-async fn nothing_leaves_a_room_before_that_is_saved_which_it_vouches_for() {
+async fn output_is_held_until_the_save_completes() {
     let flaky = Arc::new(Flaky::new(backend()));
     let gate = flaky.save_gate.get_or_init(|| Semaphore::new(0));
     let backend = Arc::clone(&flaky) as Arc<dyn DistributedAdapter>;
@@ -162,7 +161,7 @@ async fn nothing_leaves_a_room_before_that_is_saved_which_it_vouches_for() {
     say(&manager, &ben, "wave", Value::Null).await;
     say(&manager, &ann, "buy", json!("shield")).await;
     eventually("the save begins", async || flaky.saving.load(Ordering::SeqCst) == 1).await;
-    // The room has gone on: it answers whoever asks it now.
+    // The room still handles joins while the save is pending.
     let cyd = Guest::new("cyd");
     cyd.enter(&manager).await;
     assert_eq!((ann.waiting(), sold().await), (0, None), "but nobody hears of it");
@@ -177,7 +176,7 @@ async fn nothing_leaves_a_room_before_that_is_saved_which_it_vouches_for() {
 }
 
 #[tokio::test]
-async fn what_a_lost_room_had_not_saved_is_never_heard() {
+async fn held_output_is_dropped_if_ownership_is_lost() {
     let root = backend();
     let flaky = Arc::new(Flaky::new(Arc::clone(&root)));
     flaky.save_gate.get_or_init(|| Semaphore::new(0));
@@ -200,7 +199,7 @@ async fn what_a_lost_room_had_not_saved_is_never_heard() {
 }
 
 #[tokio::test]
-async fn a_room_goes_on_while_it_waits_for_somebody_else() {
+async fn room_handles_input_during_async_work() {
     let backend = backend();
     let manager = serving(&backend, "s1").await;
     let (answer, asked) = oneshot::channel();
@@ -215,7 +214,7 @@ async fn a_room_goes_on_while_it_waits_for_somebody_else() {
 }
 
 #[tokio::test]
-async fn a_room_whose_work_takes_long_goes_on_and_moves_afterwards() {
+async fn migration_waits_for_pending_async_work() {
     let backend = backend();
     let (manager, other) = (serving(&backend, "s1").await, serving(&backend, "s2").await);
     let (answer, asked) = oneshot::channel();
@@ -225,7 +224,7 @@ async fn a_room_whose_work_takes_long_goes_on_and_moves_afterwards() {
     say(&manager, &ann, "ask", Value::Null).await;
     let (mover, moved_room, target) = (manager.clone(), room.clone(), other.options().server_id.clone());
     let moving = tokio::spawn(async move { mover.migrate_room(&moved_room, &target).await });
-    // The order is in the room's mailbox then.
+    // Yield so that the migration request reaches the room's mailbox.
     tokio::task::yield_now().await;
     say(&manager, &ann, "wave", Value::Null).await;
     assert_eq!(ann.next_of("wave").await, 1, "it moves only once the work is done");
@@ -235,7 +234,7 @@ async fn a_room_whose_work_takes_long_goes_on_and_moves_afterwards() {
     assert!(other.room(&room).is_some());
 }
 
-/// Asks somebody else again and again, without waiting for the last answer.
+/// Starts overlapping async work on every tick, so that some is always pending.
 #[derive(Default, Serialize, Deserialize)]
 struct Curious;
 
@@ -249,7 +248,7 @@ impl Room for Curious {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_room_that_always_waits_for_something_moves_all_the_same() {
+async fn continuous_async_work_does_not_block_migration() {
     let backend = backend();
     let [manager, other] = ["s1", "s2"].map(|name| bare(&backend, name, |_| {}));
     for manager in [&manager, &other] {
@@ -263,7 +262,7 @@ async fn a_room_that_always_waits_for_something_moves_all_the_same() {
 }
 
 #[tokio::test]
-async fn players_see_how_a_room_has_ended() {
+async fn players_get_the_final_state_on_dispose() {
     let backend = backend();
     let manager = serving(&backend, "s1").await;
     let mut ann = Guest::new("ann");
@@ -276,7 +275,7 @@ async fn players_see_how_a_room_has_ended() {
 }
 
 #[tokio::test]
-async fn a_server_that_stops_waits_for_the_work_of_its_rooms() {
+async fn stop_waits_for_pending_async_work() {
     let backend = backend();
     let manager = serving(&backend, "s1").await;
     let (answer, asked) = oneshot::channel();
@@ -296,7 +295,7 @@ async fn a_server_that_stops_waits_for_the_work_of_its_rooms() {
     assert_eq!(kept.state["state"]["price"], 12, "{}", kept.state);
 }
 
-/// The same shop after a release that can no longer be read by the one before.
+/// A newer version of `Shop` whose snapshots the old version cannot read.
 #[derive(Default, Serialize, Deserialize)]
 struct Bank {
     till: Vec<u32>,
@@ -308,7 +307,7 @@ impl Room for Bank {
 }
 
 #[tokio::test]
-async fn a_room_that_an_older_release_cannot_read_is_kept_with_the_reason() {
+async fn too_new_snapshot_parks_the_room_with_a_reason() {
     let backend = backend();
     let new = bare(&backend, "new", |_| {});
     new.define("probe", Bank::CONFIG, hosted::<Bank>).expect("a valid type");
@@ -326,11 +325,11 @@ async fn a_room_that_an_older_release_cannot_read_is_kept_with_the_reason() {
     tokio::time::timeout(Duration::from_secs(5), old.stop(false)).await.expect("in time").expect("connected");
 }
 
-/// A match that tells the lobby how it has ended.
+/// A match that reports its result to the lobby.
 #[derive(Default, Serialize, Deserialize)]
 struct Duel {
     lobby: Option<RoomId>,
-    /// No JSON as soon as something is in it.
+    /// Fails to serialize as JSON unless it is empty.
     broken: BTreeMap<(u8, u8), u8>,
 }
 
@@ -395,7 +394,7 @@ async fn duel(manager: &DistributedRoomManager, guest: &Guest) {
 }
 
 #[tokio::test]
-async fn what_a_room_says_to_others_at_its_end_is_heard() {
+async fn remote_messages_sent_during_disposal_arrive() {
     let manager = with_duels(&backend()).await;
     let (mut ann, ben) = (Guest::new("ann"), Guest::new("ben"));
     let lobby = ann.enter(&manager).await.room_id;
@@ -406,7 +405,7 @@ async fn what_a_room_says_to_others_at_its_end_is_heard() {
 }
 
 #[tokio::test]
-async fn a_room_whose_state_cannot_be_saved_goes_on_without_what_it_has_vouched_for() {
+async fn failed_save_drops_output_but_room_continues() {
     let manager = with_duels(&backend()).await;
     let mut ben = Guest::new("ben");
     duel(&manager, &ben).await;
@@ -428,7 +427,7 @@ async fn a_room_whose_state_cannot_be_saved_goes_on_without_what_it_has_vouched_
     .await;
 }
 
-/// What all see of it is a text at first, and later an object.
+/// A room whose shared view changes from a string to an object.
 #[derive(Default, Serialize, Deserialize)]
 struct Cards {
     turn: Option<u32>,
@@ -457,7 +456,7 @@ impl Room for Cards {
 }
 
 #[tokio::test]
-async fn a_state_of_another_kind_is_a_fresh_start_with_what_only_one_sees() {
+async fn view_type_change_resends_both_views_in_full() {
     let backend = backend();
     let manager = bare(&backend, "s1", |_| {});
     manager.define("probe", Cards::CONFIG, hosted::<Cards>).expect("a valid type");
@@ -474,7 +473,7 @@ async fn a_state_of_another_kind_is_a_fresh_start_with_what_only_one_sees() {
 }
 
 #[tokio::test]
-async fn who_joins_again_on_the_same_connection_gets_the_whole_state_again() {
+async fn same_connection_rejoin_gets_the_full_state() {
     let backend = backend();
     let manager = serving(&backend, "s1").await;
     let (mut ann, ben) = (Guest::new("ann"), Guest::new("ben"));
@@ -486,7 +485,7 @@ async fn who_joins_again_on_the_same_connection_gets_the_whole_state_again() {
     }
 }
 
-/// Its state cannot be read again while there are no laps.
+/// A room whose snapshot fails to deserialize while `laps` is empty.
 #[derive(Default, Serialize, Deserialize)]
 struct Race {
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -502,7 +501,7 @@ impl Room for Race {
 }
 
 #[tokio::test]
-async fn a_room_hears_that_its_state_is_not_saved_before_anybody_needs_it() {
+async fn unrestorable_state_is_reported_at_save_time() {
     let manager = bare(&backend(), "s1", |options| options.snapshot_interval = Duration::from_millis(50));
     manager.define("probe", Race::CONFIG, hosted::<Race>).expect("a valid type");
     manager.start().await.expect("connected");

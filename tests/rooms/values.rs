@@ -1,4 +1,4 @@
-//! Values that JSON, merge patches or JavaScript cannot hold as they are.
+//! Values that JSON, merge patches or JavaScript cannot represent exactly.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -57,7 +57,7 @@ fn assert_warns<R: Room>(room: &TestRoom<R>, cause: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_nan_costs_no_other_progress_in_a_crash() {
+async fn nan_does_not_prevent_saving_other_fields() {
     let mut cluster = TestCluster::start::<World>("world", 2).await;
     let mut ann = cluster.join("ann").await;
     ann.say("earn", 500).await;
@@ -67,7 +67,7 @@ async fn a_nan_costs_no_other_progress_in_a_crash() {
 }
 
 #[test]
-fn non_finite_numbers_are_replaced_wherever_they_are() {
+fn non_finite_numbers_are_replaced_at_any_depth() {
     let mut room = TestRoom::<World>::new();
     room.paths.insert("a/~b".to_owned(), vec![1.5, f32::NAN, f32::INFINITY]);
     room.best = f64::NEG_INFINITY;
@@ -77,7 +77,7 @@ fn non_finite_numbers_are_replaced_wherever_they_are() {
 }
 
 #[test]
-fn an_optional_infinity_does_not_become_none_silently() {
+fn optional_infinity_becomes_none_with_a_warning() {
     let mut room = TestRoom::<World>::new();
     room.target = Some(f32::INFINITY);
     room.restart();
@@ -86,7 +86,7 @@ fn an_optional_infinity_does_not_become_none_silently() {
 }
 
 #[test]
-fn a_field_that_cannot_be_saved_is_named_without_a_save() {
+fn unsavable_field_is_reported_before_any_save() {
     let mut room = TestRoom::<World>::new();
     room.cells.insert((1, 1), 1);
     room.advance(Duration::ZERO);
@@ -95,7 +95,7 @@ fn a_field_that_cannot_be_saved_is_named_without_a_save() {
 
 #[test]
 #[should_panic(expected = "cells: key must be a string")]
-fn a_strict_test_fails_at_a_state_that_cannot_be_saved_also_after_a_restart() {
+fn strict_mode_stays_on_after_a_restart() {
     let mut room = TestRoom::<World>::new().strict();
     room.restart();
     room.cells.insert((1, 1), 1);
@@ -104,7 +104,7 @@ fn a_strict_test_fails_at_a_state_that_cannot_be_saved_also_after_a_restart() {
 
 #[test]
 #[should_panic(expected = "/target")]
-fn a_strict_test_fails_at_earlier_warnings_too() {
+fn strict_mode_panics_on_earlier_warnings() {
     let mut room = TestRoom::<World>::new();
     room.target = Some(f32::INFINITY);
     room.advance(Duration::ZERO);
@@ -113,7 +113,7 @@ fn a_strict_test_fails_at_earlier_warnings_too() {
 
 #[test]
 #[should_panic(expected = "floors[0]: ")]
-fn a_field_that_cannot_be_shown_is_named() {
+fn unserializable_view_error_names_the_field() {
     #[derive(Default, Serialize, Deserialize)]
     struct Maze {
         floors: Vec<BTreeMap<(u8, u8), u8>>,
@@ -127,7 +127,7 @@ fn a_field_that_cannot_be_shown_is_named() {
 }
 
 #[test]
-fn integers_that_browsers_round_get_one_warning() {
+fn unsafe_javascript_integers_warn_once() {
     let safe = (1_i64 << 53) - 1;
     for (step, location) in [(Put as fn(_) -> _, "/value/1"), (Broadcast, r#"message "event""#)] {
         for number in [json!(safe + 1), json!(-safe - 1), json!(u64::MAX)] {
@@ -171,7 +171,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn a_json_client_tells_null_from_absent(values in prop::collection::vec(values(), 8)) {
+    fn json_patches_distinguish_null_from_absent(values in prop::collection::vec(values(), 8)) {
         let mut room = TestRoom::<Sandbox>::new();
         let ann = room.join("ann");
         for value in values {
