@@ -1,4 +1,4 @@
-//! Further connections give an address no further lists and lookups, and its limits touch no other address.
+//! Limits on room lists and lookups apply per IP address, across all its connections.
 
 use roomraft::{gateway::GatewayConfig, server::Server};
 use serde_json::{Value, json};
@@ -11,7 +11,7 @@ use super::{
 const GREEDY: &str = "192.0.2.1";
 const OTHER: &str = "192.0.2.2";
 
-/// So few connections for each address that its other limits are the smallest ones.
+/// A server with a low `connections_per_address`, so that the limits derived from it are at their minimum.
 async fn server() -> Server {
     let trusted_proxies = vec!["127.0.0.1".parse().expect("a range")];
     limited(GatewayConfig { trusted_proxies, connections_per_address: 100, ..GatewayConfig::default() }).await
@@ -24,7 +24,7 @@ async fn call(server: &Server, address: &str, name: &str, input: Value) -> (Raw,
 }
 
 #[tokio::test]
-async fn an_address_cannot_guess_at_codes_faster_by_connecting_again() {
+async fn room_lookups_are_rate_limited_per_address() {
     let server = server().await;
     let guess = json!({ "roomId": "relay-22222222", "sessionToken": "made up" });
     for (name, greedy) in [("GetRoomInfo", GREEDY), ("JoinRoom", "192.0.2.3"), ("ReconnectRoom", "192.0.2.4")] {
@@ -38,7 +38,7 @@ async fn an_address_cannot_guess_at_codes_faster_by_connecting_again() {
 }
 
 #[tokio::test]
-async fn an_address_begins_a_limited_number_of_lists() {
+async fn watched_lists_are_limited_per_address() {
     let server = server().await;
     let watch = |address, table: usize| {
         call(&server, address, "WatchRooms", json!({ "type": RELAY, "metadata": { "table": table } }))

@@ -1,4 +1,4 @@
-//! The game's own login, at the connection and by call.
+//! Custom authentication, during the handshake or with the `Authenticate` call.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use super::{
     raw::{Raw, code},
 };
 
-/// Knows who shows the token `let-in-NAME`.
+/// Accepts the token `let-in-NAME` as player `NAME`.
 #[derive(Debug)]
 struct Guard;
 
@@ -47,7 +47,7 @@ async fn guarded() -> Server {
 }
 
 #[tokio::test]
-async fn a_stranger_is_unauthorized_until_it_says_who_it_is() {
+async fn join_requires_authentication() {
     let server = guarded().await;
     let mut raw = Raw::to(&server).await;
     assert_eq!(code(&raw.call("JoinRoom", json!({ "roomType": RELAY })).await), "UNAUTHORIZED");
@@ -61,7 +61,7 @@ async fn a_stranger_is_unauthorized_until_it_says_who_it_is() {
 }
 
 #[tokio::test]
-async fn a_player_can_be_known_by_its_connection() {
+async fn player_can_authenticate_in_the_handshake() {
     let server = guarded().await;
     let mut raw = Raw::open(&server, "/play?token=let-in-bob").await.expect("let in");
     let joined = raw.call("JoinRoom", json!({ "roomType": RELAY })).await;
@@ -69,13 +69,13 @@ async fn a_player_can_be_known_by_its_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_player_who_comes_back_through_another_server_leaves_its_former_seat() {
+async fn rejoin_through_another_server_replaces_the_seat() {
     let memory = MemoryAdapter::default();
     let start = async |name| run(builder(memory.sibling(), name).relay(relay()).authentication(Guard)).await;
     let (a, b) = (start("a").await, start("b").await);
     let mut before = Raw::open(&a, "/play?token=let-in-ada").await.expect("let in");
     let seat = before.call("JoinRoom", json!({ "roomType": RELAY })).await[2].clone();
-    // A page that is loaded anew has forgotten its session, and its former connection may still stand.
+    // A reloaded page has no session token, and its old connection may still be open.
     let mut after = Raw::open(&b, "/play?token=let-in-ada").await.expect("let in");
     let again = after.call("JoinRoom", json!({ "roomId": seat["roomId"] })).await;
     assert_eq!((&again[2]["playerId"], &again[2]["roomId"]), (&json!("ada"), &seat["roomId"]), "{again}");
@@ -83,7 +83,7 @@ async fn a_player_who_comes_back_through_another_server_leaves_its_former_seat()
 }
 
 #[tokio::test]
-async fn who_plays_on_in_another_window_is_told_so_in_the_first() {
+async fn second_tab_joining_sends_left_to_the_first() {
     let server = guarded().await;
     let mut first = Raw::open(&server, "/play?token=let-in-ada").await.expect("let in");
     let seat = first.call("JoinRoom", json!({ "roomType": RELAY })).await[2].clone();
@@ -99,13 +99,13 @@ async fn who_plays_on_in_another_window_is_told_so_in_the_first() {
         }
     };
     assert_eq!((&told["roomId"], &told["canReconnect"]), (&seat["roomId"], &json!(false)), "{told}");
-    // What the first window does now does not concern the second.
+    // Leaving in the first tab does not affect the second.
     first.call("LeaveRoom", json!({})).await;
     assert!(server.manager().player_room(&PlayerId::new("ada").expect("a name")).is_some());
 }
 
 #[tokio::test]
-async fn who_watches_in_one_window_may_play_in_another() {
+async fn user_can_spectate_and_play_in_separate_tabs() {
     let server = guarded().await;
     let mut host = Raw::open(&server, "/play?token=let-in-bob").await.expect("let in");
     let room = host.call("JoinRoom", json!({ "roomType": RELAY })).await[2]["roomId"].clone();
@@ -124,7 +124,7 @@ async fn who_watches_in_one_window_may_play_in_another() {
 }
 
 #[tokio::test]
-async fn whoever_may_be_in_one_room_only_comes_back_to_it() {
+async fn reject_policy_still_allows_reconnects() {
     let policy = DuplicateJoinPolicy::Reject;
     let strict = builder(MemoryAdapter::default(), "strict").authentication(Guard).duplicate_join_policy(policy);
     let server = run(strict).await;
@@ -137,7 +137,7 @@ async fn whoever_may_be_in_one_room_only_comes_back_to_it() {
     assert_eq!(back[2]["roomId"], seat["roomId"], "{back}");
 }
 
-/// A login that never answers.
+/// An authenticator that never returns.
 #[derive(Debug)]
 struct Silent;
 
@@ -149,7 +149,7 @@ impl Authenticator for Silent {
 }
 
 #[tokio::test]
-async fn a_login_that_does_not_answer_holds_nobody_up_for_good() {
+async fn hanging_authenticator_times_out() {
     let config = GatewayConfig { handshake_timeout: Duration::from_millis(300), ..GatewayConfig::default() };
     let server = run(builder(MemoryAdapter::default(), "silent").authentication(Silent).gateway(config)).await;
     let refused = Raw::to(&server).await.call("Authenticate", json!({ "token": "any" })).await;
@@ -157,7 +157,7 @@ async fn a_login_that_does_not_answer_holds_nobody_up_for_good() {
 }
 
 #[tokio::test]
-async fn whoever_is_banned_gets_no_seat_by_a_token_either() {
+async fn banned_player_cannot_use_a_reserved_seat() {
     let server = guarded().await;
     let ada = PlayerId::new("ada").expect("a name");
     let request = GroupRequest::new(RELAY.try_into().expect("a type"), vec![ada.clone()]);
@@ -170,7 +170,7 @@ async fn whoever_is_banned_gets_no_seat_by_a_token_either() {
 }
 
 #[tokio::test]
-async fn private_rooms_take_no_place_in_a_list() {
+async fn private_rooms_do_not_count_against_list_limit() {
     let server = guarded().await;
     let mut seats = Vec::new();
     for (name, private) in [("ada", true), ("bob", true), ("eve", false)] {
@@ -183,7 +183,7 @@ async fn private_rooms_take_no_place_in_a_list() {
 }
 
 #[tokio::test]
-async fn a_connection_can_be_refused_before_it_is_open() {
+async fn invalid_token_fails_the_handshake_with_401() {
     let server = guarded().await;
     match Raw::open(&server, "/play?token=wrong").await.err().map(|error| *error) {
         Some(Error::Http(response)) => assert_eq!(response.status(), StatusCode::UNAUTHORIZED),

@@ -1,6 +1,6 @@
-//! Handles to the backends, for tests that must hold on each.
+//! Helpers for running a test on every backend.
 
-/// Two Raft nodes whose leases outlast a loaded machine.
+/// Two Raft nodes with leases long enough for an overloaded machine.
 #[cfg(feature = "raft")]
 pub(crate) fn raft_pair(folder: &std::path::Path) -> [std::sync::Arc<dyn roomraft::adapter::DistributedAdapter>; 2] {
     use roomraft::raft::{RaftAdapter, RaftConfig, RaftOptions};
@@ -17,7 +17,7 @@ pub(crate) fn raft_pair(folder: &std::path::Path) -> [std::sync::Arc<dyn roomraf
     })
 }
 
-/// Makes a test for each backend of an async function that takes two handles.
+/// Generates one test per backend from an async function that takes two adapters.
 macro_rules! on_every_backend {
     ($case:ident) => {
         mod $case {

@@ -1,4 +1,4 @@
-//! Every call, its answer and its error codes.
+//! Responses and error codes of every protocol call.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use super::{
 };
 
 #[tokio::test]
-async fn a_join_is_answered_before_the_rooms_first_word() {
+async fn join_response_precedes_the_first_room_message() {
     let server = alone().await;
     let mut raw = Raw::to(&server).await;
     let answer = raw.call("JoinRoom", json!({ "roomType": RELAY })).await;
@@ -26,7 +26,7 @@ async fn a_join_is_answered_before_the_rooms_first_word() {
 }
 
 #[tokio::test]
-async fn every_call_answers_in_the_words_of_the_protocol() {
+async fn responses_match_the_protocol() {
     let server = alone().await;
     let mut player = Player::connect(&address(&server)).await.expect("connected");
     let joined = player.call("JoinRoom", json!({ "roomType": RELAY, "playerData": { "name": "Ada" } })).await;
@@ -50,7 +50,7 @@ async fn every_call_answers_in_the_words_of_the_protocol() {
 }
 
 #[tokio::test]
-async fn a_list_passes_the_rest_of_the_query() {
+async fn list_rooms_applies_filters_and_paging() {
     let server = alone().await;
     let _full = two_in(&server, DUEL).await;
     let _one = Player::join(&address(&server), RELAY).await.expect("a seat");
@@ -71,7 +71,7 @@ async fn a_list_passes_the_rest_of_the_query() {
 }
 
 #[tokio::test]
-async fn wrong_calls_are_refused_with_their_code() {
+async fn invalid_calls_return_the_right_error_code() {
     let server = alone().await;
     let (_first, _second, place) = two_in(&server, DUEL).await;
     let mut raw = Raw::to(&server).await;
@@ -103,8 +103,8 @@ async fn wrong_calls_are_refused_with_their_code() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_not_registered_says_unavailable_and_can_start_later() {
-    // A start waits for two leases before it gives up.
+async fn server_is_unavailable_until_registered() {
+    // `start` waits two lease periods before it fails.
     let memory = MemoryAdapter::new(MemoryOptions { server_ttl: Duration::from_secs(3), ..MemoryOptions::default() });
     let first = run(builder(memory.sibling(), "same")).await;
     let second = built(builder(memory, "same")).await;
@@ -118,7 +118,7 @@ async fn a_server_that_is_not_registered_says_unavailable_and_can_start_later() 
 }
 
 #[tokio::test]
-async fn a_binary_message_with_json_is_the_same_as_a_text() {
+async fn binary_frames_with_json_are_accepted() {
     let server = alone().await;
     let mut raw = Raw::open(&server, "/any/path?at=all").await.expect("any path serves");
     raw.send(Message::binary(json!([0, 1, "JoinRoom", { "roomType": RELAY }]).to_string().into_bytes())).await;
@@ -127,14 +127,14 @@ async fn a_binary_message_with_json_is_the_same_as_a_text() {
 }
 
 #[tokio::test]
-async fn an_id_may_be_a_text_and_comes_back_as_it_was() {
+async fn string_call_id_is_echoed_in_the_response() {
     let server = alone().await;
     let mut raw = Raw::to(&server).await;
     raw.say(json!([0, "first", "ListRooms"])).await;
     assert_eq!(raw.packet().await, json!([1, "first", { "rooms": [] }]));
 }
 
-/// Two players in one room, and where the second one sits.
+/// Joins two players to one room. Returns both and the second player's seat.
 async fn two_in(server: &Server, room_type: &str) -> (Player, Player, Place) {
     let (first, its) = Player::join(&address(server), room_type).await.expect("a seat");
     let (second, place) = Player::join(&address(server), room_type).await.expect("a seat");

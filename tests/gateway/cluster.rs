@@ -1,4 +1,4 @@
-//! Servers on one memory backend, with the rooms of these tests.
+//! Test servers that share a memory backend, and their room types.
 
 use std::{
     collections::BTreeMap,
@@ -18,18 +18,18 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 
-/// Relay rooms with 4 seats that are kept for players whose connection ended.
+/// Relay rooms with 4 seats and a reconnect grace period.
 pub(crate) const RELAY: &str = "relay";
-/// The same with 2 seats.
+/// Like [`RELAY`], with 2 seats.
 pub(crate) const DUEL: &str = "duel";
-/// Relay rooms that players leave with their connection.
+/// Relay rooms without a reconnect grace period.
 pub(crate) const FLEETING: &str = "fleeting";
-/// Rooms that panic when a player comes in.
+/// Rooms that panic in `on_join`.
 pub(crate) const BROKEN: &str = "broken";
-/// Rooms that say `tick` at every tick, at the rate of their server.
+/// Rooms that broadcast `tick` at the server's tick rate.
 pub(crate) const CLOCKWORK: &str = "clockwork";
 
-/// Rooms that check whether the numbers that each player says come once and in order. They move with their state.
+/// Rooms that check that each player's sequence numbers arrive once and in order. Their state survives migration.
 pub(crate) const LEDGER: &str = "ledger";
 
 struct Broken;
@@ -51,7 +51,7 @@ impl RoomHooks for Clockwork {
     }
 }
 
-/// The last number of each player, and those that were not the next ones.
+/// Per player: the last number received, and all numbers received out of sequence.
 #[derive(Default)]
 struct Ledger(BTreeMap<PlayerId, (u64, Vec<u64>)>);
 
@@ -64,7 +64,7 @@ impl RoomHooks for Ledger {
         message_type: &str,
         data: Value,
     ) -> Result<(), RoomError> {
-        // One may ask for what another player has said.
+        // A string payload selects another player's entry.
         let of = data.as_str().and_then(|id| id.parse().ok()).unwrap_or_else(|| player.id().clone());
         let (last, wrong) = self.0.entry(of).or_default();
         match data.as_u64() {
@@ -91,13 +91,13 @@ impl RoomHooks for Ledger {
     }
 }
 
-/// What a server of these tests is made from: this machine only, a free port.
+/// A builder for a server on a free loopback port.
 pub(crate) fn builder(adapter: MemoryAdapter, name: &str) -> ServerBuilder {
     let distributed = ManagerOptions { server_id: name.parse().expect("a valid name"), ..ManagerOptions::default() };
     Server::builder().bind_address([127, 0, 0, 1].into()).port(0).adapter(Arc::new(adapter)).distributed(distributed)
 }
 
-/// Builds a server with every type of these tests.
+/// Builds a server with all test room types.
 pub(crate) async fn built(builder: ServerBuilder) -> Server {
     let server = builder.build().await.expect("a free port");
     let seats = |max_players, seconds| RoomConfig {
@@ -114,19 +114,19 @@ pub(crate) async fn built(builder: ServerBuilder) -> Server {
     server
 }
 
-/// The same, and starts it.
+/// Builds and starts a server with all test room types.
 pub(crate) async fn run(builder: ServerBuilder) -> Server {
     let server = built(builder).await;
     server.start().await.expect("the backend is there");
     server
 }
 
-/// One server that is a cluster of its own.
+/// Starts a single server.
 pub(crate) async fn alone() -> Server {
     run(builder(MemoryAdapter::default(), "alone")).await
 }
 
-/// One server with other limits for its players.
+/// Starts a single server with a custom gateway configuration.
 pub(crate) async fn limited(config: GatewayConfig) -> Server {
     run(builder(MemoryAdapter::default(), "limited").gateway(config)).await
 }
@@ -139,7 +139,7 @@ pub(crate) async fn pair() -> (Server, Server) {
     (a, b)
 }
 
-/// How these servers take each other's players.
+/// Relay options shared by all test servers.
 pub(crate) fn relay() -> RelayOptions {
     static SECRET: LazyLock<ClusterSecret> =
         LazyLock::new(|| ClusterSecret::parse("a secret of these tests").expect("a secret"));
@@ -154,7 +154,7 @@ pub(crate) async fn relaying() -> [Server; 3] {
     [start("a").await, start("b").await, start("c").await]
 }
 
-/// Where a server's players connect.
+/// The server's gateway address.
 pub(crate) fn address(server: &Server) -> String {
     server.address().to_string()
 }

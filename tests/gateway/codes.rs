@@ -1,4 +1,4 @@
-//! A private room's code works as people type it.
+//! Private room codes tolerate variations in typing.
 
 use serde_json::json;
 
@@ -8,7 +8,7 @@ use super::{
 };
 
 #[tokio::test]
-async fn a_code_is_found_in_any_case_with_spaces_and_without_its_type() {
+async fn code_lookup_ignores_case_spaces_and_prefix() {
     let servers = relaying().await;
     let mut host = Raw::to(&servers[0]).await;
     let joined = host.call("JoinRoom", json!({ "roomType": FLEETING, "private": true })).await;

@@ -22,14 +22,14 @@ async fn reply(text: &str) -> Value {
 }
 
 #[test]
-fn half_an_emoji_is_read_as_the_replacement_character() {
+fn lone_surrogate_decodes_as_replacement_character() {
     let text = br#"[3,"chat",["Ada \ud83d", "\uDE00\ud83d\ud83d\ude00", "\\ud83d", {"\ud83d\n":1}]]"#;
     let data = json!(["Ada \u{fffd}", "\u{fffd}\u{fffd}😀", "\\ud83d", { "\u{fffd}\n": 1 }]);
     assert_eq!(Packet::decode(text), Ok(Packet::Message { name: "chat".to_owned(), data }));
 }
 
 #[tokio::test]
-async fn requests_succeed_as_engines_write_them() {
+async fn requests_tolerate_game_engine_json_quirks() {
     for text in [
         "\u{feff}[0,1,\"ListRooms\",{}]",
         "[0,1,\"ListRooms\",{}]\n\0\0",
@@ -45,7 +45,7 @@ async fn requests_succeed_as_engines_write_them() {
 }
 
 #[tokio::test]
-async fn a_null_does_not_hide_the_value_under_a_fields_other_name() {
+async fn null_field_does_not_shadow_its_alias() {
     let server = alone().await;
     let input = json!({ "roomType": null, "type": "relay", "query": null, "metadata": { "level": 3.0 } });
     let mut host = Raw::to(&server).await;
@@ -55,7 +55,7 @@ async fn a_null_does_not_hide_the_value_under_a_fields_other_name() {
 }
 
 #[tokio::test]
-async fn a_refusal_names_the_field() {
+async fn invalid_request_error_names_the_field() {
     for (name, input, field) in [
         ("ListRooms", json!({ "limit": 1.5 }), "limit"),
         ("ListRooms", json!({ "limit": 1e17 }), "limit"),
@@ -72,7 +72,7 @@ async fn a_refusal_names_the_field() {
 }
 
 #[tokio::test]
-async fn unreadable_requests_and_messages_are_answered() {
+async fn malformed_json_gets_an_error_response() {
     for text in [r#"[0,1,"JoinRoom",{"playerData":NaN}]"#, "\u{feff}[0.0,1,\"Join", "[0,1,\"ListRooms\",{}]\0x"] {
         assert_eq!(code(&reply(text).await), "INVALID_REQUEST", "{text}");
     }
@@ -80,7 +80,7 @@ async fn unreadable_requests_and_messages_are_answered() {
 }
 
 #[tokio::test]
-async fn a_token_may_have_half_an_emoji_in_a_name_but_not_in_the_player_id() {
+async fn token_allows_lone_surrogates_except_in_sub() {
     const SECRET: &str = "a secret of the game's own accounts";
     let login = async |claims: &str| {
         let signed = [r#"{"alg":"HS256"}"#, claims].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");

@@ -1,4 +1,4 @@
-//! The page for authors of clients is true: every exchange in it happens.
+//! Replays the example exchanges in the protocol guide against real servers.
 
 use roomraft::matchmaking::Queue;
 
@@ -12,7 +12,7 @@ use super::{
 mod page;
 
 #[tokio::test]
-async fn the_page_of_the_protocol_says_what_servers_say() {
+async fn documented_exchanges_match_the_server() {
     let (a, b) = pair().await;
     for server in [&a, &b] {
         server.queue(RELAY, Queue::new(RELAY)).expect("a valid queue");
@@ -22,7 +22,7 @@ async fn the_page_of_the_protocol_says_what_servers_say() {
 }
 
 #[tokio::test]
-async fn its_requests_are_what_a_game_answers() {
+async fn documented_room_requests_match_the_server() {
     let server = alone().await;
     with_shops(&server).await;
     let lines = page::play(&[address(&server)], "json").await.unwrap_or_else(|problem| panic!("{problem}"));

@@ -1,4 +1,4 @@
-//! Players that want more than their share, and what a refusal tells them.
+//! Limits on abusive players, and the errors those players receive.
 
 use std::{
     sync::{
@@ -30,13 +30,13 @@ use super::{
     raw::{Ending, Raw, code},
 };
 
-/// Lists in lists, so many deep.
+/// JSON arrays nested `depth` levels deep.
 fn nested(depth: usize) -> String {
     format!("{}{}", "[".repeat(depth), "]".repeat(depth))
 }
 
 #[tokio::test]
-async fn data_that_could_not_be_read_back_from_a_snapshot_is_refused_with_the_limit() {
+async fn deeply_nested_player_data_is_rejected() {
     let server = alone().await;
     let mut raw = Raw::to(&server).await;
     let join = |depth| format!(r#"[0,1,"JoinRoom",{{"roomType":"{RELAY}","playerData":{}}}]"#, nested(depth));
@@ -52,9 +52,9 @@ async fn data_that_could_not_be_read_back_from_a_snapshot_is_refused_with_the_li
     server.manager().save_snapshot(room.id()).await.expect("it can be saved");
 }
 
-/// With such a key, `serde_json` reads the text behind it as JSON of its own, past all limits.
+/// `serde_json` parses the string under this key as JSON, which would bypass all limits.
 #[tokio::test]
-async fn no_message_gets_past_the_limits_by_a_key_of_the_json_reader() {
+async fn serde_json_raw_value_key_is_rejected() {
     let server = alone().await;
     let mut raw = Raw::to(&server).await;
     let hidden = json!({ "$serde_json::private::RawValue": nested(127) });
@@ -70,7 +70,7 @@ async fn no_message_gets_past_the_limits_by_a_key_of_the_json_reader() {
 }
 
 #[tokio::test]
-async fn a_message_to_the_room_that_is_nested_too_deep_is_told_so() {
+async fn deeply_nested_room_message_gets_an_error() {
     let server = alone().await;
     let (mut ann, _) = Player::join(&address(&server), RELAY).await.expect("a seat");
     ann.send_text(&format!(r#"[3,"RoomMessage",{{"type":"a","data":{}}}]"#, nested(100))).await.expect("sent");
@@ -79,7 +79,7 @@ async fn a_message_to_the_room_that_is_nested_too_deep_is_told_so() {
 }
 
 #[tokio::test]
-async fn a_message_of_very_many_values_is_refused_before_it_is_built() {
+async fn message_with_too_many_values_is_rejected() {
     let server = alone().await;
     let mut raw = Raw::to(&server).await;
     let many = vec![r#"{"":0}"#; 100_000].join(",");
@@ -90,7 +90,7 @@ async fn a_message_of_very_many_values_is_refused_before_it_is_built() {
 }
 
 #[tokio::test]
-async fn player_data_and_options_that_are_too_large_are_refused_with_the_limit() {
+async fn oversized_player_data_and_options_are_rejected() {
     let server = alone().await;
     let mut raw = Raw::to(&server).await;
     for (field, limit) in [("playerData", "16384"), ("options", "16384")] {
@@ -102,7 +102,7 @@ async fn player_data_and_options_that_are_too_large_are_refused_with_the_limit()
     assert!(server.manager().rooms().is_empty());
 }
 
-/// A login whose answers are large; it counts them.
+/// An authenticator that returns 1 MiB profiles and counts its calls.
 #[derive(Debug, Clone, Default)]
 struct Talkative(Arc<AtomicUsize>);
 
@@ -115,7 +115,7 @@ impl Authenticator for Talkative {
 }
 
 #[tokio::test]
-async fn whoever_reads_no_answers_gets_no_more_and_is_dropped_in_the_middle_of_one() {
+async fn client_that_never_reads_is_throttled_and_dropped() {
     let login = Talkative::default();
     let config = GatewayConfig { ping_interval: Duration::from_millis(200), ..GatewayConfig::default() };
     let server = run(builder(MemoryAdapter::default(), "alone").authentication(login.clone()).gateway(config)).await;
@@ -131,11 +131,11 @@ async fn whoever_reads_no_answers_gets_no_more_and_is_dropped_in_the_middle_of_o
     })
     .await;
     let answered = login.0.load(Ordering::Relaxed);
-    // What the system's own buffers of the connection take is out of the server's hands.
+    // Some responses fit into the kernel's socket buffers.
     assert!(answered < 50, "{answered} answers of 1 MiB were made for a player that read none");
 }
 
-/// A room that never comes to an end with a message.
+/// A room whose `on_message` never returns.
 struct Stuck;
 
 #[async_trait]
@@ -145,7 +145,7 @@ impl RoomHooks for Stuck {
     }
 }
 
-/// A player in a room that handles nothing.
+/// Joins a new `Stuck` room.
 pub(crate) async fn in_stuck_room(server: &Server) -> Raw {
     server.define("stuck", RoomConfig::default(), || Stuck).expect("a valid type");
     let mut raw = Raw::to(server).await;
@@ -158,7 +158,7 @@ pub(crate) async fn in_stuck_room(server: &Server) -> Raw {
 }
 
 #[tokio::test]
-async fn a_player_that_is_not_read_while_its_room_is_busy_hears_that_the_server_lives() {
+async fn player_in_a_blocked_room_receives_busy_notices() {
     let server = alone().await;
     let mut raw = in_stuck_room(&server).await;
     for _ in 0..2 {
@@ -170,7 +170,7 @@ async fn a_player_that_is_not_read_while_its_room_is_busy_hears_that_the_server_
 }
 
 #[tokio::test]
-async fn a_busy_room_does_not_pile_up_what_one_player_sends() {
+async fn blocked_room_applies_backpressure_to_the_sender() {
     let server = alone().await;
     let mut raw = in_stuck_room(&server).await;
     let large = Message::text(json!([3, "RoomMessage", { "type": "a", "data": "x".repeat(1_000_000) }]).to_string());
@@ -178,12 +178,12 @@ async fn a_busy_room_does_not_pile_up_what_one_player_sends() {
     while taken < 200 && timeout(Duration::from_secs(2), raw.socket.send(large.clone())).await.is_ok() {
         taken += 1;
     }
-    // Some fit into the system's own buffers of the connection.
+    // Some messages fit into the kernel's socket buffers.
     assert!(taken < 50, "{taken} MB were taken from a player whose room handles nothing");
 }
 
 #[tokio::test]
-async fn an_orderly_close_is_answered_with_its_code() {
+async fn close_frame_is_echoed_with_its_code() {
     let server = alone().await;
     for joined in [false, true] {
         let mut raw = Raw::to(&server).await;
@@ -197,7 +197,7 @@ async fn an_orderly_close_is_answered_with_its_code() {
 }
 
 #[tokio::test]
-async fn a_player_cannot_speak_in_the_servers_name() {
+async fn players_cannot_send_reserved_message_types() {
     let server = alone().await;
     let (mut ann, _) = Player::join(&address(&server), RELAY).await.expect("a seat");
     let (mut bob, _) = Player::join(&address(&server), RELAY).await.expect("a seat");
@@ -213,7 +213,7 @@ async fn a_player_cannot_speak_in_the_servers_name() {
 }
 
 #[tokio::test]
-async fn a_room_message_may_still_be_as_large_as_any() {
+async fn one_megabyte_room_message_is_delivered() {
     let server = limited(GatewayConfig::default()).await;
     let (mut ann, _) = Player::join(&address(&server), RELAY).await.expect("a seat");
     let (mut bob, _) = Player::join(&address(&server), RELAY).await.expect("a seat");

@@ -32,7 +32,7 @@ async fn one_of_the_requested_subprotocols_is_selected() {
 }
 
 #[tokio::test]
-async fn a_refused_handshake_names_what_is_required() {
+async fn handshake_error_names_the_required_headers() {
     let server = alone().await;
     let old_version = format!("{UPGRADE}{KEY}sec-websocket-version: 8\r\n\r\n");
     for request in ["GET / HTTP/1.1\r\nhost: x\r\n\r\n", &old_version] {
@@ -46,7 +46,7 @@ async fn a_refused_handshake_names_what_is_required() {
 }
 
 #[tokio::test]
-async fn an_invalid_frame_closes_with_1002_and_invalid_text_with_1007() {
+async fn protocol_violations_close_with_1002_or_1007() {
     let server = alone().await;
     for (fault, frame, code) in [
         ("no mask", &b"\x81\x03[9]"[..], 1002),
@@ -64,7 +64,7 @@ async fn an_invalid_frame_closes_with_1002_and_invalid_text_with_1007() {
 }
 
 #[tokio::test]
-async fn the_socket_and_the_client_are_served_under_a_path_prefix_unless_the_game_has_that_route() {
+async fn socket_and_sdk_are_served_under_a_path_prefix() {
     let (plain, routed) = (alone().await, built(builder(MemoryAdapter::default(), "routed")).await);
     routed.routes(Router::new().route("/own/roomraft.js", get(async || "a patched client")));
     routed.start().await.expect("started");
@@ -83,7 +83,7 @@ async fn the_socket_and_the_client_are_served_under_a_path_prefix_unless_the_gam
 }
 
 #[tokio::test]
-async fn the_null_origin_connects_unless_a_list_of_origins_omits_it() {
+async fn null_origin_is_subject_to_the_allow_list() {
     for (origins, connects) in [(&[][..], true), (&["https://play.example.com"], false), (&["null"], true)] {
         let origins = origins.iter().map(|origin| origin.parse().expect("an origin")).collect();
         let server = limited(GatewayConfig { origins, ..GatewayConfig::default() }).await;
@@ -91,7 +91,7 @@ async fn the_null_origin_connects_unless_a_list_of_origins_omits_it() {
     }
 }
 
-/// Refuses every connection, and gives its cookies as the reason.
+/// Rejects every connection, with its `Cookie` header as the reason.
 #[derive(Debug)]
 struct EchoCookies;
 
@@ -107,7 +107,7 @@ impl Authenticator for EchoCookies {
 }
 
 #[tokio::test]
-async fn large_and_non_ascii_cookies_reach_the_login() {
+async fn authenticator_sees_large_and_non_ascii_cookies() {
     let server = run(builder(MemoryAdapter::default(), "cookies").authentication(EchoCookies)).await;
     let cookies = format!("city=Köln; session={}", "x".repeat(8192));
     let request = format!("{UPGRADE}{KEY}sec-websocket-version: 13\r\ncookie: {cookies}\r\n\r\n");

@@ -1,4 +1,4 @@
-//! One player on several connections, one connection in several rooms.
+//! Joins and reconnects, including duplicates by one player or on one connection.
 
 use roomraft::{
     adapter::MemoryAdapter,
@@ -23,7 +23,7 @@ async fn a_message_reaches_the_others_in_the_room() {
 }
 
 #[tokio::test]
-async fn a_player_whose_connection_was_cut_comes_back_as_the_same() {
+async fn reconnect_keeps_player_id_and_state() {
     let server = alone().await;
     let (mut ada, place) = Player::join(&address(&server), RELAY).await.expect("a seat");
     assert_eq!(ada.heard("$state").await, Ok(json!({})));
@@ -38,7 +38,7 @@ async fn a_player_whose_connection_was_cut_comes_back_as_the_same() {
 }
 
 #[tokio::test]
-async fn the_last_connection_has_the_seat() {
+async fn newest_connection_takes_over_the_seat() {
     let server = alone().await;
     let (mut old, place) = Player::join(&address(&server), RELAY).await.expect("a seat");
     let mut new = Player::connect(&address(&server)).await.expect("connected");
@@ -63,7 +63,7 @@ async fn a_second_join_leaves_the_first_room() {
 }
 
 #[tokio::test]
-async fn a_second_join_is_refused_where_the_server_says_so() {
+async fn reject_policy_refuses_a_second_join() {
     let policy = DuplicateJoinPolicy::Reject;
     let server = run(builder(MemoryAdapter::default(), "strict").duplicate_join_policy(policy)).await;
     let (mut ada, first) = Player::join(&address(&server), RELAY).await.expect("a seat");
@@ -76,7 +76,7 @@ async fn a_second_join_is_refused_where_the_server_says_so() {
 }
 
 #[tokio::test]
-async fn nobody_stays_behind_whose_connection_ends_while_it_joins() {
+async fn disconnect_during_join_leaks_no_seat() {
     let server = alone().await;
     for _ in 0..60 {
         let mut hasty = Player::connect(&address(&server)).await.expect("connected");
@@ -91,7 +91,7 @@ async fn nobody_stays_behind_whose_connection_ends_while_it_joins() {
 }
 
 #[tokio::test]
-async fn a_seat_is_not_left_to_a_connection_that_ended_while_it_came_back() {
+async fn disconnect_during_reconnect_marks_player_away() {
     let server = alone().await;
     let (ada, place) = Player::join(&address(&server), RELAY).await.expect("a seat");
     ada.cut();
@@ -110,7 +110,7 @@ async fn a_seat_is_not_left_to_a_connection_that_ended_while_it_came_back() {
 }
 
 #[tokio::test]
-async fn a_leave_counts_that_was_sent_just_before_the_end() {
+async fn leave_sent_just_before_disconnect_takes_effect() {
     let server = alone().await;
     let (mut ada, _) = Player::join(&address(&server), RELAY).await.expect("a seat");
     ada.send_text(r#"[0,9,"LeaveRoom",{}]"#).await.expect("sent");
@@ -123,7 +123,7 @@ async fn a_leave_counts_that_was_sent_just_before_the_end() {
 }
 
 #[tokio::test]
-async fn one_connection_has_one_seat_even_by_session_tokens() {
+async fn reconnecting_to_a_second_seat_frees_the_first() {
     let server = alone().await;
     let address = address(&server);
     let (one, first) = Player::join(&address, RELAY).await.expect("a seat");

@@ -1,4 +1,4 @@
-//! What a player can cost, and what comes of more.
+//! Per-connection resource limits and their enforcement.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::{
 };
 
 #[tokio::test]
-async fn a_message_of_the_largest_size_is_taken() {
+async fn message_at_the_size_limit_is_accepted() {
     let server = limited(GatewayConfig { message_bytes_max: 4096, ..GatewayConfig::default() }).await;
     let mut raw = Raw::to(&server).await;
     let around = r#"[0,1,"Fly",""]"#.len();
@@ -25,11 +25,11 @@ async fn a_message_of_the_largest_size_is_taken() {
 }
 
 #[tokio::test]
-async fn a_larger_message_closes_its_connection_with_1009() {
+async fn oversized_message_closes_with_1009() {
     let server = alone().await;
     for bytes in [1024 * 1024 + 1, 4 * 1024 * 1024] {
         let mut raw = Raw::to(&server).await;
-        // The server may have closed before all of it was sent.
+        // The server may close the connection mid-write.
         let _ = raw.socket.send(Message::text("x".repeat(bytes))).await;
         assert_eq!(raw.ending().await, Ending::Code(1009), "{bytes} bytes");
     }
@@ -37,7 +37,7 @@ async fn a_larger_message_closes_its_connection_with_1009() {
 }
 
 #[tokio::test]
-async fn fragments_that_are_too_large_together_close_the_connection_as_well() {
+async fn oversized_fragmented_message_closes_with_1009() {
     let server = limited(GatewayConfig { message_bytes_max: 4096, ..GatewayConfig::default() }).await;
     let mut raw = Raw::to(&server).await;
     for fragment in fragments(&"x".repeat(1024), 5) {
@@ -47,7 +47,7 @@ async fn fragments_that_are_too_large_together_close_the_connection_as_well() {
 }
 
 #[tokio::test]
-async fn too_many_packets_are_told_so_and_the_connection_lives() {
+async fn packet_rate_limit_rejects_without_disconnecting() {
     let config = GatewayConfig { packets_per_second: 1, packets_burst: 5, ..GatewayConfig::default() };
     let server = limited(config).await;
     let mut raw = Raw::to(&server).await;
@@ -69,7 +69,7 @@ async fn too_many_packets_are_told_so_and_the_connection_lives() {
 }
 
 #[tokio::test]
-async fn who_sends_too_many_bytes_is_read_later_and_told_so() {
+async fn byte_rate_limit_delays_reads_and_sends_busy() {
     let server = limited(GatewayConfig {
         packets_per_second: 32,
         message_bytes_max: 64 * 1024,
@@ -77,7 +77,7 @@ async fn who_sends_too_many_bytes_is_read_later_and_told_so() {
         ..GatewayConfig::default()
     });
     let mut raw = Raw::to(&server.await).await;
-    // 64 KiB at once, and 32 more each second.
+    // The limit is a burst of 64 KiB, then 32 KiB per second.
     for _ in 0..2 {
         raw.send(Message::text(json!([3, "Unknown", "x".repeat(56 * 1024)]).to_string())).await;
     }
@@ -87,7 +87,7 @@ async fn who_sends_too_many_bytes_is_read_later_and_told_so() {
 }
 
 #[tokio::test]
-async fn malformed_packets_are_borne_for_a_while_and_then_not() {
+async fn too_many_malformed_packets_close_with_1008() {
     let server = limited(GatewayConfig { malformed_max: 4, ..GatewayConfig::default() }).await;
     let mut raw = Raw::to(&server).await;
     for garbage in ["garbage", "[[[[[[[[[[", r#"[3,"RoomMessage",5]"#] {
@@ -101,7 +101,7 @@ async fn malformed_packets_are_borne_for_a_while_and_then_not() {
 }
 
 #[tokio::test]
-async fn a_player_that_does_not_read_is_dropped_and_the_others_are_not() {
+async fn send_queue_overflow_drops_only_the_slow_player() {
     let server = limited(GatewayConfig { send_queue: 64, ..GatewayConfig::default() }).await;
     let _slow = Raw::to(&server).await;
     let mut good = Raw::to(&server).await;
@@ -124,8 +124,8 @@ async fn a_player_that_does_not_read_is_dropped_and_the_others_are_not() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_player_that_reads_late_gets_every_message_whole_and_in_order() {
-    /// More than the system keeps for a socket, so that messages are taken in part.
+async fn slow_reader_gets_messages_intact_and_in_order() {
+    /// Larger than the kernel's socket buffer, to force partial writes.
     const LARGE: usize = 900 * 1024;
     let config = GatewayConfig { send_queue_bytes: 256 * 1024 * 1024, ..GatewayConfig::default() };
     let server = limited(config).await;
@@ -144,15 +144,15 @@ async fn a_player_that_reads_late_gets_every_message_whole_and_in_order() {
 }
 
 #[tokio::test]
-async fn a_player_that_answers_no_pings_is_dropped_and_one_that_does_stays() {
+async fn ping_timeout_drops_only_unresponsive_players() {
     let server = limited(GatewayConfig { ping_interval: Duration::from_secs(3), ..GatewayConfig::default() }).await;
     let mut alive = Raw::to(&server).await;
-    // Its socket stays open, but nothing reads it, so nothing answers.
+    // This socket is never read, so it answers no pings.
     let _silent = Raw::to(&server).await;
     until("both to be connected", async || if server.connections() == 2 { Ok(()) } else { Err(server.connections()) })
         .await;
     while server.connections() == 2 {
-        // Reading answers them.
+        // Reading the socket answers the pings.
         let message = alive.next().await.expect("it is not closed").expect("it works");
         assert!(matches!(message, Message::Ping(_)), "{message:?}");
     }
@@ -161,7 +161,7 @@ async fn a_player_that_answers_no_pings_is_dropped_and_one_that_does_stays() {
 }
 
 #[tokio::test]
-async fn above_the_number_of_connections_a_player_is_turned_away_until_one_ends() {
+async fn connections_above_the_limit_get_503() {
     let server = limited(GatewayConfig { connections_max: 1, ..GatewayConfig::default() }).await;
     let (first, _) = Player::join(&address(&server), RELAY).await.expect("a seat");
     let refused = Player::connect(&address(&server)).await.err().expect("full");

@@ -1,4 +1,4 @@
-//! What a room knows of its players' logins, on every way into it and after every kind of restore.
+//! Rooms see their players' logins after every kind of join and restore.
 
 use std::{sync::Arc, time::Duration};
 
@@ -46,7 +46,7 @@ fn profile(name: &str) -> Value {
     json!({ "sub": name, "roles": ["\"crew\"", "\\ \n é"] })
 }
 
-/// Is saved only when it starts, after a join and on request. Its option is the size of its state.
+/// A room that is saved only at creation, after a join and on request. Its creation option sets the state size.
 #[derive(Default, Serialize, Deserialize)]
 struct Hall(String);
 
@@ -154,11 +154,11 @@ async fn logins_arrive_and_move_with_the_room(adapters: [Arc<dyn DistributedAdap
 on_every_backend!(logins_arrive_and_move_with_the_room);
 
 #[tokio::test]
-async fn a_login_survives_a_crash_in_the_copy_of_its_room() {
+async fn standby_copy_preserves_logins_across_a_crash() {
     let recorder = PrometheusBuilder::new().build_recorder();
     let _recording = metrics::set_default_local_recorder(&recorder);
     let [a, b] = in_memory().await;
-    // A join does not bring the snapshot of such a large room forward.
+    // In a room this large, a join does not trigger an early snapshot.
     let room = hall(&a, 100_000).await;
     room.save().await.expect("a snapshot");
     let profile = json!({ "sub": "ada", "roles": "r".repeat(20_000) });
@@ -181,7 +181,7 @@ async fn a_login_survives_a_crash_in_the_copy_of_its_room() {
 #[cfg(feature = "cli")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the release before the last"]
-async fn a_login_is_unknown_after_a_gateway_or_snapshot_from_before_the_last_release_on_redis() {
+async fn redis_node_before_last_release_yields_unknown_login() {
     use roomraft::redis::{RedisAdapter, RedisOptions};
 
     use test_support::{process::Node, redis::RedisServer, releases::Release};
@@ -213,7 +213,7 @@ async fn a_login_is_unknown_after_a_gateway_or_snapshot_from_before_the_last_rel
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_login_that_does_not_fit_into_the_snapshot_is_unknown_until_its_user_is_back() {
+async fn oversized_login_is_unknown_until_user_reconnects() {
     let [a, b] = in_memory().await;
     let room = hall(&a, SNAPSHOT_BYTES_MAX - 2000).await;
     let (large, small) = (json!({ "sub": "ada", "roles": "\"".repeat(500) }), profile("bob"));
@@ -249,7 +249,7 @@ impl Room for Backstage {
 }
 
 #[test]
-fn the_typed_login_says_why_it_cannot_be_read() {
+fn login_as_errors_name_the_cause() {
     let mut room = TestRoom::<Backstage>::new().strict();
     assert!(room.try_join("eve", profile("eve")).is_err_and(|error| error.to_string().contains("needs a login")));
     for (login, words) in [
@@ -264,7 +264,7 @@ fn the_typed_login_says_why_it_cannot_be_read() {
 }
 
 #[test]
-fn a_restart_keeps_logins_of_256_kib() {
+fn restart_keeps_up_to_256_kib_of_logins() {
     let mut room = TestRoom::<Backstage>::new().strict();
     let login = Login::User(json!({ "roles": ["r".repeat(100 * 1024)] }));
     for name in ["ada", "bob", "cyd"] {

@@ -1,4 +1,4 @@
-//! The gateway and whole servers, on real sockets: several servers on one memory backend are a cluster.
+//! Gateway and server tests over real sockets. Servers that share a memory backend form a cluster.
 #![expect(clippy::expect_used, reason = "a helper of a test that cannot go on fails it")]
 
 mod address_budgets;

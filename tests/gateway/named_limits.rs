@@ -1,4 +1,4 @@
-//! At a limit the caller is told once, by name, and loses nothing else.
+//! Exceeding a limit produces one error that names the limit, and has no other effect.
 #![cfg(feature = "client")]
 
 use roomraft::{
@@ -25,7 +25,7 @@ fn relay() -> JoinOptions {
 }
 
 #[tokio::test]
-async fn dropped_messages_are_reported_once_and_a_large_request_is_answered() {
+async fn rate_limit_sends_one_notice_and_fails_requests() {
     let server = limited(GatewayConfig { packets_per_second: 1, packets_burst: 1, ..GatewayConfig::default() }).await;
     let mut raw = Raw::to(&server).await;
     for _ in 0..10 {
@@ -37,7 +37,7 @@ async fn dropped_messages_are_reported_once_and_a_large_request_is_answered() {
 }
 
 #[tokio::test]
-async fn a_message_above_the_servers_limit_is_refused_and_the_next_one_arrives() {
+async fn oversized_send_fails_without_affecting_the_next() {
     let server = limited(GatewayConfig { message_bytes_max: 4096, ..GatewayConfig::default() }).await;
     let (mut friend, _) = Player::join(&address(&server), RELAY).await.expect("a seat");
     let (client, _events) = connect(&server, ClientConfig::default()).await;
@@ -64,7 +64,7 @@ async fn an_oversize_request_is_not_retried() {
 }
 
 #[tokio::test]
-async fn a_state_that_the_client_cannot_read_closes_it_with_the_reason() {
+async fn oversized_state_closes_the_client_with_too_large() {
     let server = alone().await;
     let (mut host, _) = Player::join(&address(&server), RELAY).await.expect("a seat");
     let config = ClientConfig { message_bytes_max: 500, connect_timeout: DEADLINE, ..ClientConfig::default() };
@@ -87,7 +87,7 @@ async fn a_state_that_the_client_cannot_read_closes_it_with_the_reason() {
 }
 
 #[tokio::test]
-async fn a_list_that_exceeds_a_message_is_continued() {
+async fn client_pages_through_an_oversized_room_list() {
     let server = alone().await;
     let mut hosts = Vec::new();
     for number in 0..70 {

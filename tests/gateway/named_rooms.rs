@@ -1,4 +1,4 @@
-//! A named room exists once for each key, and is created by whoever needs it first and may.
+//! A named room exists once per key. The first authorised use creates it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -82,7 +82,7 @@ async fn room_count(server: &Server) -> usize {
     server.manager().adapter().rooms(&RoomQuery::default(), Consistency::Linearizable).await.expect("a backend").len()
 }
 
-async fn a_crowd_that_spells_a_key_in_two_ways_meets_in_one_room([first, second]: [Arc<dyn DistributedAdapter>; 2]) {
+async fn unicode_equivalent_keys_share_one_room([first, second]: [Arc<dyn DistributedAdapter>; 2]) {
     let (a, b) = tokio::join!(Box::pin(start(on(first), true)), Box::pin(start(on(second), true)));
     let spellings = ["F\u{fc}chse {1}", "Fu\u{308}chse {1}"];
     let crowd = join_all((0..8).map(|n| visit([&a, &b][n % 2], spellings[n / 4], None))).await;
@@ -94,10 +94,10 @@ async fn a_crowd_that_spells_a_key_in_two_ways_meets_in_one_room([first, second]
     let key: String = b.manager().request(&id, "key", &(), Duration::from_secs(30)).await.expect("it is created");
     assert_eq!((key.as_str(), room_count(&a).await), ("\u{72d0}", 2));
 }
-on_every_backend!(a_crowd_that_spells_a_key_in_two_ways_meets_in_one_room);
+on_every_backend!(unicode_equivalent_keys_share_one_room);
 
 #[tokio::test]
-async fn the_game_decides_by_the_login_also_if_the_gateway_lacks_the_type() {
+async fn check_create_sees_the_login_through_any_gateway() {
     let memory = MemoryAdapter::default();
     let (host, gateway) = (start(on(Arc::new(memory.sibling())), true).await, start(on(Arc::new(memory)), false).await);
     for (server, key) in [(&host, "royal-1"), (&gateway, "royal-2")] {
@@ -115,7 +115,7 @@ async fn the_game_decides_by_the_login_also_if_the_gateway_lacks_the_type() {
 }
 
 #[tokio::test]
-async fn a_player_on_its_way_to_a_room_that_ends_gets_a_new_one_or_the_reason() {
+async fn join_recreates_a_disposed_room_or_reports_why_not() {
     let memory = MemoryAdapter::default();
     let (host, gateway) = (start(builder(memory.sibling(), "a"), true).await, start(builder(memory, "b"), false).await);
     let _founder = visit(&host, "red", None).await.expect("a seat");
@@ -135,7 +135,7 @@ async fn a_player_on_its_way_to_a_room_that_ends_gets_a_new_one_or_the_reason() 
 }
 
 #[tokio::test]
-async fn an_address_creates_no_more_than_its_limit() {
+async fn named_rooms_count_towards_the_address_limit() {
     let trusted_proxies = vec!["127.0.0.1".parse().expect("a range")];
     let config = GatewayConfig { trusted_proxies, ..GatewayConfig::default() };
     let server = start(on(Arc::new(MemoryAdapter::default())).gateway(config).rooms_per_address(1), true).await;
@@ -150,7 +150,7 @@ async fn an_address_creates_no_more_than_its_limit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_moves_with_its_players_and_keeps_its_key() {
+async fn named_room_keeps_its_key_after_migration() {
     let cluster = TestGame::new().named::<Guild>("guild").start(2).await;
     let id = RoomId::named("guild", "red-foxes").unwrap();
     let ada = cluster.join_room("ada", &id, Value::Null).await;

@@ -1,4 +1,4 @@
-//! Which addresses of other servers a client learns with its seat.
+//! Servers announce each other's addresses to joining clients.
 
 use std::collections::BTreeSet;
 
@@ -38,7 +38,7 @@ async fn until_announced(server: &Server, others: &[&Server]) {
 }
 
 #[tokio::test]
-async fn a_client_that_asks_learns_the_public_addresses_of_other_servers_while_they_are_online() {
+async fn only_online_public_servers_are_announced() {
     let memory = MemoryAdapter::default();
     let first = run(public(&memory, "first")).await;
     let _private =
@@ -52,7 +52,7 @@ async fn a_client_that_asks_learns_the_public_addresses_of_other_servers_while_t
 }
 
 #[tokio::test]
-async fn a_server_that_never_redirects_announces_no_other() {
+async fn redirect_never_disables_address_announcements() {
     let memory = MemoryAdapter::default();
     let usual = run(public(&memory, "usual").relay(relay())).await;
     let config = GatewayConfig { redirect: RedirectPolicy::Never, ..GatewayConfig::default() };

@@ -1,4 +1,4 @@
-//! Players that go while their room moves to another server.
+//! Players that leave or disconnect while their room migrates.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ use super::{
     raw::Raw,
 };
 
-/// A room that writes down what happens in it, wherever it runs, and stands still at the message `wait`.
+/// A room that records events in a journal shared by all servers. The message `wait` blocks it until `gate` opens.
 #[derive(Clone)]
 struct Witness {
     journal: Arc<Mutex<Vec<String>>>,
@@ -46,7 +46,7 @@ impl RoomHooks for Witness {
     }
 }
 
-/// What a room has heard in the end of a player that says `sell` and goes at once, while the room moves from `a` to `b`.
+/// A player sends `sell` and runs `go` while the room migrates from `a` to `b`. The journal must become `expected`.
 async fn last_words(of_a: bool, go: impl AsyncFnOnce(Raw, &Server), expected: &[&str]) {
     let (memory, witness) =
         (MemoryAdapter::default(), Witness { journal: Arc::default(), gate: Arc::new(Semaphore::new(0)) });
@@ -72,7 +72,7 @@ async fn last_words(of_a: bool, go: impl AsyncFnOnce(Raw, &Server), expected: &[
     let (room_id, to): (RoomId, _) =
         (place.room_id.parse().expect("a room id"), b.manager().options().server_id.clone());
     let (moved, ()) = tokio::join!(a.manager().migrate_room(&room_id, &to), async {
-        // The order to move is in the mailbox by now: the hook holds it up.
+        // The migration request is now in the mailbox, behind the blocked hook.
         bob.say(json!([3, "RoomMessage", { "type": "sell" }])).await;
         go(bob, gateway).await;
         witness.gate.add_permits(1);
@@ -81,7 +81,7 @@ async fn last_words(of_a: bool, go: impl AsyncFnOnce(Raw, &Server), expected: &[
     until("all that it has said", async || if heard().await == expected { Ok(()) } else { Err(heard().await) }).await;
 }
 
-/// Leaves, and returns once the gateway has read that.
+/// Sends `LeaveRoom` and waits until the gateway has read it.
 async fn leave(mut bob: Raw, _: &Server) {
     bob.say(json!([0, 2, "LeaveRoom", {}])).await;
     bob.call("Fly", json!({})).await;
@@ -89,17 +89,17 @@ async fn leave(mut bob: Raw, _: &Server) {
 }
 
 #[tokio::test]
-async fn what_a_player_says_before_it_leaves_reaches_a_room_that_is_just_moving() {
+async fn message_before_leave_survives_migration() {
     Box::pin(last_words(true, leave, &["wait", "sell", "left"])).await;
 }
 
 #[tokio::test]
-async fn the_same_holds_for_a_player_of_another_server() {
+async fn relayed_message_before_leave_survives_migration() {
     Box::pin(last_words(false, leave, &["wait", "sell", "left"])).await;
 }
 
 #[tokio::test]
-async fn what_a_player_says_before_it_disconnects_reaches_a_room_that_is_just_moving() {
+async fn message_before_disconnect_survives_migration() {
     let hang_up = async |bob: Raw, gateway: &Server| {
         drop(bob);
         until("the end of its connection", async || match gateway.connections() {
@@ -111,9 +111,9 @@ async fn what_a_player_says_before_it_disconnects_reaches_a_room_that_is_just_mo
     Box::pin(last_words(true, hang_up, &["wait", "sell"])).await;
 }
 
-/// Without a grace period, so that a disconnect that overtakes a message loses it.
+/// The room has no grace period, so a message would be lost if the disconnect overtook it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_last_message_arrives_once_at_whatever_point_of_a_move_its_sender_hangs_up() {
+async fn last_message_arrives_once_at_any_migration_stage() {
     let servers = relaying().await;
     let witness = Witness { journal: Arc::default(), gate: Arc::new(Semaphore::new(0)) };
     for server in &servers {

@@ -1,5 +1,5 @@
-//! Whatever a gateway accepts from a player, the next server can read. Odd inputs go through one server to a room or a
-//! queue of another, and each is either refused as invalid or arrives unchanged.
+//! Sends unusual inputs through one server to a room or queue on another. Each input must either be rejected as invalid
+//! or arrive unchanged.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ use crate::{
 /// How many inputs of each kind are tried at the same time.
 const AT_ONCE: usize = 24;
 
-/// Tells its players all that it has got from them.
+/// Echoes the room's options, metadata, player data and messages to the player.
 #[derive(Default)]
 struct Echo(Value);
 
@@ -59,7 +59,7 @@ impl RoomHooks for Echo {
     }
 }
 
-/// Made of what parsers, keys and addresses give a meaning to.
+/// Strings of characters that are special in parsers, keys or addresses.
 fn text() -> impl Strategy<Value = String> {
     prop_oneof![
         20 => r#"(wss?://|/|/|\\|"|\x00|\n|\{|\}|%|\*|:|=|\$|é|😀| |a|1){0,4}"#,
@@ -94,14 +94,14 @@ fn ticket() -> impl Strategy<Value = Value> {
     })
 }
 
-/// What a room is to get with a join, the player's round trips, and a message.
+/// Generates a join's payload, the player's round trips and a message.
 fn visit() -> impl Strategy<Value = (Value, Value, Value)> {
     let join = (value(), object(value()), value())
         .prop_map(|(options, metadata, data)| json!({ "options": options, "metadata": metadata, "playerData": data }));
     (join, round_trips(), (text(), value()).prop_map(|(kind, data)| json!({ "type": kind, "data": data })))
 }
 
-/// A round of inputs, new in each run.
+/// Generates one batch of inputs with a random seed.
 fn generated<S: Strategy>(strategy: &S) -> Vec<S::Value> {
     let mut runner = TestRunner::default();
     (0..AT_ONCE).map(|_| strategy.new_tree(&mut runner).expect("a value").current()).collect()
@@ -133,10 +133,10 @@ async fn visit_room(gateway: &Server, (sent, round_trips, message): (Value, Valu
     Some(())
 }
 
-on_every_backend!(what_a_gateway_accepts_arrives_unchanged);
-async fn what_a_gateway_accepts_arrives_unchanged([first, second]: [Arc<dyn DistributedAdapter>; 2]) {
+on_every_backend!(accepted_input_is_forwarded_unchanged);
+async fn accepted_input_is_forwarded_unchanged([first, second]: [Arc<dyn DistributedAdapter>; 2]) {
     let start = async |adapter, name: &str| {
-        // Nobody comes to the matches, so they stay for a minute.
+        // Matches that nobody joins occupy capacity for a minute.
         let options =
             ManagerOptions { server_id: name.parse().expect("a name"), capacity: 100_000, ..ManagerOptions::default() };
         let builder = builder(MemoryAdapter::default(), name).adapter(adapter).distributed(options).relay(relay());
@@ -149,7 +149,7 @@ async fn what_a_gateway_accepts_arrives_unchanged([first, second]: [Arc<dyn Dist
         server
     };
     let (a, b) = tokio::join!(Box::pin(start(first, "a")), Box::pin(start(second, "b")));
-    // A linearizable read, after which it knows the other.
+    // This linearizable read ensures that `a` knows about `b`.
     a.manager().servers().await.expect("the backend is there");
 
     let cases = std::env::var("PROPTEST_CASES").map_or(100, |cases| cases.parse().expect("a number"));

@@ -1,4 +1,4 @@
-//! Only its id leads into a private room.
+//! A private room can be joined only by its id.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::{
     raw::Raw,
 };
 
-/// Lets nobody in, so that a join falls back on its second choice.
+/// Refuses every player, so that a join falls back to another room.
 struct Closed;
 
 #[async_trait]
@@ -26,8 +26,8 @@ impl RoomHooks for Closed {
     }
 }
 
-on_every_backend!(no_search_for_an_open_room_finds_a_private_one);
-async fn no_search_for_an_open_room_finds_a_private_one([adapter, other]: [Arc<dyn DistributedAdapter>; 2]) {
+on_every_backend!(open_room_search_skips_private_rooms);
+async fn open_room_search_skips_private_rooms([adapter, other]: [Arc<dyn DistributedAdapter>; 2]) {
     let server = built(builder(MemoryAdapter::default(), "a").adapter(adapter)).await;
     server.define("closed", RoomConfig::new(), || Closed).expect("a valid type");
     tokio::try_join!(async { server.start().await.map_err(drop) }, async { other.connect().await.map_err(drop) })

@@ -1,4 +1,4 @@
-//! Players behind proxies, on web pages, and many from one address.
+//! Trusted proxies, origin checks and per-address connection limits.
 
 use std::time::Duration;
 
@@ -20,12 +20,12 @@ use super::{
     raw::{Raw, code},
 };
 
-/// A gateway that believes proxies on this machine.
+/// A gateway configuration that trusts loopback proxies.
 fn behind_a_proxy() -> GatewayConfig {
     GatewayConfig { trusted_proxies: vec!["127.0.0.0/8".parse().expect("a range")], ..GatewayConfig::default() }
 }
 
-/// A player that comes through a proxy on this machine.
+/// Connects with the IP address `player` in `X-Forwarded-For`.
 async fn from(server: &Server, player: &str) -> Result<Raw, Box<tungstenite::Error>> {
     Raw::with(server, &[("x-forwarded-for", player)]).await
 }
@@ -39,7 +39,7 @@ fn status(refused: Result<Raw, Box<tungstenite::Error>>) -> u16 {
 }
 
 #[tokio::test]
-async fn nobody_gets_the_seat_of_another_player_behind_the_same_proxy() {
+async fn players_behind_a_proxy_cannot_steal_held_seats() {
     for (config, is_known_again) in [(GatewayConfig::default(), false), (behind_a_proxy(), true)] {
         let memory = MemoryAdapter::default();
         let a = run(builder(memory.sibling(), "a").gateway(config.clone())).await;
@@ -47,7 +47,7 @@ async fn nobody_gets_the_seat_of_another_player_behind_the_same_proxy() {
         let mut ada = Player::connect(&address(&a)).await.expect("connected");
         let room = ada.call("JoinRoom", json!({ "roomType": DUEL })).await.expect("a seat")["roomId"].clone();
 
-        // The last seat is held for a client that knows nothing of reservations.
+        // The last seat is held for a client that does not support reservations.
         let mut old = from(&b, "5.5.5.5").await.expect("connected");
         assert_eq!(old.call("JoinRoom", json!({ "roomType": DUEL })).await[1], json!("$redirect"));
         assert_eq!(old.packet().await[2]["roomId"], room);
@@ -62,7 +62,7 @@ async fn nobody_gets_the_seat_of_another_player_behind_the_same_proxy() {
 }
 
 #[tokio::test]
-async fn one_address_gets_its_share_of_the_places_and_no_more() {
+async fn connections_are_limited_per_address() {
     let server = limited(GatewayConfig { connections_per_address: 2, ..behind_a_proxy() }).await;
     let first = from(&server, "5.5.5.5").await.expect("connected");
     let _second = from(&server, "5.5.5.5").await.expect("connected");
@@ -74,7 +74,7 @@ async fn one_address_gets_its_share_of_the_places_and_no_more() {
 }
 
 #[tokio::test]
-async fn only_pages_that_are_allowed_bring_players_and_programs_always_may() {
+async fn origin_allow_list_applies_only_to_browsers() {
     let origins = vec!["https://play.example".parse().expect("an origin")];
     let server = limited(GatewayConfig { origins, ..GatewayConfig::default() }).await;
     let page = async |origin: &str| status(Raw::with(&server, &[("origin", origin)]).await);
@@ -85,7 +85,7 @@ async fn only_pages_that_are_allowed_bring_players_and_programs_always_may() {
 }
 
 #[tokio::test]
-async fn a_proxy_that_reads_no_http_names_the_player_before_the_request() {
+async fn proxy_protocol_header_sets_the_remote_address() {
     let (heard, mut connected) = mpsc::unbounded_channel::<ConnectionInfo>();
     let hooked = builder(MemoryAdapter::default(), "hooked").gateway(behind_a_proxy());
     let server = run(hooked.on_connect(move |info| heard.send(info).expect("the test listens"))).await;
@@ -100,7 +100,7 @@ async fn a_proxy_that_reads_no_http_names_the_player_before_the_request() {
 }
 
 #[tokio::test]
-async fn a_proxy_that_says_nothing_is_ended_in_time() {
+async fn silent_proxy_connection_times_out() {
     let config = GatewayConfig { handshake_timeout: Duration::from_millis(200), ..behind_a_proxy() };
     let server = limited(GatewayConfig { connections_max: 1, ..config }).await;
     let _silent = TcpStream::connect(server.address()).await.expect("connected");

@@ -1,4 +1,4 @@
-//! A WebSocket whose every packet the test sees and makes.
+//! A raw WebSocket client for packet-level tests.
 
 use futures_util::{SinkExt, StreamExt};
 use roomraft::server::Server;
@@ -21,7 +21,7 @@ use tokio_tungstenite::{
 pub(crate) enum Ending {
     /// With a close frame of this code.
     Code(u16),
-    /// Without a word.
+    /// Without a close code.
     Silence(String),
 }
 
@@ -31,14 +31,14 @@ pub(crate) struct Raw {
 }
 
 impl Raw {
-    /// Opens one at a path of the server, such as `/`.
+    /// Connects to `path` on the server.
     pub(crate) async fn open(server: &Server, path: &str) -> Result<Self, Box<tungstenite::Error>> {
         let url = format!("ws://{}{path}", server.address());
         let opened = timeout(DEADLINE, connect_async(url)).await.expect("the server answers in time");
         opened.map(|(socket, _)| Self { socket }).map_err(Box::new)
     }
 
-    /// Opens one with further headers.
+    /// Connects with extra request headers.
     pub(crate) async fn with(server: &Server, headers: &[(&str, &str)]) -> Result<Self, Box<tungstenite::Error>> {
         let url = format!("ws://{}/", server.address()).parse().expect("an address");
         let request = headers
@@ -60,7 +60,7 @@ impl Raw {
         self.send(Message::text(packet.to_string())).await;
     }
 
-    /// The next message, whatever it is.
+    /// The next WebSocket message, including control frames.
     pub(crate) async fn next(&mut self) -> Option<Result<Message, tungstenite::Error>> {
         timeout(DEADLINE, self.socket.next()).await.expect("something in time")
     }
@@ -76,19 +76,19 @@ impl Raw {
         }
     }
 
-    /// Sends a call under the id 1 and gives the next packet.
+    /// Sends a call with id 1 and returns the next packet.
     pub(crate) async fn call(&mut self, name: &str, input: Value) -> Value {
         self.say(json!([0, 1, name, input])).await;
         self.packet().await
     }
 
-    /// Proves that the connection works: a heartbeat is answered.
+    /// Asserts that the server answers a heartbeat.
     pub(crate) async fn beats(&mut self) {
         self.say(json!([9])).await;
         assert_eq!(self.packet().await, json!([9]));
     }
 
-    /// Reads to the end.
+    /// Reads until the connection closes.
     pub(crate) async fn ending(mut self) -> Ending {
         loop {
             match self.next().await {
@@ -101,7 +101,7 @@ impl Raw {
     }
 }
 
-/// The code of an error packet for the call 1.
+/// Asserts that `packet` is an error response to call 1, and returns its code.
 pub(crate) fn code(packet: &Value) -> &str {
     assert_eq!((&packet[0], &packet[1]), (&json!(2), &json!(1)), "no error of call 1: {packet}");
     assert!(packet[3].as_str().is_some_and(|words| !words.is_empty()), "no words for people: {packet}");

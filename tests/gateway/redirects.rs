@@ -19,7 +19,7 @@ async fn a_player_follows_a_redirect_into_the_room() {
 }
 
 #[tokio::test]
-async fn word_of_a_redirect_comes_just_before_the_response() {
+async fn redirect_message_precedes_the_response() {
     let (a, b) = pair().await;
     let (_ada, place) = at(&a, "a", RELAY).await;
     let mut raw = Raw::to(&b).await;
@@ -34,13 +34,13 @@ async fn word_of_a_redirect_comes_just_before_the_response() {
 }
 
 #[tokio::test]
-async fn an_old_client_lands_in_the_room_that_it_was_sent_to() {
+async fn legacy_client_gets_its_held_seat_after_redirect() {
     let (a, b) = pair().await;
     let (_ada, place) = at(&a, "a", DUEL).await;
     let mut old = Player::connect(&address(&b)).await.expect("connected");
     let sent_on = old.call("JoinRoom", json!({ "roomType": DUEL })).await.expect("an answer");
     assert_eq!(sent_on["redirect"], json!(address(&a)));
-    // The last seat of the room is held for it; it knows nothing of reservations.
+    // The room's last seat is held for this client, although it sends no reservation.
     let mut old = Player::connect(&address(&a)).await.expect("connected");
     let joined = old.call("JoinRoom", json!({ "roomType": DUEL })).await.expect("a seat");
     assert_eq!(joined["roomId"], json!(place.room_id));
@@ -48,7 +48,7 @@ async fn an_old_client_lands_in_the_room_that_it_was_sent_to() {
 }
 
 #[tokio::test]
-async fn old_clients_are_never_sent_in_a_circle() {
+async fn legacy_clients_are_redirected_at_most_once() {
     let (a, b) = pair().await;
     let mut inside = Vec::new();
     for number in 0..24 {
@@ -69,13 +69,13 @@ async fn old_clients_are_never_sent_in_a_circle() {
 }
 
 #[tokio::test]
-async fn who_keeps_its_reservation_loses_it_to_nobody_of_the_same_address() {
+async fn reserved_seat_cannot_be_taken_from_the_same_ip() {
     let (a, b) = pair().await;
     let (_ada, place) = at(&a, "a", DUEL).await;
     let mut late = Player::connect(&address(&b)).await.expect("connected");
     let sent_on = late.call("JoinRoom", json!({ "roomType": DUEL, "reservations": true })).await.expect("an answer");
     assert_eq!((&sent_on["redirect"], &sent_on["roomId"]), (&json!(address(&a)), &json!(place.room_id)));
-    // Another one of that address, who asks where the seat is held, goes elsewhere.
+    // Another player from the same IP address joins on the room's server and gets a different room.
     let (_bob, bobs) = Player::join(&address(&a), DUEL).await.expect("a seat");
     assert_ne!(bobs.room_id, place.room_id);
     let mut late = Player::connect(&address(&a)).await.expect("connected");
@@ -85,7 +85,7 @@ async fn who_keeps_its_reservation_loses_it_to_nobody_of_the_same_address() {
 }
 
 #[tokio::test]
-async fn a_reservation_that_is_unknown_is_no_obstacle() {
+async fn unknown_reservation_is_ignored() {
     let (a, _b) = pair().await;
     let (_ada, place) = at(&a, "a", RELAY).await;
     let mut late = Player::connect(&address(&a)).await.expect("connected");
@@ -124,7 +124,7 @@ async fn rooms_and_their_players_are_listed_by_every_server() {
     );
 }
 
-/// A player in a new room on this very server.
+/// Joins a new room placed on `server`.
 async fn at(server: &Server, name: &str, room_type: &str) -> (Player, Place) {
     let player = Player::connect(&address(server)).await.expect("connected");
     let input = json!({ "roomType": room_type, "preferredServerId": name });

@@ -1,4 +1,4 @@
-//! Players that know nothing of redirects, in rooms of other servers than the one that they are connected to.
+//! Relaying: players that do not follow redirects play in rooms on other servers.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use super::{
     raw::{Ending, Raw},
 };
 
-/// A player with nothing but a WebSocket library, in the open room of a type.
+/// Joins by room type as a plain WebSocket client without redirect support.
 async fn plain(server: &Server, room_type: &str) -> (Player, Place) {
     let player = Player::connect(&address(server)).await.expect("connected");
     let (player, place) = player.join_with(json!({ "roomType": room_type })).await.expect("a seat");
@@ -32,7 +32,7 @@ async fn plain(server: &Server, room_type: &str) -> (Player, Place) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_plain_player_plays_in_a_room_of_another_server() {
+async fn plain_client_is_relayed_to_a_remote_room() {
     let [a, b, _c] = relaying().await;
     let (mut ann, place) = plain(&a, RELAY).await;
     let (mut bob, bobs) = plain(&b, RELAY).await;
@@ -51,7 +51,7 @@ async fn a_plain_player_plays_in_a_room_of_another_server() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_answer_comes_before_what_the_room_says_and_binary_messages_cross_too() {
+async fn relay_preserves_order_and_binary_messages() {
     let [a, b, _c] = relaying().await;
     let (_ann, place) = plain(&a, RELAY).await;
     let mut raw = Raw::to(&b).await;
@@ -70,7 +70,7 @@ async fn the_answer_comes_before_what_the_room_says_and_binary_messages_cross_to
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_follows_redirects_is_redirected_only_to_a_public_address() {
+async fn redirect_depends_on_policy_client_and_address() {
     let memory = MemoryAdapter::default();
     let start = async |name: &str, host: &str, redirect| {
         let distributed = roomraft::room::ManagerOptions {
@@ -99,7 +99,7 @@ async fn who_follows_redirects_is_redirected_only_to_a_public_address() {
     assert_eq!(redirects(&public, json!({ "roomType": FLEETING, "reservations": true })).await, 0, "it is not public");
 }
 
-/// Says the numbers from `next` up to `last`.
+/// Sends the numbers `next..=last`.
 async fn count(player: &mut Player, next: &mut u64, last: u64) {
     while *next <= last {
         player.say("count", json!(next)).await.expect("its socket stays open");
@@ -107,7 +107,7 @@ async fn count(player: &mut Player, next: &mut u64, last: u64) {
     }
 }
 
-/// The last number that a player has said to the room, and those that were not the next ones.
+/// Returns a player's ledger entry: the last number received, and all numbers received out of sequence.
 async fn ledger(asks: &mut Player, of: Value) -> Value {
     asks.say("read", of).await.expect("its socket is open");
     loop {
@@ -119,9 +119,9 @@ async fn ledger(asks: &mut Player, of: Value) -> Value {
     }
 }
 
-/// The room moves 12 times, or as often as `ROOM_MOVES` says.
+/// The room migrates `ROOM_MOVES` times (default 12).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_that_players_say_is_lost_doubled_or_reordered_while_their_room_moves() {
+async fn messages_arrive_once_in_order_during_migrations() {
     let moves: u64 = std::env::var("ROOM_MOVES").map_or(12, |moves| moves.parse().expect("ROOM_MOVES is a number"));
     let servers = relaying().await;
     let mut players = Vec::new();
@@ -167,7 +167,7 @@ async fn nothing_that_players_say_is_lost_doubled_or_reordered_while_their_room_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_that_stops_hands_its_rooms_over_unnoticed() {
+async fn graceful_stop_is_transparent_to_relayed_players() {
     let [a, b, c] = relaying().await;
     let (mut host, hosts) = plain(&a, LEDGER).await;
     let (mut bob, bobs) = plain(&b, LEDGER).await;
@@ -183,12 +183,12 @@ async fn a_server_that_stops_hands_its_rooms_over_unnoticed() {
     for (player, said) in [(&mut bob, 200), (&mut cleo, 1000)] {
         assert_eq!(ledger(player, Value::Null).await, json!([said, []]));
     }
-    // Its own player has lost its gateway. What that had read has reached the room, without a gap.
+    // The host's gateway has stopped, but the messages it had read reached the room without gaps.
     assert_eq!(ledger(&mut bob, json!(hosts.player_id)).await[1], json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn players_stay_connected_while_a_room_that_has_panicked_starts_again() {
+async fn players_stay_connected_across_a_room_panic() {
     let [a, b, _c] = relaying().await;
     let (mut ann, place) = plain(&a, LEDGER).await;
     let (mut bob, bobs) = plain(&b, LEDGER).await;
@@ -202,7 +202,7 @@ async fn players_stay_connected_while_a_room_that_has_panicked_starts_again() {
     ann.say("panic", Value::Null).await.expect("connected");
     room.wait_until_ended().await;
     let saved = ledger(&mut bob, Value::Null).await;
-    // The room also saves by itself soon after somebody has joined, so perhaps while bob was counting.
+    // A join triggers an automatic save, which may have happened while bob was counting.
     let kept = a.manager().adapter().load_snapshot(room.id()).await.expect("connected").expect("it was saved");
     assert_eq!(saved, kept.state[&bobs.player_id], "it goes on from what was saved");
     assert!(saved[0].as_u64() >= Some(10) && saved[1] == json!([]), "nothing is lost that was saved: {saved}");
@@ -213,7 +213,7 @@ async fn players_stay_connected_while_a_room_that_has_panicked_starts_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_relayed_player_that_does_not_read_harms_only_itself() {
+async fn slow_relayed_player_does_not_affect_others() {
     let memory = MemoryAdapter::default();
     let small = GatewayConfig { send_queue_bytes: 256 * 1024, packets_burst: 10_000, ..GatewayConfig::default() };
     let a = run(builder(memory.sibling(), "a").gateway(small.clone()).relay(relay())).await;
@@ -236,7 +236,7 @@ async fn a_relayed_player_that_does_not_read_harms_only_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_connection_with_a_session_has_the_seat() {
+async fn newest_relayed_connection_takes_over_the_seat() {
     let [a, b, c] = relaying().await;
     let (mut ann, _) = plain(&a, RELAY).await;
     let mut first = Raw::to(&b).await;
@@ -251,7 +251,7 @@ async fn the_last_connection_with_a_session_has_the_seat() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_that_was_cut_off_takes_no_seat_from_a_player_that_has_gone_elsewhere() {
+async fn stale_gateway_does_not_reclaim_a_seat() {
     let options = MemoryOptions { server_ttl: Duration::from_secs(2), ..MemoryOptions::default() };
     let memory = MemoryAdapter::new(options);
     let gateway = GatewayConfig { ping_interval: Duration::from_secs(3), ..GatewayConfig::default() };
@@ -262,10 +262,10 @@ async fn a_server_that_was_cut_off_takes_no_seat_from_a_player_that_has_gone_els
 
     a.manager().adapter().disconnect().await.expect("memory");
     let mut present = until("the player's seat on the other server", async || {
-        // What it said before it went may still come. It reads nothing there any more.
+        // Simulate late packets on the old connection, which the player no longer reads.
         former.send_text("[9]").await.map_err(|error| format!("{error:?}"))?;
         let mut present = Player::connect(&address(&b)).await.map_err(|error| format!("{error:?}"))?;
-        // A call that the room has just got when its server is cut off is never answered.
+        // A call that reaches the room just as its server is cut off gets no response.
         let back = present.call("ReconnectRoom", json!({ "sessionToken": place.session_token }));
         let back = tokio::time::timeout(Duration::from_secs(2), back).await.map_err(|_| "no answer".to_owned())?;
         back.map(|_| present).map_err(|error| format!("{error:?}"))
@@ -276,7 +276,7 @@ async fn a_server_that_was_cut_off_takes_no_seat_from_a_player_that_has_gone_els
         0 => Ok(()),
         open => Err(open),
     });
-    // Only who reads answers pings.
+    // Keep reading so that pings are answered.
     tokio::select! {
         () = given_up => {}
         heard = present.heard("nothing") => panic!("{heard:?}"),
@@ -285,7 +285,7 @@ async fn a_server_that_was_cut_off_takes_no_seat_from_a_player_that_has_gone_els
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_relayed_player_may_ask_for_the_seat_that_it_has() {
+async fn relayed_reconnect_to_own_seat_is_idempotent() {
     let [a, b, _c] = relaying().await;
     let (_ann, _) = plain(&a, LEDGER).await;
     let mut bob = Raw::to(&b).await;
@@ -296,7 +296,7 @@ async fn a_relayed_player_may_ask_for_the_seat_that_it_has() {
     assert_eq!(bob.packet().await[2], json!({ "type": "read", "data": [0, []] }));
 }
 
-/// Servers `a` and `b`, which reach each other's rooms through a network that can be cut, and their addresses there.
+/// Starts servers `a` and `b`, which relay over a network that can be partitioned. Also returns their relay addresses.
 async fn on_a_network() -> ([Server; 2], Network, [String; 2]) {
     let memory = MemoryAdapter::default();
     let listen = [test_support::ports::free_address(), test_support::ports::free_address()];
@@ -309,7 +309,7 @@ async fn on_a_network() -> ([Server; 2], Network, [String; 2]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_gateway_that_finds_the_rooms_server_again_goes_on() {
+async fn relaying_resumes_after_a_partition_heals() {
     let ([a, b], network, listen) = on_a_network().await;
     let (mut ann, _) = plain(&a, RELAY).await;
     let (mut bob, _) = plain(&b, RELAY).await;
@@ -322,7 +322,7 @@ async fn a_gateway_that_finds_the_rooms_server_again_goes_on() {
     .await;
     bob.say("waits", json!(1)).await.expect("its socket stays open");
     network.heal();
-    // Only who reads answers pings, and only who lives is brought back.
+    // Bob must keep reading to answer pings: the gateway reconnects only responsive players.
     tokio::select! {
         heard = ann.heard("waits") => assert_eq!(heard.expect("a message")["data"], 1),
         heard = bob.heard("nothing") => panic!("{heard:?}"),
@@ -330,7 +330,7 @@ async fn a_gateway_that_finds_the_rooms_server_again_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_player_learns_what_the_lost_server_of_its_room_may_not_have_handled() {
+async fn unacknowledged_messages_are_reported_as_uncertain() {
     let ([a, b], network, listen) = on_a_network().await;
     let _host = in_stuck_room(&a).await;
     let mut bob = Raw::to(&b).await;
@@ -338,7 +338,7 @@ async fn a_player_learns_what_the_lost_server_of_its_room_may_not_have_handled()
     assert_eq!(joined[0], 1, "{joined}");
     bob.say(json!([3, "RoomMessage", { "type": "buy", "data": 7 }])).await;
     bob.say(json!([3, "RoomMessage", { "type": "$request", "data": { "id": 1, "type": "buy" } }])).await;
-    // The answer says that the gateway has sent on what was before it.
+    // This response proves that the gateway has forwarded the earlier messages.
     assert_eq!(bob.call("ListRooms", json!({})).await[0], 1);
     network.cut_off(&listen[0]);
     let told = json!({ "messages": [{ "type": "buy", "data": 7 }] });
@@ -346,14 +346,14 @@ async fn a_player_learns_what_the_lost_server_of_its_room_may_not_have_handled()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_gateway_that_is_cut_off_from_the_room_closes_its_players_connections() {
+async fn long_partition_disconnects_relayed_players() {
     let ([a, b], network, listen) = on_a_network().await;
     let (_ann, _) = plain(&a, RELAY).await;
     let mut bob = Raw::to(&b).await;
     bob.call("JoinRoom", json!({ "roomType": RELAY })).await;
     assert_eq!(bob.packet().await[2]["type"], "$state");
     network.cut_off(&listen[0]);
-    // It may talk on meanwhile, and its client must not take its own server for dead.
+    // The player keeps sending. The gateway must still respond, or the client would time out.
     for number in 0..150 {
         bob.say(json!([3, "RoomMessage", { "type": "still", "data": number }])).await;
     }

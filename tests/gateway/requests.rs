@@ -55,17 +55,17 @@ async fn buy_while_the_room_moves(servers: &[Server]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_request_of_a_redirected_player_is_answered_once_while_its_room_moves() {
+async fn redirected_requests_run_once_during_migration() {
     buy_while_the_room_moves(&<[Server; 2]>::from(pair().await)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_request_of_a_relayed_player_is_answered_once_while_its_room_moves() {
+async fn relayed_requests_run_once_during_migration() {
     buy_while_the_room_moves(&relaying().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_failure_of_a_client_says_whether_the_request_was_handled() {
+async fn request_errors_distinguish_handled_from_unhandled() {
     let server = alone().await;
     with_shops(&server).await;
     let client = connected(&server).await;
@@ -85,7 +85,7 @@ async fn each_failure_of_a_client_says_whether_the_request_was_handled() {
     let unanswered = client.request_with_timeout::<Value>("never", Value::Null, Duration::from_secs(1)).await;
     assert!(matches!(unanswered, Err(RequestError::TimedOut(_))), "{unanswered:?}");
 
-    // Unconstrained, so that they are made in this order.
+    // Disable cooperative yielding, so that the requests are sent in order.
     let open =
         tokio::task::unconstrained(join_all((0..100).map(|_| failure("never", Value::Null, "TimedOut", "no room"))));
     let one_more = async {
@@ -96,7 +96,7 @@ async fn each_failure_of_a_client_says_whether_the_request_was_handled() {
 }
 
 #[tokio::test]
-async fn a_request_is_answered_before_the_player_leaves_and_none_is_sent_afterwards() {
+async fn requests_succeed_before_leave_and_fail_after() {
     let server = alone().await;
     with_shops(&server).await;
     let client = connected(&server).await;

@@ -27,7 +27,7 @@ impl Watcher {
         Self(player, BTreeMap::new())
     }
 
-    /// Applies updates until the list is this one.
+    /// Applies updates until the list equals `expected`.
     async fn sees(&mut self, expected: &[(&str, u64)]) {
         let expected: BTreeMap<String, u64> = expected.iter().map(|(id, count)| ((*id).to_owned(), *count)).collect();
         let text = |value: &Value| value.as_str().expect("an id").to_owned();
@@ -56,7 +56,7 @@ async fn join(server: &Server, input: Value) -> (Player, String) {
     (player, place.room_id)
 }
 
-async fn each_filter_follows_the_rooms_of_another_server([first, second]: [Arc<dyn DistributedAdapter>; 2]) {
+async fn filtered_lists_track_rooms_on_other_servers([first, second]: [Arc<dyn DistributedAdapter>; 2]) {
     let start = |adapter| {
         let builder = builder(MemoryAdapter::default(), "unused").adapter(adapter).relay(relay());
         Box::pin(run(builder.distributed(ManagerOptions::default())))
@@ -77,12 +77,12 @@ async fn each_filter_follows_the_rooms_of_another_server([first, second]: [Arc<d
     icy.sees(&[]).await;
     all.sees(&[(&sand, 2)]).await;
 }
-on_every_backend!(each_filter_follows_the_rooms_of_another_server);
+on_every_backend!(filtered_lists_track_rooms_on_other_servers);
 
 #[tokio::test]
-async fn further_watchers_and_filters_cost_no_read() {
+async fn watchers_and_filters_share_registry_reads() {
     let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
-    // The test has one thread, so this counts for the whole server.
+    // The test is single-threaded, so a thread-local recorder sees all of the server's metrics.
     let _recording = metrics::set_default_local_recorder(&recorder);
     let server = alone().await;
     let began = std::time::Instant::now();
@@ -106,7 +106,7 @@ async fn further_watchers_and_filters_cost_no_read() {
 }
 
 #[tokio::test]
-async fn a_server_that_has_lost_the_cluster_ends_its_lists() {
+async fn backend_outage_marks_lists_as_stale() {
     let server = alone().await;
     let mut watcher = Watcher::start(&server, json!({})).await;
     watcher.sees(&[]).await;
@@ -115,7 +115,7 @@ async fn a_server_that_has_lost_the_cluster_ends_its_lists() {
 }
 
 #[tokio::test]
-async fn a_mistyped_type_or_field_is_named() {
+async fn unknown_room_type_or_field_is_reported() {
     let server = alone().await;
     let mut player = Player::connect(&address(&server)).await.expect("connected");
     let refused = player.call("WatchRooms", json!({ "type": "realy" })).await.expect_err("no such type");
@@ -123,7 +123,7 @@ async fn a_mistyped_type_or_field_is_named() {
     assert_eq!(player.call("WatchRooms", json!({ "limit": 5 })).await, Ok(json!({ "unknownFields": ["limit"] })));
 }
 
-async fn after_any_joins_leaves_and_locks_a_watched_list_is_the_listed_one(adapters: [Arc<dyn DistributedAdapter>; 2]) {
+async fn watched_list_converges_to_list_rooms(adapters: [Arc<dyn DistributedAdapter>; 2]) {
     let [a, b] = adapters.map(|adapter| {
         let builder = builder(MemoryAdapter::default(), "unused").adapter(adapter).relay(relay());
         Box::pin(run(builder.distributed(ManagerOptions::default())))
@@ -166,4 +166,4 @@ async fn after_any_joins_leaves_and_locks_a_watched_list_is_the_listed_one(adapt
         }
     }
 }
-on_every_backend!(after_any_joins_leaves_and_locks_a_watched_list_is_the_listed_one);
+on_every_backend!(watched_list_converges_to_list_rooms);

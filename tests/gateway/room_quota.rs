@@ -42,14 +42,14 @@ async fn join(server: &Server, address: &str, input: Value) -> (Raw, Value) {
     (raw, response)
 }
 
-/// Enters the queue for a map; the error is the refusal.
+/// Enters the queue with the attribute `map`. On failure, returns the error packet.
 async fn enter(server: &Server, address: &str, map: usize) -> Result<Raw, Value> {
     let mut raw = Raw::with(server, &[("x-forwarded-for", address)]).await.expect("connected");
     let response = raw.call("FindMatch", json!({ "queue": "duels", "attributes": { "map": map } })).await;
     if response[0] == 1 { Ok(raw) } else { Err(response) }
 }
 
-/// Two players of one address get a match, and do not come.
+/// Matches two players from `address` who never join.
 async fn abandon_match(server: &Server, address: &str) {
     let pair = [enter(server, address, 0).await, enter(server, address, 0).await];
     for mut raw in pair.map(|raw| raw.expect("a ticket")) {
@@ -62,7 +62,7 @@ fn table(number: usize) -> Value {
 }
 
 #[tokio::test]
-async fn at_its_limit_an_address_joins_existing_rooms_but_creates_none() {
+async fn quota_blocks_creating_rooms_but_not_joining() {
     let [a, _b] = servers().await;
     let private = json!({ "roomType": RELAY, "private": true });
     // The connections end, but the rooms wait for their players.
@@ -82,7 +82,7 @@ async fn at_its_limit_an_address_joins_existing_rooms_but_creates_none() {
 }
 
 #[tokio::test]
-async fn concurrent_joins_get_exactly_the_rooms_that_the_limit_allows() {
+async fn concurrent_joins_cannot_exceed_the_quota() {
     let [a, _b] = servers().await;
     let seated = |joins: Vec<(Raw, Value)>| joins.iter().filter(|(_, response)| response[0] == 1).count();
     assert_eq!(seated(join_all((0..8).map(|_| join(&a, SCHOOL, table(0)))).await), 8, "two rooms of four");
@@ -90,7 +90,7 @@ async fn concurrent_joins_get_exactly_the_rooms_that_the_limit_allows() {
 }
 
 #[tokio::test]
-async fn a_room_that_has_ended_on_another_server_no_longer_counts() {
+async fn ended_remote_room_frees_its_quota() {
     let [a, _b] = servers().await;
     let new = || join(&a, SCHOOL, json!({ "roomType": FLEETING, "private": true, "preferredServerId": "b" }));
     let (first, _second) = (new().await, new().await);
@@ -104,7 +104,7 @@ async fn a_room_that_has_ended_on_another_server_no_longer_counts() {
 }
 
 #[tokio::test]
-async fn matches_count_as_rooms_of_their_players_addresses() {
+async fn matches_count_towards_the_quota() {
     let [a, _b] = servers().await;
     abandon_match(&a, SCHOOL).await;
     abandon_match(&a, SCHOOL).await;
@@ -115,7 +115,7 @@ async fn matches_count_as_rooms_of_their_players_addresses() {
 }
 
 #[tokio::test]
-async fn an_address_has_as_many_tickets_as_fill_its_rooms() {
+async fn quota_limits_tickets_per_address() {
     let [a, _b] = servers().await;
     let tickets = join_all((0..9).map(|map| enter(&a, SCHOOL, map))).await;
     let mut waiting: Vec<Raw> = tickets.into_iter().flatten().collect();
@@ -125,7 +125,7 @@ async fn an_address_has_as_many_tickets_as_fill_its_rooms() {
 }
 
 #[tokio::test]
-async fn a_made_up_reservation_gets_no_further_rooms_from_another_server() {
+async fn forged_reservation_cannot_bypass_the_quota() {
     let [a, _b] = servers().await;
     let (_, full) = join(&a, "192.0.2.2", json!({ "roomType": "solo" })).await;
     let mut seated = Vec::new();

@@ -1,4 +1,4 @@
-//! A server says at its start if it could not restore the rooms that are saved.
+//! At startup, a server logs an error if its room types cannot restore existing snapshots.
 
 use std::fs;
 
@@ -41,7 +41,7 @@ async fn start<R: Room>(memory: &MemoryAdapter, name: &str) -> (Server, String) 
 }
 
 #[tokio::test]
-async fn a_new_field_without_a_default_is_named() {
+async fn startup_reports_a_new_field_without_a_default() {
     let memory = MemoryAdapter::default();
     let (old, _) = start::<Race<Old>>(&memory, "old").await;
     let room = old.manager().create(&"race".parse().unwrap(), Value::Null).await.unwrap();

@@ -1,4 +1,4 @@
-//! Whole servers: registration, hooks, messages to all, ends.
+//! `Server`: registration, connection hooks, broadcasts and shutdown.
 
 use roomraft::{adapter::MemoryAdapter, gateway::ConnectionInfo, room::ManagerOptions, server::ServerError};
 use serde_json::json;
@@ -14,7 +14,7 @@ use super::{
 };
 
 #[tokio::test]
-async fn the_port_that_was_free_is_the_one_that_is_registered() {
+async fn port_zero_registers_the_assigned_port() {
     let server = alone().await;
     let servers = server.manager().servers().await.expect("a list");
     assert_ne!(server.address().port(), 0);
@@ -22,8 +22,8 @@ async fn the_port_that_was_free_is_the_one_that_is_registered() {
 }
 
 #[tokio::test]
-async fn another_address_can_be_registered_than_is_listened_on() {
-    // No adapter and no name are given: a memory of its own, and a name of chance.
+async fn public_address_can_differ_from_bind_address() {
+    // The default options generate a random server id.
     let distributed = ManagerOptions {
         server_address: "wss://play.example".to_owned(),
         server_port: 443,
@@ -36,7 +36,7 @@ async fn another_address_can_be_registered_than_is_listened_on() {
 }
 
 #[tokio::test]
-async fn a_server_that_listens_on_all_addresses_is_registered_with_one_that_can_be_reached() {
+async fn wildcard_bind_registers_a_reachable_address() {
     let server = run(builder(MemoryAdapter::default(), "open").bind_address([0, 0, 0, 0].into())).await;
     let servers = server.manager().servers().await.expect("a list");
     let registered = servers[0].player_address();
@@ -45,7 +45,7 @@ async fn a_server_that_listens_on_all_addresses_is_registered_with_one_that_can_
 }
 
 #[tokio::test]
-async fn hooks_hear_of_connections_and_can_be_answered() {
+async fn connection_hooks_provide_an_id_for_sending() {
     let (heard, mut events) = mpsc::unbounded_channel::<(&str, ConnectionInfo)>();
     let ended = heard.clone();
     let hooked = builder(MemoryAdapter::default(), "hooked")
@@ -66,7 +66,7 @@ async fn hooks_hear_of_connections_and_can_be_answered() {
 }
 
 #[tokio::test]
-async fn rooms_that_choose_no_tick_rate_get_the_servers() {
+async fn rooms_default_to_the_server_tick_rate() {
     let server = alone().await;
     let (mut player, _) = Player::join(&address(&server), CLOCKWORK).await.expect("a seat");
     let seconds = player.heard("tick").await.expect("a tick");
@@ -74,7 +74,7 @@ async fn rooms_that_choose_no_tick_rate_get_the_servers() {
 }
 
 #[tokio::test]
-async fn a_server_that_stops_closes_its_connections_and_leaves_the_cluster() {
+async fn stop_closes_connections_and_unregisters() {
     let (a, b) = pair().await;
     let mut raw = Raw::to(&a).await;
     raw.beats().await;
@@ -89,7 +89,7 @@ async fn a_server_that_stops_closes_its_connections_and_leaves_the_cluster() {
 }
 
 #[tokio::test]
-async fn a_player_whose_connection_ends_is_away_and_not_gone() {
+async fn disconnected_player_keeps_its_seat() {
     let server = alone().await;
     let (player, _) = Player::join(&address(&server), RELAY).await.expect("a seat");
     player.cut();
@@ -101,7 +101,7 @@ async fn a_player_whose_connection_ends_is_away_and_not_gone() {
 }
 
 #[tokio::test]
-async fn a_port_that_is_taken_is_named() {
+async fn port_in_use_error_names_the_address() {
     let first = alone().await;
     let taken = builder(MemoryAdapter::default(), "second").port(first.address().port()).build().await;
     let error = taken.expect_err("taken").to_string();

@@ -1,4 +1,4 @@
-//! A seat that is held beside others, as in a lobby.
+//! Side seats: a player can stay in a lobby while playing in another room.
 
 use async_trait::async_trait;
 use roomraft::{
@@ -56,7 +56,7 @@ async fn join(server: &Server, login: &str, input: Value) -> (Client, String) {
 }
 
 #[tokio::test]
-async fn it_neither_ends_another_seat_nor_is_ended_by_one() {
+async fn side_seats_coexist_with_a_regular_seat() {
     for policy in [DuplicateJoinPolicy::AutoLeave, DuplicateJoinPolicy::Reject] {
         let memory = MemoryAdapter::default();
         let host = start(&memory, "a", policy).await;

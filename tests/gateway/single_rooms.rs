@@ -62,7 +62,7 @@ async fn visit(server: &Server, input: Value) -> Result<(Client, Value), String>
     Ok((client, welcome))
 }
 
-async fn a_crowd_and_a_message_create_one_room_each([first, second]: [Arc<dyn DistributedAdapter>; 2]) {
+async fn joins_and_messages_create_a_single_room_once([first, second]: [Arc<dyn DistributedAdapter>; 2]) {
     let (a, b) =
         tokio::join!(Box::pin(start(first, &["hall", "board", "own"])), Box::pin(start(second, &["hall", "board"])));
     let ways = [json!({ "roomType": "hall" }), json!({ "roomId": "hall" })];
@@ -91,10 +91,10 @@ async fn a_crowd_and_a_message_create_one_room_each([first, second]: [Arc<dyn Di
     let mut lister = Client::connect(&address(&a)).await.expect("connected");
     assert_eq!(lister.call("ListRooms", json!({})).await.expect("a list")["rooms"], json!([]));
 }
-on_every_backend!(a_crowd_and_a_message_create_one_room_each);
+on_every_backend!(joins_and_messages_create_a_single_room_once);
 
 #[tokio::test]
-async fn it_outlives_its_last_player_and_a_stop_without_a_drain() {
+async fn single_room_survives_being_empty_and_a_hard_stop() {
     let memory = MemoryAdapter::default();
     let first = start(Arc::new(memory.sibling()), &["hall"]).await;
     let (mut ada, _) = visit(&first, json!({ "roomType": "hall" })).await.expect("a seat");
@@ -109,7 +109,7 @@ async fn it_outlives_its_last_player_and_a_stop_without_a_drain() {
 #[cfg(feature = "redis")]
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn it_does_not_expire_on_redis() {
+async fn single_room_never_expires_on_redis() {
     use std::time::Duration;
 
     use roomraft::redis::{RedisAdapter, RedisOptions};
@@ -129,7 +129,7 @@ async fn it_does_not_expire_on_redis() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_does_not_expire_in_the_registry() {
+async fn single_room_never_expires_in_memory() {
     use std::time::Duration;
 
     use roomraft::{adapter::MemoryOptions, clock::Clock, game::hosted, room::DistributedRoomManager};
@@ -160,7 +160,7 @@ async fn it_does_not_expire_in_the_registry() {
 }
 
 #[tokio::test]
-async fn a_name_that_cannot_work_is_refused() {
+async fn duplicate_or_overlong_name_is_rejected() {
     let server = built(builder(MemoryAdapter::default(), "a")).await;
     let problem = |name: &str| server.single::<Hall>(name).map_err(|error| error.problem).err().unwrap_or_default();
     assert!(problem(RELAY).contains("same name"));

@@ -1,4 +1,4 @@
-//! Empty rooms sleep, and wake for whatever comes for them.
+//! Empty rooms sleep until a join, message, request or timer wakes them.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,7 +23,7 @@ use crate::{
     raw::{Raw, code},
 };
 
-/// The least time for which a room stays awake.
+/// The minimum time a room stays awake.
 const LINGER: Duration = Duration::from_millis(500);
 
 #[derive(Default, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ impl Room for Den {
         Ok(())
     }
 
-    /// The data is the time of a timer, or null.
+    /// If `data` is a number, sets a timer for that many milliseconds.
     fn on_remote_message(&mut self, ctx: &mut RoomContext, note: &str, data: Value) {
         self.notes.push(note.to_owned());
         if let Some(ms) = data.as_u64() {
@@ -84,7 +84,7 @@ async fn tell(manager: &DistributedRoomManager, room_id: &RoomId, note: &str, ti
     manager.send_to_remote_room(room_id, note, json!(timer_ms), None).await.expect("the message is sent");
 }
 
-/// A message reaches this server, which the sender took for the room's owner.
+/// Sends a message directly to this server, like a sender that wrongly believes it still owns the room.
 async fn tell_late(manager: &DistributedRoomManager, room_id: &RoomId, note: &str) {
     let server_id = &manager.options().server_id;
     let late = DistributedEvent {
@@ -107,7 +107,7 @@ async fn visit(server: &Server, input: Value) -> (RoomId, Value) {
     (place.room_id.parse().expect("an id"), notes)
 }
 
-/// Waits until the room sleeps with these notes.
+/// Waits until the room is asleep and its snapshot contains `notes`.
 async fn sleeps_with(adapter: &dyn DistributedAdapter, room_id: &RoomId, notes: &[&str]) {
     until(&format!("the sleep of {room_id} with {notes:?}"), async || {
         let saved = adapter.load_snapshot(room_id).await.expect("a backend").map(|snapshot| snapshot.state);
@@ -122,7 +122,7 @@ async fn sleeps_with(adapter: &dyn DistributedAdapter, room_id: &RoomId, notes: 
     .await;
 }
 
-async fn a_join_a_message_a_timer_and_a_request_wake_a_room(adapters: [Arc<dyn DistributedAdapter>; 2]) {
+async fn joins_messages_timers_and_requests_wake_a_room(adapters: [Arc<dyn DistributedAdapter>; 2]) {
     let (a, b) = pair(adapters).await;
     let adapter = &**a.manager().adapter();
     let (id, _) = visit(&a, json!({ "roomType": "cave" })).await;
@@ -140,7 +140,7 @@ async fn a_join_a_message_a_timer_and_a_request_wake_a_room(adapters: [Arc<dyn D
     let notes: Vec<String> = b.manager().request(&id, "notes", &(), Duration::from_secs(30)).await.expect("it wakes");
     assert_eq!(notes.len(), 4);
 }
-on_every_backend!(a_join_a_message_a_timer_and_a_request_wake_a_room);
+on_every_backend!(joins_messages_timers_and_requests_wake_a_room);
 
 async fn nothing_is_lost_while_a_room_falls_asleep(adapters: [Arc<dyn DistributedAdapter>; 2]) {
     let (a, b) = pair(adapters).await;
@@ -164,20 +164,18 @@ on_every_backend!(nothing_is_lost_while_a_room_falls_asleep);
 #[cfg(feature = "redis")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn rooms_sleep_and_wake_in_several_shards_of_a_redis_cluster() {
+async fn rooms_sleep_and_wake_on_a_sharded_redis_cluster() {
     let redis = test_support::redis::RedisCluster::start();
     let handles = |prefix: &str| {
         let options = || RedisOptions { prefix: prefix.to_owned(), shards: 4, ..RedisOptions::new(redis.urls()) };
         [(); 2].map(|()| Arc::new(RedisAdapter::new(options())) as _)
     };
-    Box::pin(a_join_a_message_a_timer_and_a_request_wake_a_room(handles("one:"))).await;
+    Box::pin(joins_messages_timers_and_requests_wake_a_room(handles("one:"))).await;
     Box::pin(nothing_is_lost_while_a_room_falls_asleep(handles("two:"))).await;
 }
 
-/// A Raft follower hears of a commit later than the leader's caller does.
-async fn a_server_that_is_behind_reads_no_older_snapshot_than_a_record_names(
-    adapters: [Arc<dyn DistributedAdapter>; 2],
-) {
+/// A Raft follower may apply a commit after the writer has received its response.
+async fn lagging_server_never_loads_a_stale_snapshot(adapters: [Arc<dyn DistributedAdapter>; 2]) {
     tokio::try_join!(adapters[0].connect(), adapters[1].connect()).expect("the backend is there");
     let (server_id, room_type): (ServerId, RoomType) =
         ("host".parse().expect("an id"), "den$named$single$private".parse().expect("a type"));
@@ -205,11 +203,11 @@ async fn a_server_that_is_behind_reads_no_older_snapshot_than_a_record_names(
         writer.unregister_room(&record.room_epoch(), "the next round").await.expect("it ends");
     }
 }
-on_every_backend!(a_server_that_is_behind_reads_no_older_snapshot_than_a_record_names);
+on_every_backend!(lagging_server_never_loads_a_stale_snapshot);
 
-/// A server whose events are always late would otherwise pass such a message on for ever.
+/// If the room woke elsewhere, a server whose events always lag could forward the message forever.
 #[tokio::test(start_paused = true)]
-async fn late_messages_wake_their_room_where_they_arrive_and_keep_their_order() {
+async fn late_messages_wake_the_room_locally_in_order() {
     let cluster = TestGame::new().named::<Den>("den").start(3).await;
     for id in (0..12).map(den) {
         tell(&cluster.manager(0), &id, "first", None).await;
@@ -237,9 +235,7 @@ impl Room for DenWithNewField {
     type Input = ();
 }
 
-async fn a_player_who_wakes_a_room_on_a_server_that_cannot_restore_it_gets_in_elsewhere(
-    [first, second]: [Arc<dyn DistributedAdapter>; 2],
-) {
+async fn join_wakes_room_elsewhere_if_restore_fails([first, second]: [Arc<dyn DistributedAdapter>; 2]) {
     let (good, connected) = tokio::join!(Box::pin(start(first)), second.connect());
     connected.expect("the backend is there");
     let id = den(0);
@@ -254,12 +250,10 @@ async fn a_player_who_wakes_a_room_on_a_server_that_cannot_restore_it_gets_in_el
     .await;
     assert!(answer[2]["sessionToken"].is_string(), "{answer}");
 }
-on_every_backend!(a_player_who_wakes_a_room_on_a_server_that_cannot_restore_it_gets_in_elsewhere);
+on_every_backend!(join_wakes_room_elsewhere_if_restore_fails);
 
-async fn a_message_that_wakes_a_room_on_a_server_that_cannot_restore_it_arrives_elsewhere(
-    [first, second]: [Arc<dyn DistributedAdapter>; 2],
-) {
-    // So nothing but a message brings a room here.
+async fn message_wakes_room_elsewhere_if_restore_fails([first, second]: [Arc<dyn DistributedAdapter>; 2]) {
+    // Without failover, only a message makes this server claim a room.
     let passive = ManagerOptions { enable_failover: false, ..ManagerOptions::default() };
     let (good, connected) = tokio::join!(Box::pin(start_with::<Den>(first, passive)), second.connect());
     connected.expect("the backend is there");
@@ -286,13 +280,13 @@ async fn a_message_that_wakes_a_room_on_a_server_that_cannot_restore_it_arrives_
         .await;
         tell_late(bad.manager(), id, "message").await;
     }
-    // Each goes to either server at random.
+    // Each message wakes its room on a random server.
     join_all(usual.iter().map(|id| tell(manager, id, "message", None))).await;
     join_all(rooms.iter().map(|id| sleeps_with(adapter, id, &["join", "message"]))).await;
 }
-on_every_backend!(a_message_that_wakes_a_room_on_a_server_that_cannot_restore_it_arrives_elsewhere);
+on_every_backend!(message_wakes_room_elsewhere_if_restore_fails);
 
-async fn it_is_carried_over_with_its_timer_and_operators_reach_it(adapters: [Arc<dyn DistributedAdapter>; 2]) {
+async fn timers_and_admin_orders_work_after_carry_over(adapters: [Arc<dyn DistributedAdapter>; 2]) {
     let memory = MemoryAdapter::default();
     let (former, (a, _b), id) = (start(Arc::new(memory.sibling())).await, pair(adapters).await, den(1));
     memory.connect().await.expect("memory");
@@ -312,10 +306,10 @@ async fn it_is_carried_over_with_its_timer_and_operators_reach_it(adapters: [Arc
     a.manager().order(&id, &RoomOrder::Dispose { reason: "unused".to_owned() }).await.expect("it is deleted");
     assert_eq!(adapter.rooms(&RoomQuery::default(), Consistency::Linearizable).await.expect("a backend"), []);
 }
-on_every_backend!(it_is_carried_over_with_its_timer_and_operators_reach_it);
+on_every_backend!(timers_and_admin_orders_work_after_carry_over);
 
 #[tokio::test]
-async fn a_sleeping_room_counts_towards_the_limit_of_its_address_for_a_day() {
+async fn sleeping_room_counts_towards_quota_for_a_day() {
     let trusted_proxies = vec!["127.0.0.1".parse().expect("a range")];
     let gateway = GatewayConfig { trusted_proxies, ..GatewayConfig::default() };
     let memory = MemoryAdapter::default();
@@ -337,7 +331,7 @@ async fn a_sleeping_room_counts_towards_the_limit_of_its_address_for_a_day() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_crowd_of_timers_fires_once_each_although_a_server_dies_and_later_the_rooms_expire() {
+async fn timers_fire_once_across_a_crash_then_rooms_expire() {
     let mut cluster = TestGame::new().named::<Den>("den").start(3).await;
     let (manager, rooms) = (cluster.manager(0), (0..240).map(den).collect::<Vec<_>>());
     for id in &rooms {
@@ -360,7 +354,7 @@ async fn a_crowd_of_timers_fires_once_each_although_a_server_dies_and_later_the_
 #[cfg(feature = "cli")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the release before the last"]
-async fn timers_named_rooms_and_sleep_wait_for_a_server_from_before_the_last_release_on_redis() {
+async fn redis_node_before_last_release_blocks_new_features() {
     use test_support::{process::Node, redis::RedisServer, releases::Release};
 
     let (redis, folder) = (RedisServer::start(&[]), tempfile::tempdir().expect("a folder"));

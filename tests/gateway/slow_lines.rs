@@ -1,4 +1,5 @@
-//! Large messages on slow connections. A slow transfer lasts until an idle connection that was opened later has timed out.
+//! Large messages on slow connections. To outlast the ping timeout, each transfer continues until a newer, idle
+//! connection has timed out.
 
 use std::time::Duration;
 
@@ -21,12 +22,12 @@ async fn impatient_server() -> Server {
 
 async fn idle_timeout(server: &Server) {
     let mut idle = Raw::to(server).await;
-    // Reads below the WebSocket, which would answer the pings.
+    // Read the TCP stream directly, because the WebSocket layer would answer the pings.
     let _ = timeout(DEADLINE, idle.socket.get_mut().read_to_end(&mut Vec::new())).await.expect("it is closed");
 }
 
 #[tokio::test]
-async fn a_slow_upload_keeps_the_connection_and_is_acknowledged_meanwhile() {
+async fn slow_upload_gets_busy_notices_and_no_timeout() {
     let server = impatient_server().await;
     let mut raw = Raw::to(&server).await;
     let stream = raw.socket.get_mut();
@@ -50,7 +51,7 @@ async fn a_slow_upload_keeps_the_connection_and_is_acknowledged_meanwhile() {
 }
 
 #[tokio::test]
-async fn a_large_download_gets_more_time_than_the_ping_timeout() {
+async fn large_download_extends_the_ping_timeout() {
     let server = impatient_server().await;
     let mut raw = Raw::to(&server).await;
     raw.beats().await;
@@ -61,12 +62,12 @@ async fn a_large_download_gets_more_time_than_the_ping_timeout() {
 }
 
 #[tokio::test]
-async fn a_client_that_reads_compact_states_learns_the_size_of_each_large_message_first() {
+async fn large_messages_are_announced_to_compact_clients() {
     let server = limited(GatewayConfig { send_queue_bytes: 8 << 20, ..GatewayConfig::default() }).await;
     let mut raw = Raw::to(&server).await;
     raw.say(json!([0, 1, "JoinRoom", { "roomType": RELAY, "compactState": true }])).await;
     while raw.packet().await[2]["type"] != "$state" {}
-    // More than the socket takes at once, so that the last ones go through the send queue.
+    // Overflow the socket buffer, so that the last messages go through the send queue.
     let drawing = json!("x".repeat(1_000_000));
     for _ in 0..5 {
         server.broadcast("drawing", drawing.clone());

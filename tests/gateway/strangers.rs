@@ -1,4 +1,4 @@
-//! What comes to the port that is no player.
+//! Non-WebSocket traffic on the gateway port.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use tokio::{
 use super::cluster::{RELAY, address, alone, limited};
 
 #[tokio::test]
-async fn bytes_that_are_no_http_end_their_connection_and_no_other() {
+async fn random_bytes_close_only_their_own_connection() {
     let server = alone().await;
     let mut bytes = [0u8; 512];
     for seed in 1..=40u64 {
@@ -24,7 +24,7 @@ async fn bytes_that_are_no_http_end_their_connection_and_no_other() {
             state ^= state << 17;
             *byte = state.to_le_bytes()[0];
         }
-        // A line's end, so that even what looks like the beginning of a request is over.
+        // End with a blank line, so that the server does not wait for more headers.
         bytes[508..].copy_from_slice(b"\r\n\r\n");
         let answer = exchange(&server, &bytes).await;
         assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 4"), "{answer}");
@@ -33,14 +33,14 @@ async fn bytes_that_are_no_http_end_their_connection_and_no_other() {
 }
 
 #[tokio::test]
-async fn a_request_for_a_page_is_told_what_this_is() {
+async fn plain_http_request_gets_426() {
     let server = alone().await;
     let answer = exchange(&server, b"GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n").await;
     assert!(answer.starts_with("HTTP/1.1 426") && answer.contains("WebSocket"), "{answer}");
 }
 
 #[tokio::test]
-async fn every_page_may_load_the_client_and_asks_whether_it_has_changed() {
+async fn sdk_files_are_served_with_cors_and_etag() {
     let server = alone().await;
     for (path, kind, part) in [
         ("/roomraft.js", "text/javascript", "export class Client"),
@@ -62,7 +62,7 @@ async fn every_page_may_load_the_client_and_asks_whether_it_has_changed() {
 }
 
 #[tokio::test]
-async fn a_connection_that_says_nothing_is_ended() {
+async fn incomplete_handshake_times_out() {
     let config = GatewayConfig { handshake_timeout: Duration::from_millis(200), ..GatewayConfig::default() };
     let server = limited(config).await;
     for beginning in [&b""[..], b"GET / HTTP/1.1\r\nhost: x\r\n"] {
@@ -71,14 +71,14 @@ async fn a_connection_that_says_nothing_is_ended() {
     }
 }
 
-/// Sends bytes and reads to the end, which must come in time.
+/// Sends `bytes` and reads until the server closes the connection. Panics on timeout.
 pub(crate) async fn exchange(server: &Server, bytes: &[u8]) -> String {
     let mut stream = TcpStream::connect(server.address()).await.expect("connected");
-    // The server may have refused the beginning already.
+    // The server may close the connection mid-write.
     let _ = stream.write_all(bytes).await;
     let mut answer = Vec::new();
     let end = timeout(DEADLINE, stream.read_to_end(&mut answer)).await;
-    // A reset is an end too.
+    // A connection reset also counts as closed.
     let _ = end.expect("the server ends the connection");
     String::from_utf8_lossy(&answer).into_owned()
 }

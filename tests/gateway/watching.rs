@@ -1,4 +1,4 @@
-//! People who only watch, and players whom a room does not want.
+//! Spectators, and players that a room refuses.
 
 use std::collections::BTreeMap;
 
@@ -66,7 +66,7 @@ async fn sees(client: &mut Client, score: u32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_watches_can_be_removed_like_a_player() {
+async fn spectator_can_be_kicked() {
     let [a, b, _] = servers().await;
     let (_ann, room) = join(&a, json!({ "roomType": "derby", "playerData": "red" })).await;
     let (mut wat, place) = join(&b, json!({ "roomId": room.room_id, "watch": true })).await;
@@ -75,7 +75,7 @@ async fn whoever_watches_can_be_removed_like_a_player() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_watches_sees_what_players_see_wherever_the_room_goes() {
+async fn spectator_receives_state_across_migration() {
     let [a, b, c] = servers().await;
     let (mut ann, room) = join(&a, json!({ "roomType": "derby", "playerData": "red" })).await;
     let watch = json!({ "roomId": room.room_id, "watch": true });
@@ -99,7 +99,7 @@ async fn whoever_watches_sees_what_players_see_wherever_the_room_goes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_player_whom_one_room_refuses_gets_into_another() {
+async fn refused_player_is_placed_in_another_room() {
     let [a, b, _c] = servers().await;
     let red = || json!({ "roomType": "derby", "playerData": "red" });
     let (_ann, anns) = join(&a, red()).await;
@@ -115,7 +115,7 @@ async fn a_player_whom_one_room_refuses_gets_into_another() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_player_who_was_redirected_to_a_room_that_refuses_it_gets_into_another() {
+async fn player_refused_after_redirect_gets_another_room() {
     let [a, b] = with_derbies(pair().await.into()).await;
     let red = || json!({ "roomType": "derby", "playerData": "red" });
     let (_ann, anns) = join(&a, red()).await;

@@ -1,4 +1,4 @@
-//! What is sent to a player arrives whole, in order and without waiting for more, with and without TLS.
+//! Messages to players arrive intact, in order and promptly, with and without TLS.
 
 use std::{
     sync::{Arc, mpsc},
@@ -33,9 +33,9 @@ use super::{
     raw::Raw,
 };
 
-/// More than the system keeps for a socket.
+/// Larger than the kernel's socket buffer.
 const BLOCKING_SIZE: usize = 6_000_000;
-/// Around the sizes of a frame's head, a TLS record and the gateway's buffer.
+/// Sizes near the boundaries of a frame header, a TLS record and the gateway's buffer.
 const SIZES: [usize; 7] = [0, 1, 100, 1_000, 16_370, 65_500, 70_000];
 
 async fn read_on(player: &mut Raw, sent: &[usize], read: &mut usize, count: usize) {
@@ -47,8 +47,8 @@ async fn read_on(player: &mut Raw, sent: &[usize], read: &mut usize, count: usiz
 }
 
 #[tokio::test]
-async fn messages_arrive_whole_and_in_order_however_writes_reads_and_pings_alternate() {
-    // Only tasks write in batches.
+async fn interleaved_io_keeps_messages_intact_and_ordered() {
+    // Writes are batched only inside a spawned task.
     let tasks = LocalSet::new();
     tasks.run_until(tasks.spawn_local(alternate())).await.expect("no panic");
 }
@@ -93,7 +93,7 @@ async fn alternate() {
 }
 
 #[tokio::test]
-async fn a_message_larger_than_the_queue_takes_no_place_in_it_while_it_is_written() {
+async fn message_being_written_is_exempt_from_queue_limit() {
     let server = limited(GatewayConfig::default()).await;
     let mut player = Raw::to(&server).await;
     player.beats().await;
@@ -131,7 +131,7 @@ impl RoomHooks for Busy {
 }
 
 #[tokio::test]
-async fn a_message_does_not_wait_for_a_room_that_never_runs_out_of_work() {
+async fn busy_room_does_not_delay_outgoing_messages() {
     let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a thread");
     let (release, released) = mpsc::channel();
     let released = Arc::new(Mutex::new(released));
@@ -154,7 +154,7 @@ async fn a_message_does_not_wait_for_a_room_that_never_runs_out_of_work() {
 }
 
 #[tokio::test]
-async fn a_thread_that_is_blocked_with_a_message_in_its_batch_delays_no_other_thread() {
+async fn blocked_thread_does_not_stall_other_writers() {
     let server =
         Arc::new(limited(GatewayConfig { ping_interval: Duration::from_hours(1), ..GatewayConfig::default() }).await);
     let mut player = Raw::to(&server).await;

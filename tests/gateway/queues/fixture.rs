@@ -21,7 +21,7 @@ pub(super) type Adapters = [Arc<dyn DistributedAdapter>; 2];
 /// Rooms with eight seats.
 pub(super) const ARENA: &str = "arena";
 
-/// Tells each player what the room knows of it.
+/// Greets each player with its team, its data and the room's settings.
 #[derive(Default)]
 struct Arena(Value);
 
@@ -29,7 +29,7 @@ struct Arena(Value);
 impl RoomHooks for Arena {
     async fn on_create(&mut self, ctx: &mut RoomContext, options: Value) -> Result<(), RoomError> {
         let map = ctx.metadata().value("map").cloned();
-        // As a game that shows its options in lists.
+        // Simulate a game that publishes its options as metadata.
         ctx.set_metadata(options.as_object().cloned().into_iter().flatten().collect());
         self.0 = json!({ "options": options, "map": map, "queue": ctx.queue() });
         Ok(())
@@ -45,7 +45,7 @@ impl RoomHooks for Arena {
     }
 }
 
-/// Takes a token such as `ada:1500` for a player's id and rating.
+/// Parses a token such as `ada:1500` into a player id and a rating.
 #[derive(Debug)]
 struct Ratings;
 
@@ -72,7 +72,7 @@ pub(super) fn memory() -> Adapters {
 }
 
 impl Fixture {
-    /// Players answer pings only while a test reads their messages, so none is taken for silent.
+    /// Uses a long ping interval, because test players answer pings only while they read.
     pub(super) async fn start(adapters: Adapters, queue: Queue) -> Self {
         Self::pinging(adapters, queue, Duration::from_mins(10)).await
     }
@@ -95,7 +95,7 @@ impl Fixture {
         let servers: [Server; 2] =
             tokio::join!(Box::pin(start(first, "a", "eu")), Box::pin(start(second, "b", "us"))).into();
         for server in &servers {
-            // A linearizable read, after which each knows the other.
+            // This linearizable read ensures that each server knows about the other.
             server.manager().servers().await.expect("the backend is there");
         }
         Self { servers }

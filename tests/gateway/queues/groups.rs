@@ -1,4 +1,4 @@
-//! Seats for a group that the game's own matchmaker has found.
+//! Seat reservations for groups formed by an external matchmaker.
 
 use futures_util::future::join_all;
 use roomraft::{
@@ -34,8 +34,8 @@ async fn a_group_gets_a_room_near_all_its_players() {
     assert_eq!(reserve("eu", json!([{ "place": { "region": "eu" } }])).await.room_id, open);
 }
 
-on_every_backend!(groups_that_collide_on_another_server_leave_no_seats_behind);
-async fn groups_that_collide_on_another_server_leave_no_seats_behind(adapters: Adapters) {
+on_every_backend!(competing_group_reservations_leak_no_seats);
+async fn competing_group_reservations_leak_no_seats(adapters: Adapters) {
     let fixture = Fixture::start(adapters, Queue::new(ARENA)).await;
     let open = fixture.servers[1].manager().reserve(group("early", 1)).await.expect("a seat").room_id;
     fixture.record(open.as_str()).await;

@@ -1,4 +1,4 @@
-//! No client can pose as a queue, or name anything else that is internal.
+//! Clients cannot impersonate a queue or use internal names.
 
 use roomraft::{
     adapter::AdapterError,
@@ -39,7 +39,7 @@ async fn every_call_refuses_internal_names() {
 }
 
 #[tokio::test]
-async fn a_program_that_passes_on_what_players_say_names_nothing_internal() {
+async fn manager_api_rejects_internal_names() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA)).await;
     let (mut ada, _ben) = (fixture.guest(0, json!({})).await, fixture.guest(0, json!({})).await);
     let room_id: RoomId = serde_json::from_value(ada.matched().await["roomId"].take()).unwrap();
@@ -59,7 +59,7 @@ async fn a_program_that_passes_on_what_players_say_names_nothing_internal() {
 }
 
 #[tokio::test]
-async fn a_room_knows_whether_a_queue_has_made_it_whatever_its_options_say() {
+async fn room_options_cannot_spoof_the_queue_name() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA)).await;
     let (ada, _ben) = (fixture.guest(0, json!({})).await, fixture.guest(1, json!({})).await);
     assert_eq!(ada.play().await.0.heard("hello").await.expect("a greeting")["room"]["queue"], "ranked");
@@ -71,7 +71,7 @@ async fn a_room_knows_whether_a_queue_has_made_it_whatever_its_options_say() {
 }
 
 #[tokio::test]
-async fn only_the_queue_leads_into_the_rooms_of_an_exclusive_one() {
+async fn exclusive_queue_rooms_reject_direct_joins() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA).exclusive()).await;
     let (ada, _ben) = (fixture.guest(0, json!({})).await, fixture.guest(1, json!({})).await);
     let (_ada, place) = ada.play().await;
@@ -92,7 +92,7 @@ async fn only_the_queue_leads_into_the_rooms_of_an_exclusive_one() {
 }
 
 #[test]
-fn a_test_room_of_a_queue_knows_it_also_after_a_move() {
+fn test_room_keeps_its_queue_name_after_restart() {
     #[derive(Default, Serialize, Deserialize)]
     struct Origins(Vec<Option<String>>);
 

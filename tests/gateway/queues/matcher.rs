@@ -1,4 +1,4 @@
-//! The default matcher alone.
+//! Unit tests of the default matcher.
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ fn ranges_widen_with_the_waiting_time() {
 }
 
 #[test]
-fn attributes_must_be_equal_however_their_numbers_are_written() {
+fn attributes_are_compared_by_value() {
     let with = |attributes| ticket(1, 0.0, 600).with_attributes(serde_json::from_value(attributes).unwrap());
     assert!(meet(with(json!({ "level": [3] })), with(json!({ "level": [3.0] }))));
     assert!(!meet(with(json!({ "level": 3 })), with(json!({ "level": "3" }))));
@@ -56,7 +56,7 @@ fn attributes_must_be_equal_however_their_numbers_are_written() {
 }
 
 #[test]
-fn equal_players_are_served_in_order_and_a_small_match_waits() {
+fn oldest_tickets_go_first_and_partial_matches_wait() {
     let waits = |seconds: &[u64]| seconds.iter().map(|waited| ticket(1, 0.0, *waited)).collect();
     assert_eq!(found(Teams::new(1, 2), waits(&[1, 3, 0, 4, 2])), [[[1, 3]], [[0, 4]]]);
     assert!(found(Teams::new(1, 2..=8), waits(&[4, 0, 0])).is_empty());
@@ -75,14 +75,14 @@ fn teams_are_balanced_and_parties_are_packed() {
 }
 
 #[test]
-fn running_matches_are_filled_first_in_their_smallest_team() {
+fn backfill_goes_first_and_picks_the_smallest_team() {
     let mut pool = Pool::new(Teams::new(2, 1..=2), vec![ticket(1, 0.0, 6), ticket(1, 10.0, 9), ticket(1, 900.0, 20)]);
     pool.running = vec![running(vec![2, 1], 1, 0.0)];
     assert_eq!(SkillMatcher::new().find_matches(&pool), [Match::filling(0, vec![vec![], vec![1]])]);
 }
 
 #[test]
-fn parties_that_fit_no_match_keep_no_others_from_theirs() {
+fn unmatchable_parties_do_not_block_others() {
     let sizes = |sizes: &[usize]| sizes.iter().map(|size| ticket(*size, 0.0, 0)).collect();
     assert_eq!(found(Teams::new(2, 4), sizes(&[2, 2, 3, 2, 2])).concat().concat().len(), 4);
     let crowd: Vec<_> = (0..=300).map(|place| if place % 100 == 0 { 2 } else { 3 }).collect();
@@ -90,7 +90,7 @@ fn parties_that_fit_no_match_keep_no_others_from_theirs() {
 }
 
 #[test]
-fn a_running_match_gets_neither_its_former_players_nor_unequal_teams() {
+fn backfill_avoids_former_players_and_uneven_teams() {
     let mut pool = Pool::new(Teams::new(2, 1..=4), vec![ticket(3, 0.0, 0)]);
     pool.running = vec![running(vec![1, 1], 6, 0.0)];
     let filling = SkillMatcher::new().find_matches(&pool);
@@ -105,7 +105,7 @@ fn a_running_match_gets_neither_its_former_players_nor_unequal_teams() {
     assert_eq!(SkillMatcher::new().find_matches(&pool)[0].teams.concat().len(), 2);
 }
 
-/// Whether some of `rest` complete a match with those that are in the teams, by the manual's rules. It tries everything.
+/// Brute-force oracle: whether a subset of `rest` completes `chosen` to a match under the documented rules.
 fn allow_match<'a>(teams: Teams, chosen: &mut Vec<(&'a Ticket, usize)>, rest: &[&'a Ticket]) -> bool {
     let size = |team| chosen.iter().filter(|it| it.1 == team).map(|it| it.0.players().len()).sum::<usize>();
     let sizes: Vec<_> = (0..teams.count).map(size).collect();
@@ -144,7 +144,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 1000, rng_seed: RngSeed::Fixed(32), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_tickets_that_are_left_allow_no_match(pool in small_pool()) {
+    fn leftover_tickets_cannot_form_a_match(pool in small_pool()) {
         let matches = SkillMatcher::new().find_matches(&pool);
         prop_assert!(pool.check(&matches).iter().all(Result::is_ok), "{:?}", pool.check(&matches));
         for found in &matches {
@@ -206,7 +206,7 @@ proptest! {
     }
 
     #[test]
-    fn after_a_long_wait_too_few_single_players_are_left_for_a_match(pool in any_pool()) {
+    fn long_wait_matches_as_many_singles_as_possible(pool in any_pool()) {
         let patient = |old: &Ticket| ticket(1, old.skill(), 60).with_region(old.region().map(str::to_owned));
         let pool = Pool::new(pool.teams, pool.tickets.iter().map(patient).collect());
         let matched: usize = SkillMatcher::new().find_matches(&pool).iter().flat_map(|it| &it.teams).map(Vec::len).sum();

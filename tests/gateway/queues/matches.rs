@@ -1,4 +1,4 @@
-//! What happens once players are matched: seats, teams, replacements.
+//! Seats, teams and replacements after players are matched.
 
 use std::time::Duration;
 
@@ -46,8 +46,8 @@ async fn a_party_from_two_servers_plays_in_one_team(adapters: Adapters) {
     }
 }
 
-on_every_backend!(a_player_who_does_not_come_is_replaced);
-async fn a_player_who_does_not_come_is_replaced(adapters: Adapters) {
+on_every_backend!(no_show_player_is_replaced);
+async fn no_show_player_is_replaced(adapters: Adapters) {
     let fixture = Fixture::start(adapters, Queue::new(ARENA).teams(2, 1).seat_hold(Duration::from_secs(4))).await;
     let (ada, mut absent) = (fixture.guest(0, json!({})).await, fixture.guest(1, json!({})).await);
     let ((_ada, place), lost) = tokio::join!(ada.play(), absent.matched());
@@ -59,8 +59,8 @@ async fn a_player_who_does_not_come_is_replaced(adapters: Adapters) {
     substitute.player.join_with(join_input(&seat)).await.expect("its seat");
 }
 
-on_every_backend!(a_seat_is_free_after_a_cancel_unless_its_player_has_come);
-async fn a_seat_is_free_after_a_cancel_unless_its_player_has_come(adapters: Adapters) {
+on_every_backend!(cancel_frees_a_held_seat_but_not_a_joined_one);
+async fn cancel_frees_a_held_seat_but_not_a_joined_one(adapters: Adapters) {
     let fixture = Fixture::start(adapters, Queue::new(ARENA).teams(2, 1).seat_hold(Duration::from_mins(5))).await;
     let (mut ada, mut ben) = (fixture.guest(0, json!({})).await, fixture.guest(1, json!({})).await);
     let (seat, lost) = tokio::join!(ada.matched(), ben.matched());
@@ -73,8 +73,8 @@ async fn a_seat_is_free_after_a_cancel_unless_its_player_has_come(adapters: Adap
     assert_eq!((&next["roomId"], &next["team"]), (&lost["roomId"], &lost["team"]));
 }
 
-on_every_backend!(nobody_is_sent_back_to_its_match);
-async fn nobody_is_sent_back_to_its_match(adapters: Adapters) {
+on_every_backend!(player_is_not_rematched_into_a_former_room);
+async fn player_is_not_rematched_into_a_former_room(adapters: Adapters) {
     let fixture = Fixture::start(adapters, Queue::new(ARENA)).await;
     let (ada, ben) = (fixture.enter(0, "ada", json!({})).await, fixture.enter(1, "ben", json!({})).await);
     let ((mut ada, place), _ben) = tokio::join!(ada.play(), ben.play());
@@ -88,8 +88,8 @@ async fn nobody_is_sent_back_to_its_match(adapters: Adapters) {
     assert_eq!(fixture.guest(0, json!({})).await.matched().await["roomId"], place.room_id);
 }
 
-on_every_backend!(a_match_that_does_not_fill_ends_and_its_players_keep_their_waiting_time);
-async fn a_match_that_does_not_fill_ends_and_its_players_keep_their_waiting_time(adapters: Adapters) {
+on_every_backend!(fill_timeout_ends_match_but_keeps_waiting_time);
+async fn fill_timeout_ends_match_but_keeps_waiting_time(adapters: Adapters) {
     let fixture = Fixture::start(adapters, Queue::new(ARENA).fill_timeout(Duration::from_secs(5))).await;
     let mut ada = fixture.guest(0, json!({})).await;
     let before = ada.progress(|progress| progress["resume"].is_string()).await;
@@ -102,8 +102,8 @@ async fn a_match_that_does_not_fill_ends_and_its_players_keep_their_waiting_time
     }
 }
 
-on_every_backend!(a_login_that_enters_again_loses_its_seat_first);
-async fn a_login_that_enters_again_loses_its_seat_first(adapters: Adapters) {
+on_every_backend!(requeueing_frees_the_previous_seat);
+async fn requeueing_frees_the_previous_seat(adapters: Adapters) {
     let fixture = Fixture::start(adapters, Queue::new(ARENA).seat_hold(Duration::from_mins(5))).await;
     let (ada, mut ben) = (fixture.enter(0, "ada", json!({})).await, fixture.enter(1, "ben", json!({})).await);
     let ((mut playing, place), held) = tokio::join!(ada.play(), ben.matched());
@@ -118,8 +118,8 @@ async fn a_login_that_enters_again_loses_its_seat_first(adapters: Adapters) {
     assert_eq!(ben.player.join_with(join_input(&held)).await.err().expect("no seat").code(), "NOT_FOUND");
 }
 
-on_every_backend!(tickets_and_matches_outlive_a_move_of_all_rooms);
-async fn tickets_and_matches_outlive_a_move_of_all_rooms(adapters: Adapters) {
+on_every_backend!(tickets_and_matches_survive_a_drain);
+async fn tickets_and_matches_survive_a_drain(adapters: Adapters) {
     let matcher = SkillMatcher::new().fill_wait(Duration::ZERO);
     let queue = Queue::new(ARENA).teams(2, 1..=2).matcher(matcher).seat_hold(Duration::from_secs(4));
     let fixture = Fixture::start(adapters, queue).await;
@@ -144,8 +144,8 @@ async fn tickets_and_matches_outlive_a_move_of_all_rooms(adapters: Adapters) {
     assert_eq!(fixture.guest(server, json!({})).await.matched().await["roomId"], place.room_id);
 }
 
-on_every_backend!(a_new_owner_withdraws_a_held_seat_before_it_matches_that_login_again);
-async fn a_new_owner_withdraws_a_held_seat_before_it_matches_that_login_again(adapters: Adapters) {
+on_every_backend!(requeueing_after_migration_frees_the_held_seat);
+async fn requeueing_after_migration_frees_the_held_seat(adapters: Adapters) {
     let fixture = Fixture::start(adapters, Queue::new(ARENA).seat_hold(Duration::from_mins(5))).await;
     let _probe = fixture.guest(0, json!({ "attributes": { "map": "empty" } })).await;
     let (_, owner) = fixture.room("$queue:ranked").await;
@@ -161,7 +161,7 @@ async fn a_new_owner_withdraws_a_held_seat_before_it_matches_that_login_again(ad
 }
 
 #[tokio::test]
-async fn after_a_move_of_the_queue_a_member_follows_its_party_and_a_stranger_with_its_code_does_not() {
+async fn only_members_rejoin_a_party_after_migration() {
     let matcher = SkillMatcher::new().fill_wait(Duration::ZERO).skill_range_max(100.0);
     let queue = Queue::new(ARENA).players(2..=4).matcher(matcher).seat_hold(Duration::from_secs(3));
     let fixture = Fixture::start(memory(), queue).await;
@@ -179,7 +179,7 @@ async fn after_a_move_of_the_queue_a_member_follows_its_party_and_a_stranger_wit
     fixture.servers[owner].drain().await;
 
     let mut eve = fixture.guest(other, stolen).await;
-    // Longer than a new owner leaves old matches alone.
+    // Wait until the queue's new owner has started to backfill existing matches.
     let waited = eve.progress(|_| true).await["waitedMs"].as_u64().expect("a number");
     eve.progress(|progress| progress["waitedMs"].as_u64() > Some(waited + 5500)).await;
     eve.player.call("LeaveQueue", json!({})).await.expect("she leaves");
@@ -221,7 +221,7 @@ async fn a_match_runs_on_the_server_that_is_best_for_all() {
 }
 
 #[tokio::test]
-async fn a_games_matcher_decides_and_its_mistakes_harm_nobody() {
+async fn queue_tolerates_a_faulty_custom_matcher() {
     let opposites = |pool: &Pool| {
         let of = |skill: f64| pool.tickets.iter().position(|ticket| (ticket.skill() - skill).abs() < 0.5);
         assert!(of(13.0).is_none(), "a game's fault, for a test");
@@ -237,7 +237,7 @@ async fn a_games_matcher_decides_and_its_mistakes_harm_nobody() {
 }
 
 #[tokio::test]
-async fn players_can_neither_list_nor_join_a_queues_room() {
+async fn internal_queue_room_cannot_be_listed_or_joined() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA)).await;
     let mut player = Player::connect(&address(&fixture.servers[0])).await.expect("connected");
     for input in [json!({ "roomId": "$queue:ranked" }), json!({ "roomType": "$queue:ranked" })] {

@@ -1,4 +1,4 @@
-//! A party stays together, and knows who of it waits.
+//! Parties stay together, and members see how many of them are waiting.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ async fn sees(member: &mut Seeker, waiting: usize, size: usize) {
 }
 
 #[tokio::test]
-async fn a_member_who_disagrees_with_its_party_is_told() {
+async fn mismatched_party_settings_are_rejected() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA).players(8)).await;
     let _ada = fixture.guest(0, json!({ "party": { "code": "x", "size": 3 } })).await;
     let other_size = json!({ "party": { "code": "x", "size": 2 } });
@@ -30,7 +30,7 @@ async fn a_member_who_disagrees_with_its_party_is_told() {
 }
 
 #[tokio::test]
-async fn members_hear_of_each_other_and_change_the_size_one_after_the_other() {
+async fn party_progress_tracks_joins_resizes_and_leaves() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA).players(8)).await;
     let (mut ada, mut ben) = (fixture.guest(0, party(2)).await, fixture.guest(1, party(2)).await);
     sees(&mut ada, 2, 2).await;
@@ -47,8 +47,8 @@ async fn members_hear_of_each_other_and_change_the_size_one_after_the_other() {
     sees(&mut cy, 2, 3).await;
 }
 
-on_every_backend!(a_member_who_reloads_as_its_match_is_announced_keeps_its_seat_from_strangers);
-async fn a_member_who_reloads_as_its_match_is_announced_keeps_its_seat_from_strangers(adapters: Adapters) {
+on_every_backend!(party_member_keeps_its_seat_across_a_reload);
+async fn party_member_keeps_its_seat_across_a_reload(adapters: Adapters) {
     let fixture = Fixture::start(adapters, Queue::new(ARENA).teams(2, 2).seat_hold(Duration::from_mins(5))).await;
     let mut late = fixture.enter(0, "late", party(2)).await;
     let friend = fixture.enter(1, "friend", party(2)).await;

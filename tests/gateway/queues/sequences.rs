@@ -1,4 +1,4 @@
-//! Generated sequences of what players do around a queue for two teams of two, on two servers and on virtual time.
+//! Random sequences of player actions against a 2v2 queue, on two servers in virtual time.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -25,12 +25,12 @@ use tokio::time::{Instant, sleep};
 /// Players 0 and 1 are a party, and so are 2 and 3.
 const PLAYERS: usize = 9;
 const STEP: Duration = Duration::from_millis(50);
-/// Longer than the rests that look for held seats.
+/// Longer than an `Action::Rest`, so that leaked seats are still held when it checks.
 const SEAT_HOLD: Duration = Duration::from_secs(12);
 const FILL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The time between two pings, the time for an answer, and two heartbeats.
+/// Ping interval + pong timeout + two heartbeats.
 const SILENCE_MAX: Duration = Duration::from_secs(3 + 5 + 1);
-/// How long the queue may take to draw the consequences of an action.
+/// The time the queue may take to react to an action.
 const SOON: Duration = Duration::from_secs(3);
 
 #[derive(Default, Serialize, Deserialize)]
@@ -47,7 +47,7 @@ impl roomraft::game::Room for Pitch {
 
 #[derive(Debug, Clone, Copy)]
 enum Action {
-    /// Also a double click, a reload, or a second tab beside a match.
+    /// Enters the queue. A repeat models a double click, a reload or a second tab.
     Enter(usize, usize),
     Cancel(usize),
     Close(usize),
@@ -57,7 +57,7 @@ enum Action {
     Leave(usize),
     BeKicked(usize),
     Wait(u32),
-    /// Everybody who is announced joins, and the queue gets the time to do what it must.
+    /// All matched players join, and the queue gets time to settle.
     Rest,
 }
 
@@ -81,7 +81,7 @@ struct Ticket {
     search: Search,
     inbox: SendQueue,
     silent_since: Option<Instant>,
-    /// From the last `$waiting`.
+    /// Number of waiting party members in the last `$waiting`.
     party_waits: Option<u64>,
     announced: Option<(RoomId, SeatId)>,
 }
@@ -89,18 +89,18 @@ struct Ticket {
 struct Seeker {
     id: PlayerId,
     ticket: Option<Ticket>,
-    /// The matches that it has joined, or that have refused it.
+    /// Matches that this player has joined or was refused by.
     visited: BTreeSet<RoomId>,
-    /// Keeps its connection to its match open.
+    /// Keeps the connection to the match open.
     seat: Option<SendQueue>,
-    /// Until when a seat may be held for it although it will not come.
+    /// A seat may stay held for this disconnected player until this time.
     absent_until: Instant,
 }
 
 struct World {
     servers: Vec<(DistributedRoomManager, QueueEntrance)>,
     seekers: Vec<Seeker>,
-    /// The matches that have had players, when each was first seen, and whether it has been full.
+    /// For each match that has had players: its room, when it was first seen, and whether it was ever full.
     matches: Vec<(RoomHandle, Instant, bool)>,
 }
 
@@ -166,7 +166,7 @@ impl World {
     async fn enter(&mut self, player: usize, server: usize) {
         let (seeker, (connection, inbox)) = (&mut self.seekers[player], Connection::new(1000));
         let party = friend(player).map(|friend| Party::new(format!("party of {}", friend.min(player)), 2));
-        // As a client does with `singleSearch`.
+        // Cancel the previous ticket, like a client with `singleSearch`.
         if let Some(former) = seeker.ticket.take() {
             former.search.cancel();
         }
@@ -207,7 +207,7 @@ impl World {
         }
     }
 
-    /// What must never happen.
+    /// Checks the safety invariants.
     fn look(&mut self) {
         self.seekers.iter_mut().for_each(Seeker::read);
         for room in self.rooms().filter(|room| room.player_count() > 0).collect::<Vec<_>>() {
@@ -237,7 +237,7 @@ impl World {
         }
     }
 
-    /// What must happen.
+    /// Lets the queue settle, then checks the liveness properties.
     async fn rest(&mut self) {
         for player in 0..PLAYERS {
             if let Some(ticket) = &mut self.seekers[player].ticket {
@@ -297,7 +297,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 40, rng_seed: RngSeed::Fixed(40), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_players_do_the_rules_of_a_queue_hold(actions in prop::collection::vec(any_action(), 1..120)) {
+    fn queue_invariants_hold_under_random_actions(actions in prop::collection::vec(any_action(), 1..120)) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().expect("a runtime");
         runtime.block_on(async {
             let mut world = World::start().await;

@@ -48,9 +48,9 @@ async fn players_who_leave_are_not_matched(adapters: Adapters) {
 }
 
 #[tokio::test]
-async fn a_silent_connection_has_no_ticket_until_it_is_heard_again() {
+async fn ticket_is_suspended_while_its_player_is_silent() {
     let fixture = Fixture::pinging(memory(), Queue::new(ARENA).players(3), Duration::from_secs(8)).await;
-    // Nobody reads for it, so it answers no ping.
+    // This socket is not read, so it answers no pings.
     let mut phone = fixture.guest(0, json!({})).await;
     let mut ada = fixture.guest(1, json!({})).await;
     ada.among(2).await;
@@ -61,7 +61,7 @@ async fn a_silent_connection_has_no_ticket_until_it_is_heard_again() {
 }
 
 #[tokio::test]
-async fn a_full_queue_refuses_through_any_server() {
+async fn full_queue_rejects_tickets_from_any_server() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA).capacity(2)).await;
     let mut ada = fixture.guest(0, json!({ "attributes": { "map": 1 } })).await;
     let _ben = fixture.guest(0, json!({ "attributes": { "map": 2 } })).await;
@@ -73,7 +73,7 @@ async fn a_full_queue_refuses_through_any_server() {
 }
 
 #[tokio::test]
-async fn the_newest_tab_of_a_login_has_the_ticket() {
+async fn second_tab_replaces_the_first_ticket() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA)).await;
     let mut first = fixture.enter(0, "ada", json!({})).await;
     let mut second = fixture.enter(0, "ada", json!({})).await;
@@ -87,7 +87,7 @@ async fn the_newest_tab_of_a_login_has_the_ticket() {
 }
 
 #[tokio::test]
-async fn only_a_players_own_unchanged_token_keeps_its_waiting_time() {
+async fn only_a_valid_resume_token_keeps_waiting_time() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA).players(8)).await;
     let mut ada = fixture.enter(0, "ada", json!({})).await;
     let progress = ada.progress(|progress| progress["waitedMs"].as_u64() > Some(2000)).await;
@@ -113,14 +113,14 @@ async fn only_a_players_own_unchanged_token_keeps_its_waiting_time() {
 }
 
 #[tokio::test]
-async fn a_token_ends_with_its_match() {
+async fn resume_token_is_invalid_after_a_match() {
     let matcher = SkillMatcher::new().fill_wait(Duration::ZERO);
     let fixture = Fixture::start(memory(), Queue::new(ARENA).players(2..=3).matcher(matcher)).await;
     let mut ada = fixture.guest(0, json!({})).await;
     let before = ada.progress(|progress| progress["waitedMs"].as_u64() > Some(2000)).await;
     let _ben = fixture.guest(0, json!({})).await;
     let (_ada, place) = ada.play().await;
-    // A match is filled only after its server has reported a player.
+    // Backfill starts only after the match's server has reported a player.
     assert_eq!(fixture.guest(0, json!({})).await.matched().await["roomId"], place.room_id);
 
     let mut again = fixture.guest(0, json!({ "resume": before["resume"], "attributes": { "map": "other" } })).await;
@@ -130,7 +130,7 @@ async fn a_token_ends_with_its_match() {
 }
 
 #[tokio::test]
-async fn a_wrong_ticket_is_refused_with_the_cause() {
+async fn invalid_ticket_error_names_the_cause() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA).teams(2, 2)).await;
     for (input, expected, cause) in [
         (json!({ "queue": "rankd" }), "NOT_FOUND", r#"this server has ["ranked"]"#),
@@ -151,7 +151,7 @@ async fn a_wrong_ticket_is_refused_with_the_cause() {
 }
 
 #[tokio::test]
-async fn a_ticket_that_the_queues_server_cannot_read_fails_alone() {
+async fn undecodable_ticket_does_not_affect_others() {
     let check = |mut entrant: Entrant| async move {
         if entrant.player_id.as_str() == "eve" {
             let too_deep = (0..200).fold(json!(1), |inner, _| json!([inner]));
@@ -167,7 +167,7 @@ async fn a_ticket_that_the_queues_server_cannot_read_fails_alone() {
 }
 
 #[tokio::test]
-async fn a_wrong_queue_is_refused_with_the_cause() {
+async fn invalid_queue_config_error_names_the_cause() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA)).await;
     for (name, queue, cause) in [
         ("ranked", Queue::new(ARENA), "defined twice"),

@@ -1,4 +1,4 @@
-//! What must hold on every backend and route.
+//! Test cases that run on every backend and route.
 
 use futures_util::{SinkExt, StreamExt, future::join_all};
 use roomraft::{
@@ -15,7 +15,7 @@ use tokio_tungstenite::tungstenite::Message;
 use super::fixture::{Fixture, PICKY, Route};
 use crate::cluster::{DUEL, RELAY};
 
-pub(super) async fn a_seat_is_free_once_leaving_or_switching_is_answered(fixture: &Fixture, route: Route) {
+pub(super) async fn seat_is_freed_before_leave_or_switch_returns(fixture: &Fixture, route: Route) {
     let (room, mut ada, _ben) = fixture.room_of_two(DUEL, route).await;
     ada.leave().await;
     assert_eq!(fixture.seats_taken(&room).await, 1);
@@ -33,7 +33,7 @@ pub(super) async fn a_friend_gets_the_seat_of_a_kicked_player(fixture: &Fixture,
     assert_eq!(ada.join(&room).await.expect_err("the room is full").code(), "NOT_FOUND");
 }
 
-pub(super) async fn a_player_who_joins_its_own_room_has_one_seat(fixture: &Fixture, route: Route) {
+pub(super) async fn rejoining_the_same_room_takes_no_extra_seat(fixture: &Fixture, route: Route) {
     for (room_type, is_full) in [(DUEL, true), (RELAY, false)] {
         let (room, mut ada, _ben) = fixture.room_of_two(room_type, route).await;
         let token = ada.token.clone();
@@ -44,7 +44,7 @@ pub(super) async fn a_player_who_joins_its_own_room_has_one_seat(fixture: &Fixtu
     }
 }
 
-pub(super) async fn a_reloaded_page_gets_into_its_full_or_locked_room(fixture: &Fixture, route: Route) {
+pub(super) async fn reloaded_page_rejoins_a_full_or_locked_room(fixture: &Fixture, route: Route) {
     for (room_type, is_locked) in [(DUEL, false), (RELAY, true)] {
         let (room, mut old, _ben) = fixture.room_of_two(room_type, route).await;
         room.set_locked(is_locked);
@@ -64,7 +64,7 @@ pub(super) async fn a_reloaded_page_gets_into_its_full_or_locked_room(fixture: &
     }
 }
 
-pub(super) async fn refused_players_leave_no_seat_empty(fixture: &Fixture, route: Route) {
+pub(super) async fn refused_joins_free_their_seats_for_others(fixture: &Fixture, route: Route) {
     let room = fixture.room(PICKY).await;
     let mut crowd = join_all((0..30).map(|_| fixture.stranger(route))).await;
     let outcomes = join_all(crowd.iter_mut().map(|tab| tab.join(&room))).await;
@@ -107,7 +107,7 @@ pub(super) async fn reconnecting_on_the_same_connection_sends_the_state(fixture:
     }
 }
 
-pub(super) async fn two_clients_with_one_token_stop_taking_turns(fixture: &Fixture, route: Route) {
+pub(super) async fn shared_token_causes_no_endless_reconnect_loop(fixture: &Fixture, route: Route) {
     let (_room, mut older, mut ben) = fixture.room_of_two(RELAY, route).await;
     let (name, token) = (older.name.clone(), older.token.clone());
     let take_over = async || {
@@ -146,7 +146,7 @@ pub(super) async fn leaving_frees_the_seat_of_a_broken_connection(fixture: &Fixt
     ada.join(&room).await.expect("a seat");
 }
 
-pub(super) async fn a_refusal_says_full_locked_or_unknown(fixture: &Fixture, route: Route) {
+pub(super) async fn refusal_reason_is_full_locked_or_unknown(fixture: &Fixture, route: Route) {
     let (full, _ada, _ben) = fixture.room_of_two(DUEL, route).await;
     let (locked, _cy, _dee) = fixture.room_of_two(RELAY, route).await;
     locked.set_locked(true);

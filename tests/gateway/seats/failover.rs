@@ -1,4 +1,4 @@
-//! Seats in a room that changes its server.
+//! Seats across migration and failover.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::fixture::{Fixture, Route};
 use crate::cluster::{DUEL, RELAY, address, builder, relay, run};
 
 #[tokio::test]
-async fn a_reloaded_page_gets_into_its_full_room_after_that_has_moved() {
+async fn reloaded_page_rejoins_full_room_after_migration() {
     let fixture = Fixture::in_memory(DuplicateJoinPolicy::AutoLeave).await;
     let (room, old, _ben) = fixture.room_of_two(DUEL, Route::Direct).await;
     old.player.cut();
@@ -27,7 +27,7 @@ async fn a_reloaded_page_gets_into_its_full_room_after_that_has_moved() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_request_of_a_client_that_does_not_retry_outlasts_a_failover() {
+async fn join_and_reconnect_wait_for_a_failover() {
     let memory = MemoryAdapter::new(MemoryOptions {
         server_ttl: Duration::from_secs(3),
         ttl_check_interval: Duration::from_millis(100),

@@ -28,7 +28,7 @@ impl RoomHooks for Picky {
     }
 }
 
-/// Takes a token for the player's id.
+/// Uses the token as the player id.
 #[derive(Debug)]
 struct AnyName;
 
@@ -83,7 +83,7 @@ impl Fixture {
         self.owner.manager().create(&room_type.parse().expect("a valid type"), Value::Null).await.expect("capacity")
     }
 
-    /// A new room with a player on this route, and a direct one.
+    /// Creates a room with two players: one on `route` and one direct.
     pub(super) async fn room_of_two(&self, room_type: &str, route: Route) -> (RoomHandle, Tab, Tab) {
         let room = self.room(room_type).await;
         let (mut ada, mut ben) = (self.stranger(route).await, self.stranger(Route::Direct).await);
@@ -149,7 +149,8 @@ impl Tab {
         self.player.call("LeaveRoom", json!({})).await.expect("it leaves");
     }
 
-    /// Proves that it plays in a relay room and has got no `$left`; returns how many whole states it has got.
+    /// Asserts that the player is in its relay room and received no `$left`. Returns the number of full states
+    /// received.
     pub(super) async fn assert_plays(&mut self) -> usize {
         self.player.say("$unknown", Value::Null).await.expect("connected");
         let mut states = 0;

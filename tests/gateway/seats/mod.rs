@@ -1,4 +1,5 @@
-//! A response comes after its effect on seats: on every backend, for direct, relayed and redirected players.
+//! Seat changes take effect before the response is sent, on every backend and for direct, relayed and redirected
+//! players.
 
 mod cases;
 mod failover;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 use fixture::{Fixture, Route};
 use roomraft::{adapter::DistributedAdapter, gateway::DuplicateJoinPolicy};
 
-/// Makes a test on memory of each case, and `all_cases` for the backends that are slow to start.
+/// Generates a memory-backend test for each case, and `all_cases` for the backends that are slow to start.
 macro_rules! cases {
     ($($policy:ident: [$($case:ident),* $(,)?]),* $(,)?) => {
         $($(
@@ -41,16 +42,16 @@ macro_rules! cases {
 
 cases! {
     AutoLeave: [
-        a_seat_is_free_once_leaving_or_switching_is_answered,
+        seat_is_freed_before_leave_or_switch_returns,
         a_friend_gets_the_seat_of_a_kicked_player,
-        a_player_who_joins_its_own_room_has_one_seat,
-        a_reloaded_page_gets_into_its_full_or_locked_room,
-        refused_players_leave_no_seat_empty,
+        rejoining_the_same_room_takes_no_extra_seat,
+        reloaded_page_rejoins_a_full_or_locked_room,
+        refused_joins_free_their_seats_for_others,
         a_repeated_reservation_takes_no_more_seats,
         reconnecting_on_the_same_connection_sends_the_state,
-        two_clients_with_one_token_stop_taking_turns,
+        shared_token_causes_no_endless_reconnect_loop,
         room_info_lists_the_players,
-        a_refusal_says_full_locked_or_unknown,
+        refusal_reason_is_full_locked_or_unknown,
     ],
     Reject: [leaving_frees_the_seat_of_a_broken_connection],
 }
