@@ -1,4 +1,4 @@
-//! Peers that are given by host name, or in another IP version.
+//! Peers addressed by host name or over a different IP version.
 
 use std::net::UdpSocket;
 
@@ -8,7 +8,7 @@ use test_support::{
     wait::until,
 };
 
-/// Nodes that are not started, and have only a secret besides these arguments.
+/// Creates unstarted nodes with only a secret and `arguments`.
 fn cluster_with(listen: &[String], arguments: impl Fn(usize) -> String) -> Cluster {
     let mut cluster = Cluster::new(0, &[]);
     let secret = cluster.folder.path().join("secret").display().to_string();
@@ -33,7 +33,7 @@ async fn logs(node: &Node, text: &str) {
 }
 
 #[tokio::test]
-async fn a_dual_stack_node_reaches_an_ipv4_peer_at_the_second_address_of_its_name() {
+async fn dual_stack_node_tries_each_address_of_a_peer() {
     let [one, two, dead] = addresses();
     let all = if UdpSocket::bind("[::1]:0").is_ok() { "[::]" } else { "0.0.0.0" };
     let listen = [format!("{all}:{}", one.rsplit_once(':').expect("a port").1), two.clone()];
@@ -50,7 +50,7 @@ async fn a_dual_stack_node_reaches_an_ipv4_peer_at_the_second_address_of_its_nam
 }
 
 #[tokio::test]
-async fn nodes_with_one_list_of_names_recognise_themselves() {
+async fn nodes_recognise_their_own_name_in_the_peer_list() {
     let listen = addresses::<2>();
     let peers = listen.join(",").replace("127.0.0.1", "LocalHost");
     assert!(peers.starts_with("LocalHost"), "only the resolver may know this spelling");
@@ -60,7 +60,7 @@ async fn nodes_with_one_list_of_names_recognise_themselves() {
 }
 
 #[tokio::test]
-async fn a_majority_behind_one_name_forms_a_cluster_and_finds_it_again_at_new_addresses() {
+async fn cluster_behind_one_dns_name_survives_ip_changes() {
     let listed = addresses::<4>();
     let mut cluster = cluster_with(&listed[..3], |_| "--peers nodes.invalid:1 --bootstrap-expect 2".to_owned());
     cluster.nodes.iter_mut().for_each(|node| resolve_names_to(node, &listed));

@@ -1,4 +1,4 @@
-//! Certificates of the operators' own: between the nodes, and towards the players.
+//! Operator-supplied certificates for peer and player connections.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use serde_json::json;
 use test_support::{player::Player, process::Node, tls::trust, wait::until};
 use tokio_tungstenite::Connector;
 
-/// An authority with its certificate in a file.
+/// A CA whose certificate is stored in `{name}.pem`.
 struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
     name: &'static str,
@@ -31,7 +31,7 @@ impl Authority {
         std::fs::write(folder.join(format!("{to}.key")), key.serialize_pem()).expect("written");
     }
 
-    /// A node with its own certificate, dialled by `peers`.
+    /// Issues a certificate for `node` and sets its TLS flags and `--peers`.
     fn node(&self, folder: &Path, node: Node, peers: &str) -> Node {
         self.issue(folder, &node.server_id, &["roomraft", &node.server_id]);
         let path = |file: &str| folder.join(file).display().to_string();
@@ -40,14 +40,14 @@ impl Authority {
         node.with(&["--ca", &ca, "--cert", &cert, "--key", &key, "--peers", peers])
     }
 
-    /// The trust of a player's machine.
+    /// A TLS connector that trusts this CA.
     fn trust(&self) -> Connector {
         trust(self.issuer.der().to_vec())
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_know_each_other_by_certificates_and_players_come_over_wss() {
+async fn custom_certificates_secure_peers_and_players() {
     let folder = tempfile::tempdir().expect("a folder");
     let (ours, foreign) = (Authority::new(folder.path(), "ours"), Authority::new(folder.path(), "foreign"));
     ours.issue(folder.path(), "gateway", &["localhost"]);
@@ -83,7 +83,7 @@ async fn nodes_know_each_other_by_certificates_and_players_come_over_wss() {
     assert!(said.lines().any(|line| line.contains("refuse")), "it says who refuses it: {said}");
 }
 
-/// Waits until both sockets of each node have taken up changed files for the nth time.
+/// Waits until both sockets of each node have reloaded their certificates `times` times.
 async fn taken_up(nodes: &[Node], times: usize) {
     for node in nodes {
         until(&format!("{} to take up its files", node.server_id), || async {
@@ -95,7 +95,7 @@ async fn taken_up(nodes: &[Node], times: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_authority_is_changed_while_the_nodes_run() {
+async fn ca_can_be_rotated_without_a_restart() {
     let folder = tempfile::tempdir().expect("a folder");
     let (old, new) = (Authority::new(folder.path(), "ours"), Authority::new(folder.path(), "new"));
     let nodes = ["s1", "s2", "s3"].map(|name| Node::new(folder.path(), name));

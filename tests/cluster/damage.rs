@@ -23,7 +23,7 @@ fn files(folder: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Bytes that look like nothing, the same in each run.
+/// Deterministic pseudo-random bytes.
 fn noise(length: usize) -> Vec<u8> {
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
     let mut next = || {
@@ -54,7 +54,7 @@ async fn caught_up(cluster: &Cluster, node: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_deleted_or_garbled_state_folder_is_rebuilt_from_the_log() {
+async fn missing_or_corrupt_store_is_rebuilt_from_the_log() {
     let mut cluster = with_some_rooms().await;
     for garble in [false, true] {
         let victim = cluster.follower().await;
@@ -104,7 +104,7 @@ async fn a_garbled_log_stops_the_node_with_a_clear_error() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn random_bytes_on_every_port_are_refused_and_nothing_falls_over() {
+async fn every_port_tolerates_random_bytes() {
     let cluster = Cluster::started(3, &[]).await;
     for node in &cluster.nodes {
         let socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
@@ -115,7 +115,7 @@ async fn random_bytes_on_every_port_are_refused_and_nothing_falls_over() {
         }
         for address in [&node.gateway, &node.ops] {
             let mut stream = TcpStream::connect(address).expect("a connection");
-            // The server may cut the connection at any byte of this.
+            // The server may close the connection mid-write.
             let _ = stream.write_all(&noise(100_000));
         }
     }

@@ -1,4 +1,4 @@
-//! What the others do when one node dies.
+//! Cluster behaviour when one node dies.
 
 use nix::sys::signal::Signal;
 use test_support::{player::Player, process::Cluster, wait::until};
@@ -15,7 +15,7 @@ async fn joins_work_again(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn reads_and_joins_go_on_without_a_follower() {
+async fn reads_and_joins_survive_a_follower_crash() {
     let mut cluster = Cluster::started(3, &[]).await;
     let follower = cluster.follower().await;
     cluster.nodes[follower].kill();
@@ -38,7 +38,7 @@ async fn joins_work_again_after_the_leader_died() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_dead_server_goes_offline_and_no_player_is_sent_to_it() {
+async fn dead_server_is_removed_and_gets_no_players() {
     let mut cluster = Cluster::started(3, &["--room", "arena=relay,max_players=4,snapshot_interval_ms=0"]).await;
     let follower = cluster.follower().await;
     let (_player, place) = Player::join(&cluster.nodes[follower].gateway, "arena").await.expect("a room there");
@@ -56,7 +56,7 @@ async fn a_dead_server_goes_offline_and_no_player_is_sent_to_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopped_leader_is_replaced_and_follows_when_it_goes_on() {
+async fn paused_leader_resumes_as_a_follower() {
     let cluster = Cluster::started(3, &[]).await;
     let leader = cluster.leader().await;
     cluster.nodes[leader].signal(Signal::SIGSTOP);
@@ -73,8 +73,9 @@ async fn a_stopped_leader_is_replaced_and_follows_when_it_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_lagged_is_not_taken_for_dead_and_revokes_no_lease_when_it_goes_on() {
-    // The lease outlasts any pause of this test: only a leader that counts its own pause as the others' would end one.
+async fn leader_pause_does_not_expire_any_lease() {
+    // The lease is longer than any pause here. It expires only if a leader mistakes its own pause for missed
+    // heartbeats.
     let cluster = Cluster::started(3, &["--lease-ms", "60000", "--room", "arena=relay,max_players=1"]).await;
     let mut players = Vec::new();
     for node in &cluster.nodes {

@@ -1,4 +1,4 @@
-//! Beside its log, a data directory follows the live data.
+//! Apart from the log, a data directory shrinks when the live data does.
 
 use std::{fs, path::Path};
 
@@ -14,21 +14,21 @@ use tokio::task::JoinSet;
 
 const MB: u64 = 1_000_000;
 
-/// A node with the room type `world`, which has these further options.
+/// A one-node cluster with the room type `world`. `options` is appended to the type's definition.
 fn alone(options: &str, arguments: &[&str]) -> Cluster {
     let world = format!("world=relay,max_players=1,{options}");
     let common = ["--bootstrap-expect", "1", "--player-data-bytes-max", "950000", "--room", &world];
     Cluster::new(1, &[&common[..], arguments].concat())
 }
 
-/// A relay's state is small, so the player's data gives a snapshot its size.
+/// Joins with 900 KB of player data to get a large snapshot, since a relay room's own state is small.
 async fn in_a_large_room(node: &Node) -> (Player, Place) {
     let player = Player::connect(&node.gateway).await.expect("a connection");
     let input = json!({ "roomType": "world", "playerData": { "inventory": "x".repeat(900_000) } });
     player.join_with(input).await.expect("a seat")
 }
 
-/// The size of what is below `path`, in bytes. Files may disappear meanwhile.
+/// Total size of the files under `path`, in bytes. Tolerates concurrent deletion.
 fn size(path: &Path) -> u64 {
     match fs::read_dir(path) {
         Ok(entries) => entries.flatten().map(|entry| size(&entry.path())).sum(),
@@ -45,8 +45,8 @@ async fn until_size(node: &Node, part: &str, is_right: impl Fn(u64) -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn store_and_raft_snapshot_shrink_when_the_rooms_have_ended() {
-    // One Raft snapshot is made on the way, and the log does not grow enough for another.
+async fn store_and_raft_snapshot_shrink_after_rooms_end() {
+    // The log grows enough to trigger exactly one Raft snapshot.
     let mut cluster = alone("reconnect_grace_ms=0", &["--snapshot-log-bytes", "20000000"]);
     cluster.start().await;
     let (node, mut players) = (cluster.any(), JoinSet::new());
@@ -61,7 +61,7 @@ async fn store_and_raft_snapshot_shrink_when_the_rooms_have_ended() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the release before the last"]
-async fn a_large_directory_from_before_the_last_release_shrinks_and_keeps_its_rooms() {
+async fn store_from_before_last_release_shrinks_on_update() {
     let mut cluster = alone("reconnect_grace_ms=600000,snapshot_interval_ms=300", &[]);
     cluster.nodes[0].program = Some(Release::BeforeLast.program());
     cluster.start().await;

@@ -19,7 +19,7 @@ use crate::{
 const ROUND_TRIP: Duration = Duration::from_millis(150);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn players_on_distant_nodes_play_on_after_the_leader_with_their_room_is_killed() {
+async fn room_fails_over_between_distant_nodes() {
     let arguments = ["--room", "arena=relay", "--strategy", "latency", "--snapshot-interval-ms", "100"];
     let (mut cluster, _network) = Cluster::far_apart(3, ROUND_TRIP, &arguments).await;
     cluster.start().await;
@@ -43,7 +43,7 @@ async fn guest(node: &Node, place: &Place) -> Player {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lease_that_is_too_short_for_the_distance_is_named_in_the_log_and_by_readyz() {
+async fn short_lease_warning_appears_in_log_and_readyz() {
     const WARNING: &str = "--lease-ms 500 is too short for a round trip of ";
     let (mut cluster, _network) = Cluster::far_apart(3, ROUND_TRIP, &["--lease-ms", "500"]).await;
     cluster.nodes.iter_mut().for_each(Node::start);
@@ -57,7 +57,7 @@ async fn a_lease_that_is_too_short_for_the_distance_is_named_in_the_log_and_by_r
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn players_who_race_for_the_last_seat_of_a_distant_room_all_get_a_seat() {
+async fn loser_of_a_last_seat_race_gets_another_room() {
     let (mut cluster, _network) = Cluster::far_apart(3, ROUND_TRIP, &["--room", "arena=relay,max_players=2"]).await;
     cluster.start().await;
     let (_host, place) = plain(&cluster.any().gateway).await;

@@ -11,7 +11,7 @@ use test_support::{
 
 const ROOMS: usize = 12;
 
-/// Runs a command that changes something, as an operator does; gives what it printed.
+/// Runs an admin command against `node` and returns its JSON output.
 async fn operate(cluster: &Cluster, command: &str, node: &Node) -> Result<Value, String> {
     let mut process = Command::new(env!("CARGO_BIN_EXE_roomraft"));
     process.args([command, "--json", "--ops", &node.ops, "--secret-file"]).arg(cluster.folder.path().join("secret"));
@@ -23,7 +23,7 @@ async fn operate(cluster: &Cluster, command: &str, node: &Node) -> Result<Value,
     }
 }
 
-/// A player that wrote something which its room has acknowledged, in a room of its own on this node.
+/// Joins a new room on `node`, writes `number` and waits for the acknowledgement.
 async fn played(node: &Node, number: usize) -> Player {
     let (mut player, _) = Player::join(&node.gateway, "arena").await.expect("a room of its own");
     assert_eq!(player.redirects, 0, "new rooms are placed here");
@@ -32,7 +32,7 @@ async fn played(node: &Node, number: usize) -> Player {
     player
 }
 
-/// Follows the word of where the room went, with the token that came with it; gives the room's state there.
+/// Follows the next `$redirect` and returns the room's state on the new server.
 async fn moved(mut player: Player, gone_from: &Node) -> Value {
     let word = player.message("$redirect").await.expect("word of where the room went");
     let address = word["address"].as_str().expect("an address");
@@ -49,7 +49,7 @@ async fn rooms_of(cluster: &Cluster, server_id: &str) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn drain_moves_every_room_with_its_state_and_players_and_says_where() {
+async fn drain_moves_all_rooms_and_redirects_players() {
     let arena = "arena=relay,max_players=1,reconnect_grace_ms=30000";
     let cluster = Cluster::started(3, &["--room", arena]).await;
     let node = &cluster.nodes[cluster.leader().await];
@@ -78,7 +78,7 @@ async fn drain_moves_every_room_with_its_state_and_players_and_says_where() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_leaves_gives_up_its_rooms_and_its_membership() {
+async fn leave_moves_rooms_and_removes_the_member() {
     let mut cluster = Cluster::started(3, &["--room", "arena=relay,max_players=1,reconnect_grace_ms=30000"]).await;
     let place = cluster.leader().await;
     let player = played(&cluster.nodes[place], 7).await;
@@ -103,7 +103,7 @@ async fn a_node_that_leaves_gives_up_its_rooms_and_its_membership() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_keeps_its_rooms_if_it_cannot_leave_because_another_one_is_dead() {
+async fn leave_is_refused_if_it_would_break_quorum() {
     let mut cluster = Cluster::started(3, &[]).await;
     let mut dead = cluster.nodes.pop().expect("three nodes");
     dead.kill();
@@ -124,7 +124,7 @@ async fn a_node_keeps_its_rooms_if_it_cannot_leave_because_another_one_is_dead()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_voter_cannot_leave_and_a_stranger_can_drain_nothing() {
+async fn last_voter_cannot_leave_and_drain_needs_a_token() {
     let cluster = Cluster::started(1, &["--bootstrap-expect", "1"]).await;
     let problem = operate(&cluster, "leave", &cluster.nodes[0]).await.expect_err("it is the cluster");
     assert!(problem.contains("only voter"), "{problem}");

@@ -22,15 +22,15 @@ async fn until_logged(node: &Node, text: &str) {
     until(text, async || if node.log().contains(text) { Ok(()) } else { Err(node.log()) }).await;
 }
 
-/// What is between a node and its witnesses.
+/// The kind of middlebox between a node and its witnesses.
 #[derive(Clone, Copy, PartialEq)]
 enum Forwarder {
-    /// Changes the addresses, and passes the segment size of the handshake on.
+    /// Rewrites addresses but preserves the handshake's TCP segment size (MSS).
     Nat,
     Proxy,
 }
 
-/// The address that a node of [`Cluster::far_apart`] advertises, at which only UDP is forwarded.
+/// Returns the node's advertised relay address. [`Cluster::far_apart`] forwards only UDP there.
 async fn advertised(node: &Node) -> SocketAddr {
     let record = until("its record", || record(node, &node.server_id)).await;
     record["metadata"]["relay"]["address"].as_str().expect("an address").parse().expect("an address")
@@ -56,7 +56,7 @@ async fn forward(listener: TcpListener, kind: Forwarder, resets: watch::Sender<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_rooms_of_a_killed_follower_go_on_before_its_lease_ends() {
+async fn killed_follower_fails_over_before_lease_expiry() {
     let mut cluster = Cluster::started(3, &ARGUMENTS).await;
     let follower = cluster.follower().await;
     kill_and_play_on(&mut cluster, follower).await;
@@ -64,7 +64,7 @@ async fn the_rooms_of_a_killed_follower_go_on_before_its_lease_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_rooms_of_a_killed_leader_go_on_before_its_lease_ends_and_it_is_watched_again_after_its_restart() {
+async fn fast_failover_works_again_after_leader_restart() {
     let mut cluster = Cluster::started(3, &ARGUMENTS).await;
     let leader = cluster.leader().await;
     kill_and_play_on(&mut cluster, leader).await;
@@ -73,7 +73,7 @@ async fn the_rooms_of_a_killed_leader_go_on_before_its_lease_ends_and_it_is_watc
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_orderly_stop_is_reported_by_nobody() {
+async fn graceful_stop_is_not_reported_as_a_death() {
     let mut cluster = Cluster::started(3, &ARGUMENTS).await;
     until_watched(&cluster.nodes[0]).await;
     cluster.nodes[0].signal(Signal::SIGTERM);
@@ -85,7 +85,7 @@ async fn an_orderly_stop_is_reported_by_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_blocked_port_is_named_once_and_a_stopped_process_outlives_closed_connections() {
+async fn blocked_or_reset_connections_cause_no_failover() {
     let (mut cluster, _network) = Cluster::far_apart(3, Duration::ZERO, &ARGUMENTS).await;
     cluster.start().await;
     let place = cluster.follower().await;
@@ -112,7 +112,7 @@ async fn a_blocked_port_is_named_once_and_a_stopped_process_outlives_closed_conn
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_behind_a_proxy_says_so_and_has_no_witnesses_until_the_proxy_is_gone() {
+async fn node_has_no_witnesses_while_behind_a_proxy() {
     let (mut cluster, _network) = Cluster::far_apart(3, Duration::ZERO, &ARGUMENTS).await;
     cluster.start().await;
     let node = &cluster.nodes[0];
@@ -132,7 +132,7 @@ async fn a_node_behind_a_proxy_says_so_and_has_no_witnesses_until_the_proxy_is_g
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_tcp_port_is_taken_says_so_and_serves_players() {
+async fn witness_port_in_use_is_logged_but_not_fatal() {
     let address = free_address();
     let _taken = TcpListener::bind(address).await.expect("a free port");
     let arguments = ["--fast-failover", "--relay", &address.to_string(), "--bootstrap-expect", "1"];
@@ -143,8 +143,8 @@ async fn a_node_whose_tcp_port_is_taken_says_so_and_serves_players() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
-async fn fast_failover_works_among_witnesses_of_the_last_release() {
-    // First the victim is new, then one of its witnesses.
+async fn fast_failover_is_compatible_with_last_release() {
+    // The current build runs on the victim in the first round, and on one witness in the second.
     for older in [[1, 2], [0, 1]] {
         let mut cluster = Cluster::new(3, &ARGUMENTS);
         for place in older {
@@ -158,7 +158,7 @@ async fn fast_failover_works_among_witnesses_of_the_last_release() {
 /// The older voter runs without fast failover.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the release before the last"]
-async fn fast_failover_works_beside_a_voter_from_before_the_last_release() {
+async fn fast_failover_tolerates_voter_before_last_release() {
     let mut cluster = Cluster::new(3, &ARGUMENTS[..8]);
     let mut older = cluster.another("older");
     older.program = Some(Release::BeforeLast.program());

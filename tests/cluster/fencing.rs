@@ -1,4 +1,4 @@
-//! A server that was paused for longer than its lease, and goes on.
+//! A server resumes after a pause longer than its lease.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,11 +14,11 @@ use test_support::{
 
 use crate::metronome::{self, Deed, Line};
 
-/// A player in each of so many rooms of one server, with word that its room's state is durable.
+/// Creates `rooms` rooms with one player each, and waits until their state is durable.
 async fn seated(gateway: &str, rooms: usize) -> Vec<(Player, Place)> {
     let mut players = Vec::new();
     for number in 0..rooms {
-        // A room of each player's own: the attribute keeps the others out.
+        // Unique metadata gives each player a separate room.
         let input = json!({ "roomType": "metronome", "query": { "metadata": { "number": number } } });
         let player = Player::connect(gateway).await.expect("a gateway");
         let (mut player, place) = player.join_with(input).await.expect("a seat");
@@ -29,7 +29,7 @@ async fn seated(gateway: &str, rooms: usize) -> Vec<(Player, Place)> {
     players
 }
 
-/// Waits until every room beats on another server than `old`; gives the moment at which each began there.
+/// Waits until every room ticks on a server other than `old`. Returns each room's restore time.
 async fn taken_over(cluster: &Cluster, old: &str, places: &[Place]) -> BTreeMap<String, Duration> {
     until("every room on another server", || async {
         let journal = metronome::journal(cluster);
@@ -44,7 +44,7 @@ async fn taken_over(cluster: &Cluster, old: &str, places: &[Place]) -> BTreeMap<
     .await
 }
 
-/// The beats that a player still gets before it is told where its room is now, and what it is told.
+/// Reads up to the next `$redirect`. Returns the beats received before it, and its payload.
 async fn until_redirected(player: &mut Player) -> (Vec<Value>, Value) {
     let mut beats = Vec::new();
     loop {
@@ -113,14 +113,14 @@ async fn a_paused_owner_does_nothing_more(cluster: Cluster, paused: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_was_paused_for_longer_than_its_lease_stops_its_rooms_and_redirects_their_players() {
+async fn paused_follower_is_fenced_after_lease_expiry() {
     let cluster = metronome::cluster().await;
     let follower = cluster.follower().await;
     Box::pin(a_paused_owner_does_nothing_more(cluster, follower)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_was_paused_for_longer_than_its_lease_stops_its_rooms_and_redirects_their_players() {
+async fn paused_leader_is_fenced_after_lease_expiry() {
     let cluster = metronome::cluster().await;
     let leader = cluster.leader().await;
     Box::pin(a_paused_owner_does_nothing_more(cluster, leader)).await;
@@ -128,13 +128,13 @@ async fn a_leader_that_was_paused_for_longer_than_its_lease_stops_its_rooms_and_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn on_redis_a_server_that_was_paused_for_longer_than_its_lease_does_nothing_more() {
+async fn paused_server_is_fenced_on_redis() {
     let redis = RedisServer::start(&[]);
     let cluster = metronome::cluster_on(&redis).await;
     Box::pin(a_paused_owner_does_nothing_more(cluster, 1)).await;
 }
 
-/// Waits until no room has beaten for a while on any server; gives the moment.
+/// Waits until no room has ticked for 500 ms, and returns the current time.
 async fn silent(cluster: &Cluster, places: &[Place]) -> Duration {
     until("rooms that are still", || async {
         let last = |place: &Place| {
@@ -156,7 +156,7 @@ async fn silent(cluster: &Cluster, places: &[Place]) -> Duration {
     .await
 }
 
-/// After a room was restored on one server, no other one does more in it than the one thing that it had begun.
+/// Asserts that after a takeover the previous owner completes at most the one tick in progress.
 fn one_owner_at_a_time(journal: &[Line], room: &str) {
     let mut owners: Vec<(&str, usize)> = Vec::new();
     for line in journal.iter().filter(|line| line.room == room) {
@@ -174,7 +174,7 @@ fn one_owner_at_a_time(journal: &[Line], room: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn no_room_has_two_owners_when_redis_is_paused_killed_and_wiped() {
+async fn redis_failures_never_give_a_room_two_owners() {
     let mut redis = RedisServer::start(&["--appendonly", "yes", "--appendfsync", "always"]);
     let cluster = metronome::cluster_on(&redis).await;
     let mut places = Vec::new();
@@ -193,17 +193,17 @@ async fn no_room_has_two_owners_when_redis_is_paused_killed_and_wiped() {
         })
         .await;
     };
-    // Paused: nobody can renew its lease, so everybody stops.
+    // While Redis is paused, no server can renew its lease, so all rooms stop.
     redis.signal(Signal::SIGSTOP);
     let paused = silent(&cluster, &places).await;
     redis.signal(Signal::SIGCONT);
     beats_after(paused).await;
-    // Killed, and back with what it had acknowledged.
+    // Redis is killed and restarts with all acknowledged writes.
     redis.kill();
     let killed = silent(&cluster, &places).await;
     redis.restart();
     beats_after(killed).await;
-    // Wiped: nobody knows any more whose the rooms are, so they end.
+    // Wiping Redis deletes the ownership records, so the rooms end.
     redis.cli(&["flushall"]);
     silent(&cluster, &places).await;
     for node in &cluster.nodes {

@@ -9,7 +9,7 @@ use test_support::{
     wait::until,
 };
 
-/// The ids of the cluster and the servers that each node names, once all name the same servers.
+/// Waits until every node lists `servers` servers, and returns each node's status.
 async fn agreed(nodes: &[&Node], servers: usize) -> Vec<Value> {
     until("the same servers on every node", || async {
         let mut answers = Vec::new();
@@ -27,7 +27,7 @@ fn distinct(statuses: &[Value], field: &str) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_fresh_nodes_become_one_cluster_and_a_fourth_joins_it_live() {
+async fn three_nodes_bootstrap_and_a_fourth_joins() {
     let cluster = Cluster::started(3, &[]).await;
     let nodes: Vec<&Node> = cluster.nodes.iter().collect();
     let statuses = agreed(&nodes, 3).await;
@@ -58,7 +58,7 @@ async fn one_node_without_peers_works_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_of_another_cluster_is_refused_and_says_why() {
+async fn node_from_another_cluster_is_rejected() {
     let cluster = Cluster::started(3, &[]).await;
     let secret = cluster.folder.path().join("secret").display().to_string();
     let mut alone = Node::new(cluster.folder.path(), "stranger").with(&["--secret-file", &secret]);
@@ -66,7 +66,7 @@ async fn a_node_of_another_cluster_is_refused_and_says_why() {
     alone.ready().await;
     alone.kill();
 
-    // The node remembers the cluster of its own, and is now pointed at this one.
+    // The node keeps its old cluster id but now has this cluster's nodes as peers.
     let peers = cluster.nodes.iter().map(|node| node.listen.as_str()).collect::<Vec<_>>().join(",");
     let mut node = Node::new(cluster.folder.path(), "stranger").with(&["--secret-file", &secret, "--peers", &peers]);
     node.start();

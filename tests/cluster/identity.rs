@@ -13,7 +13,7 @@ use test_support::{
 use crate::relay::seated;
 
 const ROOM: [&str; 2] = ["--room", "arena=relay,max_players=2"];
-/// The leader must stay the same on an overloaded machine.
+/// Long timeouts keep the leader stable on an overloaded machine.
 const STEADY: [&str; 6] = ["--election-min-ms", "1400", "--election-max-ms", "1500", "--lease-ms", "3000"];
 
 /// Copies the data directory of a running node, as a volume snapshot does.
@@ -53,7 +53,7 @@ async fn rejoins(cluster: &Cluster, place: usize, former: u64, cause: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_start_number_repeats_rejoins_as_a_new_member() {
+async fn node_with_stale_start_count_rejoins_as_new() {
     let mut cluster = Cluster::started(3, &ROOM).await;
     let (place, copy) = (cluster.follower().await, cluster.folder.path().join("copy"));
     let node = &mut cluster.nodes[place];
@@ -68,7 +68,7 @@ async fn a_node_whose_start_number_repeats_rejoins_as_a_new_member() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_has_lost_acknowledged_entries_rejoins_as_a_new_member() {
+async fn node_with_lost_log_entries_rejoins_as_new() {
     let mut cluster = Cluster::started(3, &[&ROOM[..], &STEADY].concat()).await;
     let (place, copy) = (cluster.follower().await, cluster.folder.path().join("copy"));
     let node = &mut cluster.nodes[place];
@@ -80,7 +80,7 @@ async fn a_node_that_has_lost_acknowledged_entries_rejoins_as_a_new_member() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_is_refused_with_both_addresses_and_a_node_that_moves_is_not() {
+async fn cloned_node_is_rejected_but_moved_node_is_not() {
     let mut cluster = Cluster::started(3, &ROOM).await;
     let mut copy = cluster.another("s3");
     copy.data_dir = cluster.folder.path().join("copy");

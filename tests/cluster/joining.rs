@@ -1,4 +1,4 @@
-//! Joins through several gateways at once, by players that know nothing of each other.
+//! Concurrent, independent joins through several gateways.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use test_support::{
 const PLAYERS: usize = 1_000;
 const SEATS: usize = 4;
 
-/// The seats taken in each live room, as the registry has them.
+/// Each room's player count according to the registry.
 async fn registered(cluster: &Cluster) -> Result<BTreeMap<String, usize>, String> {
     let rooms = cluster.any().rooms().await?;
     let count = |room: &Value| room["playerCount"].as_u64().and_then(|count| usize::try_from(count).ok()).unwrap_or(0);
@@ -21,7 +21,7 @@ async fn registered(cluster: &Cluster) -> Result<BTreeMap<String, usize>, String
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_thousand_players_fill_two_hundred_and_fifty_rooms_of_four_seats() {
+async fn concurrent_joins_fill_rooms_exactly() {
     let cluster = Cluster::started(3, &["--lease-ms", "60000", "--room", "arena=relay,max_players=4"]).await;
     let mut joins = crowd(&cluster.gateways(), PLAYERS);
     let mut players = Vec::new();
@@ -48,7 +48,7 @@ async fn a_thousand_players_fill_two_hundred_and_fifty_rooms_of_four_seats() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn joins_end_in_a_seat_or_a_clear_error_while_the_leader_is_killed() {
+async fn joins_succeed_or_fail_cleanly_on_leader_crash() {
     let mut cluster = Cluster::started(3, &["--room", "arena=relay,max_players=4"]).await;
     let leader = cluster.leader().await;
     let mut joins = crowd(&cluster.gateways(), PLAYERS);
@@ -84,7 +84,7 @@ async fn joins_end_in_a_seat_or_a_clear_error_while_the_leader_is_killed() {
     .await;
     assert!(!living.is_empty(), "some rooms are on servers that live");
     for (mut player, place) in seated {
-        // A room that the dead server had saved lives again elsewhere, but the connection to it is gone.
+        // Skip the dead server's players: their rooms may be restored, but their connections are closed.
         if player.gateway != cluster.nodes[leader].gateway && living.contains_key(&place.room_id) {
             let info = player.call("GetRoomInfo", json!({ "roomId": place.room_id })).await.expect("its server lives");
             let there = |listed: &Value| listed["id"] == place.player_id.as_str();
@@ -96,7 +96,7 @@ async fn joins_end_in_a_seat_or_a_clear_error_while_the_leader_is_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_player_is_redirected_to_the_owner_and_comes_back_within_the_grace_period() {
+async fn join_and_reconnect_redirect_to_the_owner() {
     let cluster = Cluster::started(3, &["--room", "arena=relay,max_players=4"]).await;
     let (mut first, room) = Player::join(&cluster.nodes[0].gateway, "arena").await.expect("the first player");
     first.say("$set", json!({ "key": "score", "value": 7 })).await.expect("a connection");

@@ -1,4 +1,4 @@
-//! The claims, on real processes: `roomraft node`s with real disks and sockets, killed for real.
+//! Cluster guarantees, tested by killing `roomraft node` processes that use real disks and sockets.
 #![allow(clippy::expect_used, reason = "a test fails by a panic")]
 
 mod addresses;

@@ -1,7 +1,6 @@
-//! Servers whose rooms beat by themselves and write down each beat, as processes of this very binary.
+//! Test servers whose rooms record every tick (a "beat") in a journal. They run as child processes.
 //!
-//! What a room did, and when, is read from the journals of all processes: they are on one machine,
-//! so their clocks are the same.
+//! All processes share one machine's clock, so their journals can be merged by time.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,32 +36,32 @@ use test_support::{
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-/// One thing that was done.
+/// One journal entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Line {
-    /// Since the machine's start.
+    /// Time since boot.
     pub(crate) at: Duration,
     pub(crate) server: String,
     pub(crate) room: String,
     pub(crate) what: Deed,
 }
 
-/// What was done.
+/// The event that a journal entry records.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Deed {
     /// The room was restored here.
     Restored,
-    /// It beat.
+    /// The room ticked.
     Beat,
-    /// A player has gone for good.
+    /// A player left permanently.
     Left(String),
-    /// Somebody who remembers an ownership wrote in its name, and it was kept.
+    /// The registry accepted a write from `write_for_ever`.
     Wrote,
-    /// The same, and it was refused as fenced.
+    /// The registry rejected a write from `write_for_ever` because its epoch was stale.
     Fenced,
 }
 
-/// All that the processes of a cluster have written down, in order of time.
+/// The merged journals of all nodes, sorted by time.
 pub(crate) fn journal(cluster: &Cluster) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
     for node in &cluster.nodes {
@@ -74,12 +73,12 @@ pub(crate) fn journal(cluster: &Cluster) -> Vec<Line> {
     lines
 }
 
-/// A started cluster whose nodes serve the room type `metronome`; players have a few seconds to come back.
+/// Starts a cluster that serves the room type `metronome`, with a reconnect grace period of 5 s.
 pub(crate) async fn cluster() -> Cluster {
     cluster_with(&[]).await
 }
 
-/// The same on a Redis, with the leases that raft has.
+/// Like [`cluster`], but on Redis, with leases as short as on Raft.
 pub(crate) async fn cluster_on(redis: &RedisServer) -> Cluster {
     cluster_with(&["--adapter", "redis", "--redis-url", &redis.url()]).await
 }
@@ -116,7 +115,7 @@ impl Journal {
     }
 }
 
-/// A room that beats.
+/// A room that records and broadcasts every tick.
 struct Metronome {
     journal: Journal,
     beats: u64,
@@ -173,7 +172,7 @@ impl RoomHooks for Metronome {
     }
 }
 
-/// A part of a game that goes on writing in the name of every ownership that it ever saw here.
+/// Keeps updating rooms under every epoch seen on this server, including stale ones.
 async fn write_for_ever(adapter: Arc<dyn DistributedAdapter>, manager: DistributedRoomManager, journal: Journal) {
     let mut remembered: BTreeMap<String, BTreeSet<RoomEpoch>> = BTreeMap::new();
     loop {
@@ -196,7 +195,7 @@ async fn write_for_ever(adapter: Arc<dyn DistributedAdapter>, manager: Distribut
 }
 
 struct View {
-    /// None on Redis, where nobody leads.
+    /// `None` on Redis.
     raft: Option<Arc<RaftAdapter>>,
     manager: DistributedRoomManager,
 }
@@ -229,7 +228,7 @@ impl NodeControl for View {
     }
 }
 
-/// The arguments that a node of the crate's binary would have got.
+/// The `roomraft node` flags passed by the parent test.
 fn arguments() -> Option<BTreeMap<String, String>> {
     let text = std::env::var(ARGUMENTS).ok()?;
     let words: Vec<&str> = text.lines().collect();

@@ -1,4 +1,4 @@
-//! Processes that die in the middle of a migration: at each of its steps the source, the target and the leader.
+//! Kills the source, the target or the leader at each step of a migration.
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
@@ -9,12 +9,12 @@ use test_support::{
     wait::until,
 };
 
-/// Rooms whose players may take their time.
+/// A room type with a long reconnect grace period.
 const ARENA: &str = "arena=relay,max_players=1,reconnect_grace_ms=600000";
-/// How long a process stands still at a step, where it is not the one that dies.
+/// How long a process sleeps at the failpoint, unless it is killed.
 const STAND_MS: u32 = 1_500;
 
-/// Who dies.
+/// The node to kill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Victim {
     Source,
@@ -22,13 +22,13 @@ enum Victim {
     Leader,
 }
 
-/// Where a migration is held up, and in which process.
+/// The failpoint that pauses the migration, and the node that reaches it.
 struct Step {
     name: &'static str,
     at_target: bool,
 }
 
-/// A cluster with a room on a follower, that another follower will get.
+/// A cluster with a room that will migrate from one follower to the other.
 struct Scene {
     cluster: Cluster,
     leader: usize,
@@ -46,7 +46,7 @@ impl Scene {
         cluster.start().await;
         let leader = cluster.leader().await;
         let (source, target) = ((leader + 1) % 3, (leader + 2) % 3);
-        // The leader has a room already, so the other follower is the one that gets the next.
+        // Give the leader a room, so that the idle follower becomes the migration target.
         Player::join(&cluster.nodes[leader].gateway, "arena").await.expect("a room on the leader");
         let (mut player, place) = Player::join(&cluster.nodes[source].gateway, "arena").await.expect("a seat");
         player.say("$set", json!({ "key": "score", "value": 41 })).await.expect("it is connected");
@@ -55,12 +55,12 @@ impl Scene {
             if state["score"] == 41 { Ok(()) } else { Err(state.to_string()) }
         })
         .await;
-        // Whoever dies before the migration has saved anything leaves what was saved before.
+        // A crash before the migration's own save falls back to this snapshot.
         until_saved(&cluster, &place.room_id, 1, |state| state["score"] == 41).await;
         Self { cluster, leader, source, target, place }
     }
 
-    /// Drains the source, and ends the victim once the step is reached.
+    /// Drains the source and kills the victim when the migration reaches `step`.
     async fn crash(&mut self, step: &Step, victim: Victim) {
         self.cluster.nodes[self.source].signal(Signal::SIGTERM);
         let at = if step.at_target { self.target } else { self.source };
@@ -78,7 +78,7 @@ impl Scene {
         }
     }
 
-    /// The room lives, once, with what was acknowledged, and its player has its seat.
+    /// Asserts that the room runs on exactly one server and has kept its acknowledged state and its player.
     async fn all_is_well(&self) {
         let mut player = self.back().await;
         let state = player.heard("$state").await.expect("the state of the room");
@@ -90,7 +90,7 @@ impl Scene {
         .await;
     }
 
-    /// The server that has the room, where it is live and at rest.
+    /// Returns the room's owner. Fails unless the room is live and not migrating.
     async fn owner(&self) -> Result<String, String> {
         let rooms = self.cluster.any().rooms().await?;
         let of_room: Vec<&Value> = rooms.iter().filter(|room| room["roomId"] == self.place.room_id.as_str()).collect();
@@ -102,7 +102,7 @@ impl Scene {
         }
     }
 
-    /// The player with its session, asking a node that may know nothing of it.
+    /// Reconnects the player through an arbitrary node, following redirects.
     async fn back(&self) -> Player {
         let token = json!({ "sessionToken": self.place.session_token });
         until("the player to be back", async || {
@@ -144,31 +144,31 @@ async fn survives(step: Step) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_death_when_the_room_is_frozen_loses_nothing() {
+async fn crash_after_freeze_loses_nothing() {
     survives(Step { name: "frozen", at_target: false }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_death_when_its_state_is_saved_loses_nothing() {
+async fn crash_after_save_loses_nothing() {
     survives(Step { name: "saved", at_target: false }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_death_when_it_is_offered_loses_nothing() {
+async fn crash_after_offer_loses_nothing() {
     survives(Step { name: "offered", at_target: false }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_death_when_its_source_has_learned_of_it_loses_nothing() {
+async fn crash_after_confirmation_loses_nothing() {
     survives(Step { name: "confirmed", at_target: false }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_death_when_it_is_claimed_loses_nothing() {
+async fn crash_after_claim_loses_nothing() {
     survives(Step { name: "claimed", at_target: true }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_death_when_it_is_restored_loses_nothing() {
+async fn crash_after_restore_loses_nothing() {
     survives(Step { name: "restored", at_target: true }).await;
 }

@@ -1,4 +1,4 @@
-//! What `examples/deploy` has for Prometheus and Grafana, tried on a real Prometheus that watches a cluster.
+//! Tests the alerts and the Grafana dashboard in `examples/deploy` against a real Prometheus.
 
 use std::{
     collections::BTreeSet,
@@ -19,7 +19,7 @@ use crate::{
 
 const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/deploy");
 
-/// A Prometheus with the configuration of the example, but for the nodes' addresses and the pace.
+/// A Prometheus process that uses the example configuration with test addresses and shorter intervals.
 struct Prometheus {
     process: Child,
     address: String,
@@ -56,7 +56,7 @@ impl Prometheus {
         asked.await.expect("the request does not panic").map(|answer| answer["data"].clone())
     }
 
-    /// Whether an expression gives a number.
+    /// Whether `expression` evaluates to at least one number.
     async fn shows(&self, expression: &str) -> Result<bool, String> {
         let found = self.ask("query", expression).await?;
         let series = found["result"].as_array().ok_or_else(|| found.to_string())?;
@@ -76,17 +76,17 @@ impl Prometheus {
 
 impl Drop for Prometheus {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
-/// Something of everything that is measured: a join, messages, a save, a move, a refusal, and a pause of the machine.
+/// Generates data for every panel: a join, messages, a save, a migration, a refusal and a process pause.
 async fn a_busy_moment(cluster: &Cluster) {
     let (_player, place) = seated(&cluster.nodes[0], 1).await;
     for node in &cluster.nodes[..2] {
-        // One of them at least is not on the room's server. One message in 64 is measured.
+        // At least one of the two players is relayed. Only one message in 64 is timed.
         let player = Player::connect(&node.gateway).await.expect("a connection");
         let (mut player, _) = player.join_with(json!({ "roomId": place.room_id })).await.expect("a seat");
         for number in 0..65 {
@@ -109,7 +109,7 @@ async fn a_busy_moment(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs prometheus"]
-async fn prometheus_understands_every_alert_and_every_panel() {
+async fn prometheus_evaluates_every_alert_and_panel() {
     let arguments = ["--snapshot-interval-ms", "100", "--room", "arena=relay,max_players=1000", "--fast-failover"];
     let mut cluster = Cluster::started(3, &arguments).await;
     let prometheus = Prometheus::watching(&cluster);
@@ -162,7 +162,7 @@ async fn prometheus_understands_every_alert_and_every_panel() {
 }
 
 #[test]
-fn every_range_holds_four_samples_with_one_scrape_a_minute() {
+fn query_ranges_span_at_least_four_minutes() {
     for file in ["alerts.yaml", "dashboard.json"] {
         let text = fs::read_to_string(format!("{FILES}/{file}")).expect("the example");
         let ranges = text.split('[').filter_map(|rest| Some(rest.split_once("])")?.0));

@@ -1,5 +1,4 @@
-//! Players with nothing but a WebSocket, each on another server: they find each other, and their sockets outlive the
-//! room's server.
+//! Plain WebSocket players on different servers share a room, and stay connected when its owner dies.
 
 use std::time::Duration;
 
@@ -21,7 +20,7 @@ pub(crate) async fn plain(address: &str) -> (Player, Place) {
     (player, place)
 }
 
-/// Waits until one hears what the other says. What was said to a server that died is not repeated.
+/// Resends `word` until `listener` receives it, because messages to a dead server are lost.
 pub(crate) async fn hear_each_other(speaker: &mut Player, listener: &mut Player, word: usize) {
     until("a word from one to the other", async || {
         speaker.say("word", json!(word)).await.map_err(|error| format!("{error:?}"))?;
@@ -33,7 +32,7 @@ pub(crate) async fn hear_each_other(speaker: &mut Player, listener: &mut Player,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn plain_players_talk_on_through_the_death_of_each_of_their_rooms_servers() {
+async fn relayed_players_survive_repeated_owner_crashes() {
     let mut cluster =
         Cluster::started(3, &["--room", "arena=relay,max_players=9", "--snapshot-interval-ms", "100"]).await;
     let mut players = Vec::new();
@@ -63,7 +62,7 @@ async fn plain_players_talk_on_through_the_death_of_each_of_their_rooms_servers(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn plain_players_behind_one_balancer_talk_on_through_the_death_of_each_server() {
+async fn players_behind_a_balancer_survive_any_crash() {
     let mut cluster =
         Cluster::started(3, &["--room", "arena=relay,max_players=9", "--snapshot-interval-ms", "100"]).await;
     let balancer = Balancer::start(cluster.gateways()).await;
@@ -73,7 +72,7 @@ async fn plain_players_behind_one_balancer_talk_on_through_the_death_of_each_ser
         saved(&cluster.nodes[dying], &mut players[0]).await;
         cluster.nodes[dying].kill();
         for (player, place) in &mut players {
-            // Whose own server is dead connects again, to the same address.
+            // A player whose gateway died reconnects through the balancer.
             if player.call("ListRooms", json!({})).await.is_err() {
                 *player = comes_back(&balancer.address, place).await;
             }

@@ -1,10 +1,10 @@
-//! A node that may open few files: no listener takes those of its disk, and a shortage is called by its name.
+//! With a low open-file limit, listeners leave descriptors for storage, and exhaustion is reported as such.
 
 use serde_json::json;
 use test_support::{player::Player, process::Cluster, wait::until};
 use tokio::net::TcpStream;
 
-/// A node whose relay room is saved often, and which soon makes a Raft snapshot. Both need new files.
+/// A node that takes frequent room and Raft snapshots. Both need new files.
 fn alone(open_files: u32) -> Cluster {
     let arguments = ["--bootstrap-expect", "1", "--snapshot-log-bytes", "65536", "--snapshot-interval-ms", "50"];
     let mut cluster = Cluster::new(1, &arguments);
@@ -22,7 +22,7 @@ async fn idle_connections(address: &str, count: usize) -> Vec<TcpStream> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn idle_connections_to_players_and_ops_ports_stop_neither_the_disk_nor_health_checks() {
+async fn idle_connections_do_not_starve_disk_or_readyz() {
     let mut cluster = alone(256);
     cluster.start().await;
     let node = cluster.any();
@@ -45,14 +45,14 @@ async fn idle_connections_to_players_and_ops_ports_stop_neither_the_disk_nor_hea
 
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_runs_out_of_files_says_so_and_does_not_blame_its_disk() {
+async fn descriptor_exhaustion_error_mentions_ulimit() {
     use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
     let mut cluster = alone(256);
     cluster.start().await;
     let node = &mut cluster.nodes[0];
     let (mut player, _) = Player::join(&node.gateway, "relay").await.expect("a seat");
-    // As if the game had opened all others.
+    // Simulate a game that has used up all file descriptors.
     let process = node.process().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("it runs");
     prlimit(Some(process), Resource::Nofile, Rlimit { current: Some(3), maximum: Some(256) }).expect("lowered");
     for moves in 0..1_000 {
@@ -64,7 +64,7 @@ async fn a_node_that_runs_out_of_files_says_so_and_does_not_blame_its_disk() {
 
     assert_eq!(node.exit().await.code(), Some(1));
     let log = node.log();
-    // A room may log its failed save after that.
+    // The exit message may not be the last line: a room may still log a failed save.
     let last_words = log.lines().find(|line| line.starts_with("roomraft: ")).expect("a reason");
     assert!(last_words.contains("ulimit -n") && !last_words.contains("disk"), "{log}");
 }

@@ -1,4 +1,4 @@
-//! A network that is cut: one node with its game server on one side, a majority on the other.
+//! A network partition isolates one node from the majority.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +12,11 @@ use test_support::{
 
 use crate::relay::{comes_back, saved, seated};
 
-/// Snapshots often, seats kept for longer than the test takes.
+/// Frequent snapshots, and a reconnect grace period longer than the test.
 const ARGUMENTS: [&str; 4] =
     ["--snapshot-interval-ms", "100", "--room", "arena=relay,max_players=1,reconnect_grace_ms=60000"];
 
-/// Owner and epoch of each room, where a node lists them all as live.
+/// Returns each room's owner and epoch. Fails if any room is not live.
 async fn owners(node: &Node) -> Result<BTreeMap<String, (String, u64)>, String> {
     let rooms = node.rooms().await?;
     let row = |room: &Value| {
@@ -26,7 +26,7 @@ async fn owners(node: &Node) -> Result<BTreeMap<String, (String, u64)>, String> 
     rooms.iter().map(|room| row(room).ok_or_else(|| format!("not live: {room}"))).collect()
 }
 
-/// Waits until the other side serves every room of the node that is cut off.
+/// Waits until the majority has taken over all rooms of the isolated node.
 async fn moved_away(majority: &Node, cut: &Node, places: &[Place]) {
     until("every room on the majority's side", || async {
         let owners = owners(majority).await?;
@@ -61,7 +61,7 @@ async fn names_no_leader(node: &Node) {
     assert!(metrics.as_str().is_some_and(|text| text.contains("\nroomraft_raft_leader 0\n")), "{metrics}");
 }
 
-/// Waits until all nodes say the same of every room; each runs on its owner and nowhere else.
+/// Waits until all nodes agree on the owners and each room runs only on its owner.
 async fn one_registry(cluster: &Cluster, places: &[Place]) {
     cluster.leader().await;
     let agreed = until("one registry on every node", || async {
@@ -113,7 +113,7 @@ async fn a_node_is_cut_off(leads: bool) {
     serves_no_joins(cut).await;
     moved_away(majority[0], cut, &places).await;
     names_no_leader(cut).await;
-    // The old copies take what their players say for nothing.
+    // These writes go to the isolated node and must have no effect.
     for (player, _) in &mut players {
         player.say("$set", json!({ "key": "number", "value": "too late" })).await.expect("a connection");
     }
@@ -149,11 +149,11 @@ async fn a_node_is_cut_off(leads: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_is_cut_off_with_its_rooms_serves_nobody_and_loses_them_to_the_majority() {
+async fn isolated_leader_loses_its_rooms_to_the_majority() {
     Box::pin(a_node_is_cut_off(true)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_is_cut_off_with_its_rooms_serves_nobody_and_loses_them_to_the_majority() {
+async fn isolated_follower_loses_its_rooms_to_the_majority() {
     Box::pin(a_node_is_cut_off(false)).await;
 }

@@ -1,4 +1,4 @@
-//! A game that makes something durable before it says so: a shop, on three real processes, one of which is killed.
+//! A shop room saves each purchase before confirming it. One of its three servers is then killed.
 
 use std::{
     env,
@@ -19,10 +19,10 @@ use roomraft::{
 use serde_json::{Value, json};
 use test_support::{ports::free_address, wait::until};
 
-/// What a shop's process is told: name, folder, its node's address, its players' port, all nodes, secret.
+/// Environment variable that configures a child: `name|data directory|peer address|gateway port|peers|secret`.
 const ORDERS: &str = "ROOMRAFT_TEST_SHOP";
 
-/// Sells things. What was sold it keeps first, and says afterwards.
+/// Saves each purchase before confirming it.
 #[derive(Default)]
 struct Shop {
     sold: Vec<Value>,
@@ -60,7 +60,7 @@ impl RoomHooks for Shop {
     }
 }
 
-/// A shop's process, until it is killed.
+/// Runs a shop server until it is killed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a child process of other tests"]
 async fn serve() {
@@ -92,7 +92,7 @@ struct Process(Child);
 
 impl Process {
     fn kill(&mut self) {
-        // One that is dead already cannot be killed again.
+        // The process may have exited already.
         let _ = self.0.kill();
         self.0.wait().expect("exit");
     }
@@ -105,7 +105,7 @@ impl Drop for Process {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_purchase_that_was_confirmed_is_there_after_its_server_was_killed() {
+async fn confirmed_purchase_survives_a_server_crash() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let secret = ClusterSecret::generate();
     let nodes: Vec<String> = (0..3).map(|_| free_address().to_string()).collect();

@@ -6,6 +6,6 @@ use test_support::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn waiting_players_meet_after_the_queues_server_is_killed() {
+async fn queue_survives_a_crash_of_its_owner() {
     a_queue_outlives_its_server(&mut Cluster::started(3, &EIGHT_SEATS).await).await;
 }

@@ -1,4 +1,4 @@
-//! How a game comes back after its disks are gone: from a backup, or from the one node that is left.
+//! Recovery after disk loss, from a backup or from the last surviving node.
 
 use std::{fs, path::Path};
 
@@ -15,10 +15,10 @@ use crate::relay::{comes_back, saved, seated};
 const ROOM: [&str; 4] =
     ["--snapshot-interval-ms", "100", "--room", "arena=relay,max_players=2,reconnect_grace_ms=600000"];
 
-/// Made by the first program that could make one: two players are in its only room, whose state has `"number": 7`.
+/// A backup in the oldest format. It contains one room with two players and the state `"number": 7`.
 const EARLIER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/earlier.backup");
 
-/// Runs a command that needs the cluster's secret, beside the test.
+/// Runs a command with the cluster's secret on a blocking thread.
 pub(crate) async fn command(cluster: &Cluster, arguments: &[&str]) -> Ended {
     let (secret, arguments) = (cluster.folder.path().join("secret"), arguments.join("\n"));
     let run = move || {
@@ -41,7 +41,7 @@ async fn played() -> (Cluster, Vec<(Player, Place)>) {
     let cluster = Cluster::started(3, &ROOM).await;
     let mut players = Vec::new();
     for number in 0..6 {
-        // Two in each room: the state is what the second of them wrote.
+        // Each room has two players, and the second overwrites the first one's number.
         players.push(seated(&cluster.nodes[number / 2], number).await);
     }
     for seat in players.iter_mut().skip(1).step_by(2) {
@@ -68,7 +68,7 @@ async fn every_player_finds_its_room(cluster: &Cluster, players: &[(Player, Plac
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_game_whose_three_disks_are_gone_comes_back_from_a_backup() {
+async fn backup_restores_a_cluster_after_total_disk_loss() {
     let (mut cluster, players) = played().await;
     let (backup, ops) = (cluster.folder.path().join("game.backup"), cluster.nodes[1].ops.clone());
     let told = done(command(&cluster, &["backup", "--output", text(&backup), "--ops", &ops]).await);
@@ -79,7 +79,7 @@ async fn a_game_whose_three_disks_are_gone_comes_back_from_a_backup() {
     let look = done(command(&cluster, &["restore", "--input", text(&backup), "--check", "--json"]).await);
     assert_eq!(serde_json::from_str::<Value>(&look).expect("JSON")["contents"]["players"], 6);
     assert!(!folder.exists(), "a check changes nothing");
-    // As a new volume has it.
+    // A fresh volume contains `lost+found`.
     fs::create_dir_all(folder.join("lost+found")).expect("created");
     done(command(&cluster, &["restore", "--input", text(&backup), "--data-dir", text(&folder)]).await);
     let again = command(&cluster, &["restore", "--input", text(&backup), "--data-dir", text(&folder)]).await;
@@ -94,7 +94,7 @@ async fn a_game_whose_three_disks_are_gone_comes_back_from_a_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_of_an_earlier_release_founds_a_cluster() {
+async fn oldest_backup_format_can_be_restored() {
     let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1", "--room", "arena=relay,max_players=3"]);
     let folder = cluster.nodes[0].data_dir.clone();
     done(command(&cluster, &["restore", "--input", EARLIER, "--data-dir", text(&folder)]).await);
@@ -104,7 +104,7 @@ async fn a_backup_of_an_earlier_release_founds_a_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_node_goes_on_after_a_majority_is_lost_for_good() {
+async fn cluster_recovers_from_one_surviving_node() {
     let (mut cluster, players) = played().await;
     let before = cluster.any().status().await.expect("a status");
     let folder = cluster.nodes[0].data_dir.clone();
@@ -136,7 +136,7 @@ async fn one_node_goes_on_after_a_majority_is_lost_for_good() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_backup_is_refused_and_leaves_no_folder() {
+async fn corrupt_backup_is_rejected_and_writes_nothing() {
     let cluster = Cluster::started(1, &[&ROOM[..], &["--bootstrap-expect", "1"]].concat()).await;
     let _seat = seated(&cluster.nodes[0], 1).await;
     let backup = cluster.folder.path().join("game.backup");
@@ -156,7 +156,7 @@ async fn a_damaged_backup_is_refused_and_leaves_no_folder() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_operator_orders_rooms_and_players_through_any_node() {
+async fn admin_commands_work_through_any_node() {
     let cluster = Cluster::started(3, &ROOM).await;
     let (_player, place) = seated(&cluster.nodes[0], 1).await;
     let (room, other) = (place.room_id.as_str(), cluster.nodes[1].ops.clone());

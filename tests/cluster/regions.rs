@@ -1,4 +1,4 @@
-//! Players land near where they are: on the nearest server that can take them, then on the next.
+//! Players are placed on the nearest server that has capacity.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -9,7 +9,7 @@ use roomraft::{
 use serde_json::{Value, json};
 use test_support::{player::Player, process::Cluster, wait::until};
 
-/// Where the servers `s1`, `s2` and `s3` are: Frankfurt, Tokyo and Ashburn.
+/// Locations of `s1`, `s2` and `s3`: Frankfurt, Tokyo and Ashburn.
 const PLACES: [(&str, &str); 3] = [("europe", "50.11,8.68"), ("asia", "35.68,139.77"), ("america", "39.04,-77.49")];
 
 /// Three servers in three regions; each runs `capacity` rooms of one seat.
@@ -24,7 +24,7 @@ async fn continents(capacity: &str) -> Cluster {
     cluster
 }
 
-/// Joins with these fields added, and tells which server the room is on.
+/// Joins with the extra `fields`, and returns the player and the room's owner.
 async fn lands(cluster: &Cluster, gateway: &str, fields: Value) -> Result<(Player, String), String> {
     let mut input = json!({ "roomType": "arena", "reservations": true });
     input.as_object_mut().expect("an object").extend(fields.as_object().expect("fields").clone());
@@ -44,7 +44,7 @@ fn paris() -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn players_of_each_region_land_on_its_server_until_it_is_full_and_then_on_the_next() {
+async fn geo_strategy_picks_the_nearest_server() {
     let cluster = continents("3").await;
     let lima = json!({ "place": { "latitude": -12.05, "longitude": -77.04 } });
     let tokyo = json!({ "place": { "region": "asia" } });
@@ -62,7 +62,7 @@ async fn players_of_each_region_land_on_its_server_until_it_is_full_and_then_on_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn players_go_to_the_next_nearest_where_the_nearest_is_full_or_dead() {
+async fn geo_strategy_skips_full_and_dead_servers() {
     let mut cluster = continents("2").await;
     let seoul = json!({ "place": { "latitude": 37.57, "longitude": 126.98 } });
     let mut owners = Vec::new();
@@ -82,7 +82,7 @@ async fn players_go_to_the_next_nearest_where_the_nearest_is_full_or_dead() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn players_land_where_their_round_trip_is_shortest() {
+async fn latency_strategy_picks_the_shortest_round_trip() {
     let cluster =
         Cluster::started(3, &["--lease-ms", "8000", "--strategy", "latency", "--room", "arena=relay,max_players=4"])
             .await;
@@ -107,7 +107,7 @@ async fn players_land_where_their_round_trip_is_shortest() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_measures_all_servers_and_joins_with_what_it_found() {
+async fn client_measures_round_trips_to_all_servers() {
     let cluster = Cluster::started(3, &["--strategy", "latency"]).await;
     let limit = Duration::from_secs(10);
     let config = ClientConfig { measure_limit: Some(limit), ..ClientConfig::default() };

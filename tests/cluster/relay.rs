@@ -1,4 +1,4 @@
-//! Players of the room type `arena`, a relay, and what they find when they come back.
+//! Helpers to join, save and reconnect to relay rooms of type `arena`.
 
 use serde_json::{Value, json};
 use test_support::{
@@ -7,7 +7,7 @@ use test_support::{
     wait::until,
 };
 
-/// A player in a room, with `{number}` as the room's state.
+/// Joins a room and stores `number` in its state.
 pub(crate) async fn seated(node: &Node, number: usize) -> (Player, Place) {
     let (mut player, place) = Player::join(&node.gateway, "arena").await.expect("a seat");
     player.say("$set", json!({ "key": "number", "value": number })).await.expect("a connection");
@@ -15,8 +15,7 @@ pub(crate) async fn seated(node: &Node, number: usize) -> (Player, Place) {
     (player, place)
 }
 
-/// Waits until a snapshot has what was written before this call: one may be on its way that does not, so it waits for
-/// the second.
+/// Waits until all earlier writes are saved. That takes two snapshots, because one may already be in flight.
 pub(crate) async fn saved(node: &Node, (player, place): &mut (Player, Place)) {
     let before = until("a first snapshot", || node.snapshot_version(&place.room_id)).await;
     for stir in 0.. {
@@ -29,7 +28,7 @@ pub(crate) async fn saved(node: &Node, (player, place): &mut (Player, Place)) {
     }
 }
 
-/// Comes back to a room through any server, following its redirect; gives the connection and what it was answered.
+/// Reconnects through `gateway`, following a redirect and retrying until the player has its seat.
 pub(crate) async fn comes_back(gateway: &str, place: &Place) -> Player {
     until("the room, from any server", || async {
         let (player, answer) = reconnected(gateway, place).await?;

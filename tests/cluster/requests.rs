@@ -67,7 +67,7 @@ async fn pay_while_servers_are_killed(mut cluster: Cluster) {
     assert_eq!(client.request("buy", json!({ "id": "last" })).await, Ok(receipts.len() + 1));
 }
 
-/// Pays several things at a time while a room's server is killed. Returns each with its place at the bank.
+/// Makes concurrent payments while `room`'s owner is killed. Returns each payment's ledger position and id.
 async fn pay_through_kill(client: &Client, cluster: &mut Cluster, room: &str) -> Vec<(usize, String)> {
     let (answered, is_done) = (AtomicUsize::new(0), AtomicBool::new(false));
     let pay = async |lane: usize| {
@@ -89,7 +89,7 @@ async fn pay_through_kill(client: &Client, cluster: &mut Cluster, room: &str) ->
     tokio::join!(join_all((0..4).map(pay)), kill).0.concat()
 }
 
-/// Waits for more answers than can have been on their way.
+/// Waits for 10 more answers, which is more than can be in flight.
 async fn more_answers(answered: &AtomicUsize) {
     let wanted = answered.load(Ordering::SeqCst) + 10;
     until("more answers", async || if answered.load(Ordering::SeqCst) >= wanted { Ok(()) } else { Err(wanted) }).await;

@@ -1,4 +1,4 @@
-//! What is there again after every process was killed at once.
+//! Recovery after all processes are killed at once.
 
 use serde_json::{Value, json};
 use test_support::{player::Player, process::Cluster, wait::until};
@@ -9,7 +9,7 @@ fn last_applied(status: &Value) -> u64 {
     status["last_applied"].as_u64().unwrap_or_default()
 }
 
-/// Kills every node in the same moment, as a power cut of the machines' processes.
+/// Kills all nodes at once.
 fn kill_all(cluster: &mut Cluster) {
     for node in &mut cluster.nodes {
         node.kill();
@@ -17,7 +17,7 @@ fn kill_all(cluster: &mut Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_killed_and_restarted_are_the_same_cluster_with_nothing_acknowledged_lost() {
+async fn full_restart_keeps_cluster_id_and_saved_state() {
     // Snapshots every 100 ms, so that the room's state is saved before everything dies.
     let mut cluster =
         Cluster::started(3, &["--snapshot-interval-ms", "100", "--room", "relay=relay,reconnect_grace_ms=60000"]).await;
@@ -52,7 +52,7 @@ async fn all_killed_and_restarted_are_the_same_cluster_with_nothing_acknowledged
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_starts_alone_waits_for_the_others_and_serves_once_there_is_a_quorum() {
+async fn restarted_member_waits_for_a_quorum() {
     let mut cluster = Cluster::started(3, &[]).await;
     kill_all(&mut cluster);
     let [first, second, _] = &mut cluster.nodes[..] else { panic!("three nodes") };
@@ -68,7 +68,7 @@ async fn a_member_that_starts_alone_waits_for_the_others_and_serves_once_there_i
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_room_is_live_parked_or_disposed_of_after_all_were_killed() {
+async fn full_restart_leaves_no_orphaned_rooms() {
     let mut cluster =
         Cluster::started(3, &["--snapshot-interval-ms", "0", "--room", "arena=relay,max_players=1"]).await;
     let mut players = Vec::new();
@@ -86,12 +86,12 @@ async fn every_room_is_live_parked_or_disposed_of_after_all_were_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_room_with_a_snapshot_lives_again_with_its_state_and_its_players_after_all_were_killed() {
+async fn full_restart_restores_saved_rooms_and_players() {
     let room = "arena=relay,max_players=2,reconnect_grace_ms=600000";
     let mut cluster = Cluster::started(3, &["--snapshot-interval-ms", "100", "--room", room]).await;
     let mut players = Vec::new();
     for number in 0..12 {
-        // Two in each room: the state is what the second of them wrote.
+        // Each room has two players, and the second overwrites the first one's number.
         players.push(seated(&cluster.nodes[number / 2 % 3], number).await);
     }
     for (number, seat) in players.iter_mut().enumerate() {

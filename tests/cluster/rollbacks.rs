@@ -1,4 +1,4 @@
-//! Players are told when their room has gone back to an earlier state, and only then.
+//! Players are notified if, and only if, their room rolls back.
 
 use nix::sys::signal::Signal;
 use roomraft::{
@@ -17,7 +17,7 @@ use crate::relay::{comes_back, saved, seated};
 
 const ARENA: [&str; 4] = ["--room", "arena=relay,reconnect_grace_ms=60000", "--snapshot-interval-ms", "100"];
 
-/// The crate's client with one address, in a saved room of that node.
+/// Joins a saved room on `node` with a `Client` that knows only this node's address.
 async fn in_saved_room(node: &Node) -> (Client, Events, String) {
     let mut host = seated(node, 1).await;
     assert_eq!(node.runs(&host.1.room_id).await, Ok(true));
@@ -41,7 +41,7 @@ async fn rollbacks_of_client(events: &mut Events) -> usize {
     }
 }
 
-/// How many `$restored` come before the next whole state.
+/// Counts the `$restored` messages before the next full state.
 async fn rollbacks_of_player(player: &mut Player) -> usize {
     let mut rollbacks = 0;
     loop {
@@ -53,7 +53,7 @@ async fn rollbacks_of_player(player: &mut Player) -> usize {
     }
 }
 
-/// Waits until a node announces both others.
+/// Waits until `node` sends players the addresses of both other nodes.
 async fn until_others_are_known(node: &Node) {
     until("two other addresses", async || {
         let mut player = Player::connect(&node.gateway).await.expect("a connection");
@@ -66,7 +66,7 @@ async fn until_others_are_known(node: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn direct_and_relayed_players_are_told_of_a_crash_but_not_of_a_move_or_a_reconnect() {
+async fn rollback_is_reported_only_after_a_crash() {
     let mut cluster = Cluster::started(3, &ARENA).await;
     until_others_are_known(&cluster.nodes[0]).await;
     let (_client, mut events, room_id) = Box::pin(in_saved_room(&cluster.nodes[0])).await;
@@ -89,7 +89,7 @@ async fn direct_and_relayed_players_are_told_of_a_crash_but_not_of_a_move_or_a_r
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_restart_of_the_only_server_is_a_rollback_after_a_crash_but_not_after_a_graceful_stop() {
+async fn single_node_rolls_back_only_after_a_crash() {
     let mut cluster = Cluster::started(1, &[&ARENA[..], &["--bootstrap-expect", "1"]].concat()).await;
     let (_client, mut events, _) = Box::pin(in_saved_room(&cluster.nodes[0])).await;
     cluster.nodes[0].signal(Signal::SIGTERM);

@@ -1,4 +1,4 @@
-//! Every node is stopped in order and started again while players play, also to update it.
+//! Rolling restarts and rolling updates while players are active.
 
 use std::time::Duration;
 
@@ -23,13 +23,13 @@ const SEATS: usize = 4;
 /// How often a player writes.
 const PACE: Duration = Duration::from_millis(100);
 
-/// A player that counts in the state of its room, one acknowledged write after the other.
+/// A player that increments a counter in the room's state, waiting for each acknowledgement.
 struct Counter {
     client: Client,
     events: Events,
     key: String,
     acknowledged: u64,
-    /// It has come back and has not been told the state yet.
+    /// True from a reconnect until the next state arrives.
     returned: bool,
     longest_pause: Duration,
 }
@@ -53,11 +53,11 @@ impl Counter {
         self
     }
 
-    /// Writes the next number until the room has acknowledged it, over as many connections as that takes.
+    /// Writes the next number, and resends it after each reconnect until it is acknowledged.
     async fn count(&mut self) {
         let next = self.acknowledged + 1;
         let write = json!({ "key": self.key, "value": next });
-        // A write that fails is repeated once the client is back.
+        // A failed write is retried after the reconnect.
         let _ = self.client.send("$set", write.clone()).await;
         while self.acknowledged < next {
             let event = timeout(DEADLINE, self.events.next()).await;
@@ -74,7 +74,7 @@ impl Counter {
         }
     }
 
-    /// What was acknowledged is never taken back. Who returns is told the whole state first.
+    /// Asserts that no acknowledged write is lost. The first state after a reconnect must be complete.
     fn read(&mut self, state: &Value) {
         let whole = std::mem::take(&mut self.returned);
         assert!(!whole || self.acknowledged == 0 || state[&self.key].is_u64(), "{}: all is lost: {state}", self.key);
@@ -88,7 +88,7 @@ impl Counter {
 async fn room_ids(cluster: &Cluster) -> Vec<String> {
     until("every room live with all its players", || async {
         let rooms = cluster.any().rooms().await?;
-        // A join that is repeated on a busy machine may leave a seat unused, so the number of rooms varies.
+        // A retried join on a busy machine may leave a seat unused, so the number of rooms varies.
         let players: Option<u64> =
             rooms.iter().map(|room| room["playerCount"].as_u64().filter(|count| *count > 0)).sum();
         if players == Some(PLAYERS as u64) && rooms.iter().all(|room| room["state"] == "live") {
@@ -103,19 +103,19 @@ async fn room_ids(cluster: &Cluster) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rolling_restart_loses_no_room_no_player_and_no_acknowledged_write() {
+async fn rolling_restart_loses_no_rooms_players_or_writes() {
     restarted(Version::Current, &[Version::Current]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
-async fn an_update_from_the_last_release_a_rollback_and_a_second_update_lose_nothing() {
+async fn update_and_rollback_work_from_last_release() {
     updated_twice(Release::Last).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the release before the last"]
-async fn an_update_from_before_the_last_release_a_rollback_and_a_second_update_lose_nothing() {
+async fn update_and_rollback_work_from_before_last_release() {
     updated_twice(Release::BeforeLast).await;
 }
 
@@ -144,10 +144,10 @@ impl Version {
     }
 }
 
-/// A hundred play on nodes of the version `first`. In each round, the nodes are restarted one by one with that version.
+/// Starts a cluster on version `first` with 100 players, then does a rolling restart into each version in `rounds`.
 async fn restarted(first: Version, rounds: &[Version]) {
     let arena = format!("arena=relay,max_players={SEATS},reconnect_grace_ms=60000");
-    // Every server stops in order. A busy machine must not end the lease of another one.
+    // All stops are graceful. The long lease prevents spurious expiry on a busy machine.
     let mut cluster = Cluster::new(3, &["--lease-ms", "60000", "--room", &arena]);
     for node in &mut cluster.nodes {
         first.install(node);

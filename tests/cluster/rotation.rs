@@ -1,4 +1,4 @@
-//! The secret of a cluster that runs is changed, while people play.
+//! Rotation of the cluster secret while players are connected.
 
 use std::fs;
 
@@ -14,7 +14,7 @@ use crate::relay::{comes_back, seated};
 const OLD: &str = "the secret that has leaked";
 const NEW: &str = "a secret that nobody else knows";
 
-/// Gives all nodes this secret, and waits until both sockets of each have certificates by it.
+/// Writes the secret file, and waits until both sockets of each node use certificates derived from it.
 async fn change(cluster: &Cluster, secret: &str, times: usize) {
     fs::write(cluster.folder.path().join("secret"), secret).expect("written");
     for node in &cluster.nodes {
@@ -33,7 +33,7 @@ async fn registrations(cluster: &Cluster) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leaked_secret_is_changed_while_people_play() {
+async fn secret_rotation_keeps_players_connected() {
     // The players answer no pings while the secret changes.
     let mut cluster =
         Cluster::new(3, &["--lease-ms", "60000", "--ping-interval-ms", "60000", "--room", "arena=relay,max_players=1"]);

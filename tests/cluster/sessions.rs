@@ -1,4 +1,4 @@
-//! Players whose server died: who comes back, and who does not.
+//! Player sessions after a failover.
 
 use serde_json::json;
 use test_support::{
@@ -12,7 +12,7 @@ use crate::{
     relay::comes_back,
 };
 
-/// Players in one room of a server, with data that a snapshot has.
+/// Joins `count` players to one room and waits until their data is saved.
 async fn seated(cluster: &Cluster, server: usize, count: usize) -> Vec<(Player, Place)> {
     let mut players = Vec::new();
     for number in 0..count {
@@ -30,7 +30,7 @@ fn times_left(cluster: &Cluster, place: &Place) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_a_failover_a_session_is_found_from_any_server_with_its_players_data() {
+async fn session_resumes_on_any_server_after_failover() {
     let mut cluster = metronome::cluster().await;
     let victim = cluster.leader().await;
     let players = seated(&cluster, victim, 3).await;
@@ -48,7 +48,7 @@ async fn after_a_failover_a_session_is_found_from_any_server_with_its_players_da
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_does_not_come_back_after_a_failover_keeps_its_seat_for_the_grace_period_and_then_leaves_once() {
+async fn absent_player_leaves_once_after_the_grace_period() {
     let mut cluster = metronome::cluster().await;
     let victim = cluster.follower().await;
     let players = seated(&cluster, victim, 2).await;

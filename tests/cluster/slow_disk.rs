@@ -1,4 +1,4 @@
-//! Disks that take a second longer for each flush of the log: slower commits, and nothing else.
+//! Slow log flushes delay commits but have no other effect.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 use test_support::{player::Player, process::Cluster, wait::until};
 use tokio::time::timeout;
 
-/// Waits until the others list neither this server nor, if it led, its leadership, and says how long that took.
+/// Waits until no survivor lists `dead` as a server or as the leader, and prints the elapsed time.
 async fn is_gone(cluster: &Cluster, dead: &str) {
     let killed = Instant::now();
     for node in cluster.nodes.iter().filter(|node| node.is_running()) {
@@ -32,7 +32,7 @@ async fn joins_work(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_slow_disks_there_is_a_leader_and_the_dead_are_noticed() {
+async fn elections_and_failure_detection_work_on_slow_disks() {
     let mut cluster = Cluster::new(3, &[]);
     for node in &mut cluster.nodes {
         node.failpoints = "log::flush=sleep(1000)".to_owned();
@@ -44,7 +44,7 @@ async fn with_slow_disks_there_is_a_leader_and_the_dead_are_noticed() {
     cluster.leader().await;
     cluster.start().await;
     println!("ready after {} ms", started.elapsed().as_millis());
-    // A busy machine may cost a leader now and then, but not each time.
+    // A busy machine may cause an occasional election, but not in every round.
     let mut leader = cluster.leader().await;
     for round in 0.. {
         joins_work(&cluster).await;
@@ -69,8 +69,8 @@ async fn with_slow_disks_there_is_a_leader_and_the_dead_are_noticed() {
 }
 
 #[tokio::test]
-async fn a_leader_with_a_slow_disk_hands_over_before_it_stops() {
-    // Of two voters, the other one can be elected only while this one still runs.
+async fn slow_leader_transfers_leadership_before_stopping() {
+    // With two voters, the follower can be elected only while the old leader still runs.
     let mut cluster = Cluster::new(2, &[]);
     for node in &mut cluster.nodes {
         node.failpoints = "log::flush=sleep(500)".to_owned();
@@ -84,7 +84,7 @@ async fn a_leader_with_a_slow_disk_hands_over_before_it_stops() {
 }
 
 #[tokio::test]
-async fn a_node_whose_disk_hangs_stops_within_the_grace_period_of_kubernetes() {
+async fn node_with_a_hung_disk_exits_within_25_seconds() {
     let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1"]);
     cluster.nodes[0].failpoints = "log::flush=20*off->sleep(600000)".to_owned();
     cluster.start().await;

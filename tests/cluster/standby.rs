@@ -1,4 +1,4 @@
-//! `kill -9` of a room's server, with default settings: the room goes on from its standby's copy.
+//! After `kill -9` of its owner, a room resumes from the standby's copy. Uses default settings.
 
 use test_support::{
     process::Cluster,
@@ -7,14 +7,14 @@ use test_support::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_room_goes_on_from_its_last_move_when_the_leader_is_killed() {
+async fn room_keeps_its_last_move_after_a_leader_crash() {
     let mut cluster = Cluster::started(3, &ARENA).await;
     let leader = cluster.leader().await;
     a_kill_loses_no_copied_move(&mut cluster, leader, (leader + 1) % 3).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_room_outlives_its_server_from_its_first_moment() {
+async fn newly_created_room_survives_an_owner_crash() {
     let mut cluster = Cluster::started(3, &ARENA).await;
     let follower = cluster.follower().await;
     a_kill_spares_a_new_room(&mut cluster, follower, (follower + 1) % 3).await;
@@ -22,7 +22,7 @@ async fn a_room_outlives_its_server_from_its_first_moment() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
-async fn copies_go_to_and_come_from_nodes_of_the_last_release() {
+async fn copies_are_compatible_with_last_release() {
     for older in [&[1, 2][..], &[0]] {
         let mut cluster = Cluster::new(3, &ARENA);
         for place in older {
@@ -35,9 +35,9 @@ async fn copies_go_to_and_come_from_nodes_of_the_last_release() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the release before the last"]
-async fn copies_work_beside_a_node_from_before_the_last_release() {
+async fn copies_tolerate_a_node_from_before_last_release() {
     let mut cluster = Cluster::new(3, &ARENA);
-    // It relays the player, and takes no room over.
+    // The older node relays the player but never takes over a room.
     let mut older = cluster.nodes.remove(2).with(&["--enable-failover", "false"]);
     older.program = Some(Release::BeforeLast.program());
     cluster.nodes.push(older);
@@ -47,8 +47,8 @@ async fn copies_work_beside_a_node_from_before_the_last_release() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
-async fn a_takeover_fetches_its_copy_whichever_side_is_of_the_last_release() {
-    // The standby of the first node, by the hashes of their ids, takes no room over.
+async fn copy_fetch_is_compatible_with_last_release() {
+    // Id hashing makes node 2 the standby of node 0. Disable failover there, so that node 1 must fetch the copy.
     let (taker, standby) = (1, 2);
     for older in [taker, standby] {
         let mut cluster = Cluster::new(3, &ARENA);

@@ -1,4 +1,4 @@
-//! Operators hear of a room whose state cannot be saved.
+//! A room state that cannot be saved is logged and counted.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ fn serve() {
 }
 
 #[tokio::test]
-async fn a_state_that_is_no_json_is_logged_as_an_error_with_its_field_and_counted() {
+async fn unserializable_state_is_logged_and_counted() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = Node::new(folder.path(), "s1").with(&["--adapter", "memory", "--snapshot-interval-ms", "100"]);
     node.serve_by("unsavable::serve");
@@ -46,7 +46,7 @@ async fn a_state_that_is_no_json_is_logged_as_an_error_with_its_field_and_counte
 }
 
 #[tokio::test]
-async fn so_is_one_that_is_too_large() {
+async fn oversized_state_is_logged_and_counted() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let limits = ["--message-bytes-max", "2000000", "--player-data-bytes-max", "2000000"];
     let node = Node::new(folder.path(), "s1").with(&["--adapter", "memory", "--snapshot-interval-ms", "100"]);
