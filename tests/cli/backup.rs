@@ -30,7 +30,7 @@ const FUNCTIONS: &str = r#"
 "#;
 
 #[tokio::test]
-async fn a_backup_goes_through_links_pipes_and_devices_without_replacing_them() {
+async fn backup_writes_through_links_pipes_and_devices() {
     let cluster = Cluster::started(1, &["--bootstrap-expect", "1"]).await;
     for (script, code, message) in CASES {
         let output = Command::new("bash")

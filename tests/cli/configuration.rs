@@ -1,10 +1,10 @@
-//! A configuration that cannot be used: exit code 2 and one line that names the flag or key and the mend.
+//! Invalid configuration: exit code 2 and one line that names the flag or key and the fix.
 
 use std::collections::BTreeSet;
 
 use test_support::command::{Ended, ended, roomraft, run};
 
-/// What is asked of every refusal; `words` must be in the line.
+/// Asserts exit code 2, empty stdout, and one line on stderr that contains all `words`.
 pub(crate) fn assert_refused(told: &str, ended: &Ended, words: &[&str]) {
     assert_eq!(ended.code, Some(2), "{told}: {}", ended.stderr);
     assert_eq!(ended.stdout, "", "{told}");
@@ -15,7 +15,7 @@ pub(crate) fn assert_refused(told: &str, ended: &Ended, words: &[&str]) {
 }
 
 #[test]
-fn a_bad_flag_is_refused_in_one_line_that_names_it() {
+fn invalid_flag_error_names_the_flag() {
     let cases: &[(&str, &[&str])] = &[
         ("node", &["--secret-file", "cert secret"]),
         ("node --nosuch 1", &["--nosuch"]),
@@ -101,7 +101,7 @@ fn a_bad_flag_is_refused_in_one_line_that_names_it() {
 }
 
 #[test]
-fn a_bad_file_is_refused_in_one_line_that_names_the_key() {
+fn invalid_config_file_error_names_the_key() {
     let cases: &[(&str, &[&str])] = &[
         ("capcity = 7", &["capcity", "unknown key"]),
         ("capacity = \"many\"", &["capacity", "many"]),
@@ -121,13 +121,13 @@ fn a_bad_file_is_refused_in_one_line_that_names_the_key() {
 }
 
 #[test]
-fn a_bad_variable_is_named() {
+fn invalid_variable_error_names_the_variable() {
     let told = roomraft().args(["node", "--adapter", "memory"]).env("ROOMRAFT_CAPACITY", "many").output();
     assert_refused("ROOMRAFT_CAPACITY=many", &ended(told.expect("it starts")), &["ROOMRAFT_CAPACITY", "many"]);
 }
 
 #[test]
-fn a_short_secret_is_refused_and_never_shown() {
+fn short_secret_is_rejected_but_not_printed() {
     let told = roomraft().arg("node").env("ROOMRAFT_SECRET", "hunter2").output();
     let told = ended(told.expect("it starts"));
     assert_refused("a short secret", &told, &["secret", "16"]);
@@ -135,7 +135,7 @@ fn a_short_secret_is_refused_and_never_shown() {
 }
 
 #[test]
-fn a_password_in_a_bad_redis_url_is_never_shown() {
+fn redis_url_password_is_never_printed() {
     let arguments = ["node", "--adapter", "redis", "--redis-url"];
     let told = run(&[&arguments[..], &["reddis://me:hunter2@127.0.0.1"]].concat());
     assert_refused("a bad URL", &told, &["--redis-url"]);
@@ -145,10 +145,10 @@ fn a_password_in_a_bad_redis_url_is_never_shown() {
 }
 
 #[test]
-fn flags_go_over_variables_and_variables_over_the_file() {
+fn precedence_is_flag_then_variable_then_file() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let path = folder.path().join("node.toml");
-    // Each layer's value is bad in its own way, so that the refusal tells which one counted.
+    // Each source has a different invalid value, so the error shows which source was used.
     std::fs::write(&path, "capacity = -1\nadapter = \"memory\"").expect("a file");
     let told = |variable: Option<&str>, flag: Option<&str>| {
         let mut command = roomraft();
@@ -165,14 +165,14 @@ fn flags_go_over_variables_and_variables_over_the_file() {
 }
 
 #[test]
-fn each_new_secret_is_another_and_long_enough() {
+fn generated_secrets_are_unique_and_long_enough() {
     let secrets: Vec<String> = (0..3).map(|_| run(&["cert", "secret"]).stdout.trim().to_owned()).collect();
     assert!(secrets.iter().all(|secret| secret.len() >= 43), "{secrets:?}");
     assert!(secrets[0] != secrets[1] && secrets[1] != secrets[2] && secrets[0] != secrets[2], "{secrets:?}");
 }
 
 #[test]
-fn a_secret_on_the_command_line_goes_over_a_token_in_the_environment() {
+fn secret_flag_overrides_token_variable() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let secret = folder.path().join("secret");
     std::fs::write(&secret, run(&["cert", "secret"]).stdout).expect("written");
@@ -194,7 +194,7 @@ fn a_secret_on_the_command_line_goes_over_a_token_in_the_environment() {
 }
 
 #[test]
-fn a_command_without_a_node_says_so_and_fails() {
+fn commands_fail_if_the_node_is_unreachable() {
     let port = test_support::ports::free_port();
     for command in ["status", "servers", "rooms"] {
         let told = run(&[command, "--ops", &format!("127.0.0.1:{port}")]);
@@ -205,7 +205,7 @@ fn a_command_without_a_node_says_so_and_fails() {
 }
 
 #[test]
-fn the_files_for_containers_and_services_name_settings_that_exist() {
+fn deploy_examples_use_only_known_settings() {
     let settings = |text: &str| -> BTreeSet<String> {
         let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
         words.filter(|word| word.starts_with("ROOMRAFT_")).map(str::to_owned).collect()

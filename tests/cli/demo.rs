@@ -1,4 +1,4 @@
-//! The demo, as a newcomer runs it: every promise kept, and nothing left behind.
+//! `roomraft demo` passes its own checks and cleans up after itself.
 
 use std::{
     io::{BufRead, BufReader},
@@ -18,7 +18,7 @@ use test_support::{
     wait::until,
 };
 
-/// A running demo. If a test fails, it ends the demo together with its nodes.
+/// A running demo. Dropping it kills the demo and its nodes.
 struct Demo(Child);
 
 impl Drop for Demo {
@@ -30,7 +30,7 @@ impl Drop for Demo {
     }
 }
 
-/// The demo with its throwaway folder where the test can look.
+/// Builds a demo command that puts its temporary files in `folder`.
 fn demo(folder: &Path, arguments: &[&str]) -> Command {
     // Under `nohup` the tests ignore SIGHUP, and the demo would inherit that.
     let mut command = roomraft_through(&["env", "--default-signal=HUP"]);
@@ -43,7 +43,7 @@ fn entries(folder: &Path) -> usize {
 }
 
 #[test]
-fn it_shows_a_leaders_death_keeps_every_promise_and_leaves_nothing_behind() {
+fn demo_survives_a_leader_kill_and_cleans_up() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let told = ended(demo(folder.path(), &["--players", "12", "--seconds", "6"]).output().expect("it starts"));
     assert_eq!(told.code, Some(0), "{}\n{}", told.stdout, told.stderr);
@@ -57,7 +57,7 @@ fn it_shows_a_leaders_death_keeps_every_promise_and_leaves_nothing_behind() {
 }
 
 #[tokio::test]
-async fn the_kept_cluster_ends_with_its_terminal() {
+async fn sighup_stops_a_demo_started_with_keep() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut command = demo(folder.path(), &["--players", "4", "--seconds", "3", "--keep"]);
     let mut demo = Demo(command.process_group(0).spawn().expect("it starts"));
@@ -82,7 +82,7 @@ async fn the_kept_cluster_ends_with_its_terminal() {
 
 type Output = std::io::Lines<BufReader<ChildStdout>>;
 
-/// Reads until a line holds `word`; gives what was read, and the rest.
+/// Reads until a line contains `word`. Returns the text so far and the remaining lines.
 async fn read_until(mut lines: Output, word: &'static str) -> (String, Output) {
     let read = tokio::task::spawn_blocking(move || {
         let mut told = String::new();

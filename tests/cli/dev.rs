@@ -1,4 +1,4 @@
-//! `dev`: the edit loop of a game's author.
+//! The `dev` command, for editing and restarting a game locally.
 
 use std::{
     ffi::OsString,
@@ -20,7 +20,7 @@ use test_support::{
 
 use crate::{configuration::assert_refused, secrets::started};
 
-/// Which build of the game a process is: `first`, `doubling` or `incompatible`.
+/// Environment variable that selects the game's build: `first`, `doubling` or `incompatible`.
 const BUILD: &str = "GAME_BUILD";
 
 #[derive(Deserialize)]
@@ -63,7 +63,7 @@ impl Room for WithNewField {
 fn serve() {
     let Ok(arguments) = std::env::var(ARGUMENTS) else { return };
     let words: Vec<OsString> = ["game", "dev"].into_iter().chain(arguments.lines()).map(Into::into).collect();
-    // `dev` must not follow this.
+    // `dev` must ignore this bind address.
     let game = Game::from_command_line(&words).server(|server| server.bind_address(Ipv4Addr::new(127, 0, 0, 2).into()));
     let game = match std::env::var(BUILD).as_deref() {
         Ok("doubling") => game.room::<Counter<2>>("counter"),
@@ -92,7 +92,7 @@ async fn add(player: &mut Player, number: u32) -> Value {
     player.heard("count").await.expect("an answer")
 }
 
-/// Asks for a seat again as a client does, until the answer is final.
+/// Reconnects to a seat, retrying transient errors as a client would.
 async fn come_back(node: &Node, place: &Place) -> Result<Player, CallError> {
     until("a final answer", async || {
         let mut player = Player::connect(&node.gateway).await?;
@@ -104,7 +104,7 @@ async fn come_back(node: &Node, place: &Place) -> Result<Player, CallError> {
     .await
 }
 
-/// The status and the body of the answer to an operator's action.
+/// Posts to the ops listener and returns the response's status and body.
 async fn post(node: &Node, path: &str, headers: &[(&str, &str)]) -> (u16, Value) {
     let request = ureq::post(format!("http://{}{path}", node.ops)).config().http_status_as_error(false).build();
     let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
@@ -124,7 +124,7 @@ async fn until_saved(node: &Node, place: &Place, count: u32) {
 }
 
 #[tokio::test]
-async fn after_an_edit_and_a_restart_the_match_goes_on_with_the_new_code() {
+async fn match_continues_with_new_code_after_restart() {
     let (_folder, mut node) = game(&[]).await;
     let (mut player, place) = Player::join(&node.gateway, "counter").await.expect("a seat");
     assert_eq!(add(&mut player, 1).await, 1);
@@ -140,7 +140,7 @@ async fn after_an_edit_and_a_restart_the_match_goes_on_with_the_new_code() {
 }
 
 #[tokio::test]
-async fn a_saved_room_that_no_longer_parses_is_dropped_and_the_field_is_named() {
+async fn incompatible_snapshot_is_dropped_and_reported() {
     let (_folder, mut node) = game(&[]).await;
     let (_player, place) = Player::join(&node.gateway, "counter").await.expect("a seat");
     restart_as(&mut node, "incompatible", Signal::SIGINT).await;
@@ -153,7 +153,7 @@ async fn a_saved_room_that_no_longer_parses_is_dropped_and_the_field_is_named() 
 }
 
 #[tokio::test]
-async fn the_live_state_is_shown_and_a_crash_goes_back_to_the_snapshot_any_number_of_times() {
+async fn each_simulated_crash_restores_the_snapshot() {
     let (_folder, node) = game(&["--snapshot-interval-ms", "3600000"]).await;
     let (mut player, place) = Player::join(&node.gateway, "counter").await.expect("a seat");
     until("a snapshot with the player", async || {
@@ -172,7 +172,7 @@ async fn the_live_state_is_shown_and_a_crash_goes_back_to_the_snapshot_any_numbe
 }
 
 #[tokio::test]
-async fn only_its_own_page_acts_without_a_token() {
+async fn cross_origin_admin_requests_are_rejected() {
     let folder = tempfile::tempdir().expect("a folder");
     let node = started(Node::dev(folder.path()).with(&["--ops-hosts", "other.example"])).await;
     let (_player, place) = Player::join(&node.gateway, "relay").await.expect("a seat");
@@ -194,7 +194,7 @@ async fn only_its_own_page_acts_without_a_token() {
 }
 
 #[tokio::test]
-async fn other_nodes_neither_show_nor_crash_a_room() {
+async fn live_state_and_crash_action_are_dev_only() {
     let folder = tempfile::tempdir().expect("a folder");
     let node = Node::new(folder.path(), "s1").with(&["--adapter", "memory"]);
     let node = started(node.with_variable("ROOMRAFT_OPS_TOKEN", "sesame")).await;
@@ -207,7 +207,7 @@ async fn other_nodes_neither_show_nor_crash_a_room() {
 }
 
 #[tokio::test]
-async fn latency_delays_each_round_trip_and_a_restart_keeps_the_match() {
+async fn simulated_latency_delays_but_loses_no_messages() {
     let (_folder, mut node) = game(&["--latency-ms", "300", "--jitter-ms", "50"]).await;
     assert!(node.log().contains(&format!("ready server=dev gateway={} ", node.gateway)), "{}", node.log());
     let (mut player, place) = Player::join(&node.gateway, "counter").await.expect("a seat");
@@ -220,7 +220,7 @@ async fn latency_delays_each_round_trip_and_a_restart_keeps_the_match() {
 }
 
 #[tokio::test]
-async fn it_stays_on_this_machine_and_away_from_a_real_cluster() {
+async fn dev_uses_loopback_and_ignores_cluster_settings() {
     let (folder, node) = game(&[]).await;
     assert!(node.log().contains(&format!("gateway={} ", node.gateway)), "whatever the game binds: {}", node.log());
     for flag in ["--gateway", "--ops"] {
@@ -243,13 +243,13 @@ async fn it_stays_on_this_machine_and_away_from_a_real_cluster() {
 }
 
 #[tokio::test]
-async fn with_nothing_set_its_data_is_under_target() {
+async fn default_data_directory_is_under_target() {
     let folder = tempfile::tempdir().expect("a folder");
     let (debug, real_data) = (folder.path().join("target/debug"), folder.path().join("real"));
     std::fs::create_dir_all(&debug).expect("a folder");
     std::fs::write(debug.join(".cargo-lock"), "").expect("written");
     let (built, program) = (Path::new(env!("CARGO_BIN_EXE_roomraft")), debug.join("arena"));
-    // In another process: a child of this one might inherit the open file, which then could not be run.
+    // Copy with `cp`: if this process wrote the file, a child could inherit the descriptor and make `exec` fail.
     assert!(std::process::Command::new("cp").args([built, &program]).status().expect("cp").success());
     let mut node = Node::dev(folder.path()).with_variable("ROOMRAFT_DATA_DIR", real_data.to_str().expect("UTF-8"));
     (node.program, node.data_dir) = (Some(program), "".into());

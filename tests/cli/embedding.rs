@@ -1,4 +1,4 @@
-//! The example that embeds the room manager runs to its end on both of its backends.
+//! Runs `examples/embed.rs` on the memory and Redis backends.
 
 use serde_json::json;
 use test_support::redis::RedisServer;

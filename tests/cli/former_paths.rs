@@ -1,4 +1,4 @@
-//! Deprecated paths compile, and make no name of the prelude ambiguous.
+//! Deprecated paths still compile and do not conflict with the prelude.
 #![expect(deprecated, reason = "they are the subject")]
 
 use std::any::TypeId;
@@ -6,7 +6,7 @@ use std::any::TypeId;
 use roomraft::{adapter::*, prelude::*, server::Distributed};
 
 #[test]
-fn former_paths_name_the_present_types() {
+fn deprecated_paths_alias_the_current_types() {
     use roomraft::adapter::{RaftAdapter as A, RaftOptions as B, RedisAdapter as C, RedisOptions as D};
     use roomraft::redis::RedisTls as Tls;
 

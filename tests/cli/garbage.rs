@@ -1,4 +1,4 @@
-//! Bytes that mean nothing, on every port: refused and counted, and players do not notice.
+//! Random bytes on any port are rejected and counted without affecting players.
 
 use std::{
     io::{Read, Write},
@@ -11,7 +11,7 @@ use test_support::{player::Player, process::Node};
 
 use crate::memory_node::node;
 
-/// Bytes that look random and are the same at every run (xorshift).
+/// Deterministic pseudo-random bytes (xorshift).
 pub(crate) fn noise(seed: u64, length: usize) -> Vec<u8> {
     let mut state = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
     let mut next = || {
@@ -23,17 +23,17 @@ pub(crate) fn noise(seed: u64, length: usize) -> Vec<u8> {
     (0..length).map(|_| next()).collect()
 }
 
-/// Sends bytes and waits until the other side has closed, or has nothing to say for a while.
+/// Sends `bytes`, then reads until the server closes the connection or the read times out.
 fn throw(address: &str, bytes: &[u8]) {
     let mut stream = TcpStream::connect(address).expect("the port answers");
     stream.set_read_timeout(Some(Duration::from_secs(5))).expect("a time-out");
-    // The other side may refuse in the middle of it; that is its right.
+    // The server may close the connection mid-write.
     let _ = stream.write_all(bytes);
     let _ = stream.shutdown(Shutdown::Write);
     let _ = stream.read_to_end(&mut Vec::new());
 }
 
-/// One number of `/metrics`.
+/// Reads one value from `/metrics`, or 0 if it is missing.
 pub(crate) async fn metric(node: &Node, name: &str) -> f64 {
     let Value::String(text) = node.http("/metrics").await.expect("metrics") else { panic!("metrics are text") };
     let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
@@ -41,7 +41,7 @@ pub(crate) async fn metric(node: &Node, name: &str) -> f64 {
 }
 
 #[tokio::test]
-async fn random_bytes_on_the_players_and_operators_ports_harm_nobody() {
+async fn gateway_and_ops_ports_tolerate_random_bytes() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &[]).await;
     let (mut player, _) = Player::join(&node.gateway, "relay").await.expect("a seat");

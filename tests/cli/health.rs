@@ -1,4 +1,4 @@
-//! What scripts and monitors see while a cluster fails.
+//! Health checks and metrics while a cluster fails.
 
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ async fn until_check_gives(node: &Node, code: i32, reason: &str) {
 }
 
 #[tokio::test]
-async fn the_exit_code_of_a_check_follows_the_cluster() {
+async fn status_check_exit_code_reflects_cluster_health() {
     let mut cluster = Cluster::started(3, &[]).await;
     until_check_gives(&cluster.nodes[0], 0, "").await;
     let leader = cluster.leader().await;

@@ -28,7 +28,7 @@ impl Key {
         json!({ "keys": [{ "kty": "EC", "crv": "P-256", "kid": self.0, "x": x, "y": y }] }).to_string()
     }
 
-    /// The error is the reason of the refusal.
+    /// On failure, returns the reason for the rejection.
     async fn log_in(&self, node: &Node, audience: &str) -> Result<(), String> {
         let header = Header { kid: Some(self.0.to_owned()), ..Header::new(ES256) };
         let claims = json!({ "sub": "ada", "aud": audience, "exp": get_current_timestamp() + 600 });
@@ -107,7 +107,7 @@ async fn respond(tls: TlsAcceptor, stream: TcpStream, site: Arc<Mutex<Site>>) ->
 }
 
 #[tokio::test]
-async fn an_unknown_kid_causes_a_download_at_a_limited_rate() {
+async fn unknown_kid_triggers_a_rate_limited_download() {
     let (old, new) = (Key::new("old"), Key::new("new"));
     let provider = Provider::start("200 OK", &old.set()).await;
     let node = provider.ready_node().await;
@@ -140,7 +140,7 @@ async fn a_failed_download_keeps_the_keys() {
 }
 
 #[tokio::test]
-async fn a_node_starts_during_an_outage_and_gets_its_keys_in_the_background() {
+async fn key_download_is_retried_after_startup_outage() {
     let (key, provider) = (Key::new("only"), Provider::start("503 Unavailable", "").await);
     let node = provider.ready_node().await;
     assert!(key.log_in(&node, "game").await.is_err_and(|reason| reason.contains("could not download")));
@@ -152,7 +152,7 @@ async fn a_node_starts_during_an_outage_and_gets_its_keys_in_the_background() {
 }
 
 #[tokio::test]
-async fn a_url_that_does_not_lead_to_trusted_keys_stops_the_start() {
+async fn invalid_or_untrusted_key_url_fails_startup() {
     let (keys, other) = (Key::new("only").set(), Provider::start("200 OK", "").await);
     let to_plain_http = format!("302 Found\r\nlocation: http://127.0.0.1:{}/", other.port);
     for (status, body, is_trusted, words) in [

@@ -1,4 +1,4 @@
-//! The load test against real nodes: what it prints, what it leaves behind, and what it says when it cannot work.
+//! `roomraft loadtest` against real nodes: output, cleanup and error messages.
 
 use std::process::Stdio;
 
@@ -17,14 +17,14 @@ use tokio_tungstenite::{accept_async, tungstenite::Message};
 
 use crate::memory_node::node;
 
-/// Runs a load test to its end while others work.
+/// Runs a load test to completion without blocking the runtime.
 async fn loadtest(arguments: &[&str]) -> Ended {
     let arguments: Vec<String> = ["loadtest"].iter().chain(arguments).map(|part| (*part).to_owned()).collect();
     let run = move || run(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
     tokio::task::spawn_blocking(run).await.expect("it does not panic")
 }
 
-/// Waits until a node knows of no player and no room.
+/// Waits until `node` reports no players and no rooms.
 async fn until_deserted(node: &Node) {
     until("an empty cluster", || async {
         let status = node.status().await?;
@@ -35,7 +35,7 @@ async fn until_deserted(node: &Node) {
 }
 
 #[tokio::test]
-async fn a_short_run_prints_a_table_and_leaves_nobody_behind() {
+async fn short_run_prints_a_table_and_cleans_up() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &[]).await;
     let told = loadtest(&["--gateway", &node.gateway, "--callers", "3", "--seconds", "1"]).await;
@@ -50,7 +50,7 @@ async fn a_short_run_prints_a_table_and_leaves_nobody_behind() {
 }
 
 #[tokio::test]
-async fn through_any_node_it_finds_all_gateways_and_gives_rows_to_scripts() {
+async fn discovers_all_gateways_and_prints_json_rows() {
     let cluster = Cluster::started(3, &["--lease-ms", "60000"]).await;
     let ops = &cluster.nodes[1].ops;
     let told = loadtest(&["--ops", ops, "--callers", "6", "--seconds", "1", "--message-bytes", "3000", "--json"]).await;
@@ -69,7 +69,7 @@ async fn through_any_node_it_finds_all_gateways_and_gives_rows_to_scripts() {
 }
 
 #[tokio::test]
-async fn only_one_phase_runs_where_that_is_asked_for() {
+async fn only_flag_selects_a_single_phase() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &["--room", "arena=relay,max_players=2"]).await;
     let short = ["--gateway", &node.gateway, "--room-type", "arena", "--callers", "2", "--seconds", "1", "--json"];
@@ -83,7 +83,7 @@ async fn only_one_phase_runs_where_that_is_asked_for() {
 }
 
 #[tokio::test]
-async fn a_room_without_a_seat_for_a_second_player_is_counted_and_ends_in_exit_code_1() {
+async fn message_phase_fails_in_single_seat_rooms() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &["--room", "cell=relay,max_players=1"]).await;
     let arguments = ["--room-type", "cell", "--callers", "1", "--seconds", "1", "--only", "messages", "--json"];
@@ -100,7 +100,7 @@ async fn a_room_without_a_seat_for_a_second_player_is_counted_and_ends_in_exit_c
 }
 
 #[tokio::test]
-async fn ctrl_c_ends_it_with_the_figures_so_far() {
+async fn ctrl_c_prints_partial_results() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &[]).await;
     let mut command = roomraft();
@@ -126,7 +126,7 @@ async fn ctrl_c_ends_it_with_the_figures_so_far() {
 }
 
 #[test]
-fn where_nobody_answers_it_says_so_in_one_line() {
+fn unreachable_target_prints_a_one_line_error() {
     let nobody = format!("127.0.0.1:{}", free_port());
     for flag in ["--gateway", "--ops"] {
         let told = run(&["loadtest", flag, &nobody, "--seconds", "1"]);
@@ -137,7 +137,7 @@ fn where_nobody_answers_it_says_so_in_one_line() {
 }
 
 #[test]
-fn what_cannot_be_used_is_exit_code_2_with_one_line_that_names_the_flag() {
+fn invalid_flag_exits_with_code_2() {
     let wrong = [
         ["--gateway", "http://127.0.0.1:3000"],
         ["--gateway", "a b:3000"],
@@ -159,7 +159,7 @@ fn what_cannot_be_used_is_exit_code_2_with_one_line_that_names_the_flag() {
 }
 
 #[tokio::test]
-async fn a_room_type_that_does_not_exist_is_said_at_once() {
+async fn unknown_room_type_fails_immediately() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &[]).await;
     let told = loadtest(&["--gateway", &node.gateway, "--room-type", "nowhere", "--seconds", "3600"]).await;
@@ -170,7 +170,7 @@ async fn a_room_type_that_does_not_exist_is_said_at_once() {
 }
 
 #[tokio::test]
-async fn whatever_a_server_answers_it_ends_with_a_clear_line() {
+async fn malformed_responses_print_a_one_line_error() {
     let answers: [(Answer, &str); 4] = [
         (|id, _| json!([1, id, { "what": 5 }]).to_string(), "something else"),
         (|id, _| json!([2, id, "A\u{1b}[2JCODE", "x".repeat(100_000)]).to_string(), "refused JoinRoom"),
@@ -188,10 +188,10 @@ async fn whatever_a_server_answers_it_ends_with_a_clear_line() {
     }
 }
 
-/// What an impostor makes of a call's id and its own address.
+/// Builds a mock response from the call id and the mock server's address.
 type Answer = fn(&Value, &str) -> String;
 
-/// A server that answers every call like this.
+/// Starts a mock server that responds to every call with `answer`. Returns its address.
 async fn impostor(answer: Answer) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let own = listener.local_addr().expect("a bound socket").to_string();

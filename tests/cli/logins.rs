@@ -61,7 +61,7 @@ async fn logged(node: &Node, text: &str) {
 }
 
 #[tokio::test]
-async fn a_token_in_the_url_logs_in_and_is_not_logged() {
+async fn url_token_authenticates_and_is_not_logged() {
     let provider = Provider::new();
     let (_folder, node) = provider.node().await;
     for subject in ["auth0|123", "f:6f1c2a52-7d0e-4c1b-9a57-0b8d3e4f5a61:ada@example.com", &"u".repeat(128)] {
@@ -78,7 +78,7 @@ async fn a_token_in_the_url_logs_in_and_is_not_logged() {
 }
 
 #[tokio::test]
-async fn a_changed_key_file_replaces_the_keys_unless_it_is_damaged() {
+async fn key_file_is_reloaded_unless_it_is_invalid() {
     let (old, new) = (Provider::new(), Provider::new());
     let (folder, node) = old.node().await;
     let path = folder.path().join("keys");
@@ -95,7 +95,7 @@ async fn a_changed_key_file_replaces_the_keys_unless_it_is_damaged() {
     }
 }
 
-/// A token of ada with any header.
+/// Signs a token for user `ada` with the given header.
 fn with_header(header: &Value, key: &EncodingKey, algorithm: Algorithm) -> String {
     let claims = json!({ "sub": "ada", "exp": get_current_timestamp() + 600 });
     let message = [header, &claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
@@ -103,7 +103,7 @@ fn with_header(header: &Value, key: &EncodingKey, algorithm: Algorithm) -> Strin
 }
 
 #[tokio::test]
-async fn keys_and_tokens_may_use_either_name_of_ed25519() {
+async fn alg_accepts_both_eddsa_and_ed25519() {
     let [pair, other] = [(); 2].map(|()| KeyPair::generate_for(&PKCS_ED25519).expect("a key"));
     let x = URL_SAFE_NO_PAD.encode(pair.public_key_raw());
     for of_key in ["EdDSA", "Ed25519"] {
@@ -118,7 +118,7 @@ async fn keys_and_tokens_may_use_either_name_of_ed25519() {
 }
 
 #[tokio::test]
-async fn a_refusal_names_the_header_that_is_wrong() {
+async fn token_error_names_the_invalid_header() {
     let secret = "a secret of the game's own accounts";
     let (shared, public) = (SignedTokens::new(secret).expect("a key"), Provider::new());
     let key_set = SignedTokens::for_audiences(public.key_set(), ["game"]).expect("a key set");
@@ -137,14 +137,14 @@ async fn a_refusal_names_the_header_that_is_wrong() {
 }
 
 #[test]
-fn the_error_page_of_a_failed_download_is_not_taken_for_a_secret() {
+fn http_error_page_is_rejected_as_a_secret() {
     for page in ["<html><body><h1>502 Bad Gateway</h1></body></html>", r#"{"error":"Realm does not exist"}"#] {
         assert!(SignedTokens::new(page).expect_err(page).to_string().contains("download"));
     }
 }
 
 #[tokio::test]
-async fn the_ops_listener_accepts_the_cookies_of_a_single_sign_on() {
+async fn ops_listener_accepts_large_sso_cookies() {
     let (_folder, node) = Provider::new().node().await;
     let request =
         ureq::get(format!("http://{}/readyz", node.ops)).header("cookie", format!("sso={}", "x".repeat(16_000)));

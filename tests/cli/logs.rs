@@ -1,4 +1,4 @@
-//! What reaches log collectors and terminals.
+//! Log output in text and JSON format.
 
 use std::{fs, net::TcpListener};
 
@@ -18,7 +18,7 @@ fn parsed(line: &str) -> Value {
 }
 
 #[tokio::test]
-async fn the_first_line_names_the_backend_and_an_unused_data_directory_is_reported() {
+async fn startup_logs_backend_and_unused_data_directory() {
     let folder = tempfile::tempdir().expect("a directory");
     for backend in ["memory", "raft"] {
         let node = Node::new(folder.path(), backend).with(&["--adapter", backend]);

@@ -1,4 +1,4 @@
-//! The binary as scripts and people use it: real processes, their exit codes, what they print and answer.
+//! Runs the `roomraft` binary and checks its exit codes, output and responses.
 #![expect(clippy::expect_used, reason = "a test fails by a panic")]
 
 mod backup;

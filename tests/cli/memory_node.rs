@@ -1,4 +1,4 @@
-//! One node on the memory adapter: it serves players, and starts and stops as it should.
+//! Startup, play and shutdown of a single node on the memory adapter.
 
 use std::net::TcpListener;
 
@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 use serde_json::json;
 use test_support::{player::Player, ports::free_port, process::Node, wait::until};
 
-/// A started node on the memory adapter that serves players.
+/// Starts a node on the memory adapter and waits until it is ready.
 pub(crate) async fn node(folder: &tempfile::TempDir, arguments: &[&str]) -> Node {
     let mut node = Node::new(folder.path(), "s1").with(&["--adapter", "memory"]).with(arguments);
     node.start();
@@ -15,7 +15,7 @@ pub(crate) async fn node(folder: &tempfile::TempDir, arguments: &[&str]) -> Node
 }
 
 #[tokio::test]
-async fn players_without_any_code_of_ours_join_talk_and_come_back() {
+async fn plain_websocket_players_join_send_and_reconnect() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &["--room", "arena=relay,max_players=2,reconnect_grace_ms=60000"]).await;
     let (mut ann, seat) = Player::join(&node.gateway, "arena").await.expect("a seat for ann");
@@ -38,7 +38,7 @@ async fn players_without_any_code_of_ours_join_talk_and_come_back() {
 }
 
 #[tokio::test]
-async fn players_log_in_with_a_token_that_the_game_has_signed() {
+async fn players_log_in_with_a_signed_token() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let key = folder.path().join("key");
     std::fs::write(&key, "a secret of the game's own accounts\n").expect("a file");
@@ -59,10 +59,10 @@ async fn players_log_in_with_a_token_that_the_game_has_signed() {
 }
 
 #[tokio::test]
-async fn one_line_on_standard_output_says_that_it_is_ready() {
+async fn node_prints_exactly_one_ready_line() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = node(&folder, &[]).await;
-    // It answers `/readyz` a moment before it prints the line.
+    // `/readyz` succeeds just before the node prints the line.
     until("the line", async || if node.log().contains("\nready ") { Ok(()) } else { Err(node.log()) }).await;
     node.signal(Signal::SIGTERM);
     assert_eq!(node.exit().await.code(), Some(0), "{}", node.log());
@@ -72,7 +72,7 @@ async fn one_line_on_standard_output_says_that_it_is_ready() {
 }
 
 #[tokio::test]
-async fn a_signal_stops_it_cleanly_with_players_in_their_rooms() {
+async fn signal_stops_a_node_with_players_cleanly() {
     for signal in [Signal::SIGTERM, Signal::SIGINT] {
         let folder = tempfile::tempdir().expect("a throwaway folder");
         let mut node = node(&folder, &[]).await;
@@ -84,7 +84,7 @@ async fn a_signal_stops_it_cleanly_with_players_in_their_rooms() {
 }
 
 #[tokio::test]
-async fn a_node_that_stops_serves_on_until_a_load_balancer_has_seen_it() {
+async fn node_accepts_joins_during_the_drain_wait() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = node(&folder, &["--drain-wait-ms", "5000"]).await;
     node.signal(Signal::SIGTERM);
@@ -98,7 +98,7 @@ async fn a_node_that_stops_serves_on_until_a_load_balancer_has_seen_it() {
 }
 
 #[tokio::test]
-async fn a_crowd_of_idle_connections_leaves_files_for_everything_else() {
+async fn idle_connections_cannot_exhaust_descriptors() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = Node::new(folder.path(), "s1").with(&["--adapter", "memory"]).with_open_files(300);
     node.start();
@@ -114,7 +114,7 @@ async fn a_crowd_of_idle_connections_leaves_files_for_everything_else() {
 }
 
 #[tokio::test]
-async fn a_used_port_is_one_clear_line_and_exit_code_1() {
+async fn port_in_use_exits_with_a_clear_error() {
     for flag in ["--gateway", "--ops"] {
         let folder = tempfile::tempdir().expect("a throwaway folder");
         let taken = TcpListener::bind("127.0.0.1:0").expect("a free port");

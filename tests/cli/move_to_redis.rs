@@ -1,4 +1,4 @@
-//! Rooms move from a Raft node to Redis by one command.
+//! `move-to-redis` copies rooms from a Raft node to Redis.
 
 use std::process::{Command, Stdio};
 
@@ -13,7 +13,7 @@ use test_support::{
 
 const ROOM: [&str; 2] = ["--room", "world=relay,auto_dispose=false"];
 
-/// A Raft node with a public and a private room, each with its own id as its state, and an empty Redis.
+/// An empty Redis, and a Raft node with one public and one private room. Each room stores its own id as state.
 struct Move {
     raft: Cluster,
     redis: RedisServer,
@@ -81,7 +81,7 @@ async fn record(adapter: &RedisAdapter, room_id: &str) -> Option<RoomRegistratio
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn players_find_their_state_on_redis_and_a_repeat_brings_no_room_back() {
+async fn move_to_redis_copies_each_room_only_once() {
     let game = Move::new().await;
     game.expect("move-to-redis", 1, "`roomraft drain` on s1");
     game.expect("drain", 0, "2 parked");
@@ -100,7 +100,7 @@ async fn players_find_their_state_on_redis_and_a_repeat_brings_no_room_back() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn a_move_that_is_killed_between_its_steps_can_be_repeated_at_once() {
+async fn interrupted_move_can_be_rerun_immediately() {
     let mut game = Move::new().await;
     game.expect(&format!("lock {}", game.rooms[1]), 0, "");
     game.expect("drain", 0, "2 parked");
@@ -124,7 +124,7 @@ async fn a_move_that_is_killed_between_its_steps_can_be_repeated_at_once() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn a_room_that_went_on_under_raft_is_reported_and_not_overwritten() {
+async fn diverged_room_is_reported_not_overwritten() {
     let mut game = Move::new().await;
     game.expect("drain", 0, "2 parked");
     game.expect("move-to-redis", 0, "no server on this Redis");

@@ -1,4 +1,4 @@
-//! What operators and scripts read: the shapes of the ops listener and the commands on top of it.
+//! Responses of the ops listener, and the commands that use it.
 
 use std::process::Output;
 
@@ -24,7 +24,7 @@ async fn played(folder: &tempfile::TempDir) -> (Node, Player, String) {
 }
 
 #[tokio::test]
-async fn health_readiness_and_status_have_their_shape() {
+async fn health_and_status_return_the_expected_fields() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let (node, _player, _) = played(&folder).await;
     node.http("/healthz").await.expect("healthy");
@@ -51,7 +51,7 @@ async fn health_readiness_and_status_have_their_shape() {
 }
 
 #[tokio::test]
-async fn rooms_are_listed_by_type_and_server_and_page() {
+async fn room_list_supports_filters_and_paging() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let (node, _player, room_id) = played(&folder).await;
     let list = async |query: &str| {
@@ -81,7 +81,7 @@ async fn rooms_are_listed_by_type_and_server_and_page() {
 }
 
 #[tokio::test]
-async fn metrics_are_the_projects_own_and_count_rooms_and_players() {
+async fn metrics_are_prefixed_and_count_rooms_and_players() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let (node, _player, _) = played(&folder).await;
     let Value::String(text) = node.http("/metrics").await.expect("metrics") else { panic!("metrics are text") };
@@ -100,7 +100,7 @@ async fn metrics_are_the_projects_own_and_count_rooms_and_players() {
 }
 
 #[tokio::test]
-async fn administrative_requests_need_the_token_and_no_web_page_behind_them() {
+async fn node_without_a_token_rejects_admin_requests() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &[]).await;
     let url = format!("http://{}/admin/anything", node.ops);
@@ -116,7 +116,7 @@ async fn administrative_requests_need_the_token_and_no_web_page_behind_them() {
 }
 
 #[tokio::test]
-async fn a_web_page_cannot_read_the_status_under_a_name_of_its_own() {
+async fn unlisted_host_header_is_rejected() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &["--ops-hosts", "s1.game,s1"]).await;
     for (host, status) in [("evil.example:9400", "421"), ("s1.game:9400", "200"), ("localhost", "200")] {
@@ -130,7 +130,7 @@ async fn a_web_page_cannot_read_the_status_under_a_name_of_its_own() {
 }
 
 #[tokio::test]
-async fn a_stranger_is_refused_before_its_body_has_come() {
+async fn auth_is_checked_before_the_body_is_read() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &[]).await;
     let mut stream = TcpStream::connect(&node.ops).await.expect("connected");
@@ -142,11 +142,11 @@ async fn a_stranger_is_refused_before_its_body_has_come() {
 }
 
 #[tokio::test]
-async fn the_commands_show_what_the_node_says() {
+async fn commands_print_status_servers_and_rooms() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let (node, _player, room_id) = played(&folder).await;
     let show = |arguments: &[&str]| {
-        // A proxy could not reach the node.
+        // The commands must ignore `HTTP_PROXY`, because a proxy could not reach the node.
         let mut command = roomraft();
         command.env("HTTP_PROXY", "http://127.0.0.1:9").env_remove("NO_PROXY").env_remove("no_proxy");
         let output: Output = command.args(arguments).args(["--ops", &node.ops]).output().expect("it starts");

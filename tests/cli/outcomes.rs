@@ -1,4 +1,4 @@
-//! Commands, audit lines and counters report what has really happened.
+//! Commands, audit lines and counters report the actual outcome.
 
 use std::path::PathBuf;
 
@@ -54,7 +54,7 @@ async fn exchange(address: &str, head: &str) -> String {
 }
 
 #[tokio::test]
-async fn an_audit_line_has_the_whole_order_and_its_result() {
+async fn audit_line_records_arguments_and_result() {
     let (_folder, node) = started(None).await;
     assert_says(&node, &["kick", PLAYER, "--ban", "2", "--reason", "rude"], "was in no room");
     let line = last_audit_line(&node);
@@ -122,7 +122,7 @@ async fn commands_print_no_control_characters() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn the_answer_of_another_service_is_no_success() {
+async fn commands_reject_responses_from_other_services() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
     tokio::spawn(axum::serve(listener, axum::Router::new().fallback(async || "{}")).into_future());
@@ -134,7 +134,7 @@ async fn the_answer_of_another_service_is_no_success() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn output_to_a_full_disk_fails_but_to_a_closed_pipe_does_not() {
+fn full_disk_is_an_error_but_closed_pipe_is_not() {
     for arguments in [&["cert", "secret"][..], &["--version"]] {
         let full = std::fs::File::options().write(true).open("/dev/full").expect("a full device");
         let told = ended(roomraft().args(arguments).stdout(full).output().expect("it starts"));
@@ -145,7 +145,7 @@ fn output_to_a_full_disk_fails_but_to_a_closed_pipe_does_not() {
 }
 
 #[tokio::test]
-async fn health_checks_are_not_refused_players() {
+async fn health_checks_do_not_count_as_refusals() {
     let (_folder, node) = started(None).await;
     let probe = TcpStream::connect(&node.gateway).await.expect("connected");
     probe.set_zero_linger().expect("it closes with a reset, as HAProxy does");

@@ -1,4 +1,4 @@
-//! Operators' certificates that are saved badly, lack a name or usage, or expire.
+//! Certificate files that are malformed, lack a name or key usage, or expire soon.
 
 use std::{
     fs,
@@ -46,7 +46,7 @@ impl Files {
         self.write("cert", &params.signed_by(&self.key, &self.issuer).expect("issued").pem());
     }
 
-    /// Each flag gets the file that its last word names.
+    /// Creates a node with `flags`. Each flag's suffix selects its file: `--redis-ca` gets `ca`.
     fn node(&self, flags: &str) -> Node {
         flags.split(' ').fold(Node::new(self.folder.path(), "s1"), |node, flag| {
             node.with(&[flag, &self.path(flag.rsplit('-').next().expect("a word"))])
@@ -90,7 +90,7 @@ async fn expiry_is_reported_for_the_certificate_in_use() {
     logged(&node, "lacks the name localhost").await;
     assert!(!node.log().contains("--ca "), "the second authority counts");
 
-    // The gateway takes this one, and the cluster does not.
+    // The gateway accepts a certificate without names; the cluster rejects it.
     files.issue("", |_| ());
     for line in ["the former ones stay", "has no subjectAltName", "players get the renewed"] {
         logged(&node, line).await;
@@ -100,7 +100,7 @@ async fn expiry_is_reported_for_the_certificate_in_use() {
 }
 
 #[tokio::test]
-async fn a_missing_name_or_usage_stops_only_a_new_node_with_peers() {
+async fn incomplete_cert_is_fatal_only_when_first_joining() {
     let files = Files::new();
     let mut node = files.node(CLUSTER).with(&["--peers", &free_address().to_string()]);
     for (names, usages, missing) in [
@@ -118,7 +118,7 @@ async fn a_missing_name_or_usage_stops_only_a_new_node_with_peers() {
 }
 
 #[tokio::test]
-async fn an_unusable_key_is_named_with_the_cause() {
+async fn unusable_key_error_names_file_and_cause() {
     let (files, other) = (Files::new(), KeyPair::generate().expect("a key").serialize_pem());
     files.issue("roomraft s1", |_| ());
     for (key, cause) in
@@ -138,7 +138,7 @@ async fn an_unusable_key_is_named_with_the_cause() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn the_files_for_redis_are_repaired_and_watched_too() {
+async fn redis_pem_files_are_repaired_and_monitored() {
     let files = Files::new();
     files.issue("127.0.0.1", |params| params.not_after = date_time_ymd(1970, 1, 1) + tomorrow());
     files.write("clean", &(files.issuer.pem() + &files.key.serialize_pem()));

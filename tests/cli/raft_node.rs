@@ -1,4 +1,4 @@
-//! One node on the raft adapter, alone and among strangers: what it refuses, and in which words.
+//! A single Raft node: startup, restart and error messages.
 
 use std::{net::UdpSocket, path::Path};
 
@@ -21,7 +21,7 @@ fn node(folder: &Path, server_id: &str, secret: &str, arguments: &[&str]) -> Nod
 }
 
 #[tokio::test]
-async fn alone_with_no_peers_it_works_at_once_and_keeps_its_state_over_a_kill() {
+async fn single_node_keeps_its_state_after_a_kill() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = node(folder.path(), "s1", "a secret of this test alone", &[]);
     node.start();
@@ -41,7 +41,7 @@ async fn alone_with_no_peers_it_works_at_once_and_keeps_its_state_over_a_kill() 
 }
 
 #[tokio::test]
-async fn a_second_process_on_the_same_folder_ends_with_one_clear_line_and_harms_nothing() {
+async fn second_process_cannot_share_a_data_directory() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut first = node(folder.path(), "s1", "a secret of this test alone", &[]);
     first.start();
@@ -57,7 +57,7 @@ async fn a_second_process_on_the_same_folder_ends_with_one_clear_line_and_harms_
 }
 
 #[tokio::test]
-async fn a_used_peer_port_is_one_clear_line_and_exit_code_1() {
+async fn peer_port_in_use_exits_with_a_clear_error() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let taken = UdpSocket::bind("127.0.0.1:0").expect("a free port");
     let mut node = node(folder.path(), "s1", "a secret of this test alone", &[]);
@@ -69,7 +69,7 @@ async fn a_used_peer_port_is_one_clear_line_and_exit_code_1() {
 }
 
 #[tokio::test]
-async fn a_fresh_node_with_a_wrong_secret_ends_and_says_why() {
+async fn wrong_secret_exits_with_a_clear_error() {
     let cluster = Cluster::started(1, &["--bootstrap-expect", "1"]).await;
     let peer = cluster.nodes[0].listen.clone();
     let folder = tempfile::tempdir().expect("a throwaway folder");
@@ -83,7 +83,7 @@ async fn a_fresh_node_with_a_wrong_secret_ends_and_says_why() {
 }
 
 #[tokio::test]
-async fn random_bytes_on_the_peers_port_harm_nobody() {
+async fn peer_port_tolerates_random_bytes() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = node(folder.path(), "s1", "a secret of this test alone", &[]);
     node.start();
@@ -98,7 +98,7 @@ async fn random_bytes_on_the_peers_port_harm_nobody() {
 }
 
 #[tokio::test]
-async fn while_its_cluster_is_not_there_it_says_what_it_waits_for_and_stops_when_told_to() {
+async fn node_awaiting_peers_is_unready_and_stops_cleanly() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let nobody = format!("127.0.0.1:{}", free_port());
     let mut node = node(folder.path(), "s1", "a secret of this test alone", &["--peers", &nobody]);

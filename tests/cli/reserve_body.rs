@@ -1,4 +1,4 @@
-//! `/roomraft/reserve` reads JSON as other languages write it.
+//! `/roomraft/reserve` tolerates the quirks of other languages' JSON encoders.
 
 use test_support::process::Cluster;
 use tokio::{
@@ -9,7 +9,7 @@ use tokio::{
 const KEY: &str = "a-backend-key-for-this-test";
 
 #[tokio::test]
-async fn the_body_is_read_like_a_players_request() {
+async fn reserve_body_is_parsed_leniently() {
     let mut cluster = Cluster::new(1, &["--adapter", "memory", "--room", "arena=relay"]);
     cluster.nodes = cluster.nodes.into_iter().map(|node| node.with_variable("ROOMRAFT_BACKEND_KEY", KEY)).collect();
     cluster.start().await;

@@ -1,4 +1,4 @@
-//! A cluster secret with a comment above it: new nodes refuse it, running clusters keep it.
+//! Secret files that start with a comment. New nodes reject them; existing clusters keep the comment as their secret.
 
 use std::{fs, path::Path};
 
@@ -49,7 +49,7 @@ fn backup(folder: &Path, node: &Node) -> Ended {
 }
 
 #[tokio::test]
-async fn a_comment_never_becomes_the_secret_of_a_new_cluster() {
+async fn new_cluster_rejects_a_comment_as_its_secret() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
     let mut node = node(folder, "s1");
@@ -69,7 +69,7 @@ async fn a_comment_never_becomes_the_secret_of_a_new_cluster() {
 }
 
 #[tokio::test]
-async fn a_cluster_that_runs_with_a_comment_keeps_it_and_can_change_it() {
+async fn existing_comment_secret_works_and_can_be_rotated() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
     write(folder, &[COMMENT, SECRET]);
@@ -83,7 +83,7 @@ async fn a_cluster_that_runs_with_a_comment_keeps_it_and_can_change_it() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn on_redis_a_node_with_an_empty_folder_keeps_the_comment_only_in_an_existing_fleet() {
+async fn only_existing_redis_fleets_allow_comment_secrets() {
     let (folder, redis) = (tempfile::tempdir().expect("a folder"), RedisServer::start(&[]));
     write(folder.path(), &[COMMENT, SECRET]);
     let node = |server_id| node(folder.path(), server_id).with(&["--redis-url", &redis.url()]);

@@ -57,7 +57,7 @@ impl Wrapped {
 }
 
 #[tokio::test]
-async fn sighup_stops_a_node_gracefully_and_never_counts_as_a_second_signal() {
+async fn sighup_stops_gracefully_and_never_forces_exit() {
     let node = Wrapped::start("--default-signal=HUP", "1000").await;
     node.signal(Signal::SIGHUP);
     node.logs("signal=\"SIGHUP\"").await;
@@ -67,7 +67,7 @@ async fn sighup_stops_a_node_gracefully_and_never_counts_as_a_second_signal() {
 }
 
 #[tokio::test]
-async fn under_nohup_a_node_ignores_sighup_and_a_second_sigterm_stops_it_at_once() {
+async fn nohup_ignores_sighup_but_not_a_second_sigterm() {
     let node = Wrapped::start("nohup", "60000").await;
     node.signal(Signal::SIGHUP);
     node.signal(Signal::SIGTERM);
@@ -79,9 +79,9 @@ async fn under_nohup_a_node_ignores_sighup_and_a_second_sigterm_stops_it_at_once
     assert_eq!(node.exit_code().await, Some(1));
 }
 
-/// Exit code 0 shows that a handler ran. Without one, process 1 would not get the signal.
+/// Exit code 0 shows that a handler ran. Without a handler, a node running as PID 1 would ignore the signal.
 #[tokio::test]
-async fn sigterm_is_handled_while_the_configuration_is_still_being_read() {
+async fn sigterm_is_handled_while_reading_the_config() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let pipe = folder.path().join("node.toml");
     assert!(Command::new("mkfifo").arg(&pipe).status().expect("mkfifo").success());

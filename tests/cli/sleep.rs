@@ -13,7 +13,7 @@ use test_support::{
     wait::until,
 };
 
-/// A parked room that does not sleep is gone at once.
+/// Makes parked rooms expire immediately, unless they are asleep.
 const SHORT_TTL: [&str; 2] = ["--snapshot-ttl-ms", "1"];
 
 #[derive(Default, Serialize, Deserialize)]
@@ -66,7 +66,7 @@ async fn join_and_leave(node: &Node, input: Value) -> (String, Value) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_sleeping_room_keeps_its_state_and_timer_through_a_backup_and_a_move_to_redis() {
+async fn sleeping_room_survives_backup_and_move_to_redis() {
     let mut cluster = Cluster::new(1, &[SHORT_TTL, ["--bootstrap-expect", "1"]].concat());
     let (redis, folder) = (RedisServer::start(&[]), cluster.folder.path().to_owned());
     let ops = cluster.nodes[0].ops.clone();
@@ -101,7 +101,7 @@ async fn a_sleeping_room_keeps_its_state_and_timer_through_a_backup_and_a_move_t
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn operators_find_a_named_room_by_the_games_type_and_see_its_key() {
+async fn room_list_finds_named_rooms_by_type_and_key() {
     let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1"]);
     cluster.nodes[0].serve_by("sleep::serve");
     cluster.start().await;
@@ -116,7 +116,7 @@ async fn operators_find_a_named_room_by_the_games_type_and_see_its_key() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the release before the last"]
-async fn on_raft_named_rooms_and_sleep_wait_for_a_node_from_before_the_last_release() {
+async fn node_before_last_release_blocks_sleep_and_named_rooms() {
     let mut cluster = Cluster::new(3, &["--lease-ms", "60000"]);
     cluster.nodes[0].program = Some(Release::BeforeLast.program());
     for node in &mut cluster.nodes[1..] {

@@ -1,4 +1,4 @@
-//! Settings as env files, Kubernetes and editors hand them over.
+//! Settings mangled by env files, Kubernetes or editors.
 
 use std::{fs, path::Path};
 
@@ -18,7 +18,7 @@ fn node(folder: &Path) -> Node {
 }
 
 #[tokio::test]
-async fn a_new_node_refuses_a_flawed_variable_and_writes_nothing() {
+async fn new_node_rejects_malformed_variables() {
     let folder = tempfile::tempdir().expect("a folder");
     for (name, value, cause) in [
         ("ROOMRAFT_PEERS", "\"127.0.0.1:1,127.0.0.1:2\"", "quotes"),
@@ -38,7 +38,7 @@ async fn a_new_node_refuses_a_flawed_variable_and_writes_nothing() {
 }
 
 #[tokio::test]
-async fn a_node_with_an_empty_directory_only_warns_of_minor_flaws() {
+async fn new_node_only_warns_about_minor_mistakes() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut node = node(folder.path()).with_variable("RUST_LOG", "${RUST_LOG}");
     node.data_dir = folder.path().join("data-$HOSTNAME");
@@ -78,7 +78,7 @@ async fn an_existing_node_keeps_its_directory_and_token() {
 }
 
 #[tokio::test]
-async fn what_is_ignored_or_used_as_written_is_logged() {
+async fn ignored_and_suspicious_settings_log_warnings() {
     let folder = tempfile::tempdir().expect("a folder");
     let (config, key) = (folder.path().join("node.toml"), folder.path().join("key"));
     fs::write(&key, "JWT_SECRET=sesame-sesame-sesame-sesame-sesame").expect("written");
@@ -112,7 +112,7 @@ async fn what_is_ignored_or_used_as_written_is_logged() {
 }
 
 #[test]
-fn no_typing_error_shows_a_password() {
+fn config_errors_never_print_a_password() {
     let folder = tempfile::tempdir().expect("a folder");
     let fill = |text: &str| text.replace("URL", "redis://:sesame@127.0.0.1:1");
     let check = |arguments: &str, word| {
@@ -145,7 +145,7 @@ fn no_typing_error_shows_a_password() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn on_redis_a_flawed_password_is_named_and_only_an_existing_prefix_is_kept() {
+async fn malformed_redis_password_and_prefix_are_reported() {
     let (folder, redis) = (tempfile::tempdir().expect("a folder"), RedisServer::start(&["--requirepass", "sesame"]));
     let node = |name, password| {
         let node = Node::new(folder.path(), name).with(&["--redis-url", &redis.url()]);
