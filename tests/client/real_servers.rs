@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 const DEADLINE: Duration = Duration::from_secs(20);
 
-/// Tells everybody what anybody says.
+/// Broadcasts every message it receives.
 struct Hall;
 
 #[async_trait]
@@ -47,7 +47,7 @@ async fn client(server: &Server) -> (Client, Events) {
     Client::connect([address], ClientConfig::default()).await.expect("connected")
 }
 
-/// The next event that `wanted` makes something of.
+/// Skips events until `wanted` returns `Some`.
 async fn first<T>(events: &mut Events, wanted: impl Fn(Event) -> Option<T>) -> T {
     let found = async {
         loop {
@@ -64,7 +64,7 @@ fn hall() -> JoinOptions {
 }
 
 #[tokio::test]
-async fn a_client_is_led_to_the_open_room_on_the_other_server_and_plays_there() {
+async fn client_follows_a_redirect_and_plays() {
     let cluster = MemoryAdapter::default();
     let (near, far) = (server(cluster.sibling()).await, server(cluster).await);
     let (ada, mut ada_hears) = client(&far).await;

@@ -1,4 +1,4 @@
-//! The client against servers that say exactly what a test tells them to.
+//! The client against scripted mock servers.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use tokio_tungstenite::{WebSocketStream, accept_async, tungstenite::Message};
 
 const DEADLINE: Duration = Duration::from_secs(20);
 
-/// A server that a test plays by hand.
+/// A mock server that the test drives packet by packet.
 struct Scripted {
     listener: TcpListener,
     address: String,
@@ -50,7 +50,7 @@ impl Connection {
         }
     }
 
-    /// The input of the next call, which must be this one, and its id.
+    /// Expects a call to `name` next, and returns its id and input.
     async fn called(&mut self, name: &str) -> (Value, Value) {
         let packet = self.heard().await;
         assert_eq!((&packet[0], &packet[2]), (&json!(0), &json!(name)));
@@ -61,7 +61,7 @@ impl Connection {
         self.0.send(Message::text(packet.to_string())).await.expect("sent");
     }
 
-    /// Answers one call and gives back its input.
+    /// Responds to one call and returns its input.
     async fn answer(&mut self, name: &str, output: Value) -> Value {
         let (id, input) = self.called(name).await;
         self.say(json!([1, id, output])).await;
@@ -88,7 +88,7 @@ async fn client(addresses: &[&Scripted]) -> (Client, Events) {
     Client::connect(addresses, config).await.expect("connected")
 }
 
-/// A client and its connection at the first of these servers.
+/// Connects a client to the first server and returns both ends.
 async fn connect(servers: &[&Scripted]) -> ((Client, Events), Connection) {
     tokio::join!(client(servers), servers[0].accept())
 }
@@ -102,7 +102,7 @@ fn arena() -> JoinOptions {
 }
 
 #[tokio::test]
-async fn a_client_told_to_measure_offers_the_round_trips_of_the_servers_that_answer() {
+async fn join_reports_round_trips_of_responsive_servers() {
     let (near, silent) = (Scripted::start().await, Scripted::start().await);
     let config = ClientConfig { measure_limit: Some(Duration::from_secs(1)), ..ClientConfig::default() };
     let addresses = [near.address.clone(), silent.address.clone()];
@@ -115,7 +115,7 @@ async fn a_client_told_to_measure_offers_the_round_trips_of_the_servers_that_ans
                 probe.say(json!([9])).await;
             }
         };
-        // The silent one takes the connection and says nothing.
+        // `silent` accepts the connection but never responds.
         let (_silent, ()) = tokio::join!(silent.accept(), measured);
         connection.seat("JoinRoom").await
     };
@@ -130,7 +130,7 @@ async fn a_client_told_to_measure_offers_the_round_trips_of_the_servers_that_ans
 }
 
 #[tokio::test]
-async fn a_join_follows_a_redirect_with_its_reservation_and_player_data() {
+async fn redirected_join_keeps_reservation_and_data() {
     let (first, second) = (Scripted::start().await, Scripted::start().await);
     let reservation = "0000000000000000000000000000002a";
     let play = async {
@@ -163,7 +163,7 @@ async fn a_join_follows_a_redirect_with_its_reservation_and_player_data() {
 }
 
 #[tokio::test]
-async fn servers_that_redirect_in_a_circle_end_in_an_error() {
+async fn redirect_loop_returns_an_error() {
     let server = Scripted::start().await;
     let play = async {
         for _ in 0..9 {
@@ -180,7 +180,7 @@ async fn servers_that_redirect_in_a_circle_end_in_an_error() {
 }
 
 #[tokio::test]
-async fn a_join_goes_elsewhere_while_a_server_is_unavailable_or_drops_the_connection() {
+async fn join_retries_transient_errors_on_another_server() {
     let (first, second) = (Scripted::start().await, Scripted::start().await);
     let play = async {
         first.accept().await.refuse("JoinRoom", "UNAVAILABLE").await;
@@ -198,7 +198,7 @@ async fn a_join_goes_elsewhere_while_a_server_is_unavailable_or_drops_the_connec
 }
 
 #[tokio::test]
-async fn a_refusal_has_its_reason_unless_the_server_is_older() {
+async fn refusal_includes_a_reason_if_the_server_sent_one() {
     let server = Scripted::start().await;
     let play = async {
         let mut connection = server.accept().await;
@@ -218,7 +218,7 @@ async fn a_refusal_has_its_reason_unless_the_server_is_older() {
 }
 
 #[tokio::test]
-async fn a_refusal_for_good_comes_back_at_once_and_leaves_the_client_usable() {
+async fn client_stays_usable_after_a_permanent_refusal() {
     let server = Scripted::start().await;
     let play = async {
         let mut connection = server.accept().await;
@@ -238,7 +238,7 @@ async fn a_refusal_for_good_comes_back_at_once_and_leaves_the_client_usable() {
 }
 
 #[tokio::test]
-async fn a_lost_seat_is_taken_again_by_token_at_another_server() {
+async fn client_reconnects_by_token_on_another_server() {
     let (first, second, third) = (Scripted::start().await, Scripted::start().await, Scripted::start().await);
     let (second_address, third_address) = (second.address.clone(), third.address.clone());
     let ((client, mut events), mut connection) = connect(&[&first, &second]).await;
@@ -268,7 +268,7 @@ async fn a_lost_seat_is_taken_again_by_token_at_another_server() {
 }
 
 #[tokio::test]
-async fn a_session_that_is_over_closes_the_client_and_says_why() {
+async fn expired_session_closes_the_client_with_a_reason() {
     let server = Scripted::start().await;
     let ((client, mut events), mut connection) = connect(&[&server]).await;
     let (joined, _) = tokio::join!(client.join(arena()), connection.seat("JoinRoom"));
@@ -286,7 +286,7 @@ async fn a_session_that_is_over_closes_the_client_and_says_why() {
 }
 
 #[tokio::test]
-async fn who_is_out_of_its_room_comes_back_only_if_the_room_goes_on() {
+async fn client_obeys_can_reconnect_in_left_message() {
     let server = Scripted::start().await;
     let ((client, mut events), mut connection) = connect(&[&server]).await;
     let left = |goes_on: bool| {
@@ -310,7 +310,7 @@ async fn who_is_out_of_its_room_comes_back_only_if_the_room_goes_on() {
 }
 
 #[tokio::test]
-async fn a_token_that_was_accepted_is_shown_to_the_next_server() {
+async fn auth_token_is_resent_on_reconnect() {
     let server = Scripted::start().await;
     let ((client, _events), mut connection) = connect(&[&server]).await;
     let accepted = json!({ "success": true, "user": { "name": "Ada" } });
@@ -322,7 +322,7 @@ async fn a_token_that_was_accepted_is_shown_to_the_next_server() {
 }
 
 #[tokio::test]
-async fn an_address_that_nobody_answers_is_given_up_at_the_deadline() {
+async fn connect_gives_up_at_the_deadline() {
     let gone = Scripted::start().await.address;
     let config = ClientConfig { join_deadline: Duration::from_millis(50), ..ClientConfig::default() };
     let error = Client::connect([gone], config).await.expect_err("nobody is there");
@@ -332,7 +332,7 @@ async fn an_address_that_nobody_answers_is_given_up_at_the_deadline() {
 }
 
 #[tokio::test]
-async fn a_message_may_take_longer_than_the_silence_limit_while_its_bytes_flow() {
+async fn incoming_bytes_reset_the_silence_timeout() {
     let server = Scripted::start().await;
     let config = ClientConfig { silence_max: Duration::from_millis(200), ..ClientConfig::default() };
     let (connected, mut connection) = tokio::join!(Client::connect([server.address.clone()], config), server.accept());
@@ -346,7 +346,7 @@ async fn a_message_may_take_longer_than_the_silence_limit_while_its_bytes_flow()
 }
 
 #[tokio::test]
-async fn a_network_that_is_slower_than_the_connect_timeout_gets_a_connection() {
+async fn connect_eventually_succeeds_on_a_slow_network() {
     let Scripted { listener, address } = Scripted::start().await;
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
@@ -361,7 +361,7 @@ async fn a_network_that_is_slower_than_the_connect_timeout_gets_a_connection() {
 }
 
 #[tokio::test]
-async fn a_leave_above_the_rate_limit_is_repeated() {
+async fn rate_limited_leave_is_retried() {
     let server = Scripted::start().await;
     let ((client, _events), mut connection) = connect(&[&server]).await;
     let (left, _) = tokio::join!(client.leave(), async {
@@ -372,7 +372,7 @@ async fn a_leave_above_the_rate_limit_is_repeated() {
 }
 
 #[tokio::test]
-async fn a_state_comes_with_the_own_state_of_its_moment() {
+async fn shared_and_own_state_update_atomically() {
     let server = Scripted::start().await;
     let ((client, mut events), mut connection) = connect(&[&server]).await;
     let (joined, _) = tokio::join!(client.join(arena()), connection.seat("JoinRoom"));
@@ -382,9 +382,9 @@ async fn a_state_comes_with_the_own_state_of_its_moment() {
     let packets = [
         [both(), show("$state", 1, "whole"), show("$own", 1, "whole")],
         [both(), show("$state", 2, "patch"), show("$own", 2, "patch")],
-        // Older servers announce nothing.
+        // Older servers do not send `$both`.
         [show("$state", 3, "patch"), show("$own", 3, "patch"), both()],
-        // The room's server is lost between the two.
+        // The room's server dies between `$state` and `$own`.
         [show("$state", 9, "patch"), json!([3, "$restored", { "epoch": 2 }]), show("$state", 4, "whole")],
     ];
     for packet in packets.into_iter().flatten() {
@@ -400,7 +400,7 @@ async fn a_state_comes_with_the_own_state_of_its_moment() {
 }
 
 #[tokio::test]
-async fn a_shown_timer_counts_down_until_the_room_ends_it() {
+async fn timer_counts_down_until_the_room_cancels_it() {
     let server = Scripted::start().await;
     let ((client, mut events), mut connection) = connect(&[&server]).await;
     let (joined, _) = tokio::join!(client.join(arena()), connection.seat("JoinRoom"));
