@@ -1,5 +1,5 @@
-//! The code map on the crate's front page is true: each folder is in it and uses only what is in the rows below.
-//! Within a folder, no files import each other.
+//! Checks the code map in `src/lib.rs`: every top-level module is listed and depends only on lower rows. Also checks
+//! that files have no import cycles.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,7 +39,7 @@ fn modules() -> BTreeMap<Module, PathBuf> {
     source_files(&root).into_iter().map(|file| (module(&file), file)).collect()
 }
 
-/// The paths behind `crate::` and `super::` in a file's imports, code and macros, each from the crate's root.
+/// Returns every `crate::` and `super::` path in a file's imports, code and macros, relative to the crate root.
 fn used_paths(module: &[String], file: &Path, with_tests: bool) -> Vec<Module> {
     let mut used = Vec::new();
     let tokens = fs::read_to_string(file).expect("readable").parse().expect("it compiles");
@@ -68,7 +68,7 @@ fn find_paths(tokens: TokenStream, module: &[String], with_tests: bool, used: &m
     }
 }
 
-/// Reads what follows a part of a path: `::name…`, `::{a::…, b}`, or nothing.
+/// Parses the rest of a path: `::name…`, `::{a::…, b}`, or nothing.
 fn read_path(rest: &[TokenTree], path: Module, used: &mut Vec<Module>) {
     let is = |token: &TokenTree, mark| matches!(token, TokenTree::Punct(found) if found.as_char() == mark);
     let longer = |name: &Ident| [&path[..], &[name.to_string()]].concat();
@@ -86,7 +86,7 @@ fn read_path(rest: &[TokenTree], path: Module, used: &mut Vec<Module>) {
 }
 
 #[test]
-fn every_folder_uses_only_what_is_below_it_in_the_code_map() {
+fn modules_depend_only_on_lower_layers() {
     let rows = rows();
     let row_of = |name: &str| rows.iter().position(|row| row.contains(&name));
     let mut wrong = Vec::new();
@@ -112,7 +112,7 @@ fn every_folder_uses_only_what_is_below_it_in_the_code_map() {
 }
 
 #[test]
-fn the_map_names_nothing_that_does_not_exist() {
+fn code_map_lists_only_existing_modules() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     for name in rows().into_iter().flatten() {
         let exists = root.join(name).is_dir() || root.join(format!("{name}.rs")).is_file();
@@ -120,9 +120,9 @@ fn the_map_names_nothing_that_does_not_exist() {
     }
 }
 
-/// A file may use the modules that contain it, and what they export: the methods of one type may be in several files.
+/// Imports between parent and child modules are exempt, because a type's methods may span several files.
 #[test]
-fn no_file_imports_one_that_leads_back_to_it() {
+fn files_have_no_import_cycles() {
     let modules = modules();
     let file_of = |path: &Module| (0..=path.len()).rev().find_map(|length| modules.get_key_value(&path[..length]));
     let mut imports: BTreeMap<&Module, BTreeSet<&Module>> = BTreeMap::new();
@@ -131,7 +131,7 @@ fn no_file_imports_one_that_leads_back_to_it() {
         let used = paths.iter().filter_map(file_of).map(|(used, _)| used);
         imports.insert(module, used.filter(|used| !module.starts_with(used) && !used.starts_with(module)).collect());
     }
-    // What remains after removing those that import nothing, and those that nothing imports, is part of a cycle.
+    // Repeatedly remove modules without imports or without importers. Only cycles remain.
     loop {
         let before = imports.clone();
         imports.retain(|module, used| {

@@ -1,4 +1,4 @@
-//! The manual agrees with the program, and its links lead somewhere.
+//! Checks that the manual matches the code and that its links resolve.
 
 use std::{
     collections::BTreeSet,
@@ -63,7 +63,7 @@ fn links_and_source_paths_resolve() {
 }
 
 #[test]
-fn every_page_is_in_the_readme_and_in_the_guide_module() {
+fn readme_and_guide_module_list_every_page() {
     let pages = files("src/guide", "md");
     let names = || pages.iter().filter_map(|page| page.file_stem()?.to_str());
     let (readme, module) = (read("README.md"), read("src/guide/mod.rs"));
@@ -73,7 +73,7 @@ fn every_page_is_in_the_readme_and_in_the_guide_module() {
 }
 
 #[test]
-fn the_upgrades_page_lists_this_release_and_no_other_page_names_an_earlier_one() {
+fn release_history_is_only_on_the_upgrades_page() {
     let upgrades = read("src/guide/upgrades.md");
     let table = between(&upgrades, "| Release | Commit | Data format |\n|---|---|---|\n", "\n\n").next();
     let (newest, earlier) = table.and_then(|rows| rows.split_once('\n')).expect("a table of releases");

@@ -1,4 +1,4 @@
-//! The packages of the clients are complete, and have the version of the crate.
+//! The client SDK packages are complete and match the crate's version.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,9 +26,9 @@ fn the_unity_manifest_requires_unity_2021_2() {
     assert_eq!(manifest["unity"], "2021.2");
 }
 
-/// Unity cannot write to a package from git, and ignores whatever has no `.meta` file there.
+/// Git packages are read-only in Unity, so it ignores any asset without a `.meta` file.
 #[test]
-fn everything_in_the_unity_package_has_a_meta_file_with_its_own_guid() {
+fn unity_assets_have_meta_files_with_unique_guids() {
     let (metas, assets): (BTreeSet<_>, BTreeSet<_>) =
         contents(Path::new(UNITY_PACKAGE)).into_iter().partition(|path| has_extension(path, "meta"));
     let described: BTreeSet<_> = metas.iter().map(|meta| meta.with_extension("")).collect();
@@ -45,9 +45,9 @@ fn everything_in_the_unity_package_has_a_meta_file_with_its_own_guid() {
     }
 }
 
-/// Unity does not compile the other scripts of a package.
+/// Unity does not compile package scripts outside an assembly definition's directory.
 #[test]
-fn every_script_in_the_unity_package_is_below_its_assembly_definition() {
+fn unity_scripts_are_under_the_assembly_definition() {
     let paths = contents(Path::new(UNITY_PACKAGE));
     let definition = paths.iter().find(|path| has_extension(path, "asmdef")).expect("an assembly definition");
     let assembly: Value = serde_json::from_str(&read(definition)).expect("JSON");
