@@ -1,4 +1,4 @@
-//! The example `arena` with its own page.
+//! Runs the `arena` example in a browser.
 
 use roomraft::node::Game;
 use serde_json::json;
@@ -20,7 +20,7 @@ fn serve() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn with_one_address_the_arena_in_chromium_plays_on_while_its_server_is_killed_five_times() {
+async fn arena_survives_five_server_crashes_in_chromium() {
     let mut cluster = Cluster::new(3, &["--fast-failover", "true"]);
     for node in &mut cluster.nodes {
         node.serve_by("arena::serve");

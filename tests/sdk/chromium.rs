@@ -1,4 +1,4 @@
-//! A real Chromium without a window, driven through its developer tools.
+//! Headless Chromium, controlled through its remote debugging protocol.
 
 use std::{
     os::unix::process::CommandExt,
@@ -31,7 +31,7 @@ impl Browser {
     pub(crate) fn start() -> Self {
         let profile = tempfile::tempdir().expect("a throwaway folder");
         let process = Command::new("chromium")
-            // Root has no sandbox, and containers have little shared memory.
+            // Chromium's sandbox does not work as root, and containers have little shared memory.
             .args(["--headless=new", "--no-sandbox", "--disable-dev-shm-usage", "--disable-gpu", "--no-first-run"])
             .args(["--remote-debugging-port=0", "about:blank"])
             .arg(format!("--user-data-dir={}", profile.path().display()))
@@ -68,7 +68,7 @@ impl Browser {
 impl Drop for Browser {
     fn drop(&mut self) {
         let group = Pid::from_raw(i32::try_from(self.process.id()).expect("a process id"));
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = killpg(group, Signal::SIGKILL);
         let _ = self.process.wait();
     }
@@ -80,10 +80,10 @@ impl Page {
         Self { devtools: connected.expect("the browser listens").0, last_id: 0 }
     }
 
-    /// What a script gives, or the promise that it gives.
+    /// Evaluates `script` and returns its result, awaiting it if it is a promise.
     ///
     /// # Errors
-    /// What it throws.
+    /// Returns the exception if the script throws.
     pub(crate) async fn run(&mut self, script: &str) -> Result<Value, String> {
         let input = json!({ "expression": script, "awaitPromise": true, "returnByValue": true });
         let answer = self.call("Runtime.evaluate", input).await?;
@@ -93,7 +93,7 @@ impl Page {
         }
     }
 
-    /// Waits until an expression is true; `shown` is an expression that tells why it is not.
+    /// Waits until the expression `holds` is true. On timeout, reports the value of the expression `shown`.
     pub(crate) async fn until(&mut self, holds: &str, shown: &str) {
         until(holds, async || {
             if self.run(holds).await? == json!(true) { Ok(()) } else { Err(self.run(shown).await?.to_string()) }

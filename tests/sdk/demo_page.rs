@@ -1,4 +1,4 @@
-//! The page that `roomraft demo` prints first.
+//! The web page served by `roomraft demo`.
 
 use std::{
     io::{BufRead, BufReader},
@@ -10,7 +10,7 @@ use test_support::signals::send;
 
 use crate::chromium::Browser;
 
-/// The demo with its nodes; they end with it.
+/// A running demo. Dropping it stops the demo and its nodes.
 struct Demo(Child);
 
 impl Drop for Demo {
@@ -20,7 +20,7 @@ impl Drop for Demo {
     }
 }
 
-/// Starts the demo and waits until visitors may kill nodes; gives the address of its page.
+/// Starts the demo and waits until visitors may kill nodes. Also returns the page's URL.
 fn started() -> (Demo, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_roomraft"));
     command.args(["demo", "--keep", "--players", "8", "--seconds", "3"]).stdout(Stdio::piped());
@@ -30,21 +30,21 @@ fn started() -> (Demo, String) {
     let first = lines.next().expect("a line");
     let address = first.split(' ').find(|word| word.starts_with("http://")).expect("the page comes first").to_owned();
     assert!(lines.any(|line| line.contains("go on until Ctrl-C")), "the cluster is kept");
-    // The demo goes on to print.
+    // Keep draining the demo's output.
     std::thread::spawn(move || lines.for_each(drop));
     (demo, address)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn a_visitor_in_chromium_plays_on_after_killing_the_server_of_its_room() {
+async fn demo_page_survives_its_kill_button_in_chromium() {
     let (_demo, address) = tokio::task::spawn_blocking(started).await.expect("the demo runs");
     let browser = Browser::start();
     let mut page = browser.open(&address).await;
     let text = "document.body.innerText";
     page.until("document.querySelectorAll('#arena i').length > 1", text).await;
     page.until("Boolean(document.querySelector('.yours'))", text).await;
-    // The page draws its buttons anew all the time.
+    // Find and click the button in one step, because the page keeps re-rendering it.
     let own = "[...document.querySelectorAll('section')].find((server) => server.querySelector('.yours'))";
     let click = format!("(button => (button?.click(), Boolean(button)))({own}?.querySelector('button'))");
     page.until(&click, text).await;

@@ -18,7 +18,7 @@ const SHOWN: &str = "[room.status, room.state, rollbacks]";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn a_tab_in_chromium_keeps_its_seat_through_a_restart_a_reload_and_the_crash_button() {
+async fn seat_survives_restart_reload_and_crash_in_chromium() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = Node::dev(folder.path()).with(&["--latency-ms", "50"]);
     node.start();

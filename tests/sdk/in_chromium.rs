@@ -1,4 +1,4 @@
-//! Pages that play while servers are killed.
+//! The JavaScript client in Chromium while servers fail.
 
 use nix::sys::signal::Signal;
 use serde_json::json;
@@ -8,7 +8,7 @@ use crate::chromium::{Browser, Page};
 
 pub(crate) const ARENA: &[&str] = &["--room", "arena=relay,reconnect_grace_ms=60000", "--snapshot-interval-ms", "100"];
 const RACES: &str = include_str!("races.mjs");
-/// What the pages of these tests remember.
+/// A script that records status changes in `told` and the room's state in `state`.
 const WATCH: &str = "
     globalThis.told = []
     globalThis.state = {}
@@ -16,7 +16,7 @@ const WATCH: &str = "
     room.onMessage('$state', (change) => Object.assign(state, change))
 ";
 
-/// A cluster of three servers, and a page of the first one that knows all of them.
+/// Starts three servers and opens a page on the first. The page's client knows all three addresses.
 async fn cluster(browser: &Browser) -> (Cluster, Page) {
     let cluster = Cluster::started(3, ARENA).await;
     let page = page(browser, &cluster).await;
@@ -24,7 +24,7 @@ async fn cluster(browser: &Browser) -> (Cluster, Page) {
 }
 
 async fn page(browser: &Browser, cluster: &Cluster) -> Page {
-    // The client comes from another origin than the page.
+    // Load the client cross-origin.
     page_with_client(browser, cluster, &cluster.nodes[1].gateway).await
 }
 
@@ -45,20 +45,20 @@ pub(crate) async fn join(page: &mut Page, call: &str) {
     page.run(&script).await.expect("a seat");
 }
 
-/// The place of the node that a page is connected to.
+/// The index of the node that `page` is connected to.
 pub(crate) async fn server_of(page: &mut Page, cluster: &Cluster) -> usize {
     let address = page.run("room.address").await.expect("an address");
     let is_its = |gateway: &str| address == format!("ws://{gateway}/");
     cluster.nodes.iter().position(|node| is_its(&node.gateway)).expect("one of the nodes")
 }
 
-/// Waits until the only player's seat can outlive its server.
+/// Waits until a snapshot contains the room's only player.
 pub(crate) async fn saved(cluster: &Cluster) {
     let room = until("the room", async || cluster.any().rooms().await?.pop().ok_or("none".to_owned())).await;
     until_saved(cluster, room["roomId"].as_str().expect("an id"), 1, |_| true).await;
 }
 
-/// The room takes what the page says, and the page hears of it.
+/// Writes `value` to the room's state and waits until the page sees it.
 pub(crate) async fn plays(page: &mut Page, value: u32) {
     page.run(&format!("room.send('$set', {{ key: 'round', value: {value} }})")).await.expect("sent");
     page.until(&format!("state.round === {value}"), "({ state, told })").await;
@@ -66,7 +66,7 @@ pub(crate) async fn plays(page: &mut Page, value: u32) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn a_page_plays_on_when_its_server_is_killed() {
+async fn page_reconnects_after_a_server_crash() {
     let browser = Browser::start();
     let (mut cluster, mut page) = cluster(&browser).await;
     join(&mut page, "joinOrCreate('arena', { playerData: { name: 'Ada' } })").await;
@@ -83,7 +83,7 @@ async fn a_page_plays_on_when_its_server_is_killed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn a_page_leaves_a_server_that_says_nothing_any_more() {
+async fn page_abandons_an_unresponsive_server() {
     let browser = Browser::start();
     let (cluster, mut page) = cluster(&browser).await;
     join(&mut page, "joinOrCreate('arena')").await;
@@ -100,7 +100,7 @@ async fn a_page_leaves_a_server_that_says_nothing_any_more() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn of_two_pages_with_one_seat_the_later_one_keeps_it() {
+async fn newest_page_takes_over_the_seat() {
     let browser = Browser::start();
     let (cluster, mut first) = cluster(&browser).await;
     join(&mut first, "joinOrCreate('arena')").await;
@@ -114,7 +114,7 @@ async fn of_two_pages_with_one_seat_the_later_one_keeps_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn connections_that_break_at_bad_moments_do_no_harm() {
+async fn client_tolerates_disconnect_races() {
     let browser = Browser::start();
     let (_cluster, mut page) = cluster(&browser).await;
     let script = format!(

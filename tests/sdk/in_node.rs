@@ -6,13 +6,13 @@ use test_support::process::Node;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs node"]
-async fn it_runs_in_node_as_well() {
+async fn client_plays_on_a_real_server_in_node() {
     run_with_server("in_node.mjs").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs node"]
-async fn a_large_message_crosses_a_slow_line_in_both_directions() {
+async fn large_messages_cross_a_slow_link_both_ways() {
     run_with_server("slow_line.mjs").await;
 }
 
@@ -24,31 +24,31 @@ fn addresses_are_resolved_and_blocked_ones_skipped() {
 
 #[test]
 #[ignore = "needs node"]
-fn it_needs_only_a_websocket_class_and_timers() {
+fn client_needs_only_websocket_and_timers() {
     run(&["client/runtimes.mjs"]);
 }
 
 #[test]
 #[ignore = "needs node"]
-fn it_connects_on_slow_networks_and_times_out_on_dead_ones() {
+fn connect_handles_slow_and_dead_networks() {
     run(&["client/connecting.mjs"]);
 }
 
 #[test]
 #[ignore = "needs node"]
-fn timeouts_keep_their_time_on_a_hidden_page() {
+fn timeouts_stay_accurate_on_a_hidden_page() {
     run(&["client/hidden_pages.mjs"]);
 }
 
 #[test]
 #[ignore = "needs node"]
-fn it_learns_addresses_avoids_dead_servers_and_reports_rollbacks() {
+fn client_fails_over_and_reports_rollbacks() {
     run(&["client/failover.mjs"]);
 }
 
 #[test]
 #[ignore = "needs node"]
-fn a_slow_transfer_is_not_a_dead_connection() {
+fn slow_transfer_does_not_time_out() {
     run(&["client/transfers.mjs"]);
 }
 
@@ -66,19 +66,19 @@ fn every_limit_is_reported_by_name() {
 
 #[test]
 #[ignore = "needs node"]
-fn a_watched_list_follows_changes_and_outlasts_its_server() {
+fn watched_list_updates_and_survives_a_server_crash() {
     run(&["client/room_lists.mjs"]);
 }
 
 #[test]
 #[ignore = "needs node"]
-fn a_request_is_repeated_until_it_has_one_outcome() {
+fn request_is_retried_until_it_settles() {
     run(&["client/requests.mjs"]);
 }
 
 #[test]
 #[ignore = "needs node"]
-fn both_states_of_one_moment_are_applied_together() {
+fn shared_and_own_state_update_atomically() {
     run(&["client/moments.mjs"]);
 }
 
@@ -90,7 +90,7 @@ async fn players_meet_through_a_queue() {
 
 #[test]
 #[ignore = "needs node"]
-fn a_ticket_is_handed_in_again_and_can_be_cancelled() {
+fn ticket_is_resubmitted_and_can_be_cancelled() {
     run(&["client/tickets.mjs"]);
 }
 
@@ -102,13 +102,13 @@ fn seats_are_kept_across_a_reload() {
 
 #[test]
 #[ignore = "needs node"]
-fn it_predicts_and_interpolates_also_across_failovers() {
+fn prediction_and_interpolation_survive_failover() {
     run(&["steps/main.mjs"]);
 }
 
 #[test]
 #[ignore = "needs node"]
-fn the_shooter_has_the_same_step_on_its_page_and_its_server() {
+fn shooter_step_is_identical_on_client_and_server() {
     run(&["../../examples/shooter/agree.mjs"]);
 }
 

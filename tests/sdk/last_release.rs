@@ -27,17 +27,17 @@ async fn the_new_client_plays_on_old_servers_in_chromium() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium and the program of the release before the last"]
-async fn an_even_older_client_plays_on_new_servers_in_chromium() {
+async fn oldest_client_plays_on_new_servers_in_chromium() {
     Box::pin(play_through_a_kill(Some(Release::BeforeLast.program()), None)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium and the program of the release before the last"]
-async fn the_new_client_plays_on_even_older_servers_in_chromium() {
+async fn new_client_plays_on_oldest_servers_in_chromium() {
     Box::pin(play_through_a_kill(None, Some(Release::BeforeLast.program()))).await;
 }
 
-/// One binary serves `/roomraft.js`, the other runs the cluster. `None` is the current one.
+/// The binary `client` serves `/roomraft.js`, and `servers` runs the cluster. `None` means the current build.
 async fn play_through_a_kill(client: Option<PathBuf>, servers: Option<PathBuf>) {
     let browser = Browser::start();
     let mut cluster = Cluster::new(3, ARENA);
@@ -62,7 +62,7 @@ async fn play_through_a_kill(client: Option<PathBuf>, servers: Option<PathBuf>) 
     assert_eq!(page.run("room.playerId").await, player_id);
     assert_eq!(page.run("room.state").await, Ok(json!({ "round": 2 })));
 
-    // Large enough for the server to announce it.
+    // This message is large enough that the server announces its size first.
     let exchange = "client.join(room.id).then((friend) => new Promise((resolve) => {
         room.onMessage('drawing', ({ data }) => resolve(data.length))
         friend.send('drawing', 'x'.repeat(100000))

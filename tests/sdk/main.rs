@@ -1,6 +1,6 @@
-//! The JavaScript client in Chromium and Node, and the C# client on Mono and .NET, at real servers that are killed.
+//! Tests the JavaScript client (Chromium, Node) and the C# client (Mono, .NET) against real servers, including crashes.
 //!
-//! They need those programs, so plain runs leave them out; `tests/run` has them.
+//! These tests need external programs, so they are ignored by default. `tests/run` runs them.
 #![expect(clippy::expect_used, reason = "a test fails by a panic")]
 
 mod arena;

@@ -1,4 +1,4 @@
-//! The example `noughts` with its own page.
+//! Runs the `noughts` example in a browser.
 
 use roomraft::node::Game;
 use serde_json::Value;
@@ -21,7 +21,7 @@ fn serve() {
     }
 }
 
-/// Waits until the game sleeps with a snapshot above this version, and returns that.
+/// Waits until the room is asleep with a snapshot newer than `version`, and returns the new version.
 async fn asleep_after(cluster: &Cluster, version: u64) -> u64 {
     until("the game's sleep", async || {
         let answer: Value = cluster.nodes[0].http("/rooms?asleep=true").await?;
@@ -32,7 +32,7 @@ async fn asleep_after(cluster: &Cluster, version: u64) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_a_late_player_loses_while_nobody_is_connected_although_all_servers_were_killed() {
+async fn move_timer_survives_sleep_and_crash_in_chromium() {
     const SHOWN: &str = "document.body.innerText";
     let mut cluster = Cluster::new(3, &[]);
     for node in &mut cluster.nodes {
@@ -42,7 +42,7 @@ async fn in_chromium_a_late_player_loses_while_nobody_is_connected_although_all_
     }
     cluster.start().await;
     let browser = Browser::start();
-    // Each address has a secret of its own in the browser.
+    // The browser stores one secret per origin, so each link is a different player.
     let links: Vec<String> = cluster.gateways().iter().map(|gateway| format!("http://{gateway}/#ours")).collect();
     for (cell, (own, other)) in [("X", "O"), ("O", "X")].into_iter().enumerate() {
         let mut page = browser.open(&links[cell]).await;

@@ -1,4 +1,4 @@
-//! The operators' page, at a cluster that loses its leader while somebody looks.
+//! The operators' web page while the cluster loses its leader.
 
 use roomraft::quic::ClusterSecret;
 use serde_json::json;
@@ -8,7 +8,7 @@ use crate::chromium::Browser;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn an_operator_in_chromium_sees_the_leader_die_and_locks_a_room() {
+async fn page_shows_failover_and_locks_a_room_in_chromium() {
     let mut cluster = Cluster::started(3, &["--snapshot-interval-ms", "100"]).await;
     let watched = cluster.follower().await;
     let (_player, place) = Player::join(&cluster.nodes[watched].gateway, "relay").await.expect("a seat");

@@ -1,4 +1,4 @@
-//! A page's requests while their room's server is killed.
+//! Browser requests across a crash of the room's server.
 
 use serde_json::json;
 use test_support::{
@@ -21,7 +21,7 @@ fn serve() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn a_page_in_chromium_buys_each_thing_once_while_its_server_is_killed() {
+async fn requests_run_once_across_a_crash_in_chromium() {
     let mut cluster = Cluster::new(3, &[]);
     for node in &mut cluster.nodes {
         node.serve_by("requests::serve");

@@ -1,7 +1,7 @@
-//! The example `shooter` with its own page, at a round trip of 120 ms. `shooter.mjs` plays it.
+//! Runs the `shooter` example in a browser with a 120 ms round trip. `shooter.mjs` controls the player.
 //!
-//! `ROUNDS=20 cargo test --test sdk shooter::in_chromium -- --ignored --nocapture --test-threads 1` prints the figures
-//! of twenty kills, shots and keys.
+//! `ROUNDS=20 cargo test --test sdk shooter::in_chromium -- --ignored --nocapture --test-threads 1` prints measurements
+//! for twenty server kills, shots and key presses.
 
 use roomraft::node::Game;
 use serde_json::{Value, json};
@@ -30,19 +30,19 @@ fn serve() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_a_kill_does_not_throw_a_direct_player_back() {
+async fn in_chromium_crash_does_not_rewind_direct_player() {
     Box::pin(kill_while_running(&["--fast-failover", "true"], false)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_a_kill_does_not_throw_a_relayed_player_back() {
+async fn in_chromium_crash_does_not_rewind_relayed_player() {
     Box::pin(kill_while_running(&["--redirect", "never"], true)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_exact_shots_hit_a_crossing_target_and_a_spectator_sees_both() {
+async fn in_chromium_aimed_shots_hit_a_moving_target() {
     let (cluster, browser) = (game(3, "shooter::serve", &[]).await, Browser::start());
     let mut page = open(&browser, &cluster).await;
     for round in 1..=rounds() {
@@ -68,7 +68,7 @@ async fn kill_while_running(flags: &[&str], is_relayed: bool) {
         }
         let owner = owner(&mut page, &cluster).await;
         if is_relayed && owner == server_of(&mut page, &cluster).await {
-            // The page keeps its seat, and continues the numbers of its inputs.
+            // Reload through another gateway. The page keeps its seat and its input sequence numbers.
             let other = &cluster.nodes[(owner + 1) % 3].gateway;
             page.run(&format!("delete globalThis.me; location.search = 'bots=0&servers={other}'"))
                 .await

@@ -1,4 +1,4 @@
-//! The client for browsers reads states in their compact form.
+//! The JavaScript client decodes the compact state format.
 
 use std::process::Command;
 
@@ -8,7 +8,7 @@ use roomraft::state::Tape;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-/// States with everything that JSON has, and keys that JavaScript puts into another order.
+/// Generates states with every JSON type, and with keys that JavaScript reorders.
 fn states() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),
@@ -27,7 +27,7 @@ fn states() -> impl Strategy<Value = Value> {
     })
 }
 
-/// A file of compact messages, each with the state that it leads to.
+/// Writes a file of compact messages, each paired with the expected state.
 pub(crate) fn corpus() -> NamedTempFile {
     let mut runner = TestRunner::deterministic();
     let (mut last, mut next) = (Tape::default(), Tape::default());
@@ -52,7 +52,7 @@ pub(crate) fn corpus() -> NamedTempFile {
 
 #[test]
 #[ignore = "needs node"]
-fn it_has_the_state_that_the_server_has_in_node() {
+fn decoded_state_matches_the_server_in_node() {
     let file = corpus();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sdk/states.mjs");
     let played = Command::new("node").arg(script).arg(file.path()).output().expect("node");

@@ -1,4 +1,4 @@
-//! The example `tag` with its own page, and with players in C#.
+//! Runs the `tag` example with browser and C# players.
 
 use roomraft::prelude::*;
 use test_support::process::ARGUMENTS;
@@ -23,7 +23,7 @@ const TEXT: &str = "document.body.innerText";
 fn serve() {
     if std::env::var_os(ARGUMENTS).is_some() {
         let game = example::with_rooms_and_page(Game::from_env().expect("valid settings"));
-        // The example starts smaller matches after 5 s, which a loaded machine may take.
+        // Require all 8 players. The example starts smaller matches after 5 s, which is too soon on a busy machine.
         game.queue("tag", Queue::new("tag").players(8)).run().expect("the game serves");
     }
 }
@@ -43,7 +43,7 @@ async fn submit(page: &mut Page, input: &str, text: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium and mono"]
-async fn a_party_and_six_others_meet_in_chromium_and_in_mono_while_the_queue_loses_its_server() {
+async fn queue_survives_a_crash_in_chromium_and_in_mono() {
     let program = Program::compile(Runtime::Mono, &[&served_client().await, include_str!("tag.cs")], &[]).await;
     let mut cluster = game(3, "tag::serve", &[]).await;
     let (browser, gateways) = (Browser::start(), cluster.gateways());
@@ -79,7 +79,7 @@ async fn a_party_and_six_others_meet_in_chromium_and_in_mono_while_the_queue_los
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_a_friend_follows_a_link_and_a_dead_link_says_so() {
+async fn valid_and_dead_links_are_handled_in_chromium() {
     let mut cluster = game(1, "tag::serve", &["--bootstrap-expect", "1"]).await;
     let (browser, home) = (Browser::start(), format!("http://{}/", cluster.any().gateway));
     let mut ada = enter(&browser, &format!("{home}#tag-AAAAAAAA"), "Ada").await;

@@ -14,7 +14,7 @@ use crate::in_chromium::{ARENA, saved};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
-/// Makes a test of each function for each runtime.
+/// Generates a Mono test and a .NET test from each function.
 macro_rules! on_both_runtimes {
     ($($test:ident)*) => {
         on_both_runtimes!(@ in_mono Mono "needs mono" $($test)*);
@@ -35,20 +35,20 @@ macro_rules! on_both_runtimes {
 
 on_both_runtimes! {
     json_maps_to_types
-    the_default_transport_keeps_to_its_options
-    without_threads_it_handles_slow_dead_and_limited_servers
-    it_has_the_state_that_the_server_has
-    it_predicts_and_interpolates_as_the_client_in_node_does
+    default_transport_honours_its_options
+    threadless_client_handles_failures_and_limits
+    decoded_state_matches_the_server
+    prediction_matches_the_client_in_node
     players_meet_through_redirects
     a_player_logs_in
-    a_game_that_does_not_update_outlives_its_server
-    what_a_silent_server_was_sent_is_uncertain
-    a_player_follows_its_room_from_a_server_that_stops
-    a_player_and_a_spectator_see_a_typed_state_and_its_rollback
-    each_request_is_handled_once_while_the_server_is_killed
+    client_fails_over_without_update_calls
+    messages_to_a_hung_server_are_reported_uncertain
+    player_follows_its_room_after_a_graceful_stop
+    player_and_spectator_see_state_and_rollback
+    requests_run_once_across_a_server_crash
     a_list_stays_current_and_refusals_have_reasons
-    a_party_meets_through_a_queue_while_a_gateway_is_killed
-    the_samples_of_the_guide_compile_and_the_first_one_plays
+    party_is_matched_despite_a_gateway_crash
+    guide_samples_compile_and_the_first_one_runs
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -67,22 +67,22 @@ async fn json_maps_to_types(runtime: Runtime) {
     }
 }
 
-async fn the_default_transport_keeps_to_its_options(runtime: Runtime) {
+async fn default_transport_honours_its_options(runtime: Runtime) {
     run(runtime, &["Sockets"]).await;
 }
 
-async fn without_threads_it_handles_slow_dead_and_limited_servers(runtime: Runtime) {
+async fn threadless_client_handles_failures_and_limits(runtime: Runtime) {
     for class in ["Connecting", "Failover", "Limits", "Asking"] {
         run(runtime, &[class]).await;
     }
 }
 
-async fn it_has_the_state_that_the_server_has(runtime: Runtime) {
+async fn decoded_state_matches_the_server(runtime: Runtime) {
     let corpus = crate::states::corpus();
     run(runtime, &["States", corpus.path().to_str().expect("text")]).await;
 }
 
-async fn it_predicts_and_interpolates_as_the_client_in_node_does(runtime: Runtime) {
+async fn prediction_matches_the_client_in_node(runtime: Runtime) {
     let scenarios = tempfile::NamedTempFile::new().expect("a throwaway file");
     let path = scenarios.path().to_str().expect("text");
     crate::in_node::run(&["steps/main.mjs", path]);
@@ -106,24 +106,24 @@ async fn a_player_logs_in(runtime: Runtime) {
     run(runtime, &["Live.APlayerLogsIn", &node.gateway, &token]).await;
 }
 
-async fn a_game_that_does_not_update_outlives_its_server(runtime: Runtime) {
+async fn client_fails_over_without_update_calls(runtime: Runtime) {
     play(runtime, "AGameThatDoesNotUpdateKeepsItsSeatWhenItsServerIsKilled", Cluster::started(3, ARENA).await).await;
 }
 
-async fn what_a_silent_server_was_sent_is_uncertain(runtime: Runtime) {
+async fn messages_to_a_hung_server_are_reported_uncertain(runtime: Runtime) {
     play(runtime, "WhatASilentServerWasSentIsUncertain", Cluster::started(3, ARENA).await).await;
 }
 
-async fn a_player_follows_its_room_from_a_server_that_stops(runtime: Runtime) {
+async fn player_follows_its_room_after_a_graceful_stop(runtime: Runtime) {
     play(runtime, "APlayerFollowsItsRoomFromAServerThatStops", Cluster::started(3, ARENA).await).await;
 }
 
-async fn a_player_and_a_spectator_see_a_typed_state_and_its_rollback(runtime: Runtime) {
+async fn player_and_spectator_see_state_and_rollback(runtime: Runtime) {
     let cluster = game(3, "arena::serve", &["--snapshot-interval-ms", "100"]).await;
     play(runtime, "APlayerAndASpectatorSeeATypedStateAndItsRollback", cluster).await;
 }
 
-async fn each_request_is_handled_once_while_the_server_is_killed(runtime: Runtime) {
+async fn requests_run_once_across_a_server_crash(runtime: Runtime) {
     play(runtime, "EachRequestIsHandledOnceWhileTheServerIsKilled", game(3, "requests::serve", &[]).await).await;
 }
 
@@ -132,17 +132,17 @@ async fn a_list_stays_current_and_refusals_have_reasons(runtime: Runtime) {
     play(runtime, "AListStaysCurrentWhenItsServerIsKilledAndRefusalsHaveReasons", cluster).await;
 }
 
-async fn a_party_meets_through_a_queue_while_a_gateway_is_killed(runtime: Runtime) {
+async fn party_is_matched_despite_a_gateway_crash(runtime: Runtime) {
     play(runtime, "APartyMeetsThroughAQueueWhileAGatewayIsKilled", Cluster::started(3, &[]).await).await;
 }
 
-async fn the_samples_of_the_guide_compile_and_the_first_one_plays(runtime: Runtime) {
+async fn guide_samples_compile_and_the_first_one_runs(runtime: Runtime) {
     let page = read("src/guide/csharp.md") + &read("src/guide/steps.md");
     let samples: Vec<_> = page.split("```csharp\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     let stubs = read("tests/csharp/engines/Stubs.cs");
     let client = served_client().await;
     for engine in ["-define:UNITY_5_3_OR_NEWER;UNITY_WEBGL;ENABLE_LEGACY_INPUT_MANAGER", "-define:GODOT"] {
-        // With a file for documentation, the compiler checks the client's XML comments; the samples have none.
+        // `-doc` makes the compiler check the client's XML comments. Warning 1591 is off because the samples have none.
         let flags = [engine, "-doc:program.xml", "-nowarn:1591"];
         Program::compile(runtime, &[&samples[..], &[&stubs, &client]].concat(), &flags).await;
     }
@@ -152,7 +152,7 @@ async fn the_samples_of_the_guide_compile_and_the_first_one_plays(runtime: Runti
     assert_eq!(player.line().await, None);
 }
 
-/// `Roomraft.cs` as users get it: only a server has the assembled file.
+/// Downloads `Roomraft.cs` from a server, because the assembled file is not in the repository.
 pub(crate) async fn served_client() -> String {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut server = Node::new(folder.path(), "source").with(&["--adapter", "memory"]);
@@ -162,7 +162,7 @@ pub(crate) async fn served_client() -> String {
     tokio::task::block_in_place(|| ureq::get(&url).call().expect("the file").body_mut().read_to_string().expect("text"))
 }
 
-/// Servers that run the game of an ignored test.
+/// Starts a cluster whose nodes run the ignored test `test` as their entry point.
 pub(crate) async fn game(count: usize, test: &'static str, arguments: &[&str]) -> Cluster {
     let mut cluster = Cluster::new(count, arguments);
     for node in &mut cluster.nodes {
@@ -173,7 +173,7 @@ pub(crate) async fn game(count: usize, test: &'static str, arguments: &[&str]) -
     cluster
 }
 
-/// Runs a scenario of `Live.cs`, and does to the servers what it orders.
+/// Runs a scenario from `Live.cs` and executes the server commands that it prints.
 async fn play(runtime: Runtime, scenario: &str, mut cluster: Cluster) {
     let arguments = [vec![format!("Live.{scenario}")], cluster.gateways()].concat();
     let mut program = scenarios(runtime).await.start(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
@@ -195,7 +195,7 @@ async fn run(runtime: Runtime, arguments: &[&str]) {
     assert_eq!(scenarios(runtime).await.start(arguments).line().await, None);
 }
 
-/// Compiled with the sources of the client, as in the Unity package.
+/// Compiles the scenarios with the client's sources from the Unity package.
 async fn scenarios(runtime: Runtime) -> Program {
     let client = Path::new(ROOT).join("src/sdk/csharp/Runtime");
     let subfolders = entries(&client).into_iter().filter(|path| path.is_dir());

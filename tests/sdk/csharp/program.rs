@@ -16,20 +16,19 @@ use tokio::{
 
 const RUNTIME_CONFIG: &str =
     r#"{"runtimeOptions":{"rollForward":"Major","framework":{"name":"Microsoft.NETCore.App","version":"6.0.0"}}}"#;
-/// Longer than the programs' own timeouts, whose messages say more.
+/// Longer than the programs' own timeouts, which give better error messages.
 const SILENCE_MAX: Duration = Duration::from_mins(2);
 
 #[derive(Debug, Clone, Copy, Hash)]
 pub(crate) enum Runtime {
-    /// Its compiler knows C# 7.
+    /// Compiles as C# 7.
     Mono,
-    /// Compiles as C# 8 against .NET Standard 2.0, a subset of 2.1: the SDK has no reference assembly for that.
+    /// Compiles as C# 8 against .NET Standard 2.0, because the SDK has no reference assembly for its superset 2.1.
     Dotnet,
     /// Compiles with the SDK's newest language and libraries, as a new project does.
     NewestDotnet,
 }
 
-/// A compiled program.
 pub(crate) struct Program {
     runtime: Runtime,
     path: PathBuf,
@@ -60,7 +59,7 @@ impl Program {
         Self { runtime, path: folder.join("program.exe") }
     }
 
-    /// Starts it. Its standard error goes to the test's, and it is killed when the result is dropped.
+    /// Starts the program with inherited stderr. Dropping the result kills it.
     pub(crate) fn start(&self, arguments: &[&str]) -> Running {
         let mut command = match self.runtime {
             Runtime::Mono => Command::new("mono"),
@@ -73,14 +72,14 @@ impl Program {
     }
 }
 
-/// A program that talks with the test in lines.
+/// A running program that exchanges lines with the test over stdin and stdout.
 pub(crate) struct Running {
     child: Child,
     lines: Lines<BufReader<ChildStdout>>,
 }
 
 impl Running {
-    /// The next line that it prints; `None` once it has ended, which must be with success.
+    /// Returns the next line of output, or `None` after a successful exit. Panics if the program fails.
     pub(crate) async fn line(&mut self) -> Option<String> {
         let line = timeout(SILENCE_MAX, self.lines.next_line()).await.expect("the program goes on").expect("text");
         if line.is_none() {
@@ -90,7 +89,7 @@ impl Running {
         line
     }
 
-    /// Writes a line to its standard input.
+    /// Writes a line to the program's stdin.
     pub(crate) async fn tell(&mut self, line: &str) {
         let input = self.child.stdin.as_mut().expect("a pipe");
         input.write_all(format!("{line}\n").as_bytes()).await.expect("the program reads");
@@ -119,7 +118,7 @@ async fn compiler(runtime: Runtime) -> Command {
     command
 }
 
-/// What a folder holds, sorted.
+/// The sorted entries of a directory.
 pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
     let mut paths: Vec<_> =
         fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path()).collect();
@@ -129,7 +128,7 @@ pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
 
 fn dotnet() -> Command {
     let mut command = Command::new("dotnet");
-    // Without the second, it needs the ICU library.
+    // Invariant globalization removes the need for the ICU library.
     command.env("DOTNET_CLI_TELEMETRY_OPTOUT", "1").env("DOTNET_SYSTEM_GLOBALIZATION_INVARIANT", "1");
     command
 }
