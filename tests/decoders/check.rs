@@ -1,4 +1,4 @@
-//! What holds for every decoder, whatever it is fed with.
+//! Invariants that every decoder must satisfy for any input.
 
 use roomraft::{
     codec::{self, Decoder},
@@ -9,12 +9,12 @@ use roomraft::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 
-/// What a decoder may take for any input, in bytes: libraries reserve some memory ahead.
+/// Base memory allowance of a decoder, in bytes. Libraries preallocate some memory.
 const MEMORY_MIN: u64 = 2 * 1024 * 1024;
-/// And beside that, for each byte of its input: parsed JSON is far larger than its text.
+/// Additional allowance per input byte. Parsed JSON is far larger than its text.
 const MEMORY_PER_BYTE: u64 = 500;
 
-/// All decoders of bytes from outside, by name.
+/// All decoders of untrusted input, by name.
 pub(crate) fn decoders() -> Vec<(&'static str, Decoder)> {
     let public: [(&str, Decoder); 6] = [
         ("hello", value::<Hello>),
@@ -27,10 +27,10 @@ pub(crate) fn decoders() -> Vec<(&'static str, Decoder)> {
     roomraft::decoders().chain(public).collect()
 }
 
-/// Feeds a decoder.
+/// Runs a decoder on `bytes`.
 ///
 /// # Panics
-/// If it panics, takes too much memory, or if what it has decoded does not survive another round.
+/// If the decoder panics, uses too much memory, or its output does not round-trip.
 pub(crate) fn check(name: &str, decode: Decoder, bytes: &[u8]) {
     let mut encoded = None;
     let used = allocation_counter::measure(|| encoded = decode(bytes)).bytes_max;
@@ -51,7 +51,7 @@ fn json<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {
     serde_json::to_vec(&serde_json::from_slice::<T>(bytes).ok()?).ok()
 }
 
-/// As on Redis. It carries the messages of managers, such as kicks.
+/// Decodes an event in the Redis format. Events carry messages between managers, such as kicks.
 fn event(bytes: &[u8]) -> Option<Vec<u8>> {
     let event = DistributedEvent::from_json(&serde_json::from_slice(bytes).ok()?).ok()?;
     Some(event.to_json().to_string().into_bytes())
@@ -62,7 +62,7 @@ fn image(bytes: &[u8]) -> Option<Vec<u8>> {
     codec::encode(&registry.records().collect::<Vec<_>>()).ok()
 }
 
-/// Whatever the commands are, the registry that they give can be saved and restored.
+/// Checks that the registry can be saved and restored after any command sequence.
 fn commands(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut registry = Registry::default();
     for command in codec::decode::<Vec<Command>>(bytes).ok()? {

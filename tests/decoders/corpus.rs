@@ -1,9 +1,8 @@
-//! The inputs that are kept for each decoder: a text file with one input in each line, in which bytes that cannot be
-//! printed are written as in Rust's byte strings.
+//! Each decoder's corpus is a text file with one input per line, escaped like a Rust byte string.
 
 use std::{fs, path::Path};
 
-/// The inputs that are kept for a decoder.
+/// Reads a decoder's corpus.
 pub(crate) fn read(decoder: &str) -> Vec<Vec<u8>> {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/decoders/corpus/{decoder}.txt"));
     fs::read_to_string(file).unwrap_or_default().lines().map(unescape).collect()

@@ -1,7 +1,6 @@
-//! Whatever comes from outside, no decoder panics, none takes much memory for little input, and what it has decoded and
-//! encoded again stays the same.
+//! Fuzz tests: decoders must not panic or allocate excessively, and decoded values must round-trip.
 //!
-//! The inputs that are kept in `corpus` are tried, and then changed at random. What once did harm is added there.
+//! The inputs in `corpus` run unchanged and with random mutations. Add any input that exposes a bug there.
 #![expect(clippy::expect_used, reason = "a test fails by panicking")]
 
 mod check;
@@ -14,16 +13,16 @@ use roomraft::codec::Decoder;
 
 use check::{check, decoders};
 
-/// A decoder with the inputs that are kept for it.
+/// A decoder and its corpus.
 type Kept = (Decoder, Vec<Vec<u8>>);
 
-/// All of them by name.
+/// All decoders and their corpora, by name.
 static KEPT: LazyLock<BTreeMap<&str, Kept>> = LazyLock::new(|| {
     let kept = |(name, decoder)| (name, (decoder, corpus::read(name)));
     decoders().into_iter().map(kept).collect()
 });
 
-/// A change of an input.
+/// A mutation of an input.
 #[derive(Debug, Clone)]
 enum Edit {
     Flip {
@@ -42,7 +41,7 @@ enum Edit {
         at: Index,
         length: usize,
     },
-    /// Puts a part of the input, or of another one, into another place.
+    /// Inserts a slice of a corpus input.
     Copy {
         from: Index,
         length: usize,
@@ -51,7 +50,7 @@ enum Edit {
 }
 
 fn edit() -> impl Strategy<Value = Edit> {
-    // Numbers at which lengths and counts change their form or overflow.
+    // Boundary values at which encoded lengths and counts change width or overflow.
     let number =
         prop::sample::select(vec![0_u64, 1, 250, 251, 252, 253, 254, 255, 1 << 16, 1 << 32, u64::MAX / 2, u64::MAX]);
     let bytes = || prop_oneof![vec(any::<u8>(), 0..9), number.clone().prop_map(|number| number.to_le_bytes().to_vec())];
@@ -89,7 +88,7 @@ impl Edit {
 }
 
 #[test]
-fn every_kept_input_is_harmless() {
+fn corpus_inputs_decode_safely() {
     for (name, (decoder, inputs)) in &*KEPT {
         assert!(!inputs.is_empty(), "no inputs are kept for {name}: add some to tests/decoders/corpus");
         for input in inputs {
@@ -98,9 +97,9 @@ fn every_kept_input_is_harmless() {
     }
 }
 
-/// Else the changes would start from inputs that are refused anyway.
+/// Mutations need at least one valid input to start from.
 #[test]
-fn every_decoder_accepts_one_of_its_kept_inputs() {
+fn every_corpus_contains_a_valid_input() {
     let encode_nothing = ["address-range", "configuration", "proxy-header", "registry-commands", "web-origin"];
     let refusing = KEPT.iter().filter(|(_, (decode, inputs))| inputs.iter().all(|input| decode(input).is_none()));
     assert_eq!(refusing.map(|(name, _)| *name).collect::<Vec<_>>(), encode_nothing);
@@ -109,7 +108,7 @@ fn every_decoder_accepts_one_of_its_kept_inputs() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 20_000, ..ProptestConfig::default() })]
     #[test]
-    fn no_change_of_an_input_does_harm(
+    fn mutated_inputs_decode_safely(
         decoder in any::<Index>(),
         inputs: [Index; 2],
         edits in vec(edit(), 0..8),
