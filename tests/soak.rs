@@ -1,11 +1,11 @@
-//! A few short rounds of `bench/soak`: when the players have gone, what the servers use returns to its bounds.
+//! Short runs of `bench/soak`: after all players leave, the servers' resource use must be within its bounds.
 #![expect(clippy::expect_used, reason = "a test fails by a panic")]
 
 use std::time::Duration;
 
 use test_support::soak::{Backend, Resource, Setting, Soak};
 
-/// The first round has a kill.
+/// Runs two rounds. The first kills a server.
 async fn two_rounds(backend: Backend, setting: Setting) {
     let mut soak = Soak::start(backend, setting, env!("CARGO_BIN_EXE_roomraft").as_ref()).await.expect("servers");
     for _ in 0..2 {
@@ -17,22 +17,22 @@ async fn two_rounds(backend: Backend, setting: Setting) {
 }
 
 #[tokio::test]
-async fn a_server_in_memory_keeps_nothing_of_players_who_have_gone() {
+async fn memory_backend_leaks_no_resources() {
     two_rounds(Backend::Memory, Setting::Usual).await;
 }
 
 #[tokio::test]
-async fn raft_nodes_keep_nothing_of_players_who_have_gone() {
+async fn raft_backend_leaks_no_resources() {
     two_rounds(Backend::Raft, Setting::Usual).await;
 }
 
 #[tokio::test]
-async fn raft_nodes_with_their_features_off_keep_nothing_either() {
+async fn raft_with_features_off_leaks_no_resources() {
     two_rounds(Backend::Raft, Setting::AllOff).await;
 }
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn redis_and_its_servers_keep_nothing_of_players_who_have_gone() {
+async fn redis_backend_leaks_no_resources() {
     two_rounds(Backend::Redis, Setting::Usual).await;
 }
