@@ -24,7 +24,7 @@ pub(crate) fn noise(seed: u64, length: usize) -> Vec<u8> {
 }
 
 /// Sends `bytes`, then reads until the server closes the connection or the read times out.
-fn throw(address: &str, bytes: &[u8]) {
+fn send_bytes(address: &str, bytes: &[u8]) {
     let mut stream = TcpStream::connect(address).expect("the port answers");
     stream.set_read_timeout(Some(Duration::from_secs(5))).expect("a time-out");
     // The server may close the connection mid-write.
@@ -49,7 +49,7 @@ async fn gateway_and_ops_ports_tolerate_random_bytes() {
     let thrown = tokio::task::spawn_blocking(move || {
         for seed in 0..40 {
             for address in &ports {
-                throw(address, &noise(seed, 1 + 97 * usize::try_from(seed).expect("small")));
+                send_bytes(address, &noise(seed, 1 + 97 * usize::try_from(seed).expect("small")));
             }
         }
     });

@@ -25,7 +25,7 @@ async fn loadtest(arguments: &[&str]) -> Ended {
 }
 
 /// Waits until `node` reports no players and no rooms.
-async fn until_deserted(node: &Node) {
+async fn until_empty(node: &Node) {
     until("an empty cluster", || async {
         let status = node.status().await?;
         let empty = status["players"]["total"] == 0 && status["rooms"]["total"] == 0;
@@ -46,7 +46,7 @@ async fn short_run_prints_a_table_and_cleans_up() {
         assert!(row[1].parse::<u64>().is_ok_and(|count| count > 0), "{}", told.stdout);
         assert_eq!(row.last(), Some(&"0"), "no errors: {}", told.stdout);
     }
-    until_deserted(&node).await;
+    until_empty(&node).await;
 }
 
 #[tokio::test]
@@ -65,7 +65,7 @@ async fn discovers_all_gateways_and_prints_json_rows() {
         assert_eq!(row["errors"], json!({}), "{row}");
     }
     assert!(rows[1]["redirected"].as_f64() > Some(0.0), "players share rooms over three servers: {}", rows[1]);
-    until_deserted(&cluster.nodes[0]).await;
+    until_empty(&cluster.nodes[0]).await;
 }
 
 #[tokio::test]
@@ -96,7 +96,7 @@ async fn message_phase_fails_in_single_seat_rooms() {
     );
     let row: Value = serde_json::from_str(told.stdout.lines().last().expect("a row")).expect("JSON");
     assert!(row["errors"]["NOT_FOUND"]["count"].as_u64() > Some(0), "{row}");
-    until_deserted(&node).await;
+    until_empty(&node).await;
 }
 
 #[tokio::test]
@@ -122,7 +122,7 @@ async fn ctrl_c_prints_partial_results() {
     let rows: Vec<Value> = told.stdout.lines().map(|line| serde_json::from_str(line).expect("a row")).collect();
     assert_eq!(rows.len(), 2, "messages had not begun: {}", told.stdout);
     assert!(rows[1]["count"].as_u64() > Some(0), "{}", rows[1]);
-    until_deserted(&node).await;
+    until_empty(&node).await;
 }
 
 #[test]
@@ -178,7 +178,7 @@ async fn malformed_responses_print_a_one_line_error() {
         (|id, _| json!([1, id, { "redirect": "http://b a", "roomId": "r" }]).to_string(), "no server address"),
     ];
     for (answer, word) in answers {
-        let own = impostor(answer).await;
+        let own = mock_server(answer).await;
         let told = loadtest(&["--gateway", &own, "--callers", "2", "--seconds", "1"]).await;
         assert_eq!((told.code, told.stdout.as_str()), (Some(1), ""), "{word}: {}", told.stderr);
         assert_eq!(told.stderr.lines().count(), 1, "{word}: {}", told.stderr);
@@ -192,7 +192,7 @@ async fn malformed_responses_print_a_one_line_error() {
 type Answer = fn(&Value, &str) -> String;
 
 /// Starts a mock server that responds to every call with `answer`. Returns its address.
-async fn impostor(answer: Answer) -> String {
+async fn mock_server(answer: Answer) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let own = listener.local_addr().expect("a bound socket").to_string();
     let address = own.clone();

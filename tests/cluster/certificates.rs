@@ -84,7 +84,7 @@ async fn custom_certificates_secure_peers_and_players() {
 }
 
 /// Waits until both sockets of each node have reloaded their certificates `times` times.
-async fn taken_up(nodes: &[Node], times: usize) {
+async fn until_reloaded(nodes: &[Node], times: usize) {
     for node in nodes {
         until(&format!("{} to take up its files", node.server_id), || async {
             let taken = node.log().matches("new certificates are used").count();
@@ -108,13 +108,13 @@ async fn ca_can_be_rotated_without_a_restart() {
 
     let accepted = folder.path().join("ours.pem");
     std::fs::write(&accepted, old.issuer.pem() + &new.issuer.pem()).expect("written");
-    taken_up(&nodes, 1).await;
+    until_reloaded(&nodes, 1).await;
     for node in &nodes {
         new.issue(folder.path(), &node.server_id, &["roomraft", &node.server_id]);
     }
-    taken_up(&nodes, 2).await;
+    until_reloaded(&nodes, 2).await;
     std::fs::write(&accepted, new.issuer.pem()).expect("written");
-    taken_up(&nodes, 3).await;
+    until_reloaded(&nodes, 3).await;
 
     let mut former = old.node(folder.path(), Node::new(folder.path(), "s4"), &peers);
     former.start();

@@ -57,11 +57,11 @@ async fn until_redirected(player: &mut Player) -> (Vec<Value>, Value) {
     }
 }
 
-fn deeds<'a>(journal: &'a [Line], server: &str, room: &str, since: Duration) -> Vec<&'a Line> {
+fn lines_since<'a>(journal: &'a [Line], server: &str, room: &str, since: Duration) -> Vec<&'a Line> {
     journal.iter().filter(|line| line.server == server && line.room == room && line.at > since).collect()
 }
 
-async fn a_paused_owner_does_nothing_more(cluster: Cluster, paused: usize) {
+async fn assert_paused_owner_is_fenced(cluster: Cluster, paused: usize) {
     let old = &cluster.nodes[paused];
     let players = seated(&old.gateway, 3).await;
     let places: Vec<Place> = players.iter().map(|(_, place)| place.clone()).collect();
@@ -97,7 +97,7 @@ async fn a_paused_owner_does_nothing_more(cluster: Cluster, paused: usize) {
     let refused = until("late writes that were refused", || async {
         let journal = metronome::journal(&cluster);
         let fenced = |place: &&Place| {
-            let late = deeds(&journal, &old.server_id, &place.room_id, began[&place.room_id]);
+            let late = lines_since(&journal, &old.server_id, &place.room_id, began[&place.room_id]);
             late.iter().any(|line| line.what == Deed::Fenced)
         };
         let count = places.iter().filter(fenced).count();
@@ -105,7 +105,7 @@ async fn a_paused_owner_does_nothing_more(cluster: Cluster, paused: usize) {
     })
     .await;
     for (room, began) in &began {
-        let late = deeds(&refused, &old.server_id, room, *began);
+        let late = lines_since(&refused, &old.server_id, room, *began);
         assert!(late.iter().filter(|line| line.what == Deed::Beat).count() <= 1, "of {room}: {late:?}");
         assert!(late.iter().all(|line| line.what != Deed::Wrote), "durable, of {room}: {late:?}");
     }
@@ -116,14 +116,14 @@ async fn a_paused_owner_does_nothing_more(cluster: Cluster, paused: usize) {
 async fn paused_follower_is_fenced_after_lease_expiry() {
     let cluster = metronome::cluster().await;
     let follower = cluster.follower().await;
-    Box::pin(a_paused_owner_does_nothing_more(cluster, follower)).await;
+    Box::pin(assert_paused_owner_is_fenced(cluster, follower)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn paused_leader_is_fenced_after_lease_expiry() {
     let cluster = metronome::cluster().await;
     let leader = cluster.leader().await;
-    Box::pin(a_paused_owner_does_nothing_more(cluster, leader)).await;
+    Box::pin(assert_paused_owner_is_fenced(cluster, leader)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -131,7 +131,7 @@ async fn paused_leader_is_fenced_after_lease_expiry() {
 async fn paused_server_is_fenced_on_redis() {
     let redis = RedisServer::start(&[]);
     let cluster = metronome::cluster_on(&redis).await;
-    Box::pin(a_paused_owner_does_nothing_more(cluster, 1)).await;
+    Box::pin(assert_paused_owner_is_fenced(cluster, 1)).await;
 }
 
 /// Waits until no room has ticked for 500 ms, and returns the current time.

@@ -79,7 +79,7 @@ impl Scene {
     }
 
     /// Asserts that the room runs on exactly one server and has kept its acknowledged state and its player.
-    async fn all_is_well(&self) {
+    async fn assert_room_survived(&self) {
         let mut player = self.back().await;
         let state = player.heard("$state").await.expect("the state of the room");
         assert_eq!(state["score"], 41, "what was acknowledged is there");
@@ -139,7 +139,7 @@ async fn survives(step: Step) {
         scene.crash(&step, victim).await;
         scene.cluster.start().await;
         eprintln!("{} died at {}", format!("{victim:?}").to_lowercase(), step.name);
-        scene.all_is_well().await;
+        scene.assert_room_survived().await;
     }
 }
 

@@ -83,7 +83,7 @@ impl Drop for Prometheus {
 }
 
 /// Generates data for every panel: a join, messages, a save, a migration, a refusal and a process pause.
-async fn a_busy_moment(cluster: &Cluster) {
+async fn generate_metrics(cluster: &Cluster) {
     let (_player, place) = seated(&cluster.nodes[0], 1).await;
     for node in &cluster.nodes[..2] {
         // At least one of the two players is relayed. Only one message in 64 is timed.
@@ -120,7 +120,7 @@ async fn prometheus_evaluates_every_alert_and_panel() {
     let expressions: Vec<_> = expressions.map(|target| target["expr"].as_str().expect("a text")).collect();
     assert!(expressions.len() > 10);
     until("every panel to show something", || async {
-        Box::pin(a_busy_moment(&cluster)).await;
+        Box::pin(generate_metrics(&cluster)).await;
         for expression in &expressions {
             if !prometheus.shows(expression).await? {
                 return Err((*expression).to_owned());

@@ -99,7 +99,7 @@ async fn invalid_calls_return_the_right_error_code() {
     }
     raw.say(json!([0, 1])).await;
     assert_eq!(code(&raw.packet().await), "INVALID_REQUEST", "a call without a name");
-    raw.beats().await;
+    raw.assert_alive().await;
 }
 
 #[tokio::test]

@@ -27,7 +27,7 @@ async fn one_of_the_requested_subprotocols_is_selected() {
         let request = requested.iter().copied().fold(request, ClientRequestBuilder::with_sub_protocol);
         let (socket, response) = connect_async(request).await.expect("connected");
         assert_eq!(response.headers().get("sec-websocket-protocol").and_then(|name| name.to_str().ok()), selected);
-        Raw { socket }.beats().await;
+        Raw { socket }.assert_alive().await;
     }
 }
 
@@ -73,7 +73,7 @@ async fn socket_and_sdk_are_served_under_a_path_prefix() {
         (&routed, "/games/one", "class Client"),
         (&routed, "/own", "a patched client"),
     ] {
-        Raw::open(server, prefix).await.expect("connected").beats().await;
+        Raw::open(server, prefix).await.expect("connected").assert_alive().await;
         let request = format!("GET {prefix}/roomraft.js?v=2 HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
         let response = exchange(server, request.as_bytes()).await;
         assert!(response.contains(content), "{response}");

@@ -33,7 +33,7 @@ async fn oversized_message_closes_with_1009() {
         let _ = raw.socket.send(Message::text("x".repeat(bytes))).await;
         assert_eq!(raw.ending().await, Ending::Code(1009), "{bytes} bytes");
     }
-    Raw::to(&server).await.beats().await;
+    Raw::to(&server).await.assert_alive().await;
 }
 
 #[tokio::test]
@@ -95,7 +95,7 @@ async fn too_many_malformed_packets_close_with_1008() {
     }
     raw.send(Message::binary(vec![0xff, 0xfe, 0x00])).await;
     assert_eq!(raw.packet().await[2]["type"], "$error", "for the room message");
-    raw.beats().await;
+    raw.assert_alive().await;
     raw.send(Message::text("[".repeat(100_000))).await;
     assert_eq!(raw.ending().await, Ending::Code(1008));
 }
@@ -120,7 +120,7 @@ async fn send_queue_overflow_drops_only_the_slow_player() {
         async || if server.connections() == 1 { Ok(()) } else { Err(server.connections()) },
     )
     .await;
-    good.beats().await;
+    good.assert_alive().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -156,7 +156,7 @@ async fn ping_timeout_drops_only_unresponsive_players() {
         let message = alive.next().await.expect("it is not closed").expect("it works");
         assert!(matches!(message, Message::Ping(_)), "{message:?}");
     }
-    alive.beats().await;
+    alive.assert_alive().await;
     assert_eq!(server.connections(), 1);
 }
 

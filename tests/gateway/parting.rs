@@ -47,7 +47,7 @@ impl RoomHooks for Witness {
 }
 
 /// A player sends `sell` and runs `go` while the room migrates from `a` to `b`. The journal must become `expected`.
-async fn last_words(of_a: bool, go: impl AsyncFnOnce(Raw, &Server), expected: &[&str]) {
+async fn assert_journal(of_a: bool, go: impl AsyncFnOnce(Raw, &Server), expected: &[&str]) {
     let (memory, witness) =
         (MemoryAdapter::default(), Witness { journal: Arc::default(), gate: Arc::new(Semaphore::new(0)) });
     let start = async |name| {
@@ -90,12 +90,12 @@ async fn leave(mut bob: Raw, _: &Server) {
 
 #[tokio::test]
 async fn message_before_leave_survives_migration() {
-    Box::pin(last_words(true, leave, &["wait", "sell", "left"])).await;
+    Box::pin(assert_journal(true, leave, &["wait", "sell", "left"])).await;
 }
 
 #[tokio::test]
 async fn relayed_message_before_leave_survives_migration() {
-    Box::pin(last_words(false, leave, &["wait", "sell", "left"])).await;
+    Box::pin(assert_journal(false, leave, &["wait", "sell", "left"])).await;
 }
 
 #[tokio::test]
@@ -108,7 +108,7 @@ async fn message_before_disconnect_survives_migration() {
         })
         .await;
     };
-    Box::pin(last_words(true, hang_up, &["wait", "sell"])).await;
+    Box::pin(assert_journal(true, hang_up, &["wait", "sell"])).await;
 }
 
 /// The room has no grace period, so a message would be lost if the disconnect overtook it.

@@ -81,7 +81,7 @@ async fn origin_allow_list_applies_only_to_browsers() {
     assert_eq!(page("https://play.example").await, 101);
     assert_eq!(page("https://evil.example").await, 403);
     assert_eq!(page("null").await, 403);
-    Raw::to(&server).await.beats().await;
+    Raw::to(&server).await.assert_alive().await;
 }
 
 #[tokio::test]

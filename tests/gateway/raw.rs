@@ -83,7 +83,7 @@ impl Raw {
     }
 
     /// Asserts that the server answers a heartbeat.
-    pub(crate) async fn beats(&mut self) {
+    pub(crate) async fn assert_alive(&mut self) {
         self.say(json!([9])).await;
         assert_eq!(self.packet().await, json!([9]));
     }

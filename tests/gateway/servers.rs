@@ -77,7 +77,7 @@ async fn rooms_default_to_the_server_tick_rate() {
 async fn stop_closes_connections_and_unregisters() {
     let (a, b) = pair().await;
     let mut raw = Raw::to(&a).await;
-    raw.beats().await;
+    raw.assert_alive().await;
     a.stop(true).await.expect("the backend is there");
     assert_eq!(raw.ending().await, Ending::Code(1012));
     let servers = b.manager().servers().await.expect("a list");

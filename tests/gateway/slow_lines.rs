@@ -54,11 +54,11 @@ async fn slow_upload_gets_busy_notices_and_no_timeout() {
 async fn large_download_extends_the_ping_timeout() {
     let server = impatient_server().await;
     let mut raw = Raw::to(&server).await;
-    raw.beats().await;
+    raw.assert_alive().await;
     server.broadcast("drawing", json!("x".repeat(1_000_000)));
     idle_timeout(&server).await;
     assert_eq!(raw.packet().await[1], "drawing");
-    raw.beats().await;
+    raw.assert_alive().await;
 }
 
 #[tokio::test]

@@ -38,7 +38,7 @@ const BLOCKING_SIZE: usize = 6_000_000;
 /// Sizes near the boundaries of a frame header, a TLS record and the gateway's buffer.
 const SIZES: [usize; 7] = [0, 1, 100, 1_000, 16_370, 65_500, 70_000];
 
-async fn read_on(player: &mut Raw, sent: &[usize], read: &mut usize, count: usize) {
+async fn assert_received(player: &mut Raw, sent: &[usize], read: &mut usize, count: usize) {
     for (number, size) in sent.iter().enumerate().skip(*read).take(count) {
         let data = player.packet().await[2].take();
         assert_eq!((&data[0], data[1].as_str().map(str::len)), (&json!(number), Some(*size)));
@@ -78,7 +78,7 @@ async fn alternate() {
                     0 => {
                         for _ in 0..chance.random_range(0..1_000) {
                             broadcast(&mut sent, 1);
-                            read_on(&mut player, &sent, &mut read, 1).await;
+                            assert_received(&mut player, &sent, &mut read, 1).await;
                         }
                     }
                     1 => player.send(Message::Ping("?".into())).await,
@@ -87,7 +87,7 @@ async fn alternate() {
                     _ => broadcast(&mut sent, *SIZES.choose(&mut chance).expect("sizes")),
                 }
             }
-            read_on(&mut player, &sent, &mut read, usize::MAX).await;
+            assert_received(&mut player, &sent, &mut read, usize::MAX).await;
         }
     }
 }
@@ -96,7 +96,7 @@ async fn alternate() {
 async fn message_being_written_is_exempt_from_queue_limit() {
     let server = limited(GatewayConfig::default()).await;
     let mut player = Raw::to(&server).await;
-    player.beats().await;
+    player.assert_alive().await;
     let sent = [1, 5_000_000, 4_000_000];
     let sending = async move {
         for (number, size) in sent.into_iter().enumerate() {
@@ -105,8 +105,8 @@ async fn message_being_written_is_exempt_from_queue_limit() {
         server
     };
     let _server = tokio::spawn(sending).await.expect("no panic");
-    read_on(&mut player, &sent, &mut 0, usize::MAX).await;
-    player.beats().await;
+    assert_received(&mut player, &sent, &mut 0, usize::MAX).await;
+    player.assert_alive().await;
 }
 
 /// Keeps its thread busy, for 10 ms or until it is released.
@@ -158,7 +158,7 @@ async fn blocked_thread_does_not_stall_other_writers() {
     let server =
         Arc::new(limited(GatewayConfig { ping_interval: Duration::from_hours(1), ..GatewayConfig::default() }).await);
     let mut player = Raw::to(&server).await;
-    player.beats().await;
+    player.assert_alive().await;
     let ((release, released), (report, is_blocked)) = (mpsc::channel::<()>(), oneshot::channel());
     let sender = Arc::clone(&server);
     let blocked = Builder::new_current_thread().build().expect("a runtime");
@@ -170,7 +170,7 @@ async fn blocked_thread_does_not_stall_other_writers() {
     });
     is_blocked.await.expect("it runs");
     server.broadcast("text", json!([1, ""]));
-    read_on(&mut player, &[0, 0], &mut 0, usize::MAX).await;
+    assert_received(&mut player, &[0, 0], &mut 0, usize::MAX).await;
     drop(release);
     assert!(blocked.join().is_ok());
 }

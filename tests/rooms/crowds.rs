@@ -56,7 +56,7 @@ fn logged() -> (Log, tracing::subscriber::DefaultGuard) {
 }
 
 /// Starts a high-capacity server on a backend whose calls the test can block.
-async fn spacious(snapshots: Duration, script: &Script) -> (Arc<Flaky>, DistributedRoomManager) {
+async fn large_server(snapshots: Duration, script: &Script) -> (Arc<Flaky>, DistributedRoomManager) {
     let flaky = Arc::new(Flaky::new(backend()));
     let manager = bare(&(Arc::clone(&flaky) as Arc<dyn DistributedAdapter>), "s1", |options| {
         options.capacity = 10_000;
@@ -70,7 +70,7 @@ async fn spacious(snapshots: Duration, script: &Script) -> (Arc<Flaky>, Distribu
 #[tokio::test]
 async fn mass_leave_batches_writes_and_log_lines() {
     let (log, _guard) = logged();
-    let (flaky, manager) = spacious(Duration::ZERO, &Script::default()).await;
+    let (flaky, manager) = large_server(Duration::ZERO, &Script::default()).await;
     let guests: Vec<Guest> = (0..ROOMS).map(|number| Guest::new(&format!("guest-{number}"))).collect();
     for guest in &guests {
         guest.enter(&manager).await;
@@ -93,7 +93,7 @@ async fn mass_leave_batches_writes_and_log_lines() {
 #[tokio::test]
 async fn explicit_save_bypasses_the_snapshot_queue() {
     let script = Script::saving();
-    let (flaky, manager) = spacious(Duration::from_millis(50), &script).await;
+    let (flaky, manager) = large_server(Duration::from_millis(50), &script).await;
     let adapter = Arc::clone(&flaky) as Arc<dyn DistributedAdapter>;
     let guests = [Guest::new("ann"), Guest::new("bob")];
     for guest in &guests {
@@ -124,7 +124,7 @@ async fn explicit_save_bypasses_the_snapshot_queue() {
 #[tokio::test]
 async fn slow_hook_is_logged_by_name() {
     let (log, _guard) = logged();
-    let (_flaky, manager) = spacious(Duration::ZERO, &Script::default()).await;
+    let (_flaky, manager) = large_server(Duration::ZERO, &Script::default()).await;
     let ann = Guest::new("ann");
     ann.enter(&manager).await;
     say(&manager, &ann, "compute", json!(1)).await;

@@ -250,7 +250,7 @@ async fn room_stays_on_source_if_target_cannot_restore() {
 }
 
 /// Registers a server that never responds.
-async fn mute(backend: &Arc<dyn DistributedAdapter>, name: &str, capacity: u32) -> ServerId {
+async fn register_silent_server(backend: &Arc<dyn DistributedAdapter>, name: &str, capacity: u32) -> ServerId {
     let server_id = ServerId::new(name).expect("a valid id");
     let spec = RoomTypeSpec { max_players: 4, ..RoomTypeSpec::default() };
     let server = NewServer {
@@ -273,7 +273,7 @@ async fn room_stays_on_source_if_target_times_out() {
     let source = bare(&backend, "s1", |options| options.migration_timeout = Duration::from_millis(300));
     define(&source, seats(4), &script);
     source.start().await.expect("connected");
-    let mute = mute(&backend, "mute", 9).await;
+    let mute = register_silent_server(&backend, "mute", 9).await;
     let mut ann = Guest::new("ann");
     let session = ann.enter(&source).await;
     let outcome = source.migrate_room(&session.room_id, &mute).await;
@@ -291,7 +291,7 @@ async fn migration_fails_fast_if_target_goes_offline() {
     let source = bare(&backend, "s1", |options| options.migration_timeout = Duration::from_mins(5));
     define(&source, seats(4), &script);
     source.start().await.expect("connected");
-    let mute = mute(&backend, "mute", 9).await;
+    let mute = register_silent_server(&backend, "mute", 9).await;
     let session = Guest::new("ann").enter(&source).await;
     let (outcome, ()) = tokio::join!(source.migrate_room(&session.room_id, &mute), async {
         eventually("it is offered", async || {
@@ -308,7 +308,7 @@ async fn migration_fails_fast_if_target_goes_offline() {
 #[tokio::test]
 async fn rejected_migration_reports_the_cause() {
     let Pair { backend, source, target, script } = Pair::new(seats(4), Script::saving()).await;
-    let full = mute(&backend, "full", 0).await;
+    let full = register_silent_server(&backend, "full", 0).await;
     let session = Guest::new("ann").enter(&source).await;
     let room = &session.room_id;
     let refused = |outcome: Result<_, MigrationError>| match outcome {

@@ -160,7 +160,7 @@ impl World {
             Action::Wait(steps) => self.wait(STEP * steps).await,
             Action::Rest => self.rest().await,
         }
-        self.look();
+        self.check_invariants();
     }
 
     async fn enter(&mut self, player: usize, server: usize) {
@@ -203,12 +203,12 @@ impl World {
         let end = Instant::now() + length;
         while Instant::now() < end {
             sleep(STEP).await;
-            self.look();
+            self.check_invariants();
         }
     }
 
     /// Checks the safety invariants.
-    fn look(&mut self) {
+    fn check_invariants(&mut self) {
         self.seekers.iter_mut().for_each(Seeker::read);
         for room in self.rooms().filter(|room| room.player_count() > 0).collect::<Vec<_>>() {
             if self.matches.iter().all(|(known, ..)| known.id() != room.id()) {
