@@ -1,11 +1,11 @@
-//! An arena for twenty, with a page to play on: steer, and collect coins.
+//! An arena for twenty players, with a web page: steer and collect coins.
 //!
 //! ```text
 //! $ cargo run --example arena
 //! ready server=… gateway=127.0.0.1:3000 ops=127.0.0.1:9400
 //! ```
-//! Open <http://127.0.0.1:3000/> in two windows. The same program is a cluster if it is started three times with the
-//! variables of `examples/README.md`; then play on while you kill one.
+//! Open <http://127.0.0.1:3000/> in two windows. To run a cluster, start the program three times with the variables
+//! from `examples/README.md`. The game continues if you kill one server.
 
 use std::collections::BTreeMap;
 
@@ -18,13 +18,13 @@ use roomraft::{
 const SIDE: f32 = 1000.0;
 const SPEED: f32 = 300.0;
 
-/// What players may say: `{"type": "steer", "data": {"dx": 1, "dy": 0}}`.
+/// Player input, such as `{"type": "steer", "data": {"dx": 1, "dy": 0}}`.
 #[derive(Deserialize)]
 enum Input {
     Steer { dx: f32, dy: f32 },
 }
 
-/// The room is its state: saved as it is, and seen by the players as it is.
+/// The room's state. The whole struct is saved and sent to the players.
 #[derive(Default, Serialize, Deserialize)]
 struct Arena {
     fighters: BTreeMap<PlayerId, Fighter>,
@@ -85,7 +85,8 @@ impl Room for Arena {
             at.y = (at.y + *dy * SPEED * dt).clamp(0.0, SIDE);
             for coin in self.coins.iter_mut().filter(|coin| (coin.x - at.x).hypot(coin.y - at.y) < 30.0) {
                 *coin = Place::anywhere();
-                // The last coins may be lost with the server. What must not be, such as a purchase, needs `ctx.save()`.
+                // A server crash may lose the last coins. Call `ctx.save()` after changes that must survive, such as
+                // purchases.
                 *score += 1;
             }
         }
@@ -110,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_coin_scores() {
+    fn collecting_a_coin_increases_the_score() {
         let mut room = TestRoom::<Arena>::new().strict();
         let ada = room.join("ada");
         room.fighters.entry(ada.clone()).or_default().at = Place { x: 100.0, y: 500.0 };

@@ -1,11 +1,11 @@
-//! A game in turns with hidden hands: each plays a card within 30 s, the highest takes the trick.
+//! A turn-based game with hidden hands. Each player plays a card within 30 s, and the highest card wins the trick.
 //!
 //! ```text
 //! $ cargo run --example cards
 //! ready server=… gateway=127.0.0.1:3000 ops=127.0.0.1:9400
 //! ```
 //!
-//! What one of two players sends and sees:
+//! The messages of one of two players:
 //!
 //! ```text
 //! > [0,1,"JoinRoom",{"roomType":"cards"}]
@@ -22,7 +22,7 @@ use std::{collections::BTreeMap, time::Duration};
 use rand::seq::SliceRandom;
 use roomraft::prelude::*;
 
-/// From the first card of a trick on.
+/// Time limit of a trick, counted from its first card.
 const TURN: Duration = Duration::from_secs(30);
 
 #[derive(Deserialize)]
@@ -30,7 +30,7 @@ enum Input {
     Play(u8),
 }
 
-/// Everything is saved; what players see of it, `view` and `view_for` say.
+/// All fields are saved. `view` and `view_for` select the parts that players see.
 #[derive(Default, Serialize, Deserialize)]
 struct Cards {
     deck: Vec<u8>,
@@ -83,7 +83,7 @@ impl Room for Cards {
         Ok(())
     }
 
-    /// Whoever is late misses the trick.
+    /// Players who have not played in time miss the trick.
     fn on_timer(&mut self, ctx: &mut RoomContext, _: &str, _: Value) {
         self.end_trick(ctx);
     }
@@ -103,7 +103,7 @@ impl Cards {
         let Some((winner, _)) = self.table.drain(..).max_by_key(|(_, card)| *card) else { return };
         *self.tricks.entry(winner.clone()).or_default() += 1;
         ctx.broadcast("trick", &winner, None);
-        // Whoever hears of a trick keeps it, also if this server dies right now.
+        // Save the trick before the broadcast goes out, so that a crash cannot undo an announced win.
         ctx.save();
     }
 }
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_highest_card_takes_the_trick_and_nobody_sees_the_others() {
+    fn highest_card_wins_and_hands_stay_hidden() {
         let mut room = TestRoom::<Cards>::new().strict();
         let (ada, ben) = (room.join("ada"), room.join("ben"));
         room.hands = BTreeMap::from([(ada.clone(), vec![3, 5]), (ben.clone(), vec![4, 6])]);
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_player_misses_the_trick_also_if_the_room_moves_meanwhile() {
+    fn turn_timer_survives_a_room_restart() {
         let mut room = TestRoom::<Cards>::new().strict();
         let (ada, _ben) = (room.join("ada"), room.join("ben"));
         let card = room.hands[&ada][0];

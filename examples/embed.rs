@@ -56,7 +56,7 @@ async fn main() -> Result<(), String> {
 
 /// Returns the room's state after both servers have been replaced.
 pub(crate) async fn run(redis_url: Option<&str>) -> Result<Value> {
-    // A prefix of its own keeps each run apart from earlier ones, and from a real game.
+    // A unique prefix separates this run from earlier runs and from a real game.
     let (memory, prefix) = (MemoryAdapter::default(), format!("embed-{}:", std::process::id()));
     // One line chooses the backend. For Raft, see three_nodes.rs.
     let adapter = || -> Adapter {
@@ -76,7 +76,7 @@ pub(crate) async fn run(redis_url: Option<&str>) -> Result<Value> {
         println!("s2 sees the event {}", event.kind.name());
     }
     let (_, mut bob) = join(s2, &servers, "bob").await?;
-    // What a socket reads goes to `handle_message`; what its send queue yields is written to it.
+    // Pass incoming messages to `handle_message`, and write the send queue's items to the socket.
     s1.handle_message(&PlayerId::new("ada")?, "add", json!(2)).await?;
     while let Some(Outgoing::Text(packet)) = bob.recv().await {
         if packet.contains(r#""count":2"#) {
@@ -99,7 +99,7 @@ pub(crate) async fn run(redis_url: Option<&str>) -> Result<Value> {
 }
 
 async fn start(adapter: Adapter, name: &str, server_port: u16) -> Result<DistributedRoomManager> {
-    // With failover, the default, s3 would restore the parked room without being asked.
+    // With failover (the default), s3 would restore the parked room automatically.
     let options = ManagerOptions {
         server_id: ServerId::new(name)?,
         server_port,
@@ -140,7 +140,7 @@ async fn join(
     Ok((joined.room_id, queue))
 }
 
-/// Queries, routes and locks span the cluster, whichever server is asked.
+/// Queries, routes and locks are cluster-wide and work from any server.
 async fn look_around(manager: &DistributedRoomManager, room_id: &RoomId) -> Result<()> {
     let open = RoomQuery { has_space: Some(true), not_locked: Some(true), ..RoomQuery::default() };
     let (servers, rooms) = (manager.servers().await?, manager.query_distributed_rooms(&open).await?);

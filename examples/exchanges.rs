@@ -1,13 +1,13 @@
-//! Plays the exchanges of the protocol's page against running servers, and shows each line as it comes true.
+//! Runs the example exchanges of the protocol documentation against live servers, and prints each line that passes.
 //!
-//! For authors of clients: change a line in `src/protocol/README.md` and see what a server says to it.
+//! Client authors can change a line in `src/protocol/README.md` to see how a server responds.
 //!
 //! ```text
 //! $ cargo run -- node --adapter memory --server-id s1
 //! $ cargo run --example exchanges -- 127.0.0.1:3000
 //! ada> [0, 1, "JoinRoom", {"roomType": "relay", …
 //! ```
-//! With the addresses of two servers of one cluster it plays those with redirects too.
+//! Given two servers of one cluster, it also runs the exchanges with redirects.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -21,20 +21,20 @@ use tokio::{net::TcpStream, time::timeout};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async, tungstenite::Message};
 
 const PAGE: &str = include_str!("../src/protocol/README.md");
-/// How long a server may take for its next packet.
+/// Timeout for the server's next packet.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Stands for any value.
+/// Wildcard that matches any value.
 const ANY: &str = "…";
 
 type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
 type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 
-/// Plays every block of the page that needs no more servers than there are. Returns how many lines came true.
+/// Runs every code block for which there are enough servers. Returns the number of lines that passed.
 ///
-/// `fence` follows the backticks of those blocks: `text`, or `json` for those that need a game's room.
+/// `fence` selects blocks by language tag: `text`, or `json` for blocks that need a game's room.
 ///
 /// # Errors
-/// The first line that did not, and what came instead.
+/// Returns the first line that failed and the packet that was received instead.
 pub(crate) async fn play(servers: &[String], fence: &str) -> Outcome<usize> {
     let fence = format!("```{fence}\n");
     let blocks = PAGE.split(&fence).skip(1).filter_map(|rest| rest.split("```").next());
@@ -51,7 +51,7 @@ pub(crate) async fn play(servers: &[String], fence: &str) -> Outcome<usize> {
     Ok(lines)
 }
 
-/// One line: `name> packet` is sent by a player, `name< packet` must be the next one that it gets.
+/// Runs one line: `name> packet` sends a packet, and `name< packet` checks the player's next received packet.
 async fn play_line(
     line: &str,
     servers: &[String],
@@ -70,7 +70,7 @@ async fn play_line(
     }
     let got = loop {
         match timeout(PATIENCE, socket.next()).await?.ok_or("the connection has ended")?? {
-            // It is repeated at any time.
+            // The server may repeat `$waiting` at any time.
             Message::Text(text) if text.contains("$waiting") && !packet.contains("$waiting") => {}
             Message::Text(text) => break serde_json::from_str(&text)?,
             Message::Close(frame) => break json!({ "closed": frame.map(|frame| u16::from(frame.code)) }),
@@ -86,7 +86,7 @@ fn placeholder(value: &Value) -> Option<&str> {
     value.as_str().filter(|text| text.starts_with('<') && text.ends_with('>'))
 }
 
-/// The packet with what its placeholders stand for.
+/// Replaces the placeholders in `packet` with their known values.
 fn filled(packet: Value, known: &BTreeMap<String, Value>) -> Value {
     if let Some(value) = placeholder(&packet).and_then(|name| known.get(name)) {
         return value.clone();
@@ -98,7 +98,7 @@ fn filled(packet: Value, known: &BTreeMap<String, Value>) -> Value {
     }
 }
 
-/// Whether a packet is the expected one. A placeholder takes any value at first, and the same one afterwards.
+/// Whether a packet matches the expected one. A placeholder binds to the first value that it matches.
 fn is_like(expected: &Value, got: &Value, known: &mut BTreeMap<String, Value>) -> bool {
     if let Some(name) = placeholder(expected) {
         return known.entry(name.to_owned()).or_insert_with(|| got.clone()) == got;

@@ -1,4 +1,4 @@
-//! Two servers of one cluster in one process; a client asks the one and plays on the other.
+//! Two servers of one cluster in one process. A client connects to the first and is redirected to the second.
 //!
 //! ```text
 //! $ cargo run --example follow_redirect
@@ -18,7 +18,7 @@ use roomraft::{
 async fn server(adapter: MemoryAdapter) -> Result<Server, Box<dyn std::error::Error>> {
     let server =
         Server::builder().bind_address([127, 0, 0, 1].into()).port(0).adapter(Arc::new(adapter)).build().await?;
-    // The built-in room, which passes on what players say.
+    // The built-in room, which forwards messages between players.
     server.define("hall", RoomConfig::default(), RelayRoom::default)?;
     server.start().await?;
     Ok(server)
@@ -33,7 +33,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (ada, mut ada_hears) = Client::connect([second.address().to_string()], ClientConfig::default()).await?;
     println!("Ada joined {} at the second server", ada.join(hall()?).await?.room_id);
 
-    // Ben knows the first server alone; the room that is open is on the second.
+    // Ben connects to the first server, but the open room is on the second.
     let (ben, mut ben_hears) = Client::connect([first.address().to_string()], ClientConfig::default()).await?;
     let joined = ben.join(hall()?).await?;
     if let Some(Event::Redirected { address }) = ben_hears.next().await {

@@ -1,12 +1,12 @@
-//! Friends play in a room that nobody else finds, others watch them, and the game's own backend seats a group.
+//! Private rooms, spectators, and group reservations by the game's backend.
 //!
 //! ```text
 //! $ ROOMRAFT_BACKEND_KEY=choose-a-long-one cargo run --example friends
 //! ready server=… gateway=127.0.0.1:3000 ops=127.0.0.1:9400
 //! ```
 //!
-//! Ada makes the room and tells Ben its id, by which he joins and others watch. To players who only name the type it does
-//! not exist.
+//! Ada creates the room and shares its id, which lets Ben join and others spectate. A join by room type never finds a
+//! private room.
 //!
 //! ```text
 //! ada> [0,1,"JoinRoom",{"roomType":"duel","private":true}]
@@ -18,7 +18,8 @@
 //! cho< [3,"RoomMessage",{"type":"$state","data":{"hits":{"p-1":1}}}]
 //! ```
 //!
-//! A matchmaker takes seats for a whole group, or none. Each player comes in with its own session token, by `ReconnectRoom`.
+//! A matchmaker reserves seats for a whole group, all or nothing. Each player then calls `ReconnectRoom` with their own
+//! session token.
 //!
 //! ```text
 //! $ curl 127.0.0.1:9400/roomraft/reserve -H 'authorization: Bearer choose-a-long-one' \
@@ -35,7 +36,7 @@ enum Input {
     Hit,
 }
 
-/// Who hits more often?
+/// Counts each player's hits.
 #[derive(Default, Serialize, Deserialize)]
 struct Duel {
     hits: BTreeMap<PlayerId, u32>,

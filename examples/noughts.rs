@@ -1,11 +1,11 @@
-//! Noughts and crosses by link, with a day for each move. Between the moves a game sleeps, and takes no server.
+//! Noughts and crosses, shared by link, with one day per move. Between moves the room sleeps and runs on no server.
 //!
 //! ```text
 //! $ cargo run --example noughts -- dev
 //! ready server=dev gateway=127.0.0.1:3000 ops=127.0.0.1:9400
 //! ```
-//! Open <http://127.0.0.1:3000/>, make a move, and open the page's link in a private window. `MOVE_SECONDS=60` shortens the day.
-//! Close both windows, and stop and start the server: who is late loses all the same.
+//! Open <http://127.0.0.1:3000/>, make a move, and open the page's link in a private window. `MOVE_SECONDS=60` shortens
+//! the time limit. A late player loses even if both windows are closed and the server restarts.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ enum Input {
 #[derive(Default, Serialize, Deserialize)]
 struct Noughts {
     board: [Option<char>; 9],
-    /// Who plays X and O: a secret that each browser keeps. A game with logins would take the players' ids.
+    /// Browser-held secrets that identify X and O. A game with logins would use player ids.
     secrets: Vec<String>,
     result: Option<String>,
 }
@@ -48,7 +48,7 @@ impl Room for Noughts {
         if self.result.is_some() || self.board.get(cell) != Some(&None) {
             return Err("you cannot mark this cell".into());
         }
-        // Whoever makes the first move of a side plays it.
+        // The first player to move for a side claims that side.
         if self.secrets.len() == side && !self.secrets.contains(&secret) {
             self.secrets.push(secret.clone());
         }

@@ -1,4 +1,4 @@
-//! Players with a login of the game's own, and a route of the game's own beside them.
+//! Custom authentication and a custom HTTP route.
 //!
 //! ```text
 //! $ cargo run --example own_login
@@ -27,7 +27,7 @@ use roomraft::{
     prelude::*,
 };
 
-/// In real use this asks the game's accounts, or checks a signed token.
+/// A real game would query its account service or verify a signed token.
 #[derive(Debug)]
 struct Accounts;
 
@@ -44,7 +44,7 @@ impl Authenticator for Accounts {
     }
 }
 
-/// Who is here.
+/// Lists the players in the room.
 #[derive(Default, Serialize, Deserialize)]
 struct Hall {
     guests: BTreeSet<PlayerId>,
@@ -63,7 +63,7 @@ impl Room for Hall {
     }
 }
 
-/// A route of the game's own, which can ask the whole cluster.
+/// A custom route that queries the whole cluster.
 async fn rooms(State(manager): State<DistributedRoomManager>) -> Result<String, StatusCode> {
     let rooms = manager.query_distributed_rooms(&RoomQuery::default()).await;
     let rooms = rooms.map_err(|_| StatusCode::SERVICE_UNAVAILABLE)?;

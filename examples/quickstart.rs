@@ -19,13 +19,13 @@
 
 use roomraft::prelude::*;
 
-/// What players may say.
+/// Messages that players can send.
 #[derive(Deserialize)]
 enum Input {
     Add(i64),
 }
 
-/// The room is its state: players see it, and it is saved.
+/// The room's state, which is saved and sent to the players.
 #[derive(Default, Serialize, Deserialize)]
 struct Counter {
     count: i64,

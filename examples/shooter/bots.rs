@@ -1,4 +1,4 @@
-//! Fighters that the room plays itself. They wander towards the nearest fighter, and aim badly.
+//! Bots controlled by the room. They wander towards the nearest fighter and aim badly.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +9,14 @@ use super::{Fighter, Keys, rules::RANGE};
 
 pub(super) const NAMES: [&str; 9] = ["Ash", "Birch", "Cedar", "Elm", "Fir", "Hazel", "Maple", "Oak", "Yew"];
 
-/// The keys that a bot holds.
+/// The movement keys that a bot is pressing.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Bot {
     dx: i8,
     dy: i8,
 }
 
-/// Gives each bot one step. Returns who fires, and at which angle.
+/// Advances each bot by one step. Returns the id and aim angle of each bot that fires.
 pub(super) fn play(fighters: &mut BTreeMap<PlayerId, Fighter>) -> Vec<(PlayerId, f64)> {
     let (places, mut shots): (Vec<_>, _) = (fighters.values().map(|fighter| fighter.body.at()).collect(), Vec::new());
     for (id, Fighter { body, bot, .. }) in fighters {

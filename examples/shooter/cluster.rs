@@ -1,4 +1,4 @@
-//! Not the game: starts this program three times as a cluster on this machine, and again whenever one of them ends.
+//! Demo launcher: runs three copies of this program as a local cluster, and restarts any that exits.
 
 use std::{
     env, io,
@@ -15,7 +15,7 @@ use tokio::{
     process::Command,
 };
 
-/// Gives a server its name, and lets the page kill it.
+/// Environment variable with the server's name. If it is set, the page may kill the server.
 const NODE: &str = "SHOOTER_NODE";
 /// The first server's port for players. The others take the next two.
 const PORT: usize = 3000;
@@ -29,7 +29,7 @@ pub(super) fn node_name() -> Option<&'static str> {
     NAME.as_deref()
 }
 
-/// However the parent ends, its pipe closes.
+/// Exits when stdin closes, which happens even if the parent is killed.
 pub(super) fn end_with_parent() {
     if node_name().is_some() {
         std::thread::spawn(|| {

@@ -1,11 +1,11 @@
-//! A shooter for fifty, with bots, that feels local at a round trip of 120 ms.
+//! A shooter for fifty players, with bots, that hides a round-trip time of 120 ms.
 //!
 //! ```text
 //! $ cargo run --example shooter
 //! Play at http://127.0.0.1:3000/
 //! ```
-//! That starts three servers, and the page has a button that kills yours. With any flag or `ROOMRAFT_…` variable, or with
-//! `-- dev`, it is one server like the other examples. `src/guide/steps.md` explains how it works.
+//! This starts three servers, and the page has a button that kills yours. Any flag, a `ROOMRAFT_…` variable or `-- dev`
+//! starts a single server, as in the other examples. `src/guide/steps.md` explains how the game works.
 
 mod bots;
 mod cluster;
@@ -35,7 +35,7 @@ const REWIND_TICKS: u64 = 15;
 const SIGHT: f64 = 800.0;
 const SIGHT_MARGIN: f64 = 80.0;
 
-/// What players may say besides their steps.
+/// Player input other than steps.
 #[derive(Deserialize, TS)]
 enum Input {
     /// Ends the process that runs the room, if this example has started it.
@@ -114,7 +114,7 @@ impl Room for Shooter {
 
     fn on_input(&mut self, _: &mut RoomContext, _: &Player, Input::Crash: Input) -> Result<(), RoomError> {
         cluster::node_name().ok_or("only the servers that this example starts can be killed")?;
-        // Nothing is saved or closed in order, as after `kill -9`.
+        // Exit without saving or cleanup, like `kill -9`.
         std::process::exit(9)
     }
 
@@ -128,14 +128,14 @@ impl Room for Shooter {
 }
 
 impl Shooter {
-    /// Notes where everybody is now, and who sees whom.
+    /// Records the current positions and updates visibility.
     fn look(&mut self, ctx: &RoomContext) {
         let all = self.fighters.iter().map(|(id, fighter)| (id, fighter.body.at()));
         self.history.record(ctx.tick(), all.clone().map(|(id, at)| (id.clone(), at)));
         self.sight.update(SIGHT, SIGHT_MARGIN, all.clone(), all);
     }
 
-    /// Judges a shot against where the others were at the tick `seen`.
+    /// Tests a shot against the other fighters' positions at tick `seen`.
     fn shoot(&mut self, ctx: &RoomContext, by: &PlayerId, aim: f64, seen: f64) {
         let Some(shooter) = self.fighters.get_mut(by) else { return };
         shooter.aim = aim;

@@ -1,4 +1,4 @@
-//! Movement and shots. `rules.js` has the same for the page, and a test compares the two.
+//! Movement and shots. `rules.js` implements the same rules for the page, and a test compares the two.
 
 use rand::random_range;
 use roomraft::prelude::*;
@@ -32,7 +32,7 @@ pub(super) struct Keys {
     pub(super) fire: Option<f64>,
 }
 
-/// What a player predicts of itself. It is not rounded, so that the page computes exactly what the server does.
+/// The state that the client predicts. It is not rounded, so that client and server compute identical results.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, TS)]
 pub(super) struct Body {
     pub(super) x: f64,
@@ -70,7 +70,7 @@ impl Body {
     }
 }
 
-/// How far a shot goes, and which of the targets it hits.
+/// Returns the length of a shot and the target that it hits, if any.
 pub(super) fn trace<K>(from: [f64; 2], aim: f64, targets: impl Iterator<Item = (K, [f64; 2])>) -> (f64, Option<K>) {
     let (sin, cos) = aim.sin_cos();
     let reach = |at: [f64; 2], radius: f64| {

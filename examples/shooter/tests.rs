@@ -17,7 +17,7 @@ fn room_with(players: &[(&str, f64, f64)]) -> (TestRoom<Shooter>, Vec<PlayerId>)
     (room, ids)
 }
 
-/// Ben runs past Ada, who aims at where he was so many ticks ago and says so. Returns whether she hits.
+/// Ben runs past Ada, who fires at his position of `ticks` ticks ago. Returns whether she hits.
 fn hits_after(ticks: u32) -> bool {
     let (mut room, ids) = room_with(&[("ada", 100.0, 50.0), ("ben", 100.0, 200.0)]);
     for _ in 1..ticks {
@@ -30,18 +30,18 @@ fn hits_after(ticks: u32) -> bool {
 }
 
 #[test]
-fn a_shot_hits_what_the_shooter_saw_unless_that_is_too_long_ago() {
+fn lag_compensation_rewinds_up_to_the_limit() {
     assert!(hits_after(8) && hits_after(15) && !hits_after(18));
 }
 
 #[test]
-fn a_player_sees_only_who_is_near_also_right_after_a_restore() {
+fn distant_players_stay_hidden_after_restore() {
     let (mut room, ids) = room_with(&[("ada", 100.0, 50.0), ("ben", 800.0, 50.0), ("cy", 1500.0, 50.0)]);
     room.restart();
     assert_eq!(room.sees_alone(&ids[0])["fighters"].as_object().unwrap().keys().collect::<Vec<_>>(), ["ada", "ben"]);
 }
 
-/// Compares a file beside this one with what it is generated from. With `UPDATE=1` it is written instead.
+/// Checks that a generated file in this directory equals `text`. `UPDATE=1` rewrites the file.
 fn check_generated(name: &str, text: &str) {
     let path = format!("{}/examples/shooter/{name}", env!("CARGO_MANIFEST_DIR"));
     if std::env::var_os("UPDATE").is_some() {
@@ -52,7 +52,7 @@ fn check_generated(name: &str, text: &str) {
 }
 
 #[test]
-fn the_types_of_the_page_are_those_of_the_server() {
+fn generated_typescript_types_are_up_to_date() {
     let types = [Input::decl, Keys::decl, Body::decl, Board::decl, View::decl, Seen::decl, Shot::decl];
     let lines = types.map(|decl| format!("export {}\n", decl(&Config::new())));
     check_generated("types.d.ts", &format!("// @generated from the Rust types by tests.rs.\n{}", lines.concat()));
@@ -60,7 +60,7 @@ fn the_types_of_the_page_are_those_of_the_server() {
 
 /// `agree.mjs` checks `rules.js` against this trace: into a wall, around a pillar, and with shots.
 #[test]
-fn the_trace_for_the_page_is_what_the_server_does() {
+fn generated_movement_trace_is_up_to_date() {
     let (mut room, ids) = room_with(&[("ada", 430.0, 50.0)]);
     let moves = [(0, -1, 4), (1, 1, 5), (0, 1, 40), (-1, 0, 2), (0, 0, 1)];
     let keys = moves.into_iter().flat_map(|(dx, dy, count)| (0..count).map(move |_| Keys { dx, dy, fire: Some(0.0) }));

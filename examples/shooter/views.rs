@@ -1,4 +1,4 @@
-//! What the page gets. `types.d.ts` is generated from these types.
+//! Data sent to the page. `types.d.ts` is generated from these types.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -7,7 +7,7 @@ use ts_rs::TS;
 
 use super::{Body, Fighter, Shooter, cluster};
 
-/// What everybody sees.
+/// The view shared by all players.
 #[derive(Serialize, TS)]
 pub(super) struct Board<'a> {
     best: Vec<(&'a str, u32)>,
@@ -15,7 +15,7 @@ pub(super) struct Board<'a> {
     server: Option<&'a str>,
 }
 
-/// What one player or spectator sees.
+/// The view of one player or spectator.
 #[derive(Serialize, TS)]
 pub(super) struct View<'a> {
     me: Option<Body>,

@@ -4,8 +4,8 @@
 //! $ cargo run --example tag
 //! ready server=… gateway=127.0.0.1:3000 ops=127.0.0.1:9400
 //! ```
-//! Open <http://127.0.0.1:3000/> in two windows. As a cluster (see `examples/README.md`), it keeps the leaderboard when all
-//! servers stop. `cargo run --example tag -- --help` lists its flags and commands.
+//! Open <http://127.0.0.1:3000/> in two windows. As a cluster (see `examples/README.md`), it keeps the leaderboard when
+//! all servers stop. `cargo run --example tag -- --help` lists its flags and commands.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -23,7 +23,7 @@ const SPEED: f32 = 300.0;
 const REACH: f32 = 42.0;
 const ROUND: Duration = Duration::from_secs(45);
 const BREAK: Duration = Duration::from_secs(5);
-/// A player who was just tagged stands still for so long, or it would tag back at once.
+/// How long a tagged player is frozen, which prevents an immediate tag back.
 const FROZEN_SECONDS: f32 = 1.0;
 /// A snapshot has a size limit, so the leaderboard has one too.
 const LEADERBOARD_MAX: usize = 1000;
@@ -69,7 +69,7 @@ enum HallInput {
     Chat(String),
 }
 
-/// What matches tell the hall. Players cannot send this.
+/// Requests from matches to the hall. Players cannot send them.
 #[derive(Deserialize)]
 enum Report {
     Won(String),
@@ -105,7 +105,7 @@ impl Room for Hall {
     }
 }
 
-/// A match. Whoever has been "it" for the shortest time wins the round.
+/// A match. The player who was "it" for the shortest time wins the round.
 #[derive(Default, Serialize, Deserialize)]
 struct Tag {
     runners: BTreeMap<PlayerId, Runner>,
@@ -138,7 +138,7 @@ enum Input {
 impl Room for Tag {
     type Input = Input;
     const CONFIG: RoomConfig = RoomConfig::new().max_players(8).tick_rate(20);
-    /// It ends the round, or the break.
+    /// The `phase` timer ends the current round or break.
     const SHOWN_TIMERS: &[&str] = &["phase"];
 
     fn on_join(&mut self, ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
@@ -256,7 +256,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tagged_player_is_it_and_cannot_tag_back_at_once() {
+    fn tagged_player_cannot_tag_back_immediately() {
         let saved = json!({ "runners": {}, "round": 1, "chat": [] });
         let mut room = TestRoom::<Tag>::from_saved(saved).strict();
         let [ada, ben] = ["ada", "ben"].map(|name| room.try_join(name, json!({ "name": name })).unwrap());
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn each_round_counts_once_although_the_hall_loses_its_server() {
+    async fn wins_count_once_across_a_hall_failover() {
         let mut cluster = TestGame::new().room::<Tag>("tag").single::<Hall>("hall").start(3).await;
         let mut ada = cluster.join_type("ada", "tag", json!({ "name": "Ada" })).await;
         let _ben = cluster.join_room("ben", ada.room_id(), json!({ "name": "Ben" })).await;
