@@ -1,4 +1,4 @@
-//! Links that are cut for a while between nodes that all live: nobody may be taken for dead.
+//! A temporary network partition must not cause live servers to be declared dead.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use test_support::{network::Network, ports::free_address, wait::until};
 use tokio::{task::JoinSet, time::Instant};
 
-/// Nodes that reach each other through a network that can be cut, each with a server that sends heartbeats.
+/// Nodes on a network that can be partitioned. Each has a server that sends heartbeats.
 pub(crate) struct Servers {
     pub(crate) handles: Vec<Arc<RaftAdapter>>,
     pub(crate) registered: Vec<ServerEpoch>,
@@ -25,12 +25,12 @@ pub(crate) struct Servers {
     _folder: TempDir,
 }
 
-/// What became of a server's heartbeats.
+/// The results of a server's heartbeats.
 #[derive(Debug)]
 pub(crate) struct Beats {
-    /// When the last one that was acknowledged was sent.
+    /// Send time of the last acknowledged heartbeat.
     pub(crate) acknowledged: Instant,
-    /// The first answer that said that the server is not registered any more.
+    /// The first error that reported the server as no longer registered.
     pub(crate) declared_dead: Option<AdapterError>,
 }
 
@@ -79,13 +79,13 @@ impl Servers {
         }
     }
 
-    /// Waits until each server's last acknowledged heartbeat is as old as this, or older.
+    /// Waits until each server's last acknowledged heartbeat is at least `time` old.
     async fn silent_for(&self, time: Duration) {
         let deaf = || self.beats.iter().map(|beats| beats.lock().acknowledged.elapsed()).min().unwrap();
         until("silence", async || if deaf() >= time { Ok(()) } else { Err(deaf()) }).await;
     }
 
-    /// Waits until each server was heard once more, and then for a whole lease and more.
+    /// Waits for a new heartbeat from each server, and for another after a full lease period.
     async fn heard_again(&self) {
         let healed = Instant::now();
         let heard_since = async |since: Instant| {
@@ -119,7 +119,7 @@ async fn send_heartbeats(handle: Arc<RaftAdapter>, server: ServerEpoch, seen: Ar
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_server_is_declared_dead_because_all_links_were_cut_for_a_while() {
+async fn temporary_partition_does_not_expire_servers() {
     let mut servers = Servers::start().await;
     for round in 0..5 {
         servers.cut_all_links();
@@ -129,7 +129,7 @@ async fn no_server_is_declared_dead_because_all_links_were_cut_for_a_while() {
         let dead: Vec<_> = servers.beats.iter().filter_map(|beats| beats.lock().declared_dead.clone()).collect();
         assert!(dead.is_empty(), "in round {round}: {dead:?}");
     }
-    // One that really falls silent is noticed all the same.
+    // A server that really stops sending heartbeats is still detected.
     servers.senders[1].abort_all();
     until("the end of the one that is silent", async || {
         let listed = servers.handles[0].servers(Consistency::Linearizable).await.map_err(|error| error.to_string())?;

@@ -1,7 +1,7 @@
-//! A disk that takes no more: the node says so and ends, and goes on from there once there is space.
+//! A node with a full disk exits with an error, and recovers when restarted with free space.
 //!
-//! A limit on the size of files stands for the full disk, since no privilege is needed for it: the
-//! first of the log and the store that reaches it fails as on a full disk.
+//! A file size limit simulates the full disk, because it needs no privileges. Writes fail once the log or the store
+//! reaches the limit.
 
 use std::{
     io::{BufRead, BufReader},
@@ -31,7 +31,7 @@ fn handle(folder: &Path) -> RaftAdapter {
     RaftAdapter::new(RaftOptions::new(config))
 }
 
-/// The process whose disk is full at some time. It ends as the binary does.
+/// Child process that writes until its disk is full, then exits with code 1 like the real binary.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a child process of other tests"]
 async fn writer_process() {
@@ -90,7 +90,7 @@ async fn write(handle: &RaftAdapter) {
     }
 }
 
-/// Starts the writer with files of so many blocks of 512 bytes at most.
+/// Starts the writer with a file size limit of `blocks` 512-byte blocks.
 fn start(folder: &Path, blocks: u64) -> Child {
     let limited = format!("trap '' XFSZ; ulimit -f {blocks}; exec \"$0\" \"$@\"");
     Command::new("sh")
@@ -104,7 +104,7 @@ fn start(folder: &Path, blocks: u64) -> Child {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_disk_is_full_ends_and_goes_on_when_there_is_space() {
+async fn node_exits_on_full_disk_and_recovers_later() {
     let folder = tempfile::tempdir().unwrap();
     let (mut granted, mut ends): (Vec<Vec<String>>, _) = (Vec::new(), Vec::new());
 

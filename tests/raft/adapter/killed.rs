@@ -1,4 +1,4 @@
-//! Three processes, all killed at once while they take locks: what was granted is still held.
+//! Kills three node processes while they acquire locks, and checks that granted locks are still held.
 
 use std::{
     io::{BufRead, BufReader, Write},
@@ -21,7 +21,7 @@ const ADDRESSES: &str = "ROOMRAFT_TEST_NODE_ADDRESSES";
 const NUMBER: &str = "ROOMRAFT_TEST_NODE_NUMBER";
 const HELD: Duration = Duration::from_mins(30);
 
-/// The process that is killed. It does what the lines on its standard input say.
+/// The child process to be killed. Runs commands from stdin.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a child process of other tests"]
 async fn node_process() {
@@ -37,7 +37,7 @@ async fn node_process() {
         match order.split(' ').collect::<Vec<_>>()[..] {
             ["take", prefix] => {
                 for at in 0_u64.. {
-                    // Long ones, so that the log soon outgrows its limit.
+                    // Long keys make the log reach its size limit quickly.
                     let key = format!("{prefix}-{at}-{:x<400}", "");
                     let token = handle.acquire_lock(&key, HELD).await.unwrap().expect("it was nobody's");
                     println!("granted {key} {}", token.0);
@@ -110,8 +110,7 @@ impl Process {
         writeln!(self.orders, "{order}").unwrap();
     }
 
-    /// The next line that says `what`, in words; ends with the process, which the test harness does not let live for
-    /// ever.
+    /// Reads until a line contains `what`, and returns the words after it. Relies on the test harness for a timeout.
     pub(crate) fn answer(&mut self, what: &str) -> Vec<String> {
         loop {
             let mut line = String::new();
@@ -139,7 +138,7 @@ pub(crate) fn start_all(folder: &Path, addresses: &str) -> (Vec<Process>, String
 }
 
 #[test]
-fn locks_are_held_after_all_processes_were_killed_at_once() {
+fn locks_survive_killing_all_nodes_at_once() {
     let folder = tempfile::tempdir().unwrap();
     let addresses: Vec<_> = (0..3).map(|_| free_address().to_string()).collect();
     let addresses = addresses.join(",");
@@ -173,7 +172,7 @@ fn assert_all_held(processes: &mut [Process], granted: &[Vec<String>]) {
 }
 
 #[test]
-fn locks_are_held_after_one_process_after_the_other_was_killed_amid_snapshots() {
+fn locks_survive_rolling_kills_during_snapshots() {
     let folder = tempfile::tempdir().unwrap();
     let addresses: Vec<_> = (0..3).map(|_| free_address().to_string()).collect();
     let addresses = addresses.join(",");

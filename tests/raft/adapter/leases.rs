@@ -1,4 +1,4 @@
-//! Nodes that are set to leases of different lengths, as while they restart one by one with another setting.
+//! Nodes with different lease lengths, as during a rolling configuration change.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use test_support::wait::until;
 use super::three_nodes::place;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_server_is_granted_the_lease_that_the_leader_is_set_to() {
+async fn all_servers_get_the_leaders_lease_length() {
     let nodes = place(|options| {
         let seconds = match options.node.server_id.as_str() {
             "s0" => 10,

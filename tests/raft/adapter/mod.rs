@@ -1,4 +1,4 @@
-//! The Raft backend through what the contract suite leaves out: nodes that stop, restart, or are too few.
+//! Raft adapter cases that the contract suite does not cover: node stops, restarts and quorum loss.
 
 mod cut_links;
 mod full_disk;

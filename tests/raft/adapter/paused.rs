@@ -1,4 +1,4 @@
-//! A leader that is stopped for a while and does not know it: what it says afterwards is not from before.
+//! A leader that resumes after SIGSTOP must not serve stale reads.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ fn leads(process: &mut Process) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_was_paused_reads_nothing_stale() {
+async fn resumed_leader_serves_no_stale_reads() {
     let folder = tempfile::tempdir().unwrap();
     let addresses: Vec<_> = (0..3).map(|_| free_address().to_string()).collect();
     let (mut processes, ..) = start_all(folder.path(), &addresses.join(","));
@@ -26,7 +26,7 @@ async fn a_leader_that_was_paused_reads_nothing_stale() {
         })
         .await;
         send(&processes[leader].child, Signal::SIGSTOP);
-        // The question waits for it; meanwhile the others elect, and write.
+        // Queue a read at the paused leader while the others elect a new leader and write.
         processes[leader].order("servers");
         let other = &mut processes[(leader + 1) % 3];
         let name = format!("server-{round}");

@@ -1,4 +1,4 @@
-//! Three nodes in this process, of which some stop.
+//! Stops and restarts in a three-node, in-process cluster.
 
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -61,7 +61,7 @@ impl Nodes {
     }
 }
 
-/// Registers a server by one handle and its room by another.
+/// Registers a server through `first` and its room through `second`.
 async fn register_room(first: &RaftAdapter, second: &RaftAdapter) -> RoomRegistration {
     let server = NewServer {
         capacity: 10,
@@ -93,7 +93,7 @@ fn snapshot_of(room: &RoomRegistration, version: u64, state: &str) -> RoomSnapsh
     }
 }
 
-/// A lock is granted once: where a retried command ran twice, the second outcome would be a refusal.
+/// Acquires distinct locks. A retried command that was applied twice would find its lock already held.
 async fn take_locks(handle: Arc<RaftAdapter>, taker: usize) -> BTreeMap<String, u64> {
     let mut tokens = BTreeMap::new();
     for number in 0..150 {
@@ -105,7 +105,7 @@ async fn take_locks(handle: Arc<RaftAdapter>, taker: usize) -> BTreeMap<String, 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writes_go_on_and_happen_once_while_the_leader_stops() {
+async fn writes_apply_exactly_once_when_leader_stops() {
     let nodes = start(Duration::from_secs(30)).await;
     nodes.handles[0].acquire_lock("first", Duration::from_mins(30)).await.unwrap();
     let leader = nodes.leader().expect("a write needs a leader");
@@ -118,7 +118,7 @@ async fn writes_go_on_and_happen_once_while_the_leader_stops() {
         .collect();
     let takers = (0..8).map(|taker| tokio::spawn(take_locks(Arc::clone(&survivors[taker % 2]), taker)));
     let takers: Vec<_> = takers.collect();
-    // Some are under way by the time the leader goes.
+    // Let some writes start before the leader stops.
     while survivors[0].acquire_lock("under way", Duration::from_mins(30)).await.unwrap().is_some() {}
     nodes.handles[leader].disconnect().await.unwrap();
     let mut tokens = BTreeMap::new();
@@ -128,14 +128,14 @@ async fn writes_go_on_and_happen_once_while_the_leader_stops() {
     assert_eq!(tokens.len(), 8 * 150);
     let distinct: std::collections::BTreeSet<u64> = tokens.values().copied().collect();
     assert_eq!(distinct.len(), tokens.len(), "every token is granted once");
-    // The node that comes back has it all.
+    // The restarted node sees the locks.
     nodes.handles[leader].connect().await.unwrap();
     let again = nodes.handles[leader].acquire_lock("lock-0-0", Duration::from_mins(30)).await.unwrap();
     assert_eq!(again, None);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_acknowledged_is_there_after_all_nodes_restart() {
+async fn acknowledged_writes_survive_a_full_restart() {
     let nodes = start(Duration::from_secs(30)).await;
     let [first, second, third] = [0, 1, 2].map(|at| Arc::clone(&nodes.handles[at]));
     let room = register_room(&first, &second).await;
@@ -161,7 +161,7 @@ async fn what_was_acknowledged_is_there_after_all_nodes_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_quorum_calls_say_so_and_local_reads_go_on() {
+async fn only_local_reads_succeed_without_quorum() {
     let nodes = start(Duration::from_secs(3)).await;
     nodes.handles[0].acquire_lock("key", Duration::from_mins(30)).await.unwrap();
     nodes.handles[1].disconnect().await.unwrap();
@@ -179,7 +179,7 @@ async fn without_a_quorum_calls_say_so_and_local_reads_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_comes_after_the_log_was_purged_catches_up_by_a_snapshot() {
+async fn late_node_catches_up_from_a_snapshot() {
     let nodes = place(|options| {
         options.call_max = Duration::from_secs(30);
         options.node.bootstrap_expect = Some(2);
@@ -220,7 +220,7 @@ async fn a_node_that_comes_after_the_log_was_purged_catches_up_by_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_still_looks_for_its_cluster_can_be_disconnected() {
+async fn disconnect_cancels_cluster_discovery() {
     let nodes = place(|_| {});
     let handle = Arc::clone(&nodes.handles[0]);
     for _ in 0..2 {
@@ -234,6 +234,6 @@ async fn a_node_that_still_looks_for_its_cluster_can_be_disconnected() {
         assert!(matches!(connected, Err(AdapterError::Disconnected)), "{connected:?}");
         assert!(handle.node().is_none());
     }
-    // It has let go of its folder and its port.
+    // The node has released its data directory and port.
     nodes.connect().await;
 }

@@ -1,4 +1,4 @@
-//! Cluster time while one node leads after the other.
+//! Cluster time across leader changes.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,7 +13,7 @@ use test_support::{ports::free_address, wait::until};
 
 use super::three_nodes::place;
 
-/// Hands leadership over, and waits until the other node leads.
+/// Transfers leadership to node `next`, and waits for the transfer to complete.
 async fn lead(handles: &[Arc<RaftAdapter>], next: usize) {
     let node = handles[next].node().unwrap();
     until("the other node leads", async || {
@@ -30,7 +30,7 @@ async fn lead(handles: &[Arc<RaftAdapter>], next: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lock_is_held_for_its_time_although_a_node_leads_again_that_led_before_a_quiet_time() {
+async fn lock_keeps_its_ttl_when_former_leader_returns() {
     let clock = Clock::manual(1_000_000);
     let nodes = place(|options| options.clock = clock.clone());
     nodes.connect().await;
@@ -46,7 +46,7 @@ async fn a_lock_is_held_for_its_time_although_a_node_leads_again_that_led_before
     lead(handles, first).await;
     clock.advance(Duration::from_secs(13));
     assert_eq!(handles[0].acquire_lock("held", Duration::from_secs(15)).await.unwrap(), None, "after 14 of 15 seconds");
-    // It does end.
+    // The lock eventually expires.
     until("the end of the lock", async || {
         clock.advance(Duration::from_secs(1));
         handles[0].acquire_lock("held", Duration::from_secs(15)).await.unwrap().ok_or("held")
@@ -55,14 +55,14 @@ async fn a_lock_is_held_for_its_time_although_a_node_leads_again_that_led_before
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everybody_sees_a_lock_although_cluster_time_is_behind_the_clocks() {
+async fn lock_is_visible_when_cluster_time_lags() {
     let clock = Clock::manual(1_000_000);
     let nodes = place(|options| options.clock = clock.clone());
     nodes.connect().await;
     let handles = &nodes.handles;
     assert!(handles[0].acquire_lock("first", Duration::from_secs(9)).await.unwrap().is_some());
     let first = nodes.leader().expect("a write needs a leader");
-    // Nothing is written for so long, and the next leader goes on from the last stamp.
+    // With no writes in these 5 s, the next leader resumes from the last timestamp in the log.
     clock.advance(Duration::from_secs(5));
     lead(handles, (first + 1) % 3).await;
     assert!(handles[0].acquire_lock("held", Duration::from_secs(3)).await.unwrap().is_some());
@@ -73,7 +73,7 @@ async fn everybody_sees_a_lock_although_cluster_time_is_behind_the_clocks() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn servers_and_backups_have_wall_clock_times_although_the_founders_clock_was_wrong() {
+async fn wrong_founder_clock_does_not_skew_timestamps() {
     const NOW_MS: u64 = 1_800_000_000_000;
     let security = ClusterSecurity::Secret(ClusterSecret::parse("the secret of these tests' nodes").unwrap());
     for wrong_ms in [5_000, NOW_MS * 2] {

@@ -1,4 +1,4 @@
-//! A few nodes on free ports, with folders that last as long as the test.
+//! Test clusters on free ports, with temporary data directories.
 
 use std::{
     net::SocketAddr,
@@ -19,16 +19,16 @@ use roomraft::{
 use tempfile::TempDir;
 use test_support::ports::free_address;
 
-/// Far more than anything takes here, even on a loaded machine.
+/// Generous timeout that allows for a loaded machine.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(1);
 
-/// What a test starts nodes from, again and again if need be.
+/// A node's configuration and data directory, reusable across restarts.
 pub(crate) struct Place {
     pub(crate) config: RaftConfig,
     _folder: TempDir,
 }
 
-/// How the nodes of all clusters here know each other. Stretched once, since that takes its time.
+/// The secret shared by all test clusters. Cached because key stretching is slow.
 fn common_security() -> ClusterSecurity {
     static COMMON: OnceLock<ClusterSecurity> = OnceLock::new();
     COMMON.get_or_init(|| security("the secret of the cluster tests")).clone()
@@ -59,14 +59,14 @@ impl Place {
     }
 }
 
-/// `count` places that list each other.
+/// Configures `count` nodes that list each other as peers.
 pub(crate) fn places(count: usize) -> Vec<Place> {
     let addresses: Vec<_> = (0..count).map(|_| free_address()).collect();
     let place = |at: usize| Place::new(&format!("s{}", at + 1), addresses[at], &addresses);
     (0..count).map(place).collect()
 }
 
-/// Starts all of them, and waits until each is a member and sees them all.
+/// Starts all nodes, and waits until each sees a leader and the full membership.
 pub(crate) async fn start_all(places: &[Place]) -> Vec<RaftNode> {
     let mut nodes = Vec::new();
     for place in places {
@@ -88,7 +88,7 @@ pub(crate) async fn joined(node: &RaftNode) -> String {
     tokio::time::timeout(DEADLINE, node.joined()).await.expect("in time").expect("it becomes a member").to_string()
 }
 
-/// Waits until a node's status is as wished.
+/// Waits until a node's status satisfies the predicate.
 pub(crate) async fn until(what: &str, node: &RaftNode, wish: impl Fn(&RaftStatus) -> bool) -> RaftStatus {
     let deadline = Instant::now() + DEADLINE;
     loop {
@@ -101,12 +101,12 @@ pub(crate) async fn until(what: &str, node: &RaftNode, wish: impl Fn(&RaftStatus
     }
 }
 
-/// Lets others run for a moment between two looks at a condition.
+/// Sleeps between two polls of a condition.
 pub(crate) async fn pause() {
     tokio::time::sleep(Duration::from_millis(5)).await;
 }
 
-/// Writes one command through whichever of these nodes leads, and gives its log index.
+/// Writes one command through the leader and returns its log index.
 pub(crate) async fn write(nodes: &[&RaftNode]) -> u64 {
     let deadline = Instant::now() + DEADLINE;
     loop {
@@ -124,7 +124,7 @@ pub(crate) async fn write(nodes: &[&RaftNode]) -> u64 {
     }
 }
 
-/// The place in `nodes` of the one that leads.
+/// Waits for a leader and returns its index in `nodes`.
 pub(crate) async fn leader_of(nodes: &[RaftNode]) -> usize {
     let deadline = Instant::now() + DEADLINE;
     loop {
@@ -137,7 +137,6 @@ pub(crate) async fn leader_of(nodes: &[RaftNode]) -> usize {
     }
 }
 
-/// Stops them all at once.
 pub(crate) async fn stop_all(nodes: Vec<RaftNode>) {
     for node in nodes {
         node.stop().await;

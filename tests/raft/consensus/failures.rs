@@ -1,4 +1,4 @@
-//! Nodes that go and come back.
+//! Node failures and restarts.
 
 use roomraft::raft::internals::{LogId, Snapshot, SnapshotFile, SnapshotMeta, Vote};
 use test_support::ports::free_address;
@@ -6,7 +6,7 @@ use test_support::ports::free_address;
 use super::cluster::{DEADLINE, Place, leader_of, places, start_all, stop_all, until, write};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_node_leads_when_the_leader_stops() {
+async fn new_leader_is_elected_when_the_leader_stops() {
     let places = places(3);
     let mut nodes = start_all(&places).await;
     let before = write(&nodes.iter().collect::<Vec<_>>()).await;
@@ -18,14 +18,14 @@ async fn another_node_leads_when_the_leader_stops() {
     for node in &nodes {
         until("both follow a new leader", node, |status| status.leader.is_some() && status.leader != name).await;
     }
-    // It comes back and follows.
+    // The old leader rejoins as a follower.
     nodes.push(places[leader].joined().await);
     until("it has what was written meanwhile", &nodes[2], |status| status.last_applied >= index).await;
     stop_all(nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_quorum_nothing_is_taken_and_nothing_is_lost() {
+async fn writes_resume_after_quorum_is_restored() {
     let places = places(3);
     let mut nodes = start_all(&places).await;
     let index = write(&nodes.iter().collect::<Vec<_>>()).await;
@@ -39,12 +39,12 @@ async fn without_a_quorum_nothing_is_taken_and_nothing_is_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_consensus_panics_says_that_it_cannot_go_on() {
+async fn consensus_panic_is_reported_as_fatal() {
     let place = Place::new("alone", free_address(), &[]);
     let node = place.joined().await;
     let file = tempfile::NamedTempFile::new().expect("a file");
     let leader_id = |term| openraft::vote::leader_id_adv::LeaderId { term, node_id: u64::MAX };
-    // openraft takes a snapshot from beyond its leader's term for a fault of the program.
+    // openraft panics on a snapshot whose term is higher than the leader's.
     let meta = SnapshotMeta {
         last_log_id: Some(LogId { leader_id: leader_id(u64::MAX), index: u64::MAX }),
         ..SnapshotMeta::default()
@@ -58,7 +58,7 @@ async fn a_node_whose_consensus_panics_says_that_it_cannot_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_whose_successor_never_takes_over_is_elected_again() {
+async fn leader_is_reelected_after_a_failed_transfer() {
     let place = Place::new("alone", free_address(), &[]);
     let node = place.joined().await;
     write(&[&node]).await;

@@ -1,11 +1,11 @@
-//! How a cluster comes about, grows, and comes back.
+//! Cluster bootstrap, growth and restart.
 
 use test_support::ports::free_address;
 
 use super::cluster::{Place, joined, leader_of, places, start_all, stop_all, until, write};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_node_alone_is_a_cluster() {
+async fn single_node_forms_a_cluster() {
     let place = Place::new("alone", free_address(), &[]);
     let node = place.joined().await;
     let index = write(&[&node]).await;
@@ -38,7 +38,7 @@ async fn three_fresh_nodes_form_one_cluster_in_any_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_late_third_node_is_waited_for() {
+async fn bootstrap_waits_for_the_third_node() {
     let places = places(3);
     let first = places[0].start().await;
     let second = places[1].start().await;
@@ -52,7 +52,7 @@ async fn a_late_third_node_is_waited_for() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_fourth_and_a_fifth_node_join_live() {
+async fn new_nodes_join_a_running_cluster() {
     let places = places(3);
     let mut nodes = start_all(&places).await;
     let index = write(&nodes.iter().collect::<Vec<_>>()).await;
@@ -65,7 +65,7 @@ async fn a_fourth_and_a_fifth_node_join_live() {
     assert_eq!(status.members.iter().filter(|member| member.voter).count(), 3, "four voters are worse than three");
     nodes.push(node);
 
-    // It needs to know one member alone.
+    // One member's address is enough to join.
     let fifth = Place::new("s5", free_address(), &peers[1..2]);
     nodes.push(fifth.joined().await);
     for node in &nodes {
@@ -92,7 +92,7 @@ async fn a_full_restart_keeps_the_cluster_and_its_log() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_that_moved_to_other_addresses_finds_itself() {
+async fn cluster_recovers_after_all_addresses_change() {
     let mut places = places(3);
     let nodes = start_all(&places).await;
     let cluster = joined(&nodes[0]).await;
@@ -115,7 +115,7 @@ async fn a_cluster_that_moved_to_other_addresses_finds_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_alone_that_has_moved_lists_its_new_address() {
+async fn single_node_updates_its_changed_address() {
     let mut place = Place::new("s1", free_address(), &[]);
     place.joined().await.stop().await;
     let moved = free_address();
@@ -127,11 +127,11 @@ async fn a_node_alone_that_has_moved_lists_its_new_address() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_majority_at_other_addresses_finds_itself_without_its_last_leader() {
+async fn majority_at_new_addresses_elects_a_new_leader() {
     let mut places = places(3);
     let mut nodes = start_all(&places).await;
     let leader = leader_of(&nodes).await;
-    // The leader last, so that the others remember it as theirs.
+    // Stop the leader last, so that the others still record it as their leader.
     let (lost, _) = (nodes.remove(leader), places.remove(leader));
     stop_all(nodes).await;
     lost.stop().await;
@@ -150,7 +150,7 @@ async fn a_majority_at_other_addresses_finds_itself_without_its_last_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_of_three_elect_a_leader_although_the_only_one_that_can_lead_does_not_list_the_other() {
+async fn election_succeeds_when_lagging_voter_has_moved() {
     let mut places = places(3);
     let mut nodes = start_all(&places).await;
     nodes.remove(1).stop().await;
@@ -165,7 +165,7 @@ async fn two_of_three_elect_a_leader_although_the_only_one_that_can_lead_does_no
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_that_stop_while_they_found_a_cluster_end_in_one() {
+async fn interrupted_bootstrap_forms_only_one_cluster() {
     let places = places(3);
     for round in 0..4_u64 {
         // Each round gets further than the one before; the last may have founded the cluster already.

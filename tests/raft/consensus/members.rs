@@ -1,4 +1,4 @@
-//! Who stays a member, who votes, and who is gone.
+//! Membership changes: replacement, promotion and removal.
 
 use std::{fs, time::Duration};
 
@@ -7,7 +7,7 @@ use roomraft::raft::internals::{RaftNode, RaftNodeError};
 use super::cluster::{Place, leader_of, places, start_all, stop_all, until, write};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_wiped_node_takes_the_seat_of_its_dead_self() {
+async fn wiped_node_replaces_its_old_membership() {
     let places = places(3);
     let mut nodes = start_all(&places).await;
     write(&nodes.iter().collect::<Vec<_>>()).await;
@@ -30,7 +30,7 @@ async fn a_wiped_node_takes_the_seat_of_its_dead_self() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_learner_takes_the_seat_of_a_voter_that_stays_dead() {
+async fn learner_is_promoted_to_replace_a_dead_voter() {
     let mut places = places(4);
     for place in &mut places {
         place.config.voters_max = 3;
@@ -48,7 +48,7 @@ async fn a_learner_takes_the_seat_of_a_voter_that_stays_dead() {
     }
     let index = write(&nodes.iter().collect::<Vec<_>>()).await;
 
-    // It comes back, and is in reserve for the next one that dies.
+    // The dead voter returns as a learner, ready to replace the next voter that dies.
     let back = places[dead].joined().await;
     until("it has what was written meanwhile", &back, |status| status.last_applied >= index).await;
     nodes.push(back);
@@ -63,7 +63,7 @@ async fn a_learner_takes_the_seat_of_a_voter_that_stays_dead() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_leave_from_three_to_one_the_leader_first() {
+async fn leaders_can_leave_until_one_node_remains() {
     let places = places(3);
     let mut nodes = start_all(&places).await;
     let mut index = write(&nodes.iter().collect::<Vec<_>>()).await;
@@ -86,7 +86,7 @@ async fn nodes_leave_from_three_to_one_the_leader_first() {
     let why = nodes[0].leave().await.expect_err("somebody must keep what there is");
     assert!(why.contains("only voter"), "{why}");
 
-    // What is left in its folder is of no use; without it the server joins as a new node.
+    // The data directory of a node that left is unusable. Once it is deleted, the server joins as a new node.
     let first_gone = first_gone.expect("one has left");
     let place = places.iter().find(|place| place.config.server_id.as_str() == first_gone).expect("its place");
     let again = RaftNode::start(place.config.clone(), roomraft::adapter::EventHub::default()).await;
@@ -101,11 +101,11 @@ async fn nodes_leave_from_three_to_one_the_leader_first() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_stays_while_the_others_could_not_decide_without_it() {
+async fn leave_is_rejected_if_it_would_break_quorum() {
     let places = places(3);
     let mut nodes = start_all(&places).await;
     nodes.remove(follower_of(&nodes).await).stop().await;
-    // The leader hands over first: its successor has not heard of the stopped node yet.
+    // The leader transfers leadership first, and its successor has not yet noticed that a node stopped.
     let leader = leader_of(&nodes).await;
     let why = nodes[leader].leave().await.expect_err("one of two decides nothing");
     assert!(why.contains("no majority"), "{why}");
@@ -114,7 +114,7 @@ async fn a_node_stays_while_the_others_could_not_decide_without_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn voters_that_stay_away_are_forgotten_and_vote_again_when_they_come_back() {
+async fn absent_voters_are_removed_and_can_rejoin() {
     let mut places = places(5);
     for place in &mut places {
         place.config.member_silence_max = Duration::from_secs(2);
@@ -147,7 +147,7 @@ async fn voters_that_stay_away_are_forgotten_and_vote_again_when_they_come_back(
     stop_all(nodes).await;
 }
 
-/// Whether a member votes; nothing where it is none.
+/// Whether a node is a voter, or `None` if it is not a member.
 fn votes(status: &roomraft::raft::RaftStatus, node_id: &str) -> Option<bool> {
     status.members.iter().find(|member| member.node_id == node_id).map(|member| member.voter)
 }
@@ -157,7 +157,7 @@ fn learner_of(node: &RaftNode) -> String {
     status.members.into_iter().find(|member| !member.voter).expect("one does not vote").node_id
 }
 
-/// The place of a voter that does not lead.
+/// Returns the index of a voter other than the leader.
 async fn follower_of(nodes: &[RaftNode]) -> usize {
     let leader = leader_of(nodes).await;
     let status = nodes[leader].status();

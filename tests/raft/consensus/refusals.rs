@@ -1,4 +1,4 @@
-//! Who is not let in, and what it is told.
+//! Rejected nodes and their error messages.
 
 use std::net::UdpSocket;
 
@@ -7,7 +7,7 @@ use test_support::ports::free_address;
 use super::cluster::{DEADLINE, Place, joined, places, security, start_all, stop_all, until, write};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_fresh_node_with_another_secret_ends_and_says_why() {
+async fn new_node_with_wrong_secret_fails_with_reason() {
     let member = Place::new("s1", free_address(), &[]);
     let node = member.joined().await;
     let mut stranger = Place::new("s2", free_address(), &[member.config.listen]);
@@ -17,13 +17,13 @@ async fn a_fresh_node_with_another_secret_ends_and_says_why() {
     assert!(reason.contains("secret") && reason.contains(&member.config.listen.to_string()), "{reason}");
     assert!(other.joined().await.is_err());
     other.stop().await;
-    // The member only logs it and goes on.
+    // The existing member only logs the attempt and keeps working.
     write(&[&node]).await;
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_of_two_clusters_do_not_mix() {
+async fn separate_clusters_do_not_merge() {
     let one = Place::new("one", free_address(), &[]);
     let mut two = Place::new("two", free_address(), &[]);
     let (first, second) = (one.joined().await, two.joined().await);
@@ -40,7 +40,7 @@ async fn members_of_two_clusters_do_not_mix() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_name_of_a_living_server_is_not_given_twice() {
+async fn duplicate_server_id_cannot_join() {
     let one = Place::new("same", free_address(), &[]);
     let node = one.joined().await;
     let twin = Place::new("same", free_address(), &[one.config.listen]);
@@ -52,7 +52,7 @@ async fn the_name_of_a_living_server_is_not_given_twice() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn half_sets_with_differing_expects_never_make_two_clusters() {
+async fn mismatched_bootstrap_expect_forms_one_cluster() {
     let mut places = places(4);
     for (at, place) in places.iter_mut().enumerate() {
         place.config.bootstrap_expect = Some(if at < 2 { 3 } else { 4 });
@@ -65,7 +65,7 @@ async fn half_sets_with_differing_expects_never_make_two_clusters() {
     assert!(early.is_err(), "two nodes that expect three founded a cluster");
     assert!(nodes.iter().all(|node| node.status().cluster_id.is_none()));
 
-    // One of them is started anew as the others expect it to be: these three found it, the fourth joins.
+    // Restart one node so that three agree on `bootstrap_expect`. They form the cluster, and the fourth joins.
     nodes.remove(2).stop().await;
     places[2].config.bootstrap_expect = Some(3);
     nodes.push(places[2].start().await);
@@ -79,7 +79,7 @@ async fn half_sets_with_differing_expects_never_make_two_clusters() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn random_bytes_on_the_port_do_no_harm() {
+async fn cluster_ignores_random_udp_packets() {
     let places = places(3);
     let nodes = start_all(&places).await;
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a port");
@@ -96,7 +96,7 @@ async fn random_bytes_on_the_port_do_no_harm() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_port_that_is_taken_is_named_and_costs_no_rebuild() {
+async fn bind_error_names_port_and_keeps_store_clean() {
     let place = Place::new("s1", free_address(), &[]);
     place.joined().await.stop().await;
     let mark = place.config.data_dir.join("sled.clean");

@@ -1,4 +1,4 @@
-//! Nodes that lack more than the log still has.
+//! Catch-up of nodes that need entries already purged from the log.
 
 use std::{
     fs, io,
@@ -25,7 +25,8 @@ use roomraft::{
 
 use super::cluster::{DEADLINE, Place, leader_of, places, start_all, stop_all, until, write};
 
-/// Two nodes whose log begins behind a snapshot, a third that was stopped before all that, and how far they have come.
+/// Stops one of three nodes, then writes, snapshots and purges on the others. Returns all configurations, the running
+/// nodes, the stopped node's index and the last log index.
 async fn one_far_behind() -> (Vec<Place>, Vec<RaftNode>, usize, u64) {
     let mut places = places(3);
     for place in &mut places {
@@ -65,7 +66,7 @@ fn snapshots(place: &Place) -> Vec<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_far_behind_catches_up_by_snapshot() {
+async fn lagging_follower_catches_up_from_a_snapshot() {
     let (places, mut nodes, behind, index) = one_far_behind().await;
     let node = places[behind].joined().await;
     until("it has caught up", &node, |status| status.last_applied >= index).await;
@@ -75,14 +76,14 @@ async fn a_follower_far_behind_catches_up_by_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_snapshot_is_refused_and_made_anew_and_nobody_stops() {
+async fn corrupt_snapshot_is_rejected_and_rebuilt() {
     let (places, mut nodes, behind, index) = one_far_behind().await;
     for (at, place) in places.iter().enumerate().filter(|(at, _)| *at != behind) {
         for file in snapshots(place) {
             let mut bytes = fs::read(&file).expect("read");
             let middle = bytes.len() / 2;
             bytes[middle] ^= 0x10;
-            // In place: the node has the file open.
+            // Overwrite in place, because the node has the file open.
             fs::write(&file, bytes).unwrap_or_else(|error| panic!("node {at}: {error}"));
         }
     }
@@ -100,7 +101,7 @@ async fn a_damaged_snapshot_is_refused_and_made_anew_and_nobody_stops() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn entries_that_are_kept_for_peers_that_lag_do_not_fill_the_disk() {
+async fn retained_log_entries_are_limited_by_size() {
     const LOG_BYTES: u64 = 64 * 1024;
     let mut place = places(1).remove(0);
     place.config.bootstrap_expect = Some(1);
@@ -117,7 +118,7 @@ async fn entries_that_are_kept_for_peers_that_lag_do_not_fill_the_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_is_too_slow_does_not_fill_the_leaders_disk_and_catches_up_by_snapshot() {
+async fn slow_follower_does_not_block_log_purging() {
     let (mut places, mut disks) = (places(3), Vec::new());
     for place in &mut places {
         disks.push(Arc::new(Disk::default()));
@@ -139,7 +140,7 @@ async fn a_follower_that_is_too_slow_does_not_fill_the_leaders_disk_and_catches_
     stop_all(nodes).await;
 }
 
-/// A disk that can take two seconds to make the log durable.
+/// A disk whose log syncs take two seconds while `is_slow` is set.
 #[derive(Debug, Default)]
 struct Disk {
     is_slow: AtomicBool,
@@ -159,7 +160,7 @@ impl Machine for Disk {
 
 type Metrics = RaftMetrics<TypeConfig>;
 
-/// Writes entries of about so many bytes through whichever node leads, until the leader's metrics are as wished.
+/// Writes entries of about `bytes` bytes until the leader's metrics satisfy the predicate.
 async fn write_until(nodes: &[RaftNode], bytes: usize, what: &str, wish: impl Fn(&Metrics) -> bool + Sync) -> Metrics {
     let mut written = 0;
     loop {

@@ -1,4 +1,4 @@
-//! A node's process is killed at any moment: what it acknowledged is there.
+//! Acknowledged writes must survive a process kill at any point.
 
 use std::{
     io::{BufRead, BufReader},
@@ -12,7 +12,7 @@ use super::helpers::{commit, copy, entry, image, log_id, open, run, start};
 
 const FOLDER: &str = "ROOMRAFT_TEST_CRASH_FOLDER";
 
-/// The process that is killed. It writes and tells what it has acknowledged.
+/// The child process to be killed. Writes entries and prints each acknowledged index.
 #[tokio::test]
 #[ignore = "a child process of other tests"]
 async fn writer_process() {
@@ -21,7 +21,7 @@ async fn writer_process() {
     start(&storage).await;
     let mut log = storage.log();
     let next = log.get_log_state().await.expect("read").last_log_id.map_or(0, |log_id| log_id.index + 1);
-    // What is in the log, and was not known to be committed, is committed by the next leader before anything new.
+    // Like a new leader, commit the existing log entries before appending more.
     let unapplied = storage.registry().last_applied().map_or(0, |log_id| log_id.index + 1);
     if unapplied < next {
         commit(&storage, unapplied, next - 1).await;
@@ -38,7 +38,7 @@ async fn writer_process() {
     }
 }
 
-/// Runs the writer until it has acknowledged `count` entries, and kills it; gives the last acknowledged.
+/// Kills the writer after `count` acknowledgements. Returns the last acknowledged index.
 fn run_and_kill(folder: &Path, count: usize) -> u64 {
     let mut child = Command::new(std::env::current_exe().expect("this program"))
         .args(["--ignored", "--exact", "storage::crash::writer_process", "--nocapture"])
@@ -58,7 +58,7 @@ fn run_and_kill(folder: &Path, count: usize) -> u64 {
 }
 
 #[tokio::test]
-async fn what_was_acknowledged_survives_kills_at_any_moment() {
+async fn acknowledged_entries_survive_process_kills() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut before = None;
     for count in [5, 30, 60, 17] {
@@ -87,7 +87,7 @@ async fn what_was_acknowledged_survives_kills_at_any_moment() {
 }
 
 #[tokio::test]
-async fn a_copy_taken_while_writing_opens_with_all_that_was_acknowledged() {
+async fn live_copy_contains_all_acknowledged_entries() {
     let folder = tempfile::tempdir().expect("a folder");
     let storage = open(folder.path()).await.expect("opened");
     for index in 0..=60 {

@@ -1,4 +1,4 @@
-//! A node's number and its log belong together from the first moment on, and nobody else reads them.
+//! First start: a node id is never used without its log, and the data directory is private.
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
@@ -7,27 +7,27 @@ use roomraft::raft::internals::StorageError;
 use super::helpers::{copy, files, open, run};
 
 #[tokio::test]
-async fn a_node_killed_in_its_first_run_does_not_start_again_without_its_log() {
+async fn missing_log_is_an_error_after_first_run_crash() {
     let (folder, crashed) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
     let storage = open(folder.path()).await.expect("opened");
     run(&storage, 0, 3).await;
     copy(folder.path(), crashed.path());
     let log = crashed.path().join("log");
     fs::remove_dir_all(&log).expect("removed");
-    // With its old number and an empty log it could vote a second time in the same term.
+    // With its old id and an empty log, the node could vote twice in one term.
     for attempt in 1..=3 {
         let error = open(crashed.path()).await.expect_err("the vote is gone");
         assert!(matches!(&error, StorageError::Damaged { path, .. } if *path == log), "attempt {attempt}: {error}");
         assert!(error.to_string().contains("the log is gone"), "attempt {attempt}: {error}");
     }
-    // Without the rest of the folder it is a new node.
+    // Deleting the whole data directory creates a new node.
     fs::remove_dir_all(crashed.path()).expect("removed");
     let new = open(crashed.path()).await.expect("opened").identity();
     assert_ne!(new.node_id, storage.identity().node_id);
 }
 
 #[tokio::test]
-async fn a_first_start_that_ends_at_any_moment_can_be_repeated() {
+async fn interrupted_first_start_can_be_retried() {
     let (folder, crashed) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
     let first = open(folder.path()).await.expect("opened").identity();
     let log = files(&folder.path().join("log")).into_iter().find(|file| file.extension().is_some());
@@ -62,13 +62,13 @@ fn mode(path: &Path) -> u32 {
 }
 
 #[tokio::test]
-async fn nobody_else_can_read_a_data_folder_new_or_old() {
+async fn data_directory_is_readable_only_by_its_owner() {
     let parent = tempfile::tempdir().expect("a folder");
     let folder = parent.path().join("data/s1");
     open(&folder).await.expect("opened").close().await.expect("closed");
     assert_eq!([mode(&folder), mode(&folder.join("log")), mode(&folder.join("sled"))], [0o700; 3]);
 
-    // An older version left everything open.
+    // Simulate the world-readable files of an older version.
     let everything =
         || files(&folder).into_iter().chain(["", "log", "sled", "snapshots"].map(|name| folder.join(name)));
     for path in everything() {

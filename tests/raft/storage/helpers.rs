@@ -1,4 +1,4 @@
-//! A node's storage without a network: entries are written and applied by hand.
+//! Helpers that append and apply entries directly on a node's storage, without a network.
 
 use std::{fs, io, path::Path};
 
@@ -26,7 +26,7 @@ pub(crate) fn log_id(index: u64) -> LogId {
     LogId { leader_id: LEADER, index }
 }
 
-/// The command at an index: a server, its room, then snapshots of the room and locks in turn.
+/// The command at `index`: 1 registers a server, 2 registers its room, and the rest save snapshots or acquire locks.
 pub(crate) fn command(index: u64) -> Command {
     let server_id = ServerId::new("alpha").expect("an id");
     let server = ServerEpoch { server_id: server_id.clone(), epoch: Epoch(1) };
@@ -66,14 +66,14 @@ pub(crate) fn command(index: u64) -> Command {
 fn batch(index: u64) -> Batch {
     let Command { time_ms, id, operation } = command(index);
     let proposal = Proposal::new(&operation).expect("plain data").by(id.expect("an author"));
-    // Whose epochs are tested comes first; from then on an entry holds two commands.
+    // The registrations get an entry each, which keeps their epochs predictable. Later entries hold two commands.
     let key = format!("second-{}", index % 3);
     let second = Proposal::new(&Operation::AcquireLock { key, ttl_ms: 2 }).expect("plain data");
     let proposals = [proposal, second];
     Batch::new(&proposals[..if index < 3 { 1 } else { 2 }]).expect("plain data").at(time_ms)
 }
 
-/// What the snapshot that entry `index` saves holds; its version is the same number.
+/// The content of the room snapshot saved by entry `index`. The snapshot's version is also `index`.
 pub(crate) fn room_bytes(index: u64) -> Bytes {
     Bytes::from(format!("state-{index}-").repeat(50))
 }
@@ -82,7 +82,7 @@ pub(crate) async fn open(folder: &Path) -> Result<Storage, StorageError> {
     Storage::open(folder, EventHub::default()).await
 }
 
-/// As in a cluster, the log begins at 0 with what is no command.
+/// Entry 0 carries no command, as in a real cluster.
 pub(crate) fn entry(index: u64) -> Entry {
     let payload = if index == 0 { EntryPayload::Blank } else { EntryPayload::Normal(batch(index)) };
     Entry { log_id: log_id(index), payload }
@@ -111,7 +111,7 @@ pub(crate) async fn commit(storage: &Storage, from: u64, to: u64) {
     storage.log().save_committed(Some(log_id(to))).await.expect("saved");
 }
 
-/// What openraft does at start: it restores the state machine and applies what is committed.
+/// Runs openraft's startup, which restores the state machine and applies committed entries.
 pub(crate) async fn start(storage: &Storage) {
     let (mut log, mut state_machine) = (storage.log(), storage.state_machine());
     StorageHelper::new(&mut log, &mut state_machine).with_id(7).get_initial_state().await.expect("restored");
@@ -122,8 +122,7 @@ pub(crate) fn image(storage: &Storage) -> Vec<Record> {
     storage.registry().view().records().collect()
 }
 
-/// Copies a data folder as a crash would leave it. What the store removes in the background while
-/// this walks would be gone after the crash too.
+/// Copies a data directory as a crash would leave it. Skips files that the store deletes during the copy.
 pub(crate) fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("made");
     let Some(entries) = unless_gone(fs::read_dir(from)) else { return };
@@ -146,7 +145,7 @@ fn unless_gone<T>(found: io::Result<T>) -> Option<T> {
     }
 }
 
-/// The files below a folder.
+/// Lists the files in `folder` recursively.
 pub(crate) fn files(folder: &Path) -> Vec<std::path::PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).expect("listed") {

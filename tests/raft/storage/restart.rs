@@ -1,4 +1,4 @@
-//! The state machine comes back the same, byte for byte, whatever is left of its store.
+//! A restart restores the state machine byte for byte, even if its store is missing or corrupt.
 
 use std::{fs, path::Path};
 
@@ -20,7 +20,7 @@ async fn assert_room_bytes(storage: &Storage, index: u64) {
     assert_eq!((meta.version, bytes), (index, room_bytes(index)));
 }
 
-/// A folder with a Raft snapshot at 20, the log purged up to 15, 30 applied, and closed in order.
+/// Prepares a cleanly closed data directory: Raft snapshot at 20, log purged up to 15, applied up to 30.
 async fn stopped(folder: &Path) -> Vec<roomraft::registry::Record> {
     let storage = open(folder).await.expect("opened");
     run(&storage, 0, 20).await;
@@ -44,7 +44,7 @@ async fn assert_comes_back(folder: &Path, expected: &[roomraft::registry::Record
 }
 
 #[tokio::test]
-async fn a_node_that_was_stopped_in_order_opens_its_store_as_it_is() {
+async fn store_is_reused_after_a_clean_shutdown() {
     let folder = tempfile::tempdir().expect("a folder");
     let expected = stopped(folder.path()).await;
     assert_comes_back(folder.path(), &expected, Some(30)).await;
@@ -52,7 +52,7 @@ async fn a_node_that_was_stopped_in_order_opens_its_store_as_it_is() {
 }
 
 #[tokio::test]
-async fn without_a_mark_or_a_store_it_is_rebuilt_from_snapshot_and_log() {
+async fn unclean_or_missing_store_is_rebuilt() {
     let folder = tempfile::tempdir().expect("a folder");
     let expected = stopped(folder.path()).await;
     fs::remove_file(folder.path().join("sled.clean")).expect("removed");
@@ -64,7 +64,7 @@ async fn without_a_mark_or_a_store_it_is_rebuilt_from_snapshot_and_log() {
 }
 
 #[tokio::test]
-async fn what_a_crash_has_left_is_removed_before_anything_is_written() {
+async fn crash_leftovers_are_deleted_before_any_write() {
     let folder = tempfile::tempdir().expect("a folder");
     let expected = stopped(folder.path()).await;
     fs::remove_file(folder.path().join("sled.clean")).expect("removed");
@@ -80,7 +80,7 @@ async fn what_a_crash_has_left_is_removed_before_anything_is_written() {
 }
 
 #[tokio::test]
-async fn a_store_garbled_anywhere_is_rebuilt() {
+async fn corrupt_store_is_rebuilt() {
     let folder = tempfile::tempdir().expect("a folder");
     let expected = stopped(folder.path()).await;
     let mut rebuilt = 0;
@@ -107,7 +107,7 @@ async fn a_store_garbled_anywhere_is_rebuilt() {
 }
 
 #[tokio::test]
-async fn a_node_without_a_whole_snapshot_behind_a_purged_log_stops_with_a_clear_error() {
+async fn corrupt_snapshot_with_purged_log_is_an_error() {
     let folder = tempfile::tempdir().expect("a folder");
     stopped(folder.path()).await;
     fs::remove_file(folder.path().join("sled.clean")).expect("removed");
@@ -121,7 +121,7 @@ async fn a_node_without_a_whole_snapshot_behind_a_purged_log_stops_with_a_clear_
 }
 
 #[tokio::test]
-async fn a_purge_of_which_a_power_cut_has_undone_a_part_is_done_again() {
+async fn interrupted_purge_is_completed_on_open() {
     let folder = tempfile::tempdir().expect("a folder");
     let open = async || Storage::open_with_log_files_of(folder.path(), EventHub::default(), 1_000).await;
     let logs = || {
@@ -142,14 +142,14 @@ async fn a_purge_of_which_a_power_cut_has_undone_a_part_is_done_again() {
     let removed = before.iter().filter(|file| !file.exists()).count();
     assert!(removed > 2 && removed + 3 < before.len(), "{removed} of {} files are gone", before.len());
 
-    // The oldest file is back, and not those behind it.
+    // Restore only the oldest purged file, which leaves a gap.
     fs::write(&before[0], &oldest).expect("written");
     let storage = open().await.expect("nothing is missing");
     assert_eq!(storage.log().try_get_log_entries(..).await.expect("read").len(), 10);
     storage.close().await.expect("closed");
     assert!(!before[0].exists());
 
-    // Also where the next file has been made before the last one was written to its end.
+    // Repeat with a new log file that was created before the previous one was fully written.
     fs::write(&before[0], &oldest).expect("written");
     let last = logs().pop().expect("a file");
     let digits: String =
@@ -164,7 +164,7 @@ async fn a_purge_of_which_a_power_cut_has_undone_a_part_is_done_again() {
     storage.close().await.expect("closed");
     assert!(!before[0].exists());
 
-    // Where something is missing that was not purged, nothing is removed.
+    // If an unpurged file is missing, opening fails and deletes nothing.
     fs::write(&before[0], &oldest).expect("written");
     fs::remove_file(&logs()[3]).expect("removed");
     let refused = open().await;
@@ -173,7 +173,7 @@ async fn a_purge_of_which_a_power_cut_has_undone_a_part_is_done_again() {
 }
 
 #[tokio::test]
-async fn a_snapshot_that_is_installed_replaces_everything_and_lasts() {
+async fn installed_snapshot_replaces_state_durably() {
     let (leader, follower) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
     let source = open(leader.path()).await.expect("opened");
     run(&source, 0, 30).await;
@@ -198,7 +198,7 @@ async fn a_snapshot_that_is_installed_replaces_everything_and_lasts() {
     let expected = image(&source);
     assert_eq!(image(&target), expected);
 
-    // It is there after a stop in order, and after a crash.
+    // The state survives both a clean shutdown and a crash.
     target.close().await.expect("closed");
     for crashed in [false, true] {
         if crashed {
@@ -213,7 +213,7 @@ async fn a_snapshot_that_is_installed_replaces_everything_and_lasts() {
 }
 
 #[tokio::test]
-async fn a_snapshot_is_of_one_moment_though_apply_goes_on() {
+async fn snapshot_excludes_entries_applied_meanwhile() {
     let folder = tempfile::tempdir().expect("a folder");
     let storage = open(folder.path()).await.expect("opened");
     run(&storage, 0, 30).await;
@@ -241,7 +241,7 @@ async fn a_snapshot_is_of_one_moment_though_apply_goes_on() {
 }
 
 #[tokio::test]
-async fn a_folder_is_used_by_one_process_and_keeps_its_identity() {
+async fn data_directory_is_locked_and_keeps_identity() {
     let folder = tempfile::tempdir().expect("a folder");
     let storage = open(folder.path()).await.expect("opened");
     let first = storage.identity();
@@ -262,14 +262,14 @@ async fn a_folder_is_used_by_one_process_and_keeps_its_identity() {
 }
 
 #[tokio::test]
-async fn a_crash_right_after_a_snapshot_was_installed_loses_nothing_of_it() {
+async fn installed_snapshot_survives_immediate_crash() {
     let (leader, follower) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
     let source = open(leader.path()).await.expect("opened");
     run(&source, 0, 30).await;
     let snapshot = source.state_machine().get_snapshot_builder().await.build_snapshot().await.expect("built");
     let target = open(follower.path()).await.expect("opened");
     run(&target, 0, 4).await;
-    // It has more than was ever committed; that goes before the snapshot comes.
+    // The follower has uncommitted entries, which are truncated before the snapshot arrives.
     append(&target, 5, 35).await;
     target.log().truncate_after(Some(log_id(4))).await.expect("truncated");
     let mut incoming = target.snapshots().receive(snapshot.snapshot.length()).expect("made");

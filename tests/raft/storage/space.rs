@@ -1,4 +1,4 @@
-//! The store takes disk space for what is alive, not for what has happened.
+//! The store's disk usage depends on the live data, not on the number of past writes.
 
 use std::{fs, ops::Range, path::Path, time::Duration};
 
@@ -17,7 +17,7 @@ const MB: u64 = 1024 * 1024;
 /// The store's share of the 100 MB that the manual allows beside the log.
 const SPARE_BYTES: u64 = 34 * MB;
 
-/// A store with rooms of one size. Its entries skip the log.
+/// A store with equally sized rooms. Entries are applied directly, bypassing the log.
 struct Rooms {
     folder: tempfile::TempDir,
     storage: Storage,
@@ -74,7 +74,7 @@ impl Rooms {
         self.apply(ended.into_iter().map(|room| Operation::UnregisterRoom { room, reason: String::new() })).await;
     }
 
-    /// Closes the store, which writes all changes, and opens it as it is.
+    /// Closes the store, which flushes all changes, and reopens it without a rebuild.
     async fn restarted(self) -> Self {
         let applied = self.storage.registry().last_applied();
         self.storage.close().await.expect("closed");
@@ -100,7 +100,7 @@ fn size(folder: &Path) -> u64 {
 }
 
 #[tokio::test]
-async fn saves_leave_nothing_behind_whatever_the_size_of_a_room() {
+async fn disk_usage_stays_bounded_over_repeated_saves() {
     for (count, room_bytes) in [(200, 2_000), (50, 20_000), (5, 200_000), (2, 900_000)] {
         let mut rooms = Rooms::new(count, room_bytes).await;
         let live = (count * room_bytes) as u64;
@@ -115,7 +115,7 @@ async fn saves_leave_nothing_behind_whatever_the_size_of_a_room() {
 }
 
 #[tokio::test]
-async fn the_space_of_ended_rooms_is_freed_and_the_others_keep_their_state() {
+async fn compaction_frees_the_space_of_ended_rooms() {
     let mut rooms = Rooms::new(6_000, 6_000).await;
     rooms.save(1).await;
     rooms = rooms.restarted().await;
@@ -123,7 +123,7 @@ async fn the_space_of_ended_rooms_is_freed_and_the_others_keep_their_state() {
     assert!(first.exists(), "a store without waste was copied");
     assert!(rooms.store_bytes() > SPARE_BYTES);
 
-    // The last ones stay, so that sled cannot cut off the end of its file.
+    // Keep the last rooms, so that sled cannot simply truncate its file.
     rooms.end(0..5_990).await;
     let freed = async {
         while first.exists() {

@@ -6,7 +6,7 @@ use roomraft::{
     raft::internals::{LogStore, StateMachine, Storage, TypeConfig},
 };
 
-/// The folder of all the stores that the suite asks for: it outlives each of them.
+/// Creates the suite's stores under one directory, which outlives them.
 struct Builder(std::path::PathBuf);
 
 impl StoreBuilder<TypeConfig, LogStore, StateMachine, Storage> for Builder {
@@ -19,7 +19,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, Storage> for Builder {
 }
 
 #[test]
-fn the_stores_pass_the_suite_of_openraft() {
+fn stores_pass_the_openraft_test_suite() {
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
     let folder = tempfile::tempdir().expect("a folder");

@@ -1,34 +1,34 @@
-//! The system calls of a process, as `strace` writes them down.
+//! Records and parses a process's system calls with `strace`.
 
 use std::{collections::HashMap, path::Path, process::Command};
 
-/// The calls that change files, or say which file is meant.
+/// The system calls that modify files or file descriptors.
 const TRACED: &str = "trace=openat,open,creat,close,dup,dup2,dup3,fcntl,lseek,write,writev,pwrite64,pwritev,\
                       pwritev2,ftruncate,truncate,fallocate,copy_file_range,sendfile,fsync,fdatasync,rename,renameat,\
                       renameat2,link,linkat,symlink,symlinkat,unlink,unlinkat,mkdir,mkdirat,rmdir";
 
-/// `program`, with its calls written to the file `recording`.
+/// Builds a command that runs `program` under `strace`, with the trace written to `recording`.
 pub(crate) fn recorded(program: &Path, recording: &Path) -> Command {
     let mut command = Command::new("strace");
-    // Every text in hexadecimal and at its full length.
+    // Print strings in hexadecimal, without truncation.
     command.args(["--follow-forks", "--seccomp-bpf", "-qq", "-a1", "-xx", "--string-limit=67108864"]);
     command.args(["-e", "signal=none", "-e", TRACED, "-o"]).arg(recording).arg(program);
     command
 }
 
-/// A system call, when it begins or when it has ended.
+/// The entry to or exit from a system call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Call<'a> {
     pub(crate) thread: &'a str,
     pub(crate) name: &'a str,
-    /// Without those that the system fills in.
+    /// The input arguments.
     pub(crate) arguments: &'a str,
-    /// What it returned, negative after an error; `None` when it begins.
+    /// The return value, negative on error. `None` for the entry event.
     pub(crate) result: Option<i64>,
 }
 
 impl Call<'_> {
-    /// The texts among its arguments, in order.
+    /// Returns the string arguments in order.
     pub(crate) fn texts(&self) -> Vec<Vec<u8>> {
         let mut parts = self.arguments.split('"');
         let mut texts = Vec::new();
@@ -40,18 +40,18 @@ impl Call<'_> {
         texts
     }
 
-    /// The argument at this place, for calls whose arguments are no lists.
+    /// Returns an argument by index. Does not support calls with array arguments.
     pub(crate) fn argument(&self, place: usize) -> &str {
         self.arguments.split(", ").nth(place).unwrap_or_default()
     }
 
-    /// The same as a number.
+    /// Returns a numeric argument by index.
     pub(crate) fn number(&self, place: usize) -> i64 {
         self.argument(place).parse().unwrap_or_else(|_| panic!("argument {place} of {self:?} is a number"))
     }
 }
 
-/// Reads a recording: every call twice, when it began and when it had ended.
+/// Parses a trace into an entry event and an exit event for each call.
 pub(crate) fn read(recording: &str) -> Vec<Call<'_>> {
     let mut calls = Vec::new();
     let mut begun = HashMap::new();
@@ -76,14 +76,14 @@ pub(crate) fn read(recording: &str) -> Vec<Call<'_>> {
     calls
 }
 
-/// What a call returned; `None` if the process ended within it.
+/// Parses the return value. Returns `None` if the process exited during the call.
 fn result(line: &str) -> Option<i64> {
     let (_, result) = line.rsplit_once(" = ")?;
     result.split(' ').next()?.parse().ok()
 }
 
 #[test]
-fn a_recording_is_read_with_calls_that_overlap() {
+fn parser_handles_interleaved_system_calls() {
     let recording = r#"7  write(3, "\x61\x62", 2 <unfinished ...>
 8  fsync(4) = 0
 7  <... write resumed>) = 2

@@ -1,4 +1,4 @@
-//! Tries power cuts on a recording, and makes one that does harm as small as it gets.
+//! Simulates power cuts on a recording, and minimizes any cut that fails.
 
 use std::{fs, path::Path};
 
@@ -8,9 +8,9 @@ use tempfile::TempDir;
 
 use super::{image::Loss, recording::Play};
 
-/// A recording at one of its moments, with what was promised until then.
+/// A position in a recording, with the writes acknowledged up to that point.
 pub(crate) trait Moment {
-    /// Goes on until the disk has changed; `false` at the end.
+    /// Advances to the next disk change. Returns `false` at the end.
     fn next_change(&mut self) -> bool;
 
     fn play(&self) -> &Play<'_>;
@@ -18,27 +18,27 @@ pub(crate) trait Moment {
     /// Starts the program on a disk that a power cut has left.
     ///
     /// # Errors
-    /// What is wrong: it does not start, or something is missing.
+    /// Fails if the program does not start or acknowledged data is missing.
     async fn start(&self, disk: &Path) -> Result<(), String>;
 }
 
 /// A power cut.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cut {
-    /// After so many calls of the recording.
+    /// Number of recorded calls before the cut.
     calls: usize,
     loss: Loss,
 }
 
 impl Cut {
-    /// The file of a cut that does harm, in the folder of its recording.
+    /// Name of the file that stores a failing cut, in the recording's directory.
     const FILE: &str = "cut";
 
     pub(crate) fn load(folder: &Path) -> Self {
         serde_json::from_slice(&fs::read(folder.join(Self::FILE)).expect("read")).expect("a cut")
     }
 
-    /// Tries this cut alone.
+    /// Replays only this cut.
     pub(crate) async fn repeat(&self, mut moment: impl Moment) -> Result<(), String> {
         go_to(&mut moment, self.calls);
         let disk = scratch();
@@ -48,20 +48,19 @@ impl Cut {
     }
 }
 
-/// An empty folder.
+/// Creates an empty temporary directory.
 pub(crate) fn scratch() -> TempDir {
     tempfile::tempdir().expect("a folder")
 }
 
-/// Goes on to the moment after so many calls.
+/// Advances until `calls` calls have been replayed.
 pub(crate) fn go_to(moment: &mut impl Moment, calls: usize) {
     while moment.play().passed < calls {
         assert!(moment.next_change(), "the recording ends before call {calls}");
     }
 }
 
-/// Draws about `count` of the moments at which the disk has changed, in order. Those at which changes of names may
-/// come into disorder are few, and count more.
+/// Samples about `count` disk changes, in order. Oversamples the rare points where directory updates can be reordered.
 pub(crate) fn moments<M: Moment>(begin: impl Fn() -> M, count: usize, chance: &mut StdRng) -> Vec<usize> {
     let mut moment = begin();
     let (mut changes, mut of_names) = (Vec::new(), Vec::new());
@@ -76,10 +75,10 @@ pub(crate) fn moments<M: Moment>(begin: impl Fn() -> M, count: usize, chance: &m
     chosen
 }
 
-/// Tries `count` cuts at any moments of the recording in `folder`; returns the disk that one of them has left.
+/// Tests `count` random cuts in the recording in `folder`. Returns the disk image left by one of them.
 ///
 /// # Panics
-/// At the first cut that does harm. The folder is kept then, with the smallest cut that still does.
+/// On the first failing cut. The directory is then kept, with a minimized version of the cut.
 pub(crate) async fn try_cuts<M: Moment>(
     folder: TempDir,
     begin: impl Fn() -> M,

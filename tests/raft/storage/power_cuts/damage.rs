@@ -1,4 +1,4 @@
-//! A disk that changes what was written to it: the storage refuses to start, or nothing is missing.
+//! After a bit flip on disk, the storage must either refuse to start or lose nothing.
 
 use std::{
     fs,
@@ -14,10 +14,10 @@ use super::{
 };
 use crate::storage::helpers::files;
 
-/// Changes one bit at each of `count` moments, when no power is cut; returns how often the storage refused to start.
+/// Flips one bit at each of `count` points, without a power cut. Returns how often the storage refused to start.
 ///
 /// # Panics
-/// If something is missing, and the storage starts all the same.
+/// If the storage starts with data missing.
 pub(crate) async fn try_damage(round: &Round, count: usize, chance: &mut StdRng) -> usize {
     let mut moment = round.begin();
     let mut refused = 0;
@@ -34,7 +34,7 @@ pub(crate) async fn try_damage(round: &Round, count: usize, chance: &mut StdRng)
     refused
 }
 
-/// Changes a bit in one of the files that cannot be rebuilt, and says where.
+/// Flips a bit in a file that cannot be rebuilt. Returns a description of the location.
 fn change_one_bit(disk: &Path, chance: &mut StdRng) -> Option<String> {
     let is_needed = |file: &PathBuf| {
         let rebuilt = ["sled", "sled.clean"].iter().any(|name| file.iter().any(|part| part == *name));

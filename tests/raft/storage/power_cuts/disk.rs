@@ -1,40 +1,39 @@
-//! A model of files and folders on a disk: what is certainly on it, and what was changed since.
+//! A file system model that tracks synced state and unsynced changes.
 
 use std::{collections::BTreeMap, fs, ops::Range, path::Path};
 
 /// The unit in which a disk writes, in bytes.
 pub(crate) const SECTOR: usize = 512;
 
-/// The number of a file or folder.
+/// Identifies a file or directory, like an inode number.
 pub(crate) type Number = usize;
 
-/// Something of which only a part of the latest changes may be on the disk.
+/// A file or directory whose unsynced changes may be only partly on disk.
 #[derive(Debug, Clone)]
 pub(crate) struct Cached<State, Change> {
-    /// What a sync has made durable.
+    /// The durable state.
     pub(crate) synced: State,
-    /// What programs see.
+    /// The state visible to programs.
     pub(crate) present: State,
-    /// The changes since, oldest first.
+    /// Changes since the last sync, oldest first.
     pub(crate) unsynced: Vec<Change>,
-    /// How many changes were synced before.
+    /// Number of changes synced so far.
     settled: usize,
 }
 
-/// A state that changes.
+/// A modification of a file or directory.
 pub(crate) trait Change: Sized {
     type State: Clone;
     fn apply(&self, state: &mut Self::State);
 }
 
-/// A change of a file.
 #[derive(Debug, Clone)]
 pub(crate) enum FileChange {
     Written { at: usize, bytes: Vec<u8> },
     Length(usize),
 }
 
-/// Names that change at once, and what they stand for from then on.
+/// An atomic update of directory entries. `None` removes the entry.
 #[derive(Debug, Clone)]
 pub(crate) struct NameChange(pub(crate) Vec<(String, Option<Number>)>);
 
@@ -47,14 +46,14 @@ pub(crate) enum Node {
     Folder(CachedFolder),
 }
 
-/// Files and folders by their numbers; number 0 is the folder that holds them all.
+/// Files and directories, indexed by number. The root directory is 0.
 #[derive(Debug, Clone)]
 pub(crate) struct Disk {
     pub(crate) nodes: Vec<Node>,
 }
 
 impl FileChange {
-    /// The bytes that may differ afterwards, within the file.
+    /// The byte range that this change writes.
     pub(crate) fn range(&self) -> Range<usize> {
         match self {
             Self::Written { at, bytes } => *at..at + bytes.len(),
@@ -92,7 +91,7 @@ impl Change for NameChange {
 }
 
 impl<C: Change> Cached<C::State, C> {
-    /// Everything is on the disk.
+    /// Creates a fully synced state.
     pub(crate) fn durable(state: C::State) -> Self {
         Self { synced: state.clone(), present: state, unsynced: Vec::new(), settled: 0 }
     }
@@ -102,12 +101,12 @@ impl<C: Change> Cached<C::State, C> {
         self.unsynced.push(change);
     }
 
-    /// How many changes there were: what a sync covers that begins now.
+    /// Total number of changes so far. A sync that starts now covers all of them.
     pub(crate) fn changes(&self) -> usize {
         self.settled + self.unsynced.len()
     }
 
-    /// A sync has ended that began when there were so many changes.
+    /// Completes a sync that covers the first `changes` changes.
     pub(crate) fn sync(&mut self, changes: usize) {
         let covered = changes.saturating_sub(self.settled);
         for change in self.unsynced.drain(..covered) {
@@ -118,7 +117,7 @@ impl<C: Change> Cached<C::State, C> {
 }
 
 impl Disk {
-    /// A disk on which a folder is, durably and with all that it holds.
+    /// Creates a fully synced disk from the contents of `folder`.
     pub(crate) fn with(folder: &Path) -> Self {
         let mut disk = Self { nodes: vec![Node::Folder(CachedFolder::durable(BTreeMap::new()))] };
         disk.load(0, folder);
@@ -160,15 +159,15 @@ impl Disk {
         }
     }
 
-    /// Whether the names of a folder have changed more than once since its last sync, so that a power cut may leave only
-    /// the later change. The store does not count: it is rebuilt.
+    /// Whether any directory has several unsynced updates, which a power cut could reorder. Ignores the store, which is
+    /// rebuilt.
     pub(crate) fn may_reorder_names(&self, number: Number) -> bool {
         let Node::Folder(folder) = &self.nodes[number] else { return false };
         let mut below = folder.present.iter().filter(|(name, _)| *name != "sled").map(|(_, below)| *below);
         folder.unsynced.len() > 1 || below.any(|below| self.may_reorder_names(below))
     }
 
-    /// What a path below the folder stands for at present.
+    /// Resolves a path relative to the root, including unsynced changes.
     pub(crate) fn find(&self, path: &Path) -> Option<Number> {
         path.iter().try_fold(0, |number, name| match &self.nodes[number] {
             Node::Folder(folder) => folder.present.get(name.to_str()?).copied(),

@@ -1,8 +1,8 @@
-//! What a power cut may leave of a disk.
+//! Generates the disk images that a power cut could leave.
 //!
-//! What was synced is there. Of everything else each sector of a file is there in one of its versions since the last
-//! sync, in any order across sectors and files; the file has any length between the old one and the new one, and reads
-//! as zeros where nothing was written. Of the changes of names in a folder some are there and others are not.
+//! Synced data always survives. Each unsynced sector independently holds any of its versions since the last sync. A
+//! file's length lies between its old and new length, and unwritten ranges read as zeros. Any subset of the unsynced
+//! directory updates may survive.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::disk::{CachedFile, CachedFolder, Change, Disk, Node, Number, SECTOR};
 
-/// Decides what is lost: the same numbers, the same image.
+/// Selects the lost data deterministically from a seed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Loss {
     pub(crate) seed: u64,
@@ -22,9 +22,9 @@ pub(crate) struct Loss {
 /// Which sectors of a file were written to the disk.
 #[derive(Debug, Clone, Copy)]
 enum Written {
-    /// Any, with this probability.
+    /// Each sector, with this probability.
     Any(f64),
-    /// Those before a place in the file.
+    /// All sectors before this offset.
     Before(usize),
 }
 
@@ -34,7 +34,7 @@ impl Loss {
         Self { seed: 0, spared: (0..disk.nodes.len()).collect() }
     }
 
-    /// Writes the disk's remains into a folder; returns what has lost something, with its path.
+    /// Writes the surviving data to `folder`. Returns the files and directories that lost data.
     pub(crate) fn leave(&self, disk: &Disk, folder: &Path) -> BTreeMap<Number, String> {
         let mut lost = BTreeMap::new();
         self.leave_folder(disk, 0, folder, "", &mut lost);
@@ -70,8 +70,8 @@ impl Loss {
         }
     }
 
-    /// Spares files and folders as long as the cut does harm; returns what remains, and the paths that must lose
-    /// something for it.
+    /// Minimizes a failing cut by sparing one file or directory at a time. Returns the minimized cut and the paths that
+    /// still lose data.
     pub(crate) async fn smallest(
         mut self,
         disk: &Disk,
@@ -89,7 +89,7 @@ impl Loss {
         (self, needed)
     }
 
-    /// Its own chance for each file, so that sparing one changes no other.
+    /// Returns a separate RNG for each file, so that sparing one file does not affect the others.
     fn chance(&self, number: Number) -> Option<StdRng> {
         let own = self.seed.wrapping_mul(0x9E37_79B9_7F4A_7C15).wrapping_add(number as u64);
         (!self.spared.contains(&number)).then(|| StdRng::seed_from_u64(own))
@@ -140,7 +140,7 @@ fn content(chance: &mut StdRng, file: &CachedFile) -> Vec<u8> {
     on_disk
 }
 
-/// How much of something is there: often all or nothing.
+/// Picks the probability that a sector survives, biased towards 0 and 1.
 fn share(chance: &mut StdRng) -> f64 {
     [0.0, 0.1, 0.5, 0.9, 1.0][chance.random_range(0..5)]
 }

@@ -1,4 +1,4 @@
-//! Opens what a power cut has left, and says what is there.
+//! Opens a disk image after a power cut and reads its state.
 
 use std::path::Path;
 
@@ -18,22 +18,22 @@ use super::{
 };
 use crate::storage::helpers;
 
-/// What a folder holds.
+/// The state read from a data directory.
 #[derive(Debug, Clone)]
 pub(crate) struct Found {
-    /// Right after it was opened.
+    /// State right after opening the storage.
     pub(crate) opened: State,
-    /// After the node has begun.
+    /// State after openraft's startup.
     pub(crate) started: State,
 }
 
-/// Opens a folder and reads everything, as a node does that starts and then follows a leader.
+/// Opens a data directory and reads all of it, like a node that starts and then follows a leader.
 ///
 /// # Errors
-/// The storage's refusal.
+/// Fails if the storage refuses to open.
 ///
 /// # Panics
-/// If the entries that are there do not give the registry that they should.
+/// If the stored entries do not produce the expected registry.
 pub(crate) async fn look(folder: &Path, log_file_bytes: usize) -> Result<Found, StorageError> {
     let storage = writer::open(folder, log_file_bytes).await?;
     let opened = state(&storage).await;

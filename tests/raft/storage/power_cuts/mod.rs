@@ -1,6 +1,5 @@
-//! A power cut at any moment: a process works with its storage while its system calls are recorded. From the recording
-//! come the disks that a power cut could have left at any moment, and each of them must open with everything that was
-//! acknowledged.
+//! Power cut tests. They record the system calls of a process that uses the storage, and derive the disk images that a
+//! power cut could have left. Each image must open with all acknowledged data.
 //!
 //! ```text
 //! plan ─▶ process ─▶ system calls ─▶ model of the disk ─▶ what a cut leaves ─▶ the storage opens it
@@ -48,19 +47,19 @@ async fn node_process() {
     node::run(Path::new(&folder)).await;
 }
 
-/// A number from a variable, or the one that suits a short round.
+/// Reads a number from an environment variable, defaulting to `short`.
 fn number(name: &str, short: u64) -> u64 {
     std::env::var(name).map_or(short, |text| text.parse().expect("a number"))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs strace"]
-async fn survived_by_the_storage_with_all_that_it_has_acknowledged() {
+async fn survived_by_storage_without_data_loss() {
     let mut chance = StdRng::seed_from_u64(number("POWER_CUT_SEED", 1));
     let (mut disk, mut refused) = (None, 0);
     for round in 0..number("POWER_CUT_ROUNDS", 8) {
         let folder = tempfile::tempdir().expect("a folder");
-        // Every few rounds it begins with an empty disk, otherwise with what the last power cut has left.
+        // Every fifth round starts with an empty disk. The others start from the previous cut's image.
         let before = disk.as_ref().filter(|_| !round.is_multiple_of(5)).map(tempfile::TempDir::path);
         let recorded = Round::record(folder.path(), before, &mut chance).await;
         refused += damage::try_damage(&recorded, 10, &mut chance).await;
@@ -72,7 +71,7 @@ async fn survived_by_the_storage_with_all_that_it_has_acknowledged() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs strace"]
-async fn survived_by_a_node_with_its_cluster_and_all_that_it_has_granted() {
+async fn survived_by_node_without_losing_locks() {
     let mut chance = StdRng::seed_from_u64(number("POWER_CUT_SEED", 1));
     for round in 0..number("POWER_CUT_ROUNDS", 1) {
         let folder = tempfile::tempdir().expect("a folder");
@@ -82,7 +81,7 @@ async fn survived_by_a_node_with_its_cluster_and_all_that_it_has_granted() {
     }
 }
 
-/// Tries again what one of the tests above has found.
+/// Replays a failure found by one of the tests above.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the folder of a power cut"]
 async fn repeated() {

@@ -1,5 +1,5 @@
-//! The same with a whole node: it founds its cluster, grants locks and compacts its log, and after a power cut at any
-//! moment it is a member again, in the same cluster, with every lock that it has granted.
+//! Power cuts on a whole node, which bootstraps a cluster, grants locks and compacts its log. After any cut, the node
+//! must restart in the same cluster with every granted lock.
 
 use std::{
     fs::{self, File},
@@ -22,14 +22,14 @@ use super::{
     replay::Effect,
 };
 
-/// Names the folder of the recording for the process.
+/// Environment variable that passes the recording directory to the child process.
 pub(crate) const FOLDER: &str = "ROOMRAFT_TEST_POWER_CUT_NODE";
 const LOCKS: usize = 300;
 const HELD: Duration = Duration::from_hours(1);
-/// Far more than a start takes, even on a loaded machine.
+/// Generous startup timeout that allows for a loaded machine.
 const DEADLINE: Duration = Duration::from_mins(1);
 
-/// What the node says.
+/// A progress report from the node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 enum Report {
     Cluster(String),
@@ -46,7 +46,7 @@ fn node(disk: &Path, address: &str) -> RaftAdapter {
     RaftAdapter::new(RaftOptions::new(config))
 }
 
-/// What the recorded process does.
+/// The body of the recorded process.
 pub(crate) async fn run(folder: &Path) {
     let address = fs::read_to_string(folder.join("address")).expect("read");
     let mut report = File::create(folder.join("report")).expect("made");
@@ -55,7 +55,7 @@ pub(crate) async fn run(folder: &Path) {
     node.connect().await.expect("connected");
     say(Report::Cluster(cluster(&node)));
     for number in 0..LOCKS {
-        // Long ones, so that the log soon outgrows its limit.
+        // Long keys make the log reach its size limit quickly.
         let key = format!("lock-{number}-{:x<400}", "");
         let token = node.acquire_lock(&key, HELD).await.expect("acquired").expect("it was free");
         say(Report::Granted { key, token });
@@ -75,7 +75,7 @@ pub(crate) fn record(folder: &Path) -> Recording {
     Recording::load(folder)
 }
 
-/// A moment of the recording.
+/// A position in the node's recording.
 pub(crate) struct NodeMoment<'a> {
     play: Play<'a>,
     address: String,

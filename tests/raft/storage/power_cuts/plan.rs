@@ -1,45 +1,45 @@
-//! What the recorded process does with its storage, drawn from a seed.
+//! Generates the recorded process's storage operations from a seed.
 
 use std::collections::BTreeMap;
 
 use rand::{Rng, rngs::StdRng};
 use serde::{Deserialize, Serialize};
 
-/// One thing that is done with the storage. Numbers of entries are log indexes.
+/// A storage operation. Entries are identified by log index.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Step {
     Vote {
         term: u64,
         committed: bool,
     },
-    /// Appends entries of one term: all in one call, or each in its own without waiting for the one before.
+    /// Appends entries of one term in a single call or, if `apart` is set, in one pipelined call each.
     Append {
         term: u64,
         from: u64,
         to: u64,
         apart: bool,
     },
-    /// Removes the entries behind this one.
+    /// Removes the entries after `last`.
     Truncate {
         last: u64,
     },
-    /// Commits and applies the entries up to this one.
+    /// Commits and applies the entries up to `to`.
     Commit {
         to: u64,
     },
     BuildSnapshot,
-    /// Installs a snapshot that a leader has sent, which covers more than the log, and purges the log.
+    /// Installs a leader's snapshot that is ahead of the log, then purges the log.
     InstallSnapshot {
         term: u64,
         index: u64,
     },
-    /// Removes the entries up to this one.
+    /// Removes the entries up to `to`.
     Purge {
         term: u64,
         to: u64,
     },
     NameCluster(String),
-    /// Closes the storage in order, and opens it again.
+    /// Closes the storage cleanly and reopens it.
     Reopen,
 }
 
@@ -50,12 +50,12 @@ pub(crate) struct Log {
     pub(crate) vote: Option<(u64, bool)>,
     /// Term and index of the last entry that was purged.
     pub(crate) purged: Option<(u64, u64)>,
-    /// The terms of the others by their indexes.
+    /// The term of each remaining entry, by index.
     pub(crate) entries: BTreeMap<u64, u64>,
 }
 
 impl Log {
-    /// Term and index of its last entry.
+    /// Term and index of the last entry.
     pub(crate) fn last(&self) -> Option<(u64, u64)> {
         self.entries.last_key_value().map(|(index, term)| (*term, *index)).or(self.purged)
     }
@@ -69,7 +69,7 @@ impl Log {
     }
 }
 
-/// Everything that decides what can be done next.
+/// The storage state that determines which steps are valid.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct State {
     pub(crate) log: Log,
@@ -81,7 +81,7 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// Draws what is done next.
+    /// Picks a random valid step.
     pub(crate) fn next_step(&self, chance: &mut StdRng) -> Step {
         loop {
             if let Some(step) = self.draw(chance) {
@@ -90,14 +90,14 @@ impl State {
         }
     }
 
-    /// `None` if what was drawn cannot be done now.
+    /// Picks a random step. Returns `None` if it is invalid in this state.
     fn draw(&self, chance: &mut StdRng) -> Option<Step> {
         let Some((term, committed)) = self.log.vote else { return Some(Step::Vote { term: 1, committed: false }) };
         let (next, first_unapplied) = (self.log.next_index(), self.applied.map_or(0, |index| index + 1));
         let step = match chance.random_range(0..100) {
             0..8 => Step::Vote { term: term + u64::from(committed), committed: !committed },
             8..50 => {
-                // Entries of an earlier leader may come in the place of those of a later one.
+                // Entries from an earlier term may replace entries from a later term.
                 let oldest = self.log.last().map_or(term, |(term, _)| term);
                 let to = next + chance.random_range(0..14);
                 Step::Append { term: chance.random_range(oldest..=term), from: next, to, apart: chance.random() }
@@ -112,7 +112,7 @@ impl State {
                 let to = chance.random_range(first..=self.snapshot.filter(|last| *last >= first)?);
                 Step::Purge { term: self.log.term_of(to)?, to }
             }
-            // A leader has compacted its log: this node gets its snapshot, which is ahead of everything here.
+            // The leader has compacted its log, and sends a snapshot that is ahead of this node's log.
             90..93 if first_unapplied == next => {
                 Step::InstallSnapshot { term, index: next + chance.random_range(3..30) }
             }
@@ -145,7 +145,7 @@ impl State {
         vec![log]
     }
 
-    /// Notes that this step was done.
+    /// Applies a completed step.
     pub(crate) fn advance(&mut self, step: &Step) {
         self.log = self.logs_within(step).pop().unwrap_or_else(|| self.log.clone());
         match step {

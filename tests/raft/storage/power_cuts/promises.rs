@@ -1,14 +1,14 @@
-//! What may be found after a power cut: everything that was acknowledged, and of what was begun then a part.
+//! The states allowed after a power cut: all acknowledged writes, plus possibly some that were in progress.
 
 use std::fmt::Debug;
 
 use super::plan::{Log, State, Step};
 
-/// The states that something has passed through, in order. Whatever is found must be one of the last ones.
+/// The successive states of a value. Recovery must find the last durable state or a later one.
 #[derive(Debug, Clone)]
 pub(crate) struct Passed<T> {
     states: Vec<T>,
-    /// The place of the newest state that is certainly on the disk.
+    /// Index of the newest state known to be durable.
     certain: usize,
 }
 
@@ -26,19 +26,19 @@ impl<T: Clone + PartialEq + Debug> Passed<T> {
     }
 }
 
-/// What the recorded process was promised.
+/// The durability guarantees given to the recorded process so far.
 #[derive(Debug, Clone)]
 pub(crate) struct Promises {
     state: State,
     log: Passed<Log>,
     snapshot: Passed<Option<u64>>,
     cluster: Passed<Option<String>>,
-    /// How many states of the log there were before the present step.
+    /// Number of log states before the current step.
     logs_before: usize,
 }
 
 impl Promises {
-    /// For a folder in which `found` was found, and which is `started` once it was opened and the node has begun.
+    /// `found` is the state right after opening the storage, and `started` is the state after openraft's startup.
     pub(crate) fn new(found: &State, started: &State) -> Self {
         Self {
             state: started.clone(),
@@ -57,15 +57,15 @@ impl Promises {
         self.cluster.states.push(self.state.cluster.clone());
     }
 
-    /// The first `entries` of the present step, which appends, are acknowledged.
+    /// Marks the first `entries` entries of the current append as acknowledged.
     pub(crate) fn acknowledge_entries(&mut self, entries: usize) {
         self.log.certain = self.logs_before + entries - 1;
     }
 
-    /// The step has ended, and with it all that it promises.
+    /// Marks the writes that a completed step guarantees as durable.
     pub(crate) fn end(&mut self, step: &Step) {
         match step {
-            // They are durable with the next write.
+            // Commits and purges become durable with the next write.
             Step::Commit { .. } | Step::Purge { .. } => {}
             Step::Vote { .. } | Step::Append { .. } | Step::Truncate { .. } | Step::Reopen => {
                 self.log.certain = self.log.states.len() - 1;
@@ -78,16 +78,16 @@ impl Promises {
     }
 
     /// # Errors
-    /// What is missing.
+    /// Describes the missing data.
     pub(crate) fn check(&self, found: &State) -> Result<(), String> {
         self.snapshot.expect("snapshot", &found.snapshot)?;
         self.check_damaged(found)
     }
 
-    /// For a disk that has changed what was written: a damaged snapshot is no loss as long as the log has everything.
+    /// Like `check`, but for a corrupted disk. Losing a snapshot is allowed if the log is complete.
     ///
     /// # Errors
-    /// What is missing.
+    /// Describes the missing data.
     pub(crate) fn check_damaged(&self, found: &State) -> Result<(), String> {
         self.log.expect("log", &found.log)?;
         self.cluster.expect("cluster", &found.cluster)?;

@@ -3,7 +3,7 @@
 //! ```text
 //! FOLDER/before   the disk when the process began
 //! FOLDER/disk     the disk on which it worked
-//! FOLDER/report   what it said: how far it was
+//! FOLDER/report   its progress reports
 //! FOLDER/calls    its system calls
 //! ```
 
@@ -20,7 +20,7 @@ use super::{
 };
 use crate::storage::helpers::copy;
 
-/// Its folder has everything that is needed to cut the power again.
+/// A system call trace. Its directory holds everything needed to replay a power cut.
 #[derive(Debug)]
 pub(crate) struct Recording {
     folder: PathBuf,
@@ -28,7 +28,7 @@ pub(crate) struct Recording {
 }
 
 impl Recording {
-    /// Prepares a folder for a process that begins with what is on the disk `before`.
+    /// Prepares `folder` for a process that starts from the disk image `before`.
     pub(crate) fn prepare(folder: &Path, before: Option<&Path>) {
         for name in ["before", "disk"] {
             fs::create_dir_all(folder.join(name)).expect("made");
@@ -38,7 +38,8 @@ impl Recording {
         }
     }
 
-    /// Runs the test `process` of this program, with the folder in a variable, and records it until it ends.
+    /// Records the test `process` of this binary until it exits. Passes `folder` in the environment variable
+    /// `variable`.
     pub(crate) fn run(folder: &Path, process: &str, variable: &str) {
         let program = std::env::current_exe().expect("this program");
         let mut command = calls::recorded(&program, &folder.join("calls"));
@@ -59,17 +60,17 @@ impl Recording {
     }
 }
 
-/// A recording that is repeated on a model of the disk.
+/// A replay of a recording on the disk model.
 pub(crate) struct Play<'a> {
     folder: &'a Path,
     calls: Vec<Call<'a>>,
-    /// How many calls have been repeated.
+    /// Number of calls replayed so far.
     pub(crate) passed: usize,
     replay: Replay<'a>,
 }
 
 impl Play<'_> {
-    /// Goes on until the disk has changed or the process has said something; `None` at the end.
+    /// Advances to the next disk change or progress report. Returns `None` at the end.
     pub(crate) fn next(&mut self) -> Option<Effect> {
         loop {
             let call = self.calls.get(self.passed)?;
@@ -85,10 +86,10 @@ impl Play<'_> {
         &self.replay.disk
     }
 
-    /// Compares the model with the files that the process has left, to know that no call was overlooked.
+    /// Compares the model with the real files, to verify that no call was missed.
     pub(crate) fn assert_exact(&self) {
         let last: HashMap<_, _> = self.calls.iter().map(|call| (call.thread, call.result)).collect();
-        // Where the process ended within a call, nobody knows what that has still done.
+        // If the process exited during a call, the call's effect is unknown.
         if last.values().all(Option::is_some) {
             self.assert_same(0, &self.folder.join("disk"));
         }

@@ -1,4 +1,4 @@
-//! Repeats recorded system calls on a model of the disk.
+//! Replays recorded system calls on the disk model.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -10,17 +10,17 @@ use super::{
     disk::{CachedFile, CachedFolder, Disk, FileChange, NameChange, Node, Number, name},
 };
 
-/// A disk, and what the recorded process has open on it.
+/// The disk model and the recorded process's open files.
 pub(crate) struct Replay<'a> {
     pub(crate) disk: Disk,
-    /// The folder that is modelled; what is elsewhere does not count.
+    /// The modelled directory. Paths outside it are ignored.
     root: PathBuf,
-    /// The file in which the process says how far it is.
+    /// The file to which the process writes progress reports.
     report: PathBuf,
-    /// What each descriptor stands for. Copies of a descriptor share a position.
+    /// Maps descriptors to indexes in `opened`. Duplicated descriptors share a file position.
     descriptors: HashMap<i64, usize>,
     opened: Vec<Opened>,
-    /// The syncs that have begun: by thread, what is synced, and how many changes it had.
+    /// Syncs in progress, by thread: the file or directory, and its change count when the sync started.
     syncs: HashMap<&'a str, (Number, usize)>,
 }
 
@@ -32,14 +32,14 @@ struct Opened {
     appends: bool,
 }
 
-/// What a call has changed.
+/// The effect of a replayed call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Effect {
-    /// Nothing on the disk.
+    /// The disk is unchanged.
     None,
-    /// Something on the disk, or how certain it is.
+    /// The disk's contents changed or were synced.
     Disk,
-    /// The process says how far it is.
+    /// The process wrote a progress report.
     Report(String),
 }
 
@@ -49,7 +49,7 @@ impl<'a> Replay<'a> {
         Self { disk, root, report, descriptors: HashMap::new(), opened: Vec::new(), syncs: HashMap::new() }
     }
 
-    /// Repeats a call.
+    /// Replays one call.
     pub(crate) fn step(&mut self, call: &Call<'a>) -> Effect {
         match call.result {
             None => self.begin(call),
@@ -60,7 +60,7 @@ impl<'a> Replay<'a> {
 
     fn begin(&mut self, call: &Call<'a>) -> Effect {
         match call.name {
-            // Another thread may get the same number again before this call has ended.
+            // Another thread may reuse the descriptor before `close` returns.
             "close" => drop(self.descriptors.remove(&call.number(0))),
             "fsync" | "fdatasync" => {
                 if let Some(node) = self.opened(call.number(0)).and_then(|opened| opened.node) {
@@ -110,7 +110,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// The path that a call names; in some calls the folder's descriptor comes first.
+    /// Resolves a path argument, relative to `folder` if that is a directory descriptor.
     fn path(&mut self, folder: &str, text: &[u8]) -> PathBuf {
         let path = PathBuf::from(String::from_utf8(text.to_vec()).expect("plain text"));
         match folder.parse() {
@@ -119,7 +119,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Where the path is on the modelled disk: its folder, and its name in there.
+    /// Returns the parent directory and file name of `path` on the modelled disk.
     fn place(&self, path: &Path) -> Option<(Number, String)> {
         let below = path.strip_prefix(&self.root).ok()?;
         let parent = below.parent()?;

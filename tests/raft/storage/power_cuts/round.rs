@@ -1,4 +1,4 @@
-//! One process that works with its storage, and the power cuts that are tried on its recording.
+//! One recorded run of the storage, on which power cuts are tested.
 
 use std::{fs, path::Path};
 
@@ -21,17 +21,17 @@ use super::{
 };
 use crate::storage::helpers::copy;
 
-/// A recorded process with its orders.
+/// A recording and the plan that produced it.
 #[derive(Debug)]
 pub(crate) struct Round {
     recording: Recording,
     orders: Orders,
-    /// What it found when it began.
+    /// The state at the start of the recording.
     found: Found,
 }
 
 impl Round {
-    /// Draws a plan for a process that begins with what is on the disk `before`, and records it.
+    /// Generates a plan that starts from the disk image `before`, and records its execution.
     pub(crate) async fn record(folder: &Path, before: Option<&Path>, chance: &mut StdRng) -> Self {
         Recording::prepare(folder, before);
         let log_file_bytes = chance.random_range(1_000..10_000);
@@ -47,14 +47,14 @@ impl Round {
         Self::load(folder).await
     }
 
-    /// Reads what was recorded in a folder.
+    /// Loads the recording in `folder`.
     pub(crate) async fn load(folder: &Path) -> Self {
         let orders = Orders::load(folder);
         let found = found_in(folder, orders.log_file_bytes).await;
         Self { recording: Recording::load(folder), orders, found }
     }
 
-    /// The disk and the promises at the begin of the recording.
+    /// Returns the position at the start of the recording.
     pub(crate) fn begin(&self) -> StorageMoment<'_> {
         let promises = Promises::new(&self.found.opened, &self.found.started);
         StorageMoment { orders: &self.orders, play: self.recording.play(), promises }
@@ -67,7 +67,7 @@ fn next(state: &mut State, chance: &mut StdRng) -> Step {
     step
 }
 
-/// What a process finds that begins in the folder of a round.
+/// Reads the initial state of the round in `folder`.
 async fn found_in(folder: &Path, log_file_bytes: usize) -> Found {
     let scratch = tempfile::tempdir().expect("a folder");
     copy(&folder.join("before"), scratch.path());
@@ -87,7 +87,7 @@ async fn save_snapshot(folder: &Path, term: u64, index: u64) {
     fs::copy(built.snapshot.path(), writer::leaders_snapshot(folder, index)).expect("copied");
 }
 
-/// A moment of the recording.
+/// A position in the storage's recording.
 pub(crate) struct StorageMoment<'a> {
     orders: &'a Orders,
     play: Play<'a>,
@@ -95,10 +95,10 @@ pub(crate) struct StorageMoment<'a> {
 }
 
 impl StorageMoment<'_> {
-    /// Starts on a disk that has changed what was written; returns whether the storage does start.
+    /// Tries to start the storage on a corrupted disk. Returns whether it started.
     ///
     /// # Errors
-    /// If it starts, and something is missing.
+    /// Fails if the storage starts with data missing.
     pub(crate) async fn start_damaged(&self, disk: &Path) -> Result<bool, String> {
         match self.look(disk).await? {
             Ok(found) => self.promises.check_damaged(&found.opened).map(|()| true),
@@ -106,7 +106,7 @@ impl StorageMoment<'_> {
         }
     }
 
-    /// The outer error is a panic, the inner one the storage's refusal.
+    /// The outer error is a panic. The inner error means that the storage refused to open.
     async fn look(&self, disk: &Path) -> Result<Result<Found, StorageError>, String> {
         let (data, log_file_bytes) = (disk.join(DATA), self.orders.log_file_bytes);
         let found = tokio::spawn(async move { look(&data, log_file_bytes).await }).await;

@@ -1,4 +1,4 @@
-//! The process that is recorded: it follows a plan, and says how far it is.
+//! The recorded process, which executes a plan and reports its progress.
 
 use std::{
     fs::{self, File},
@@ -22,12 +22,12 @@ use serde::{Deserialize, Serialize};
 use super::plan::Step;
 use crate::storage::helpers;
 
-/// Names the folder of the recording for the process.
+/// Environment variable that passes the recording directory to the child process.
 pub(crate) const FOLDER: &str = "ROOMRAFT_TEST_POWER_CUT_FOLDER";
-/// The name of the data folder on its disk.
+/// Name of the data directory on the recorded disk.
 pub(crate) const DATA: &str = "data";
 
-/// What the process is told.
+/// The plan passed to the process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Orders {
     pub(crate) log_file_bytes: usize,
@@ -39,7 +39,6 @@ impl Orders {
         fs::write(folder.join("orders"), serde_json::to_vec_pretty(self).expect("plain data")).expect("written");
     }
 
-    /// Whether a folder has any.
     pub(crate) fn exist(folder: &Path) -> bool {
         folder.join("orders").exists()
     }
@@ -49,16 +48,16 @@ impl Orders {
     }
 }
 
-/// The file of the snapshot up to this entry that a leader sends.
+/// Path of the leader's snapshot that covers the entries up to `index`.
 pub(crate) fn leaders_snapshot(folder: &Path, index: u64) -> PathBuf {
     folder.join(format!("snapshot-{index}"))
 }
 
-/// What the process says.
+/// A progress report from the process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Report {
     Begin(usize),
-    /// Of the present step, which appends, so many entries are durable.
+    /// Number of entries of the current append that are durable.
     Entries(usize),
     End(usize),
 }
@@ -75,7 +74,7 @@ pub(crate) fn entry(term: u64, index: u64) -> Entry {
     Entry { log_id: log_id(term, index), ..helpers::entry(index) }
 }
 
-/// Follows the orders in a folder, and ends without closing anything.
+/// Executes the plan in `folder`, then exits without closing the storage.
 pub(crate) async fn follow(folder: &Path) {
     let (orders, data) = (Orders::load(folder), folder.join("disk").join(DATA));
     let mut report = File::create(folder.join("report")).expect("made");
@@ -101,7 +100,7 @@ pub(crate) async fn follow(folder: &Path) {
     std::process::exit(0);
 }
 
-/// Appends entries, and says how many are durable whenever some are.
+/// Appends entries, and calls `durable` with the running total after each flush.
 async fn append(storage: &Storage, entries: Vec<Entry>, apart: bool, mut durable: impl FnMut(usize)) {
     let calls = if apart { entries.into_iter().map(|entry| vec![entry]).collect() } else { vec![entries] };
     let mut waiting = Vec::new();
@@ -150,7 +149,7 @@ async fn run(storage: &Storage, step: &Step, folder: &Path) {
     }
 }
 
-/// Commits and applies the entries of the log up to this one.
+/// Commits and applies the log entries up to `to`.
 pub(crate) async fn commit(storage: &Storage, to: u64) {
     let next = storage.registry().last_applied().map_or(0, |log_id| log_id.index + 1);
     let entries = storage.log().try_get_log_entries(next..=to).await.expect("read");
