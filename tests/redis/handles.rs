@@ -1,4 +1,4 @@
-//! Handles of the Redis backend, and the certificates of the servers that they connect to.
+//! Helpers for Redis adapters and TLS certificates.
 
 use std::{path::Path, time::Duration};
 
@@ -19,7 +19,7 @@ pub(crate) async fn connected(options: RedisOptions) -> RedisAdapter {
     handle
 }
 
-/// Asserts that connecting fails for good, with these words in the message.
+/// Asserts that connecting fails permanently with a message that contains `words`.
 pub(crate) async fn assert_refused(options: RedisOptions, words: &str) {
     let outcome = RedisAdapter::new(options).connect().await;
     assert!(matches!(&outcome, Err(AdapterError::Startup(message)) if message.contains(words)), "{outcome:?}");
@@ -40,7 +40,7 @@ pub(crate) async fn subscribe(handle: &RedisAdapter) -> EventStream {
     handle.subscribe(EventFilter::from_pattern("test:number"), None).await.expect("a subscription")
 }
 
-/// Skips items until this one arrives.
+/// Skips items until one matches `is_wanted`.
 pub(crate) async fn receive(events: &mut EventStream, is_wanted: impl Fn(&EventItem) -> bool) {
     let search = async { while !is_wanted(&events.next().await.expect("an open stream")) {} };
     tokio::time::timeout(DEADLINE, search).await.expect("the item arrives");

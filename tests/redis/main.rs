@@ -1,4 +1,4 @@
-//! The claims on Redis, on real processes: `roomraft node`s and `redis-server`s that are killed, paused and wiped.
+//! Tests of the Redis backend with real `roomraft node` and `redis-server` processes that are killed, paused and wiped.
 //!
 //! Each test is ignored, since it needs redis-server; `tests/run` installs it and runs them.
 #![allow(unreachable_pub, reason = "a test program exports nothing")]

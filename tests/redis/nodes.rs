@@ -1,4 +1,4 @@
-//! Nodes on Redis, and what the tests ask of them.
+//! Helpers to start and query nodes that use Redis.
 
 use serde_json::Value;
 use test_support::{
@@ -7,10 +7,10 @@ use test_support::{
     wait::until,
 };
 
-/// The operators' token of these nodes.
+/// The nodes' ops token.
 pub(crate) const TOKEN: &str = "a token of these tests alone";
 
-/// `count` nodes on Redis that are not started.
+/// Configures `count` nodes on Redis without starting them.
 pub(crate) fn nodes(count: usize, urls: &[String], arguments: &[&str]) -> Cluster {
     let urls = urls.join(",");
     let adapter = ["--adapter", "redis", "--redis-url", &urls];
@@ -19,21 +19,21 @@ pub(crate) fn nodes(count: usize, urls: &[String], arguments: &[&str]) -> Cluste
     cluster
 }
 
-/// The same, serving players.
+/// Starts `count` nodes on Redis and waits until they are ready.
 pub(crate) async fn started(count: usize, urls: &[String], arguments: &[&str]) -> Cluster {
     let mut cluster = nodes(count, urls, arguments);
     cluster.start().await;
     cluster
 }
 
-/// Has a player write something that its room has acknowledged.
+/// Sets a key in the room's state and waits for the matching state update.
 pub(crate) async fn write(player: &mut Player, key: &str, value: &Value) -> Result<(), CallError> {
     player.say("$set", serde_json::json!({ "key": key, "value": value })).await?;
     while player.heard("$state").await?[key] != *value {}
     Ok(())
 }
 
-/// Waits until a node's registry lists as many servers.
+/// Waits until the node's registry lists `count` servers.
 pub(crate) async fn servers(node: &Node, count: usize) {
     until(&format!("{count} servers as {} sees them", node.server_id), || async {
         let status = node.status().await?;

@@ -1,4 +1,4 @@
-//! What a join by metadata costs Redis.
+//! The Redis cost of a join by metadata.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use roomraft::{
@@ -41,7 +41,7 @@ impl Lobby {
         Self { redis, handle, server: ServerEpoch { server_id: server.server_id, epoch }, rooms: Vec::new() }
     }
 
-    /// Rooms of two kinds in turns, each at a table of its own. Those of the second kind have many attributes.
+    /// Creates rooms up to `count`, each with a unique `table` attribute. Every second room has many attributes.
     async fn fill_to(&mut self, count: usize) {
         let made = (self.rooms.len()..count).map(|table| {
             let attributes = match table % 2 {
@@ -55,7 +55,7 @@ impl Lobby {
         self.rooms.extend(made);
     }
 
-    /// The room that a join gets without creating one, and how many records Redis has read for it.
+    /// Joins an existing room. Returns the room and the number of records that Redis read.
     async fn join(&self, wanted: Value) -> (Option<RoomId>, f64) {
         let (room_type, metadata) = (arena(), metadata(wanted));
         let request = SeatRequest {
@@ -75,7 +75,7 @@ impl Lobby {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn a_join_by_metadata_reads_as_much_beside_two_thousand_open_rooms_as_beside_a_hundred() {
+async fn metadata_join_cost_is_independent_of_room_count() {
     let mut lobby = Lobby::start().await;
     let mut costs = Vec::new();
     for count in [100_u32, 2000] {
@@ -99,7 +99,7 @@ async fn a_join_by_metadata_reads_as_much_beside_two_thousand_open_rooms_as_besi
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn a_lost_index_is_rebuilt_in_steps_and_ends_with_its_rooms() {
+async fn lost_index_is_rebuilt_and_deleted_when_empty() {
     let mut lobby = Lobby::start().await;
     lobby.fill_to(600).await;
     let index = "dist:{arena#0}:attributes";

@@ -33,7 +33,7 @@ fn sentinel_of(master: &RedisServer) -> RedisServer {
     sentinel
 }
 
-/// Like a DNS name that moves: new connections go to the current port, and open ones stay where they are.
+/// Simulates a DNS change: new connections go to the current target, and open connections are unaffected.
 async fn forward(listener: TcpListener, target: watch::Receiver<u16>) {
     while let Ok((mut client, _)) = listener.accept().await {
         let port = *target.borrow();
@@ -45,7 +45,7 @@ async fn forward(listener: TcpListener, target: watch::Receiver<u16>) {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn events_and_subscriptions_leave_a_demoted_master() {
+async fn pubsub_moves_to_new_master_after_failover() {
     let [old, new] = master_and_replica();
     let (listener, target) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), watch::Sender::new(old.port));
     let urls = [url(listener.local_addr().unwrap().port())];
@@ -55,7 +55,7 @@ async fn events_and_subscriptions_leave_a_demoted_master() {
     assert_delivered(&early, &mut early_events).await;
 
     new.cli(&["replicaof", "no", "one"]);
-    // It does not reach the new master, so its subscribers get no events by replication.
+    // The old master cannot reach the new one, so its subscribers get no replicated events.
     old.cli(&["replicaof", "127.0.0.1", &free_port().to_string()]);
     target.send_replace(new.port);
 
@@ -67,7 +67,7 @@ async fn events_and_subscriptions_leave_a_demoted_master() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_handle_follows_the_sentinels_while_the_old_master_still_accepts_writes() {
+async fn adapter_follows_sentinel_while_old_master_is_up() {
     let [old, new] = master_and_replica();
     let mut sentinel = sentinel_of(&old);
     let urls = [url(free_port()), format!("{}/3?sentinel_master=game", url(sentinel.port))];
@@ -89,7 +89,7 @@ async fn a_handle_follows_the_sentinels_while_the_old_master_still_accepts_write
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_handle_follows_sentinels_that_were_told_another_master_while_one_is_down() {
+async fn adapter_follows_reconfigured_sentinels() {
     let [first, promoted] = master_and_replica();
     let failed_over = sentinel_of(&first);
     failed_over.wait_for(&["sentinel", "failover", "game"], "OK");
@@ -114,7 +114,7 @@ async fn a_handle_follows_sentinels_that_were_told_another_master_while_one_is_d
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn mistakes_in_the_urls_of_sentinels_are_named_and_they_may_have_their_own_password() {
+async fn sentinel_urls_and_passwords_are_validated() {
     let master = RedisServer::start(&["--requirepass", "sesame"]);
     let sentinel = sentinel_of(&master);
     let named = |url: String, name: &str| vec![format!("{url}?sentinel_master={name}")];

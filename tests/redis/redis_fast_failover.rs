@@ -26,7 +26,7 @@ async fn fleet(count: usize, redis: &RedisServer) -> Vec<DistributedRoomManager>
         join_all((0..count).map(|number| start_manager(number, redis(), ManagerOptions::default(), &["arena"])));
     let fleet = fleet.await;
     for manager in &fleet {
-        // The reply tells it the size of the fleet.
+        // The heartbeat reply carries the fleet size.
         manager.adapter().heartbeat(&manager.server_epoch().unwrap()).await.unwrap();
     }
     fleet
@@ -43,14 +43,14 @@ async fn status(adapter: &dyn DistributedAdapter, server: &ServerEpoch) -> Serve
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn the_rooms_of_a_killed_server_go_on_before_its_lease_ends() {
+async fn rooms_fail_over_before_the_lease_expires() {
     let redis = RedisServer::start(&[]);
     kill_and_play_on(&mut started(3, &[redis.url()], &ARGUMENTS).await, 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn on_a_redis_cluster_they_do_too() {
+async fn fast_failover_works_on_redis_cluster() {
     let redis = RedisCluster::start();
     let arguments = [&ARGUMENTS[..], &["--redis-shards", "4"]].concat();
     kill_and_play_on(&mut started(3, &redis.urls(), &arguments).await, 0).await;
@@ -58,7 +58,7 @@ async fn on_a_redis_cluster_they_do_too() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn without_a_cluster_secret_a_node_says_that_the_option_has_no_effect() {
+async fn fast_failover_without_secret_logs_a_warning() {
     let (redis, folder) = (RedisServer::start(&[]), tempfile::tempdir().unwrap());
     let mut node = Node::new(folder.path(), "s1").with(&["--redis-url", &redis.url(), "--fast-failover"]);
     node.start();
@@ -68,10 +68,11 @@ async fn without_a_cluster_secret_a_node_says_that_the_option_has_no_effect() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_server_that_answers_through_redis_outlives_two_reports() {
+async fn server_reachable_via_redis_survives_death_reports() {
     let redis = RedisServer::start(&[]);
     let fleet = fleet(3, &redis).await;
-    // So distant that even a loaded machine answers in time, and near enough for both reports to count together.
+    // This round trip is long enough for a loaded machine to reply, and short enough for both reports to count
+    // together.
     let (server, round_trip) = (fleet[0].server_epoch().unwrap(), Duration::from_millis(500));
     tokio::join!(report(&fleet[1], &server, round_trip), report(&fleet[2], &server, round_trip));
     assert_eq!(status(fleet[1].adapter().as_ref(), &server).await, ServerStatus::Online);
@@ -80,7 +81,7 @@ async fn a_server_that_answers_through_redis_outlives_two_reports() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn in_a_large_fleet_two_reports_of_the_right_epoch_free_the_rooms_and_every_server_hears_of_the_claims() {
+async fn two_death_reports_trigger_failover_in_large_fleet() {
     let redis = RedisServer::start(&[]);
     let fleet = fleet(20, &redis).await;
     for _ in 0..40 {

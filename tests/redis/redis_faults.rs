@@ -1,4 +1,4 @@
-//! What nodes say and do while Redis is wiped, killed, paused, full, or refuses them.
+//! Node behaviour when Redis is wiped, killed, paused or full, or rejects the password.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use test_support::{
 
 use crate::nodes::{nodes, servers, started, write};
 
-/// A short lease, and snapshots soon after a change.
+/// A short lease and a short snapshot interval.
 const TIMES: [&str; 6] = [
     "--server-ttl-ms",
     "1500",
@@ -24,7 +24,7 @@ const TIMES: [&str; 6] = [
     "arena=relay,max_players=4,reconnect_grace_ms=60000",
 ];
 
-/// Every server serves, knows all others, and players can join through each.
+/// Waits until every server is ready, lists all the others and accepts joins.
 async fn all_is_well(cluster: &Cluster) {
     for node in &cluster.nodes {
         node.ready().await;
@@ -39,7 +39,7 @@ async fn joins(node: &Node) -> Result<(), String> {
     write(&mut player, "here", &json!(true)).await.map_err(|error| format!("{error:?}"))
 }
 
-/// Waits until a node says that players cannot be sent to it.
+/// Waits until the node's `/readyz` fails.
 async fn not_ready(node: &Node) {
     until("a node that is not ready", || async {
         match node.http("/readyz").await {
@@ -52,7 +52,7 @@ async fn not_ready(node: &Node) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn after_flushall_servers_register_again_and_rooms_of_before_are_over() {
+async fn flushall_ends_rooms_and_servers_reregister() {
     let redis = RedisServer::start(&[]);
     let cluster = started(3, &[redis.url()], &TIMES).await;
     let (mut player, place) = Player::join(&cluster.nodes[0].gateway, "arena").await.expect("a seat");
@@ -71,7 +71,7 @@ async fn after_flushall_servers_register_again_and_rooms_of_before_are_over() {
     assert_eq!(refused.expect_err("its room is gone").code(), "NOT_FOUND");
 }
 
-/// Kills Redis while people play, and starts it again.
+/// Kills and restarts Redis while a player is in a room. `keeps` is whether Redis persists its data.
 async fn redis_is_killed(redis: &mut RedisServer, keeps: bool) {
     let cluster = started(3, &[redis.url()], &TIMES).await;
     let (mut player, place) = Player::join(&cluster.nodes[0].gateway, "arena").await.expect("a seat");
@@ -112,20 +112,20 @@ async fn redis_is_killed(redis: &mut RedisServer, keeps: bool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_killed_redis_that_comes_back_empty_is_registered_with_again() {
+async fn servers_reregister_after_redis_restarts_empty() {
     redis_is_killed(&mut RedisServer::start(&[]), false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_killed_redis_that_keeps_its_data_keeps_the_rooms() {
+async fn rooms_survive_restart_of_persistent_redis() {
     let mut redis = RedisServer::start(&["--appendonly", "yes", "--appendfsync", "always"]);
     redis_is_killed(&mut redis, true).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn rooms_stand_still_while_redis_is_paused_for_longer_than_the_lease_and_go_on_after() {
+async fn rooms_survive_redis_pause_longer_than_lease() {
     let redis = RedisServer::start(&[]);
     let quick = [&TIMES[..], &["--redis-call-max-ms", "1000"]].concat();
     let cluster = started(3, &[redis.url()], &quick).await;
@@ -151,7 +151,7 @@ async fn rooms_stand_still_while_redis_is_paused_for_longer_than_the_lease_and_g
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_redis_that_removes_data_when_it_is_full_is_warned_of() {
+async fn redis_eviction_policy_logs_a_warning() {
     let redis = RedisServer::start(&["--maxmemory-policy", "volatile-lru"]);
     let cluster = started(1, &[redis.url()], &TIMES).await;
     let log = cluster.nodes[0].log();
@@ -160,7 +160,7 @@ async fn a_redis_that_removes_data_when_it_is_full_is_warned_of() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_full_redis_is_said_to_be_full_and_joins_work_once_it_has_room_again() {
+async fn full_redis_rejects_joins_until_memory_is_free() {
     let redis = RedisServer::start(&[]);
     let cluster = started(3, &[redis.url()], &TIMES).await;
     redis.cli(&["config", "set", "maxmemory", "1mb"]);
@@ -181,7 +181,7 @@ async fn a_full_redis_is_said_to_be_full_and_joins_work_once_it_has_room_again()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_wrong_password_ends_a_node_with_one_line_that_does_not_show_it() {
+async fn wrong_password_is_fatal_and_not_logged() {
     let redis = RedisServer::start(&["--requirepass", "sesame-open"]);
     let wrong = format!("redis://:hunter2@127.0.0.1:{}", redis.port);
     for urls in [[wrong], [redis.url()]] {
@@ -210,7 +210,7 @@ async fn all_is_well_alone(node: &Node) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_node_that_starts_before_redis_waits_for_it_and_takes_its_name_over_after_a_crash() {
+async fn node_waits_for_redis_and_reclaims_id_after_crash() {
     let mut redis = RedisServer::start(&[]);
     redis.kill();
     let mut cluster = nodes(1, &[redis.url()], &["--redis-call-max-ms", "500"]);
@@ -223,7 +223,7 @@ async fn a_node_that_starts_before_redis_waits_for_it_and_takes_its_name_over_af
     redis.restart();
     cluster.nodes[0].ready().await;
     cluster.nodes[0].kill();
-    // Its lease is of half a minute, which no part of this test waits for.
+    // The restart must not wait for the old 30 s lease to expire.
     let killed = std::time::Instant::now();
     cluster.start().await;
     all_is_well_alone(&cluster.nodes[0]).await;

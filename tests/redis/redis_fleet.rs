@@ -1,4 +1,4 @@
-//! Many servers on one registry: what a join costs, who gets which events, who takes over rooms.
+//! Large fleets on one registry: join cost, event delivery and room takeover.
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
@@ -27,7 +27,7 @@ async fn fleet(
     let redis = || RedisOptions { server_ttl: lease, ..RedisOptions::new(urls) };
     let fleet = join_all((0..count).map(|number| start_manager(number, redis(), options.clone(), &["arena"]))).await;
     for manager in &fleet {
-        // The reply tells it the size of the fleet.
+        // The heartbeat reply carries the fleet size.
         manager.adapter().heartbeat(&manager.server_epoch().unwrap()).await.unwrap();
     }
     fleet
@@ -52,7 +52,7 @@ async fn cost_of_a_join(servers: usize, router: LoadBalancedRouter) -> [f64; 2] 
     let options = ManagerOptions { router: Arc::new(router), ..ManagerOptions::default() };
     let fleet = fleet(servers, &[redis.url()], DEADLINE, &options).await;
     join_players(&fleet, 0..60).await;
-    // The median of short rounds leaves out heartbeats and other periodic work, of which a slow machine sees more.
+    // The median of short rounds filters out heartbeats and other periodic work, which weigh more on a slow machine.
     let mut rounds = [Vec::new(), Vec::new()];
     for first in (0..108).step_by(12) {
         redis.cli(&["config", "resetstat"]);
@@ -68,7 +68,7 @@ async fn cost_of_a_join(servers: usize, router: LoadBalancedRouter) -> [f64; 2] 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_join_costs_about_as_much_with_sixty_servers_as_with_three() {
+async fn join_cost_grows_little_with_fleet_size() {
     // The second router needs the loads of all servers, and has eight candidates instead of three.
     for (prefers_local, factor) in [(true, 2.0), (false, 3.5)] {
         let router = LoadBalancedRouter::default().prefer_local(prefers_local);
@@ -80,7 +80,7 @@ async fn a_join_costs_about_as_much_with_sixty_servers_as_with_three() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn the_rooms_of_a_third_of_a_large_fleet_are_spread_over_the_survivors() {
+async fn orphaned_rooms_are_spread_over_survivors() {
     let redis = RedisServer::start(&[]);
     let fleet = fleet(30, &[redis.url()], Duration::from_secs(5), &ManagerOptions::default()).await;
     join_all(fleet.iter().cycle().take(120).map(|manager| saved_room(manager, "arena"))).await;
@@ -99,7 +99,7 @@ async fn the_rooms_of_a_third_of_a_large_fleet_are_spread_over_the_survivors() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn joins_through_one_server_fill_every_seat_of_a_large_fleet() {
+async fn joins_via_one_server_can_fill_the_whole_fleet() {
     let redis = RedisServer::start(&[]);
     let fleet = fleet(20, &[redis.url()], DEADLINE, &ManagerOptions { capacity: 1, ..ManagerOptions::default() }).await;
     for _ in 0..80 {
@@ -109,7 +109,7 @@ async fn joins_through_one_server_fill_every_seat_of_a_large_fleet() {
     assert!(join(&fleet[0], "chess", None).await.unwrap_err().to_string().contains("not served"));
 }
 
-/// Keeps the servers that it was given last.
+/// A router that records the last server list passed to it.
 #[derive(Debug, Default)]
 struct Recording(Mutex<Vec<ServerRegistration>>);
 
@@ -122,7 +122,7 @@ impl Router for Recording {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_games_own_router_sees_all_servers_and_their_loads_as_they_change() {
+async fn custom_router_sees_current_servers_and_loads() {
     let (redis, router) = (RedisServer::start(&[]), Arc::new(Recording::default()));
     let options = ManagerOptions { router: router.clone(), ..ManagerOptions::default() };
     let fleet = fleet(5, &[redis.url()], DEADLINE, &options).await;
@@ -149,7 +149,7 @@ async fn a_games_own_router_sees_all_servers_and_their_loads_as_they_change() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_subscriber_that_resumes_from_before_its_handle_received_all_events_is_told_so() {
+async fn resuming_from_a_missed_revision_reports_lag() {
     let redis = RedisServer::start(&[]);
     let fleet = fleet(2, &[redis.url()], DEADLINE, &ManagerOptions::default()).await;
     saved_room(&fleet[0], "arena").await;
@@ -159,7 +159,7 @@ async fn a_subscriber_that_resumes_from_before_its_handle_received_all_events_is
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_redis_cluster_broadcasts_no_event_of_a_join_until_a_program_subscribes() {
+async fn redis_cluster_broadcasts_joins_only_if_subscribed() {
     let redis = RedisCluster::start();
     redis.never_fails_over();
     let fleet = fleet(3, &redis.urls(), DEADLINE, &ManagerOptions::default()).await;
@@ -180,7 +180,7 @@ async fn a_redis_cluster_broadcasts_no_event_of_a_join_until_a_program_subscribe
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn messages_to_a_room_follow_its_shard_to_a_new_master_and_arrive_once() {
+async fn room_messages_arrive_once_after_shard_failover() {
     let redis = RedisCluster::start();
     redis.never_fails_over();
     let fleet = fleet(2, &redis.urls(), DEADLINE, &ManagerOptions::default()).await;

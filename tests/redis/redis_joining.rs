@@ -1,4 +1,4 @@
-//! Joins on three servers, a server's death, and a drain: as on the raft backend.
+//! Joins, failover and drain on three servers, mirroring the Raft backend's tests.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +20,7 @@ const PLAYERS: usize = 1_000;
 const SEATS: usize = 4;
 const ARENA: [&str; 4] = ["--room", "arena=relay,max_players=4,reconnect_grace_ms=30000", "--capacity", "200"];
 
-/// A thousand players through three servers: no room is overfull, no seat is given twice, no gap is left.
+/// Joins 1,000 players through three servers. Every room must be exactly full, with no seat assigned twice.
 async fn a_thousand_players(urls: &[String]) {
     let cluster = started(3, urls, &ARENA).await;
     let mut joins = crowd(&cluster.gateways(), PLAYERS);
@@ -53,21 +53,21 @@ fn seats(room: &Value) -> (String, usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_thousand_players_fill_two_hundred_and_fifty_rooms_of_four_seats() {
+async fn concurrent_joins_fill_rooms_exactly() {
     let redis = RedisServer::start(&[]);
     a_thousand_players(&[redis.url()]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_thousand_players_fill_their_rooms_on_a_redis_cluster_too() {
+async fn concurrent_joins_fill_rooms_on_redis_cluster() {
     let redis = RedisCluster::start();
     a_thousand_players(&redis.urls()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn rooms_of_a_killed_server_live_on_with_their_last_snapshots() {
+async fn rooms_of_killed_server_restore_from_snapshots() {
     let redis = RedisServer::start(&[]);
     let times = ["--server-ttl-ms", "1200", "--snapshot-interval-ms", "100"];
     let mut cluster = started(3, &[redis.url()], &[&ARENA[..], &times].concat()).await;
@@ -143,7 +143,7 @@ async fn drain_moves_every_room_with_its_state_and_players() {
     servers(&cluster.nodes[1], 2).await;
 }
 
-/// `roomraft drain`, as an operator runs it off the raft adapter.
+/// Runs `roomraft drain` with an ops token, as operators do on backends other than Raft.
 fn drain(ops: &str, token: &str) -> Result<Value, String> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_roomraft"));
     let output = command.args(["drain", "--json", "--ops", ops]).env("ROOMRAFT_OPS_TOKEN", token).output().unwrap();

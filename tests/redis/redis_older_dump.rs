@@ -1,4 +1,4 @@
-//! A Redis that returns with an older dump, while its servers go on.
+//! Redis restarts from an older dump while the game servers keep running.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use test_support::{
     wait::until,
 };
 
-/// Waits until exactly these rooms run and are registered, each with so many players.
+/// Waits until exactly the `expected` rooms are running and registered, with the given player counts.
 async fn until_rooms(manager: &DistributedRoomManager, expected: &[(&RoomId, u32)]) {
     until("the rooms", async || {
         let rooms = manager.adapter().rooms(&RoomQuery::default(), Consistency::Linearizable).await;
@@ -27,7 +27,7 @@ async fn until_rooms(manager: &DistributedRoomManager, expected: &[(&RoomId, u32
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn newer_rooms_stop_and_older_ones_go_on_without_the_players_who_have_left() {
+async fn rooms_and_seats_are_reconciled_after_rollback() {
     let mut redis = RedisServer::start(&[]);
     let options = ManagerOptions { seat_hold: Duration::from_millis(500), ..ManagerOptions::default() };
     let manager = start_manager(0, RedisOptions::new([redis.url()]), options, &["arena"]).await;

@@ -1,4 +1,4 @@
-//! Players that know nothing of redirects, on nodes that share a Redis.
+//! Relaying for clients without redirect support, on nodes that share a Redis.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::nodes::{started, write};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn plain_players_are_relayed_to_their_room_and_outlive_its_server() {
+async fn relayed_players_stay_connected_across_failover() {
     let redis = RedisServer::start(&[]);
     let arguments = ["--room", "arena=relay", "--server-ttl-ms", "1200", "--snapshot-interval-ms", "100"];
     let mut cluster = started(3, &[redis.url()], &arguments).await;
@@ -28,7 +28,7 @@ async fn plain_players_are_relayed_to_their_room_and_outlive_its_server() {
     assert_eq!(cleo.heard("hi").await.expect("a message")["data"], 1);
 
     until_saved(&cluster, room_id, 3, |state| state["score"] == 7).await;
-    // The first node has the room: its first player came there.
+    // The first node owns the room, because the first player connected to it.
     cluster.nodes[0].kill();
     until("a word from one survivor to the other", async || {
         bob.say("still", json!("here")).await.map_err(|error| format!("{error:?}"))?;

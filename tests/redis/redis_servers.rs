@@ -1,4 +1,4 @@
-//! One handle and the Redis that it talks to: passwords, TLS, pauses, restarts, a cluster's failover.
+//! The adapter's connection to Redis: passwords, TLS, pauses, restarts and cluster failover.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,7 +22,7 @@ fn handle(urls: &[String]) -> RedisAdapter {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn users_and_passwords_come_from_the_url_or_from_elsewhere_and_are_not_shown() {
+async fn credentials_are_applied_and_redacted() {
     let redis = RedisServer::start(&["--requirepass", "sesame-open"]);
     redis.cli(&["acl", "setuser", "me", "on", ">sesame-mine", "~*", "&*", "+@all"]);
     let bad = [
@@ -54,7 +54,7 @@ async fn users_and_passwords_come_from_the_url_or_from_elsewhere_and_are_not_sho
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn tls_trusts_the_authority_that_is_given_and_no_other() {
+async fn tls_trusts_only_the_configured_ca() {
     let (ours, other) = (authority(), authority());
     let redis = RedisServer::start_with(|folder, port| tls_arguments(&ours, folder, port));
     let with = |ca: Option<String>, url: String| {
@@ -79,7 +79,7 @@ async fn tls_trusts_the_authority_that_is_given_and_no_other() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_paused_redis_is_a_timeout_within_the_time_of_a_call_and_answers_again_after() {
+async fn calls_time_out_while_redis_is_paused() {
     let redis = RedisServer::start(&[]);
     let handle = handle(&[redis.url()]);
     handle.connect().await.expect("connected");
@@ -95,7 +95,7 @@ async fn a_paused_redis_is_a_timeout_within_the_time_of_a_call_and_answers_again
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_restarted_redis_is_connected_to_again_and_its_subscribers_are_told() {
+async fn redis_restart_reconnects_and_reports_lag() {
     let mut redis = RedisServer::start(&[]);
     let handle = Arc::new(handle(&[redis.url()]));
     handle.connect().await.expect("connected");
@@ -120,7 +120,7 @@ async fn a_restarted_redis_is_connected_to_again_and_its_subscribers_are_told() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_full_redis_takes_nothing_new_and_says_so() {
+async fn full_redis_rejects_new_locks_with_clear_error() {
     let redis = RedisServer::start(&[]);
     let handle = handle(&[redis.url()]);
     handle.connect().await.expect("connected");
@@ -134,7 +134,7 @@ async fn a_full_redis_takes_nothing_new_and_says_so() {
     assert!(handle.acquire_lock("door", TTL).await.expect("an answer").is_some(), "nobody had got it");
 }
 
-/// Kills a master once a replica can take its place: one that never had its data does not.
+/// Kills a master once a replica is in sync. A replica that never synced would not be promoted.
 async fn kill_replicated(master: &mut RedisServer) {
     until("a replica that has it", || async {
         let replicas = master.cli(&["wait", "1", "1000"]);
@@ -146,7 +146,7 @@ async fn kill_replicated(master: &mut RedisServer) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_cluster_survives_the_death_of_the_node_that_has_the_key() {
+async fn lock_calls_recover_after_cluster_master_dies() {
     let mut redis = RedisCluster::start();
     let handle = handle(&redis.urls());
     handle.connect().await.expect("connected");
@@ -172,7 +172,7 @@ async fn a_cluster_survives_the_death_of_the_node_that_has_the_key() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_lock_stays_with_its_holder_while_its_slot_moves_to_another_node() {
+async fn lock_stays_held_during_slot_migration() {
     let redis = RedisCluster::start();
     redis.never_fails_over();
     let (holder, other) = (handle(&redis.urls()), handle(&redis.urls()));
@@ -204,7 +204,7 @@ async fn a_lock_stays_with_its_holder_while_its_slot_moves_to_another_node() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn one_url_of_a_cluster_is_enough_and_several_single_servers_are_no_cluster() {
+async fn cluster_mode_is_detected_regardless_of_url_count() {
     let redis = RedisCluster::start();
     let handle = handle(&redis.urls()[..1]);
     handle.connect().await.expect("the others are found");
@@ -222,7 +222,7 @@ async fn one_url_of_a_cluster_is_enough_and_several_single_servers_are_no_cluste
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_node_of_a_cluster_that_is_silent_holds_up_no_call_to_the_others() {
+async fn paused_cluster_node_does_not_block_other_slots() {
     let redis = RedisCluster::start();
     redis.never_fails_over();
     let handle = RedisAdapter::new(RedisOptions::new(redis.urls()));
@@ -245,7 +245,7 @@ async fn a_node_of_a_cluster_that_is_silent_holds_up_no_call_to_the_others() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_cluster_given_by_one_url_goes_on_without_that_node() {
+async fn adapter_survives_loss_of_its_only_seed_node() {
     let mut redis = RedisCluster::start();
     let handle = handle(&redis.urls()[..1]);
     handle.connect().await.expect("connected");

@@ -1,4 +1,4 @@
-//! Restricted users, announced addresses and servers in the wrong state: they work, or the error names the cause.
+//! Restricted users, announced addresses and misconfigured servers. Each setup must work or fail with a clear error.
 
 use std::{path::Path, time::Duration};
 
@@ -36,7 +36,7 @@ fn trusting(authority: String, redis: &RedisServer) -> RedisOptions {
     RedisOptions { tls, ..RedisOptions::new([format!("rediss://localhost:{}", redis.port)]) }
 }
 
-/// Connects again and again, as a node does, until the error has these words.
+/// Retries connecting, as a node does, until the error contains `words`.
 async fn assert_waits(options: RedisOptions, words: &str) {
     let handle = RedisAdapter::new(RedisOptions { call_max: Duration::from_millis(600), ..options });
     until(words, || async {
@@ -50,7 +50,7 @@ async fn assert_waits(options: RedisOptions, words: &str) {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn the_documented_user_works_and_missing_commands_are_named() {
+async fn documented_acl_works_and_errors_list_commands() {
     let redis = RedisServer::start(&[]);
     let cluster = started(1, &[documented_user(&redis, &["-info", "-unsubscribe"])], &[]).await;
     Player::join(&cluster.nodes[0].gateway, "relay").await.expect("a seat");
@@ -67,7 +67,7 @@ async fn the_documented_user_works_and_missing_commands_are_named() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn a_cluster_is_recognised_without_info_and_an_unreachable_announced_address_is_named() {
+async fn cluster_discovery_handles_acls_and_bad_addresses() {
     let redis = cluster_of_one(|_, _| Vec::new());
     let options = RedisOptions::new([documented_user(&redis, &["-info"])]);
     connected(options).await.acquire_lock("door", TTL).await.expect("an answer");
@@ -82,7 +82,7 @@ async fn a_cluster_is_recognised_without_info_and_an_unreachable_announced_addre
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn a_tls_cluster_that_announces_ip_addresses_is_reached_by_the_names_in_the_urls() {
+async fn tls_cluster_uses_url_hosts_for_announced_ips() {
     let authority = authority();
     let announcing = |ip: &str| {
         let more = ["--tls-cluster", "yes", "--bind", "127.0.0.1", "127.0.0.2", "--cluster-announce-ip", ip];
@@ -100,7 +100,7 @@ async fn a_tls_cluster_that_announces_ip_addresses_is_reached_by_the_names_in_th
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn a_missing_tls_setting_is_named() {
+async fn error_names_the_missing_tls_setting() {
     let authority = authority();
     let redis = RedisServer::start_with(|folder, port| tls_arguments(&authority, folder, port));
     assert_waits(RedisOptions::new([redis.url()]), "write rediss://").await;
@@ -110,14 +110,14 @@ async fn a_missing_tls_setting_is_named() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn a_replica_is_named_as_such() {
+async fn connecting_to_a_replica_gives_a_clear_error() {
     let redis = RedisServer::start(&["--replicaof", "127.0.0.1", &free_port().to_string()]);
     assert_waits(RedisOptions::new([redis.url()]), "is a replica").await;
 }
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn a_failed_background_save_is_named_and_requests_work_after_the_next_save() {
+async fn failed_bgsave_is_reported_until_next_save() {
     let redis = RedisServer::start(&["--save", "3600 1000000"]);
     let handle = connected(RedisOptions::new([redis.url()])).await;
     let token = handle.acquire_lock("door", TTL).await.expect("an answer").expect("a free lock");
@@ -138,7 +138,7 @@ async fn a_failed_background_save_is_named_and_requests_work_after_the_next_save
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn a_wildcard_or_missing_host_is_that_of_the_node_that_announces_it() {
+async fn wildcard_announced_host_falls_back_to_node_host() {
     let redis = cluster_of_one(|_, _| Vec::new());
     let settings = [
         ["cluster-announce-ip", "0.0.0.0"],

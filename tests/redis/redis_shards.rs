@@ -1,4 +1,4 @@
-//! One part of Redis that does not work, and the others; and what does not depend on the rooms.
+//! Failure and data loss in single shards, and their isolation from other shards and from leases.
 
 use std::{sync::Arc, time::Duration};
 
@@ -39,13 +39,13 @@ impl Registry {
         handle
     }
 
-    /// Closes the shard of a type to everybody.
+    /// Denies all access to the shard of the room type `broken`.
     fn break_shard(&self) {
         let keys = ["acl", "setuser", "default", "resetkeys", "~dist:{servers}*", "~dist:{whole#*"];
         assert_eq!(self.redis.cli(&keys).trim(), "OK");
     }
 
-    /// Deletes keys, as when the master that has their slots returns empty.
+    /// Deletes keys, as if the master for their slots had restarted empty.
     fn lose(&self, pattern: &str) {
         let script = "return redis.call('del', unpack(redis.call('keys', ARGV[1])))";
         assert!(self.redis.cli(&["eval", script, "0", pattern]).trim().parse::<u32>().is_ok(), "no key is {pattern}");
@@ -107,7 +107,7 @@ fn request(caller: &ServerEpoch, target: SeatTarget) -> SeatRequest {
     }
 }
 
-/// Only this server renews its lease, until all others have ended.
+/// Advances the clock and renews only this server's lease, until all other leases expire.
 async fn outlive(registry: &Registry, handle: &RedisAdapter, server: &ServerEpoch) {
     for _ in 0..3 {
         registry.clock.advance(LEASE / 2);
@@ -115,7 +115,7 @@ async fn outlive(registry: &Registry, handle: &RedisAdapter, server: &ServerEpoc
     }
 }
 
-/// Claims the rooms of dead servers until there are as many as are looked for.
+/// Claims rooms of dead servers until at least `expected` are claimed.
 async fn claimed(handle: &RedisAdapter, claimant: &ServerEpoch, expected: usize) -> Vec<RoomId> {
     let mut rooms = Vec::new();
     while rooms.len() < expected {
@@ -133,7 +133,7 @@ async fn claimed(handle: &RedisAdapter, claimant: &ServerEpoch, expected: usize)
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_shard_that_does_not_work_keeps_no_rooms_of_others_and_gives_its_own_back_after_hours() {
+async fn broken_shard_delays_only_its_own_failovers() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let [broken, whole] = types();
     let (mut in_broken, mut in_whole) = (Vec::new(), Vec::new());
@@ -159,7 +159,7 @@ async fn a_shard_that_does_not_work_keeps_no_rooms_of_others_and_gives_its_own_b
     assert!(in_broken.iter().all(|room| rest.contains(room)), "{rest:?} lacks some of {in_broken:?}");
 }
 
-/// Keeps its thread busy while it is created.
+/// A room that blocks its thread in `on_create`.
 struct Slow;
 
 #[async_trait]
@@ -172,7 +172,7 @@ impl RoomHooks for Slow {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs redis-server"]
-async fn a_server_is_renewed_while_its_rooms_compute() {
+async fn lease_is_renewed_while_a_room_blocks_its_thread() {
     let redis = RedisServer::start(&[]);
     let options = RedisOptions { server_ttl: Duration::from_millis(600), ..RedisOptions::new([redis.url()]) };
     let manager = DistributedRoomManager::new(Arc::new(RedisAdapter::new(options)), ManagerOptions::default());
@@ -187,7 +187,7 @@ async fn a_server_is_renewed_while_its_rooms_compute() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_shard_that_falls_back_to_an_older_state_gives_the_rooms_of_a_dead_server_back() {
+async fn orphans_are_reclaimed_after_shard_rollback() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let copy = |from: &str, to: &str| {
         let script = "for _, key in ipairs(redis.call('keys', 'dist:{whole#*')) do \
@@ -201,7 +201,7 @@ async fn a_shard_that_falls_back_to_an_older_state_gives_the_rooms_of_a_dead_ser
     outlive(&registry, &handle, &heir).await;
     assert_eq!(claimed(&handle, &heir, 1).await, std::slice::from_ref(&room_id));
     handle.servers(Consistency::Linearizable).await.expect("all that was to be done is done");
-    // The shard says again that the room belongs to the dead server.
+    // Roll the shard back, so that the dead server owns the room again.
     copy("1", "0");
     outlive(&registry, &handle, &heir).await;
     assert_eq!(claimed(&handle, &heir, 1).await, [room_id]);
@@ -209,11 +209,11 @@ async fn a_shard_that_falls_back_to_an_older_state_gives_the_rooms_of_a_dead_ser
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_new_process_that_is_first_after_an_outage_ends_no_lease() {
+async fn new_process_expires_no_leases_after_an_outage() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::system() };
     let handle = registry.handle().await;
     let server = register(&handle, "alive").await;
-    // Its last call and the end of its lease are long ago, as after an outage.
+    // Backdate the last call and the lease expiry to simulate an outage.
     handle.disconnect().await.expect("disconnected");
     registry.redis.cli(&["set", "dist:{servers}:called", "1"]);
     registry.redis.cli(&["zadd", "dist:{servers}:leases", "1", "alive"]);
@@ -224,7 +224,7 @@ async fn a_new_process_that_is_first_after_an_outage_ends_no_lease() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn leases_go_on_and_rooms_end_while_redis_is_full() {
+async fn heartbeats_and_cleanup_work_while_redis_is_full() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let handle = registry.handle().await;
     let server = register(&handle, "alive").await;
@@ -246,7 +246,7 @@ async fn leases_go_on_and_rooms_end_while_redis_is_full() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn rooms_that_a_server_could_not_restore_keep_it_from_no_other_room() {
+async fn failed_restores_do_not_block_other_claims() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let handle = registry.handle().await;
     let [room_type, _] = types();
@@ -277,7 +277,7 @@ async fn rooms_that_a_server_could_not_restore_keep_it_from_no_other_room() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn nothing_is_left_of_a_room_with_a_chosen_id() {
+async fn unused_custom_room_ids_are_cleaned_up() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let handle = registry.handle().await;
     let [room_type, _] = types();
@@ -295,14 +295,14 @@ async fn nothing_is_left_of_a_room_with_a_chosen_id() {
     handle.register_room(&server, named("again", &room_type)).await.expect("the id is free");
     assert_eq!(reserved(), 4);
     registry.clock.advance(Duration::from_mins(2));
-    // Nobody claims rooms, as without failover.
+    // No server claims rooms here, as if failover were disabled.
     until("only the id of the room that goes on", async || if reserved() == 1 { Ok(()) } else { Err(reserved()) })
         .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_room_whose_name_key_is_lost_keeps_its_id_and_can_end() {
+async fn room_keeps_its_id_after_name_key_loss() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let handle = registry.handle().await;
     let server = register(&handle, "alive").await;
@@ -318,7 +318,7 @@ async fn a_room_whose_name_key_is_lost_keeps_its_id_and_can_end() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_private_room_whose_name_key_is_lost_is_found_by_its_code_and_ends_with_its_players() {
+async fn private_room_code_works_after_name_key_loss() {
     let redis = RedisServer::start(&[]);
     let cluster = started(1, &[redis.url()], &[]).await;
     let (node, registry) = (&cluster.nodes[0], Registry { redis, clock: Clock::system() });
@@ -337,7 +337,7 @@ async fn a_private_room_whose_name_key_is_lost_is_found_by_its_code_and_ends_wit
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn rooms_of_a_server_that_is_lost_with_the_servers_slot_are_taken_over_after_its_lease() {
+async fn failover_waits_one_lease_after_server_keys_vanish() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let handle = registry.handle().await;
     let dying = register(&handle, "dying").await;
@@ -356,7 +356,7 @@ async fn rooms_of_a_server_that_is_lost_with_the_servers_slot_are_taken_over_aft
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn players_who_ask_for_what_nobody_serves_leave_no_shard_behind() {
+async fn joins_for_unknown_types_create_no_shards() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let handle = registry.handle().await;
     let caller = register(&handle, "alive").await;
@@ -376,7 +376,7 @@ async fn players_who_ask_for_what_nobody_serves_leave_no_shard_behind() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn while_many_heartbeats_are_late_a_silent_server_has_two_more_leases() {
+async fn lease_expiry_is_delayed_if_many_servers_are_late() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let handle = registry.handle().await;
     let mut servers = Vec::new();
@@ -411,7 +411,7 @@ async fn generated_ids_need_no_escaping_and_old_ones_stay_valid() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn the_reservations_of_an_address_count_across_shards() {
+async fn per_address_reservation_limit_spans_shards() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let handle = registry.handle().await;
     let (near, far) = (register(&handle, "near").await, register(&handle, "far").await);

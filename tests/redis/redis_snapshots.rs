@@ -1,4 +1,4 @@
-//! Snapshots that Redis loses.
+//! Recovery from snapshot loss in Redis.
 
 use serde_json::json;
 use test_support::{player::Player, redis::RedisServer, wait::until};

@@ -1,4 +1,4 @@
-//! `kill -9` of a room's server: the room goes on from its standby's copy. Only the lease is shorter than by default.
+//! After `kill -9` of its server, a room resumes from its standby's copy. All timings but the lease are defaults.
 
 use test_support::{
     process::Cluster,
@@ -15,14 +15,14 @@ async fn fleet(size: usize, redis: &RedisServer) -> Cluster {
 /// With five servers, some that may claim the room are not connected to its standby.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_room_goes_on_from_its_last_move_when_its_server_is_killed() {
+async fn standby_preserves_the_last_move_after_a_kill() {
     let redis = RedisServer::start(&[]);
     a_kill_loses_no_copied_move(&mut fleet(5, &redis).await, 0, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_room_outlives_its_server_from_its_first_moment() {
+async fn new_room_survives_an_immediate_server_kill() {
     let redis = RedisServer::start(&[]);
     a_kill_spares_a_new_room(&mut fleet(2, &redis).await, 0, 1).await;
 }

@@ -1,4 +1,4 @@
-//! What goes to Redis: no scan on the way of a join, and no command that names two slots.
+//! Checks the commands sent to Redis: joins never scan, and no command spans two slots.
 
 use std::{
     collections::BTreeMap,
@@ -20,7 +20,7 @@ use crate::nodes::started;
 
 const ARENA: [&str; 2] = ["--room", "arena=relay,max_players=4"];
 
-/// `redis-cli monitor`, as it goes.
+/// Collects the output of `redis-cli monitor`.
 struct Monitor {
     process: Child,
     lines: Arc<Mutex<Vec<String>>>,
@@ -40,7 +40,7 @@ impl Monitor {
         monitor
     }
 
-    /// All lines up to now: a mark is sent and waited for.
+    /// Sends a marker, waits for it to appear, and returns all lines so far.
     async fn seen(&self, redis: &RedisServer, mark: &str) -> Vec<String> {
         until("the mark in what Redis did", || async {
             redis.cli(&["echo", mark]);
@@ -58,7 +58,8 @@ impl Drop for Monitor {
     }
 }
 
-/// The command of a line such as `1700000000.1 [0 127.0.0.1:5000] "EVALSHA" "…"`, in lower case; whether a script did it.
+/// Parses a line such as `1700000000.1 [0 127.0.0.1:5000] "EVALSHA" "…"`. Returns the lowercase command and whether a
+/// script issued it.
 fn command(line: &str) -> Option<(String, bool)> {
     let (from, words) = line.split_once("] ")?;
     let name = words.split('"').nth(1)?;
@@ -67,7 +68,7 @@ fn command(line: &str) -> Option<(String, bool)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn a_join_reads_indexes_and_nothing_that_grows_with_the_rooms() {
+async fn joins_use_indexes_and_never_scan() {
     let redis = RedisServer::start(&[]);
     let cluster = started(3, &[redis.url()], &[&ARENA[..], &["--capacity", "400"]].concat()).await;
     let mut players = crowd(&cluster.gateways(), 200).join_all().await;
@@ -93,7 +94,7 @@ async fn a_join_reads_indexes_and_nothing_that_grows_with_the_rooms() {
     }
 }
 
-/// HGETALL and ranges without an end may be of one room or of the servers only: those do not grow with the rooms.
+/// Allows HGETALL and unbounded ranges only on per-room and server keys, which do not grow with the room count.
 fn whole_reads_are_of_small_things(line: &str) {
     let Some((name, _)) = command(line) else { return };
     let words: Vec<&str> = line.split('"').skip(1).step_by(2).collect();
@@ -115,7 +116,7 @@ fn whole_reads_are_of_small_things(line: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn no_command_names_two_slots_and_none_goes_astray() {
+async fn commands_use_one_slot_and_reach_the_right_node() {
     let redis = RedisCluster::start();
     let types = ["--room", "arena=relay,max_players=4", "--room", "lobby=relay,max_players=4"];
     let sharded = [&types[..], &["--redis-shards", "3", "--server-ttl-ms", "1500"]].concat();

@@ -1,4 +1,4 @@
-//! Servers of the last two releases and of this one in the same fleet, and the data that they leave.
+//! Compatibility with the last two releases: mixed fleets and stored data.
 
 use serde_json::{Value, json};
 use test_support::{
@@ -37,10 +37,10 @@ fn order(node: &Node, words: &[&str]) -> String {
     ended.stdout
 }
 
-/// Joins, orders, migrations and failovers go from each release to the other.
+/// Checks joins, operator commands, migrations and failovers in both directions between two releases.
 async fn both_releases_work_together(urls: &[String], release: Release) {
     let mut cluster = mixed_fleet(urls, release);
-    // The old one comes second, as when an update is taken back.
+    // The old release starts second, as in a rollback.
     cluster.nodes[0].start();
     cluster.nodes[0].ready().await;
     for (stays, dies) in [(0, 1), (1, 0)] {
@@ -126,14 +126,14 @@ async fn saved_rooms_go_on(release: Release) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the last release"]
-async fn a_server_of_the_last_release_works_in_the_same_fleet() {
+async fn last_release_works_in_a_mixed_fleet() {
     let redis = RedisServer::start(&[]);
     Box::pin(both_releases_work_together(&[redis.url()], Release::Last)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the last release"]
-async fn a_server_of_the_last_release_works_in_the_same_fleet_on_a_redis_cluster() {
+async fn last_release_interoperates_on_redis_cluster() {
     let redis = RedisCluster::start();
     redis.never_fails_over();
     Box::pin(both_releases_work_together(&redis.urls(), Release::Last)).await;
@@ -141,26 +141,26 @@ async fn a_server_of_the_last_release_works_in_the_same_fleet_on_a_redis_cluster
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the release before the last"]
-async fn a_join_by_metadata_finds_the_rooms_of_the_last_release_at_once() {
+async fn metadata_join_finds_rooms_of_second_last_release() {
     Box::pin(joins_by_metadata_meet(Release::BeforeLast)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the last release"]
-async fn saved_rooms_of_the_last_release_go_on_with_their_players() {
+async fn rooms_saved_by_last_release_are_restored() {
     Box::pin(saved_rooms_go_on(Release::Last)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the release before the last"]
-async fn a_server_from_before_the_last_release_works_in_the_same_fleet() {
+async fn second_last_release_works_in_a_mixed_fleet() {
     let redis = RedisServer::start(&[]);
     Box::pin(both_releases_work_together(&[redis.url()], Release::BeforeLast)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the release before the last"]
-async fn a_server_from_before_the_last_release_works_in_the_same_fleet_on_a_redis_cluster() {
+async fn second_last_release_interoperates_on_redis_cluster() {
     let redis = RedisCluster::start();
     redis.never_fails_over();
     Box::pin(both_releases_work_together(&redis.urls(), Release::BeforeLast)).await;
@@ -168,6 +168,6 @@ async fn a_server_from_before_the_last_release_works_in_the_same_fleet_on_a_redi
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the release before the last"]
-async fn saved_rooms_from_before_the_last_release_go_on_with_their_players() {
+async fn rooms_saved_by_second_last_release_are_restored() {
     Box::pin(saved_rooms_go_on(Release::BeforeLast)).await;
 }
