@@ -1,4 +1,4 @@
-//! The checker against one that tries every order, on small histories.
+//! Compares the checker with a brute-force search on small histories.
 
 use proptest::prelude::*;
 
@@ -11,7 +11,7 @@ use crate::{
 const TOKENS: std::ops::Range<u64> = 1..4;
 const VERSIONS: std::ops::Range<u64> = 1..4;
 
-/// Whether some order of the calls left explains their answers.
+/// Whether the remaining calls can be linearized, starting from `state`.
 fn has_order<M: Model>(state: &M, left: &[&Call]) -> bool {
     let first_end = left.iter().map(|call| call.end_us()).min().unwrap_or(u64::MAX);
     if first_end == u64::MAX {
@@ -26,7 +26,7 @@ fn has_order<M: Model>(state: &M, left: &[&Call]) -> bool {
     })
 }
 
-/// What becomes of a call: its moment, and which answer it gets.
+/// The generated timing and outcome of a call.
 #[derive(Debug, Clone)]
 struct Fate {
     begin_ms: u64,
@@ -35,7 +35,7 @@ struct Fate {
     /// Chooses one of the answers that are possible.
     choice: prop::sample::Index,
     is_known: bool,
-    /// The answer may be any at all.
+    /// If set, the answer is arbitrary and may be invalid.
     lies: bool,
 }
 
@@ -48,7 +48,7 @@ fn fate() -> impl Strategy<Value = Fate> {
     })
 }
 
-/// Lets the calls take effect in the order of their moments, each with an answer that is right then, if it does not lie.
+/// Applies the calls in order of `moment_ms`. Each known answer is valid unless `lies` is set.
 fn play<M: Model>(object: Object, answers: &[Answer], mut made: Vec<(Request, Fate)>) -> Vec<Call> {
     made.sort_by_key(|(_, fate)| fate.moment_ms);
     let mut state = M::default();
@@ -96,7 +96,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn locks_are_judged_as_by_trying_every_order(made in made(prop_oneof![
+    fn lock_verdicts_match_brute_force(made in made(prop_oneof![
         (1_u64..10).prop_map(|ttl_ms| Request::Acquire { ttl_ms }),
         (TOKENS, 1_u64..10).prop_map(|(token, ttl_ms)| Request::Extend { token, ttl_ms }),
         TOKENS.prop_map(|token| Request::Release { token }),
@@ -108,7 +108,7 @@ proptest! {
     }
 
     #[test]
-    fn snapshots_are_judged_as_by_trying_every_order(made in made(prop_oneof![
+    fn snapshot_verdicts_match_brute_force(made in made(prop_oneof![
         VERSIONS.prop_map(|version| Request::Save { version }),
         Just(Request::Load),
         Just(Request::Delete),
@@ -121,7 +121,7 @@ proptest! {
     }
 
     #[test]
-    fn seats_are_judged_as_by_trying_every_order(made in made(prop_oneof![
+    fn seat_verdicts_match_brute_force(made in made(prop_oneof![
         (0_u32..6, any::<bool>()).prop_map(|(seat, joined)| Request::Reserve { seat, joined }),
         (0_u32..6).prop_map(|seat| Request::Join { seat }),
         (0_u32..6).prop_map(|seat| Request::Leave { seat }),

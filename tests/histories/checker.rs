@@ -1,11 +1,10 @@
-//! Checks whether a history is linearizable: whether each call can have taken effect at one moment between its begin
-//! and its end, so that all answers are right.
+//! Checks whether a history is linearizable: each call must appear to take effect atomically between its start and end.
 //!
-//! The search is that of Wing and Gong ("Testing and verifying concurrent objects", 1993) with the memoization that Lowe
-//! added ("Testing for linearizability", 2017), in his just-in-time form: it explains the answers in the order of the
-//! calls' ends, and lets another call take effect before one only where that matters for its answer. A call of unknown
-//! outcome may take effect at any time after its begin, or never; an explanation that needs fewer of them replaces others
-//! that lead to the same state.
+//! The search follows Wing and Gong ("Testing and verifying concurrent objects", 1993), with Lowe's memoization and
+//! just-in-time linearization ("Testing for linearizability", 2017). It linearizes calls in completion order, and moves
+//! another call earlier only if an answer requires that. A call with an unknown outcome may take effect at any time
+//! after its start, or never. Of two linearizations that reach the same state, the search keeps the one that uses fewer
+//! such calls.
 
 use std::{
     cmp::Reverse,
@@ -16,26 +15,26 @@ use std::{
 
 use crate::history::{Answer, Call, Request};
 
-/// An object whose calls come one after another. The default is its state at the start.
+/// The sequential specification of an object. `Default` is its initial state.
 pub trait Model: Clone + Default + Ord + Debug {
-    /// The state after a call that takes effect now; `None` where it cannot do so with this answer. A call without an
-    /// answer may have any; where it has no effect that matters, `None` is right too.
+    /// Returns the state after `call`, or `None` if the call's answer is impossible in this state. An unanswered call
+    /// matches any answer, and may also return `None` if it has no relevant effect.
     fn after(&self, call: &Call) -> Option<Self>;
 }
 
-/// What a check found.
+/// The result of a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// There is an order that explains all answers.
+    /// The history is linearizable.
     Fine,
-    /// There is none.
+    /// The history is not linearizable.
     Wrong {
-        /// The number of the first call, by their ends, whose answer cannot be explained.
+        /// Number of the first call, in completion order, that cannot be linearized.
         call: u32,
-        /// The states that were possible before it.
+        /// The possible states before that call.
         before: BTreeSet<String>,
     },
-    /// Too many orders are possible.
+    /// The search reached its effort limit.
     Undecided,
 }
 
@@ -45,7 +44,7 @@ impl Verdict {
     }
 }
 
-/// Checks the calls of one object. Gives up after `effort` partial explanations.
+/// Checks the calls of one object. Gives up after `effort` partial linearizations.
 pub fn check<M: Model>(calls: &[Call], effort: usize) -> Verdict {
     let search = Search::new(calls);
     let mut seen = Seen::default();
@@ -75,25 +74,24 @@ pub fn check<M: Model>(calls: &[Call], effort: usize) -> Verdict {
     Verdict::Wrong { call: search.calls[call].number, before: furthest.1 }
 }
 
-/// What has taken effect so far.
+/// The model state and the calls linearized so far.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Past<M> {
     state: M,
-    /// The calls that have taken effect and end later.
+    /// Calls that are linearized but have not yet returned.
     done: BTreeSet<usize>,
     /// The calls of unknown outcome that have taken effect.
     used: BTreeSet<usize>,
 }
 
-/// An explanation of the first answers. Those that explain most come first, then those that need the fewest calls for
-/// the next one.
+/// A linearization of a prefix of the history. The search prefers longer prefixes, then fewer calls in `before`.
 #[derive(Debug)]
 struct Partial<M> {
     explained: usize,
-    /// The calls that take effect before the one that ends next.
+    /// Calls linearized ahead of the next call to return.
     before: Vec<usize>,
     order: Reverse<usize>,
-    /// The past without them.
+    /// The state without the calls in `before`.
     from: Rc<Past<M>>,
     past: Rc<Past<M>>,
 }
@@ -124,7 +122,7 @@ impl<M> Ord for Partial<M> {
     }
 }
 
-/// The pasts that were looked at, by how much they explain, their state and their calls done.
+/// Visited search states, keyed by prefix length, model state and `Past::done`.
 #[derive(Debug)]
 struct Seen<M> {
     pasts: BTreeMap<(usize, M, BTreeSet<usize>), Vec<BTreeSet<usize>>>,
@@ -138,7 +136,8 @@ impl<M> Default for Seen<M> {
 }
 
 impl<M: Model> Seen<M> {
-    /// Whether the past is new: no other one that has used fewer calls of unknown outcome makes it needless.
+    /// Records `past`. Returns `false` if the same state was already reached with a subset of its unknown-outcome
+    /// calls.
     fn insert(&mut self, explained: usize, past: &Past<M>) -> bool {
         let others = self.pasts.entry((explained, past.state.clone(), past.done.clone())).or_default();
         let is_new = !others.iter().any(|other| other.is_subset(&past.used));
@@ -152,11 +151,11 @@ impl<M: Model> Seen<M> {
 }
 
 struct Search<'a> {
-    /// In the order of their begins.
+    /// All calls, sorted by start time.
     calls: Vec<&'a Call>,
-    /// Those whose outcome is known, in the order of their ends.
+    /// Indexes of the calls with a known outcome, sorted by end time.
     by_end: Vec<usize>,
-    /// For each of these the calls that may take effect before it ends.
+    /// For each call in `by_end`, the calls that may take effect before it returns.
     open: Vec<Vec<usize>>,
     older: Vec<Option<usize>>,
 }
@@ -177,7 +176,7 @@ impl<'a> Search<'a> {
         Self { open: open.collect(), older: older_equals(&calls), by_end, calls }
     }
 
-    /// What may follow: the call that ends next takes effect, or another one before it.
+    /// Returns the successors of `partial`, which linearize either `ending` or another open call.
     fn next<M: Model>(&self, partial: &Partial<M>, ending: usize) -> Vec<Partial<M>> {
         let Partial { explained, before, from, past, .. } = partial;
         let mut all = Vec::new();
@@ -200,8 +199,8 @@ impl<'a> Search<'a> {
         all
     }
 
-    /// Whether some of the calls that took effect before the one that ends could as well do so after it: then they can
-    /// wait until an answer asks for them.
+    /// Whether a call in `before` could move after `ending` with the same result. If so, it is deferred until an answer
+    /// requires it.
     fn could_wait<M: Model>(&self, partial: &Partial<M>, ending: usize, ended: &Past<M>) -> bool {
         let Partial { explained, before, from, .. } = partial;
         let leads_there = |order: [&[usize]; 4]| {
@@ -234,7 +233,7 @@ impl<'a> Search<'a> {
         Some(self.with_reads(explained, next))
     }
 
-    /// Lets every read that fits take effect, since that cannot harm.
+    /// Linearizes every open read that matches the state. This is always safe, because reads change nothing.
     fn with_reads<M: Model>(&self, explained: usize, mut past: Past<M>) -> Past<M> {
         for at in self.open.get(explained).into_iter().flatten() {
             let call = self.calls[*at];
@@ -247,8 +246,8 @@ impl<'a> Search<'a> {
     }
 }
 
-/// For each call of unknown outcome the last one before it that asks for the same: the two are interchangeable, so the
-/// older one is used first. Saves are not, since each has a content of its own.
+/// Maps each unknown-outcome call to the previous one with an equal request. Such calls are interchangeable, so the
+/// search uses the older one first. Saves are excluded, because each has unique content.
 fn older_equals(calls: &[&Call]) -> Vec<Option<usize>> {
     let is_alike = |at: usize| calls[at].answer.is_none() && !matches!(calls[at].request, Request::Save { .. });
     let is_equal = |at: usize, other: usize| is_alike(other) && calls[other].request == calls[at].request;

@@ -1,4 +1,4 @@
-//! Clients that make calls at all nodes, and the record of what they were answered.
+//! Clients that call all nodes, and the recorder of their history.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -11,16 +11,16 @@ use crate::{
     history::{Answer, Call, Object, Request},
 };
 
-/// How long a client waits for an answer before it makes another call. The answer counts all the same when it comes.
+/// How long a client waits for an answer before its next call. Late answers are still recorded.
 const PATIENCE: Duration = Duration::from_millis(300);
-/// For how long the clients use the same lock and the same room, so that no object's history becomes too long to check.
+/// Clients switch to a new lock and room at this interval, which keeps each history short enough to check.
 const GENERATION: Duration = Duration::from_secs(4);
-/// For how long a lock is taken.
+/// The lock TTLs that clients choose from.
 const LOCK_TIMES_MS: [u64; 3] = [60, 300, 2500];
-/// The seats that are asked for: more than a room has.
+/// Number of distinct seats that clients request. Exceeds a room's capacity.
 const SEATS_ASKED: u32 = 7;
 
-/// How many rooms the clients need in this time.
+/// Number of rooms needed for a run of length `time`.
 pub fn rooms_needed(time: Duration) -> u32 {
     generation(time) + 1
 }
@@ -29,7 +29,7 @@ fn generation(elapsed: Duration) -> u32 {
     u32::try_from(elapsed.as_millis() / GENERATION.as_millis()).expect("a short history")
 }
 
-/// All calls so far.
+/// Records all calls and their answers.
 pub struct Recorder {
     cluster: Arc<Cluster>,
     start: Instant,
@@ -38,7 +38,7 @@ pub struct Recorder {
 
 #[derive(Default)]
 struct Record {
-    /// The place of a call is its number.
+    /// Indexed by call number.
     calls: Vec<Call>,
     /// The newest token of each lock.
     tokens: BTreeMap<Object, u64>,
@@ -58,7 +58,7 @@ impl Recorder {
         self.record.lock().calls.clone()
     }
 
-    /// Makes a call and waits so long for its answer.
+    /// Makes a call and waits up to `patience` for its answer.
     pub async fn call(
         self: &Arc<Self>,
         node: usize,
@@ -108,7 +108,7 @@ impl Recorder {
     fn lock_request(&self, random: &mut StdRng, lock: Object) -> Request {
         let ttl_ms = *LOCK_TIMES_MS.choose(random).expect("some");
         match (self.record.lock().tokens.get(&lock), random.random_range(0..20)) {
-            // Seldom, so that most locks are held until their time is over.
+            // Extend and release rarely, so that most locks expire.
             (Some(token), 0) => Request::Extend { token: *token, ttl_ms },
             (Some(token), 1) => Request::Release { token: *token },
             _ => Request::Acquire { ttl_ms },
@@ -116,7 +116,7 @@ impl Recorder {
     }
 }
 
-/// Versions that grow with the time; some are used twice.
+/// Picks a snapshot request. Versions grow over time, with occasional duplicates.
 fn snapshot_request(random: &mut StdRng, elapsed: Duration) -> Request {
     match random.random_range(0..20) {
         0 => Request::Delete,
@@ -138,14 +138,14 @@ fn seats_request(random: &mut StdRng) -> Request {
     }
 }
 
-/// One client: makes calls that its seed chooses, one after another, until the time is over.
+/// Runs one client, which makes random calls in sequence for `time`.
 pub async fn run_client(recorder: Arc<Recorder>, seed: u64, time: Duration) {
     let mut random = StdRng::seed_from_u64(seed);
     while recorder.elapsed() < time {
         let (object, request) = recorder.choose(&mut random);
         let node = random.random_range(0..recorder.cluster.nodes.len());
         recorder.call(node, object, request, PATIENCE).await;
-        // Leaves the machine time for the nodes.
+        // Leave CPU time for the nodes.
         sleep(Duration::from_millis(random.random_range(0..10))).await;
     }
 }

@@ -1,4 +1,4 @@
-//! The processes of a cluster's nodes, as the clients and the faults reach them.
+//! Controls the node processes on behalf of the clients and the fault injector.
 
 use std::{
     collections::BTreeMap,
@@ -22,20 +22,20 @@ use crate::{
     process::{Order, Registered, SETTINGS, Said, Settings},
 };
 
-/// How long each node waits for the outcome of a call: some give up while a leader is elected, others do not.
+/// Call timeout of each node. Only some are long enough to outlast an election.
 const CALL_MAX: [Duration; 3] = [Duration::from_secs(3), Duration::from_secs(1), Duration::from_millis(400)];
 
-/// When a call ended, and its answer where the outcome is known.
+/// A call's end time, and its answer if the outcome is known.
 pub type Ended = (Instant, Option<Answer>);
 
-/// Three nodes that reach each other through a network that can be cut.
+/// Three nodes on a network that can be partitioned.
 pub struct Cluster {
     pub nodes: Vec<Node>,
     pub network: Network,
     _folder: TempDir,
 }
 
-/// One node. It lives on while its process does not.
+/// A node handle that stays valid across process restarts.
 pub struct Node {
     settings: Settings,
     process: Mutex<Option<Process>>,
@@ -48,7 +48,7 @@ struct Process {
     answers: Arc<Answers>,
 }
 
-/// Those who wait for what a process says.
+/// Reply channels of the pending requests to a process.
 #[derive(Default)]
 struct Answers {
     calls: Mutex<BTreeMap<u32, oneshot::Sender<Ended>>>,
@@ -56,7 +56,7 @@ struct Answers {
 }
 
 impl Cluster {
-    /// Starts three nodes with so many rooms.
+    /// Starts three nodes and registers `rooms` rooms.
     pub async fn start(rooms: u32) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let listening: Vec<SocketAddr> = (0..3).map(|_| free_address()).collect();
@@ -82,7 +82,7 @@ impl Cluster {
 }
 
 impl Node {
-    /// Starts its process. Calls wait until it is a member of the cluster.
+    /// Starts the process. Calls wait until the node has joined the cluster.
     pub fn start(&self) {
         let mut child = Command::new(env::current_exe().unwrap())
             .args(["--ignored", "--exact", "process::node_process", "--nocapture"])
@@ -102,10 +102,10 @@ impl Node {
         *self.process.lock() = Some(process);
     }
 
-    /// kill -9, and its exit awaited.
+    /// Sends SIGKILL and waits for the process to exit.
     ///
     /// # Panics
-    /// If it had ended by itself.
+    /// If the process had already exited.
     pub fn kill(&self) {
         let Some(mut process) = self.process.lock().take() else { return };
         let ended = process.child.try_wait().unwrap();
@@ -114,24 +114,25 @@ impl Node {
         process.child.wait().unwrap();
     }
 
-    /// Sends its process a signal, if it runs.
+    /// Sends a signal to the process if it is running.
     pub fn signal(&self, signal: Signal) {
         if let Some(process) = &*self.process.lock() {
             send(&process.child, signal);
         }
     }
 
-    /// The address on which it listens for the others.
+    /// The node's Raft listen address.
     pub fn address(&self) -> String {
         self.settings.listen.to_string()
     }
 
-    /// Sends an order; `false` if its process does not run.
+    /// Sends a command. Returns `false` if the process is not running.
     pub fn tell(&self, order: &Order) -> bool {
         self.process.lock().as_mut().is_some_and(|process| process.tell(order))
     }
 
-    /// Makes a call; `None` if its process does not run. Nothing is received if the process ends first.
+    /// Makes a call. Returns `None` if the process is not running. The channel closes if the process exits before
+    /// replying.
     pub fn call(&self, call: &Call) -> Option<oneshot::Receiver<Ended>> {
         let (sender, receiver) = oneshot::channel();
         let answers = Arc::clone(&self.process.lock().as_ref()?.answers);
@@ -163,9 +164,9 @@ impl Process {
 }
 
 impl Answers {
-    /// Hands on what a process says, until it ends.
+    /// Dispatches the process's replies until it exits.
     fn listen(&self, output: impl BufRead) {
-        // What the test harness prints is no JSON.
+        // Skip the test harness's output, which is not JSON.
         for said in output.lines().map_while(Result::ok).filter_map(|line| serde_json::from_str(&line).ok()) {
             match said {
                 Said::Prepared(registered) => {

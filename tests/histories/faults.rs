@@ -1,4 +1,4 @@
-//! What goes wrong in a history, chosen by its seed.
+//! Generates and injects the faults for a seed.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,21 +18,21 @@ pub struct Fault {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// kill -9 at the begin, a new start at the end.
+    /// SIGKILL, followed by a restart when the fault ends.
     Killed,
     /// SIGSTOP and SIGCONT.
     Paused,
-    /// No packet gets to it or from it.
+    /// Drops all packets to and from the node.
     CutOff,
-    /// No packet gets from it to the others.
+    /// Drops the node's outgoing packets.
     Mute,
-    /// No packet gets to it.
+    /// Drops the node's incoming packets.
     Deaf,
-    /// Each write to its log takes longer by so many milliseconds.
+    /// Delays each log flush by this many milliseconds.
     SlowDisk(u64),
 }
 
-/// The faults of each node in their order, all over within `time`. Some faults befall several nodes at once.
+/// Plans each node's faults in order, all ending within `time`. Some faults affect several nodes at once.
 pub fn plan(seed: u64, nodes: usize, time: Duration) -> Vec<Vec<Fault>> {
     let mut random = StdRng::seed_from_u64(seed);
     let mut plan = vec![Vec::new(); nodes];
@@ -63,7 +63,7 @@ pub fn plan(seed: u64, nodes: usize, time: Duration) -> Vec<Vec<Fault>> {
     }
 }
 
-/// Lets one node's faults happen, beginning now.
+/// Injects one node's faults, starting now.
 pub async fn happen(cluster: Arc<Cluster>, node: usize, faults: Vec<Fault>) {
     let start = Instant::now();
     for fault in faults {
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_always_chooses_the_same_faults_and_a_node_has_one_at_a_time() {
+    fn fault_plan_is_deterministic_without_overlaps() {
         let time = Duration::from_mins(1);
         for seed in 0..100 {
             let chosen = plan(seed, 3, time);

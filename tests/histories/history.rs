@@ -1,4 +1,4 @@
-//! What clients asked, what they were answered, and when.
+//! The recorded requests and answers, with their times.
 
 use std::{
     collections::BTreeMap,
@@ -11,7 +11,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-/// Something that calls act on. Its calls affect no other object.
+/// The target of a call. Objects are independent of each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Object {
@@ -23,15 +23,15 @@ pub enum Object {
     Seats(u32),
 }
 
-/// What a client asks for.
+/// A client's request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Request {
-    /// Take the lock.
+    /// Acquire the lock.
     Acquire { ttl_ms: u64 },
-    /// Hold the lock for this long from now.
+    /// Extend the lock to `ttl_ms` from now.
     Extend { token: u64, ttl_ms: u64 },
-    /// Give the lock back.
+    /// Release the lock.
     Release { token: u64 },
     /// Save a snapshot, whose content is the number of the call.
     Save { version: u64 },
@@ -39,7 +39,7 @@ pub enum Request {
     Load,
     /// Delete the snapshot.
     Delete,
-    /// Take a seat: `joined` from the room's own server, otherwise held for the player.
+    /// Reserve a seat. With `joined`, the room's owner makes the call and the player joins at once.
     Reserve { seat: u32, joined: bool },
     /// Turn a held seat into a joined one.
     Join { seat: u32 },
@@ -49,27 +49,27 @@ pub enum Request {
     Count,
 }
 
-/// What a client was answered.
+/// The response to a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
-    /// An error after which nothing was changed.
+    /// The call failed and changed nothing.
     Failed(String),
-    /// An error that no rule explains.
+    /// An unexpected error, which no model allows.
     Refused(String),
-    /// It is done.
+    /// The call succeeded.
     Done,
-    /// The lock is the client's.
+    /// The client acquired the lock.
     Acquired { token: u64 },
-    /// Somebody else has the lock.
+    /// The lock is already held.
     Held,
-    /// The token does not have the lock.
+    /// The token does not hold the lock.
     NotHeld,
-    /// There is a snapshot of this version or a later one.
+    /// The stored snapshot's version is at least the requested version.
     Outdated { kept: u64 },
     /// The snapshot: its version, and the call that saved it.
     Loaded(Option<(u64, u32)>),
-    /// The seats taken, and those among them whose players have joined.
+    /// The number of taken seats, and how many of their players have joined.
     Seats { taken: u32, joined: u32 },
     /// Every seat is taken.
     Full,
@@ -82,12 +82,12 @@ pub enum Answer {
 pub struct Call {
     /// Unique in the history.
     pub number: u32,
-    /// The node that was asked.
+    /// The node that received the call.
     pub node: usize,
     pub object: Object,
     pub request: Request,
     pub begin_us: u64,
-    /// The end and the answer; `None` where the outcome is unknown: the call takes effect at any time after its begin,
+    /// The end time and answer. `None` means an unknown outcome: the call may take effect at any time after its start,
     /// or never.
     pub answer: Option<(u64, Answer)>,
 }
@@ -98,7 +98,7 @@ impl Call {
         self.answer.as_ref().map(|(_, answer)| answer)
     }
 
-    /// Whether it changes nothing, whenever it takes effect.
+    /// Whether the call leaves every state unchanged.
     pub fn is_read(&self) -> bool {
         let asks = matches!(self.request, Request::Load | Request::Count);
         let refused = [Answer::Held, Answer::Full, Answer::NoSeat];
@@ -107,7 +107,7 @@ impl Call {
         asks || self.answer().is_some_and(is_refused)
     }
 
-    /// The end; as late as can be where the outcome is unknown.
+    /// The end time, or `u64::MAX` if the outcome is unknown.
     pub fn end_us(&self) -> u64 {
         self.answer.as_ref().map_or(u64::MAX, |(end_us, _)| *end_us)
     }
@@ -124,7 +124,7 @@ impl fmt::Display for Call {
     }
 }
 
-/// The calls by object.
+/// Groups calls by object.
 pub fn by_object(calls: Vec<Call>) -> BTreeMap<Object, Vec<Call>> {
     let mut objects: BTreeMap<Object, Vec<Call>> = BTreeMap::new();
     for call in calls {
@@ -133,7 +133,7 @@ pub fn by_object(calls: Vec<Call>) -> BTreeMap<Object, Vec<Call>> {
     objects
 }
 
-/// Writes a history to a file, a call a line, as JSON.
+/// Writes a history as JSON, one call per line.
 pub fn write(path: &Path, calls: &[Call]) {
     let mut file = BufWriter::new(File::create(path).expect("a new file"));
     for call in calls {
@@ -142,13 +142,13 @@ pub fn write(path: &Path, calls: &[Call]) {
     file.flush().expect("space on the disk");
 }
 
-/// Reads what [`write`] has written.
+/// Reads a history written by [`write`].
 pub fn read(path: &Path) -> Vec<Call> {
     let file = BufReader::new(File::open(path).unwrap_or_else(|error| panic!("{}: {error}", path.display())));
     file.lines().map(|line| serde_json::from_str(&line.expect("text")).expect("a call")).collect()
 }
 
-/// A call in the tests of a model: its begin and its end are in milliseconds.
+/// Shorthand for a call in model tests. Times are in milliseconds.
 #[cfg(test)]
 pub type Made = (u64, Request, Option<(u64, Answer)>);
 

@@ -1,8 +1,8 @@
-//! Real processes under faults: every answer that clients got must have an explanation.
+//! Linearizability tests on real processes under fault injection.
 //!
-//! Three nodes run as processes of their own. Clients use locks, snapshots of rooms and seats through all of them, while
-//! processes are killed and paused, links are cut and disks become slow. Then each object's history is checked: is there
-//! an order in which all its calls can have taken effect, each between its begin and its end?
+//! Three nodes run as separate processes. Clients use locks, room snapshots and seats through all of them, while
+//! processes are killed and paused, links are cut and disks are slowed. Each object's history is then checked for
+//! linearizability.
 //!
 //! | to understand | read |
 //! |---|---|
@@ -12,7 +12,7 @@
 //! | what clients ask, and what goes wrong meanwhile | `clients`, `faults` |
 //! | how a node's process takes calls | `process`, `requests` |
 //!
-//! Reads that may be out of date (`Consistency::Local`) promise nothing, so nobody makes them here.
+//! `Consistency::Local` reads may be stale, so these tests do not use them.
 #![allow(
     unreachable_pub,
     missing_docs,
@@ -45,9 +45,9 @@ fn variable(name: &str) -> Option<u64> {
     Some(value.parse().unwrap_or_else(|_| panic!("{name} must be a number, and is {value:?}")))
 }
 
-/// Plays one round, or as many as fit into `HISTORY_SECONDS`; `HISTORY_SEED` chooses the first.
+/// Runs one round, or as many as fit into `HISTORY_SECONDS`. `HISTORY_SEED` sets the first seed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_answer_has_an_explanation_whatever_fails() {
+async fn every_answer_has_a_linearization_whatever_fails() {
     let end = Instant::now() + Duration::from_secs(variable("HISTORY_SECONDS").unwrap_or_default());
     let first = variable("HISTORY_SEED").unwrap_or_else(|| u64::from(rand::random::<u32>()));
     for seed in first.. {
@@ -61,7 +61,7 @@ async fn every_answer_has_an_explanation_whatever_fails() {
     }
 }
 
-/// Checks the file `HISTORY` again, and prints the fewest of its calls that contradict each other.
+/// Rechecks the file named by `HISTORY`, and prints a minimal set of conflicting calls.
 #[test]
 #[ignore = "needs a recorded history"]
 fn a_recorded_history() {

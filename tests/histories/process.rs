@@ -1,4 +1,4 @@
-//! The process of one node. It makes the calls that come as lines on its standard input, through the library's adapter.
+//! The node process. Reads calls from stdin, one per line, and runs them on the adapter.
 
 use std::{env, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
@@ -22,44 +22,44 @@ use crate::{
     requests::answer_to,
 };
 
-/// Where the process finds its [`Settings`], as JSON.
+/// Environment variable that holds the [`Settings`] as JSON.
 pub const SETTINGS: &str = "ROOMRAFT_TEST_HISTORY_NODE";
-/// Longer than a history takes: nobody loses a seat or a server because of the time.
+/// Longer than a run, so that no reservation or lease expires.
 pub const LONG: Duration = Duration::from_mins(5);
 
-/// What a node's process is told when it starts.
+/// Startup settings of a node process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Settings {
     pub name: String,
     pub data_dir: PathBuf,
     pub listen: SocketAddr,
-    /// The longest wait for the outcome of a call.
+    /// Call timeout.
     pub call_max: Duration,
-    /// The addresses by which all nodes are reached, its own first.
+    /// The addresses of all nodes, starting with this node's.
     pub peers: Vec<SocketAddr>,
 }
 
 /// A line on a node's standard input.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Order {
-    /// Register the servers and so many rooms, and say their [`Registered`].
+    /// Register the servers and `rooms` rooms, and reply with [`Registered`].
     Prepare {
         rooms: u32,
     },
     /// The servers and rooms that another node has registered.
     Know(Registered),
     Call(Call),
-    /// Let each write to the log take longer by this much.
+    /// Delay each log flush by `ms` milliseconds.
     SlowDisk {
         ms: u64,
     },
 }
 
-/// A line on its standard output.
+/// A line on a node's standard output.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Said {
     Prepared(Registered),
-    /// The end of a call; without an answer where its outcome is unknown.
+    /// A call has completed. `answer` is `None` if the outcome is unknown.
     Ended {
         number: u32,
         answer: Option<Answer>,
@@ -71,7 +71,7 @@ pub enum Said {
 pub struct Registered {
     /// Owns the rooms.
     pub owner: ServerEpoch,
-    /// Players are connected to it too.
+    /// A second server, which reserves seats but owns no rooms.
     pub other: ServerEpoch,
     pub rooms: Vec<RoomEpoch>,
 }
@@ -111,21 +111,21 @@ async fn node_process() {
     }
 }
 
-/// A game server beside the calls, with partners and witnesses: a killed leader is replaced without the election timeout.
+/// Also runs a game server with fast failover, so that a killed leader is replaced before the election timeout.
 async fn serve_game(adapter: Arc<RaftAdapter>, node: RaftConfig) {
     let relay = RelayOptions::new(SocketAddr::new(node.listen.ip(), 0), node.security);
     let builder = Server::builder().bind_address(node.listen.ip()).port(0).adapter(adapter).relay(relay);
     let options = ManagerOptions { server_id: node.server_id, ..ManagerOptions::default() };
     let server = builder.distributed(options).fast_failover(true).build().await.unwrap();
     server.define("lobby", RoomConfig::default(), RelayRoom::default).unwrap();
-    // Each attempt waits for a quorum, which the faults may keep away for long.
+    // Each attempt needs a quorum, which faults may prevent for a long time.
     while server.start().await.is_err() {}
-    // It may fail for the same reason. Its copies and takeovers are only more load beside the calls.
+    // Ignore failure without a quorum. The room only adds load through standby copies and takeovers.
     let _ = server.manager().create(&RoomType::new("lobby").unwrap(), serde_json::Value::Null).await;
     std::future::pending::<()>().await;
 }
 
-/// A line of its own, since the test harness prints too.
+/// Prints on a new line, because the test harness also writes to stdout.
 fn say(said: &Said) {
     println!("\n{}", serde_json::to_string(said).unwrap());
 }
@@ -138,11 +138,11 @@ fn options(settings: Settings) -> RaftOptions {
     config.advertise = Some(settings.peers[0].to_string());
     config.peers = settings.peers.iter().map(ToString::to_string).collect();
     config.lease = LONG;
-    // Slower than the defaults, so that a loaded machine holds elections for the faults and not for itself.
+    // Slower than the defaults, so that machine load does not cause spurious elections.
     config.timing.heartbeat = Duration::from_millis(150);
     config.timing.election_min = Duration::from_millis(500);
     config.timing.election_max = Duration::from_millis(700);
-    // Small, so that Raft snapshots are made, and sent to nodes that were away.
+    // Small limits force Raft snapshots to be built and sent to lagging nodes.
     config.snapshots.log_bytes = 256 * 1024;
     config.snapshots.entries_kept = 200;
     RaftOptions { call_max: settings.call_max, ..RaftOptions::new(config) }

@@ -1,4 +1,4 @@
-//! The requests of clients as calls of the library's adapter, and its results as answers.
+//! Translates client requests to adapter calls, and adapter results to answers.
 
 use std::time::Duration;
 
@@ -18,10 +18,10 @@ use crate::{
     process::{LONG, Registered},
 };
 
-/// What stands for the session token of each player.
+/// Placeholder session token for all players.
 const TOKEN: TokenHash = TokenHash([7; 32]);
 
-/// Makes a call at this node. Gives no answer where the outcome is unknown.
+/// Runs a call on this node. Returns `None` if the outcome is unknown.
 pub async fn answer_to(call: &Call, adapter: &RaftAdapter, registered: &Registered) -> Option<Answer> {
     let result = match call.object {
         Object::Lock(number) => use_lock(adapter, &format!("lock-{number}"), &call.request).await,
@@ -83,7 +83,7 @@ async fn use_snapshot(adapter: &RaftAdapter, room: &RoomEpoch, call: &Call) -> A
     }
 }
 
-/// What a call saves: up to 16 KiB.
+/// The snapshot content for a call, up to 16 KiB.
 fn content(call: u32) -> Value {
     json!({ "call": call, "text": "saved ".repeat((call as usize * 7919) % 2700) })
 }

@@ -1,4 +1,4 @@
-//! One round: a cluster, clients, faults; then the faults end, and everything must work again.
+//! One round: runs clients under faults, then checks recovery and linearizability.
 
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
@@ -16,22 +16,22 @@ use crate::{
 };
 
 const CLIENTS: u64 = 8;
-/// Longer than any node waits for an outcome.
+/// Longer than any node's call timeout.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How thoroughly the history of one object is checked: some seconds at most.
+/// Search limit for one object's history, which takes a few seconds at most.
 const EFFORT: usize = 300_000;
 
-/// What came of a round.
+/// The result of a round.
 #[derive(Default)]
 pub struct Report {
     pub calls: usize,
-    /// Calls of which nobody knows whether they took effect.
+    /// Number of calls with an unknown outcome.
     pub unknown: usize,
     pub faults: usize,
     pub objects: usize,
-    /// Objects with too many possible orders.
+    /// Objects whose check reached the search limit.
     pub undecided: Vec<Object>,
-    /// For each object whose answers no order explains the file of its history, and what contradicts what.
+    /// For each non-linearizable object, its history file and the conflicting calls.
     pub wrong: Vec<String>,
 }
 
@@ -43,10 +43,10 @@ impl fmt::Display for Report {
     }
 }
 
-/// Plays one round with everything that its seed chooses, and checks what happened.
+/// Runs one round from `seed` and checks its history.
 ///
 /// # Panics
-/// If something does not work again after the faults.
+/// If the cluster does not recover after the faults.
 pub async fn play(seed: u64, time: Duration) -> Report {
     let cluster = Arc::new(Cluster::start(rooms_needed(time)).await);
     let recorder = Arc::new(Recorder::new(Arc::clone(&cluster)));
@@ -68,7 +68,7 @@ pub async fn play(seed: u64, time: Duration) -> Report {
     Report { faults: count, ..judge(seed, recorder.calls()) }
 }
 
-/// Waits until a node answers for an object; a lock falls free.
+/// Waits until a call on `object` succeeds at `node`. For a lock, waits until it can be acquired.
 async fn use_again(recorder: &Arc<Recorder>, object: Object, node: usize) {
     let request = match object {
         Object::Lock(_) => Request::Acquire { ttl_ms: 1 },

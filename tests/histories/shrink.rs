@@ -1,4 +1,4 @@
-//! Makes a wrong history smaller, so that a person sees what contradicts what.
+//! Shrinks a non-linearizable history to the calls that conflict.
 
 use crate::{
     checker::Verdict,
@@ -6,11 +6,11 @@ use crate::{
     objects::check_object,
 };
 
-/// How thoroughly one smaller history is looked at.
+/// Search limit for each candidate history.
 const EFFORT: usize = 30_000;
 
-/// The fewest calls of one object that lead to the contradiction: without any one of them, the state before the call
-/// whose answer cannot be explained could be another one. Where that answer names a call, it is there too.
+/// Removes calls for as long as the same call fails and no new state becomes possible before it. If the failing call
+/// loaded a snapshot, keeps the call that saved it.
 pub fn shrink(calls: &[Call]) -> Vec<Call> {
     let Verdict::Wrong { call: wrong, before } = check_object(calls, usize::MAX) else { return calls.to_vec() };
     let answer = calls.iter().find(|call| call.number == wrong).and_then(Call::answer);
@@ -24,13 +24,13 @@ pub fn shrink(calls: &[Call]) -> Vec<Call> {
     let mut left = calls.to_vec();
     let mut size = left.len() / 2;
     while size > 0 {
-        // From the end, since reads come after what they saw.
+        // Work backwards, because reads follow the writes that they depend on.
         for at in (0..left.len()).rev().step_by(size) {
             drop_if(&mut left, &(at..at + size).collect::<Vec<_>>(), is_as_wrong);
         }
         size /= 2;
     }
-    // What was taken and given back goes only together.
+    // Pairs such as an acquire and its release can only be removed together.
     for first in (0..left.len()).rev() {
         for second in (first + 1..left.len()).rev() {
             if drop_if(&mut left, &[first, second], is_as_wrong) {
@@ -41,7 +41,7 @@ pub fn shrink(calls: &[Call]) -> Vec<Call> {
     left
 }
 
-/// Leaves out the calls at these places, if those that are left keep the property.
+/// Removes the calls at the given indexes if the rest still satisfies `keep`.
 fn drop_if(calls: &mut Vec<Call>, places: &[usize], keep: impl Fn(&[Call]) -> bool) -> bool {
     let left = calls.iter().enumerate().filter(|(place, _)| !places.contains(place));
     let smaller: Vec<Call> = left.map(|(_, call)| call.clone()).collect();
@@ -58,7 +58,7 @@ mod tests {
     use crate::history::{Answer, Object, Request, calls};
 
     #[test]
-    fn what_is_left_of_a_stale_read_is_the_read_with_both_saves() {
+    fn stale_read_shrinks_to_the_read_and_two_saves() {
         let done = |end_ms| Some((end_ms, Answer::Done));
         let loaded = |end_ms, version, call| Some((end_ms, Answer::Loaded(Some((version, call)))));
         let save = |version| Request::Save { version };
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_that_was_given_back_is_not_shown_as_held() {
+    fn shrinking_removes_acquire_release_pairs() {
         let acquire = || Request::Acquire { ttl_ms: 1000 };
         let acquired = |end_ms, token| Some((end_ms, Answer::Acquired { token }));
         let made = [

@@ -1,8 +1,8 @@
 //! A lock: one holder at a time, for a limited time, with a token that only grows.
 //!
-//! Cluster time may stand still while nobody leads, but is never faster than real time. So a lock may be held for
-//! longer than asked for, and is never free sooner. The earliest end is reckoned from the begin of the call that took
-//! or extended the lock, since it may have taken effect at once.
+//! Cluster time may stop while there is no leader, but never runs faster than real time. A lock may therefore expire
+//! late, but never early. The earliest expiry counts from the start of the call that acquired or extended the lock,
+//! since that call may have taken effect immediately.
 
 use crate::{
     checker::Model,
@@ -16,7 +16,7 @@ const ROUNDING_US: u64 = 1000;
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Lock {
     holder: Holder,
-    /// The earliest time at which another may get it.
+    /// The earliest time at which another client may acquire the lock.
     free_from_us: u64,
     /// The largest token so far.
     newest: u64,
@@ -26,7 +26,7 @@ pub struct Lock {
 enum Holder {
     #[default]
     Nobody,
-    /// The outcome of its call is unknown, and so is the token; it is larger than all before.
+    /// Acquired by a call with an unknown outcome. The token is unknown, but larger than all earlier tokens.
     Unknown,
     Token(u64),
 }
@@ -55,7 +55,7 @@ impl Lock {
         }
     }
 
-    /// After a call by the holder of a token, which leads to `next` if the token has the lock.
+    /// Applies an extend or release call, which results in `next` if `token` holds the lock.
     fn used(&self, call: &Call, token: u64, next: Self) -> Option<Self> {
         let is_holder = match self.holder {
             Holder::Nobody => false,
@@ -63,7 +63,7 @@ impl Lock {
             Holder::Token(holder) => token == holder,
         };
         match call.answer() {
-            // An extension that may have happened explains nothing, unless it makes the lock end sooner.
+            // An extension with an unknown outcome matters only if it shortens the lock.
             None => (is_holder && next.free_from_us < self.free_from_us).then_some(next),
             Some(Answer::Done) => is_holder.then_some(next),
             Some(Answer::NotHeld) if is_holder => {
@@ -107,14 +107,14 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_has_one_holder_until_its_time_is_over() {
+    fn lock_is_exclusive_until_it_expires() {
         let second_at = |end_ms| [taken(0, 5, 1), taken(10, end_ms, 2)];
         assert!(verdict(&second_at(900)).is_wrong());
         assert_eq!(verdict(&second_at(1001)), Verdict::Fine);
     }
 
     #[test]
-    fn a_lock_may_last_longer() {
+    fn lock_may_outlast_its_ttl() {
         let late = [taken(0, 5, 1), (9000, SECOND, Some((9001, Answer::Held)))];
         assert_eq!(verdict(&late), Verdict::Fine);
         let nobody_has_it = [(9000, SECOND, Some((9001, Answer::Held)))];
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_released_lock_is_free_and_an_extended_one_is_not() {
+    fn release_frees_the_lock_and_extend_keeps_it() {
         let after = |request, answer| [taken(0, 5, 1), (900, request, Some((905, answer))), taken(1100, 1105, 2)];
         assert_eq!(verdict(&after(Request::Release { token: 1 }, Answer::Done)), Verdict::Fine);
         let extended = Request::Extend { token: 1, ttl_ms: 1000 };
@@ -131,14 +131,14 @@ mod tests {
     }
 
     #[test]
-    fn a_call_of_unknown_outcome_may_have_taken_the_lock_and_a_failed_one_has_not() {
+    fn acquire_with_unknown_outcome_may_hold_the_lock() {
         let held_after = |first| [(0, SECOND, first), (100, SECOND, Some((101, Answer::Held)))];
         assert_eq!(verdict(&held_after(None)), Verdict::Fine);
         assert!(verdict(&held_after(Some((50, Answer::Failed("no leader".to_owned()))))).is_wrong());
     }
 
     #[test]
-    fn tokens_only_grow() {
+    fn lock_tokens_must_increase() {
         let second = |token| [taken(0, 5, 7), taken(2000, 2005, token)];
         assert_eq!(verdict(&second(8)), Verdict::Fine);
         assert!(verdict(&second(7)).is_wrong());

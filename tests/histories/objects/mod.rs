@@ -1,5 +1,5 @@
-//! How each kind of object behaves when its calls come one after another, as the docs of
-//! [`DistributedAdapter`](roomraft::adapter::DistributedAdapter) say.
+//! Sequential models of each object type, following the documentation of
+//! [`DistributedAdapter`](roomraft::adapter::DistributedAdapter).
 
 mod locks;
 mod seats;
@@ -14,7 +14,7 @@ use crate::{
     history::{Call, Object},
 };
 
-/// Checks the calls of one object. Gives up after `effort` partial explanations.
+/// Checks the calls of one object. Gives up after `effort` partial linearizations.
 pub fn check_object(calls: &[Call], effort: usize) -> Verdict {
     match calls.first().map(|call| call.object) {
         None => Verdict::Fine,

@@ -1,4 +1,4 @@
-//! The seats of a room: never more than there are, and each player has one.
+//! Model of a room's seats: capacity is never exceeded, and each player has one seat.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::{
 /// How many seats a room has.
 pub const SEATS_MAX: u32 = 4;
 
-/// The seats taken, each with whether its player has joined. They are held for longer than a history takes.
+/// Maps each taken seat to whether its player has joined. Reservations never expire during a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Seats(BTreeMap<u32, bool>);
 
@@ -25,10 +25,10 @@ impl Seats {
         self.0.len() == SEATS_MAX as usize
     }
 
-    /// What a request leads to; `None` where it is refused.
+    /// Returns the state after `request`, or `None` if it is rejected.
     fn changed_by(&self, request: &Request) -> Option<Self> {
         match request {
-            // Who asks again for a seat that it has keeps it as it is.
+            // Reserving the same seat again changes nothing.
             Request::Reserve { seat, .. } if self.0.contains_key(seat) => Some(self.clone()),
             Request::Reserve { seat, joined } => (!self.is_full()).then(|| self.with(*seat, *joined)),
             Request::Join { seat } => self.0.contains_key(seat).then(|| self.with(*seat, true)),
@@ -74,7 +74,7 @@ mod tests {
         history::{Made, Object, calls},
     };
 
-    /// A seat that is reserved while so many others are taken.
+    /// A successful reservation made while `others` seats are taken.
     fn reserved(begin_ms: u64, seat: u32, others: u32) -> Made {
         let counts = Answer::Seats { taken: others + 1, joined: 0 };
         (begin_ms, Request::Reserve { seat, joined: false }, Some((begin_ms + 5, counts)))
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn there_are_as_many_seats_as_there_are() {
+    fn reservations_cannot_exceed_capacity() {
         let mut made: Vec<_> = (0..SEATS_MAX).map(|seat| reserved(0, seat, seat)).collect();
         made.push((20, Request::Reserve { seat: 8, joined: false }, Some((30, Answer::Full))));
         assert_eq!(verdict(&made), Verdict::Fine);
@@ -94,13 +94,13 @@ mod tests {
     }
 
     #[test]
-    fn a_seat_that_is_reserved_twice_is_taken_once() {
+    fn duplicate_reservation_takes_one_seat() {
         assert_eq!(verdict(&[reserved(0, 1, 0), reserved(20, 1, 0)]), Verdict::Fine);
         assert!(verdict(&[reserved(0, 1, 0), reserved(20, 1, 1)]).is_wrong());
     }
 
     #[test]
-    fn a_seat_that_was_taken_is_not_lost() {
+    fn lost_reservation_is_a_violation() {
         let lost = (20, Request::Join { seat: 1 }, Some((30, Answer::NoSeat)));
         assert!(verdict(&[reserved(0, 1, 0), lost]).is_wrong());
     }

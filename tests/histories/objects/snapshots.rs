@@ -1,4 +1,4 @@
-//! The snapshot of a room: a register that takes only growing versions, until it is deleted.
+//! Model of a room's snapshot: a register that accepts only increasing versions until it is deleted.
 
 use crate::{
     checker::Model,
@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_saved_is_loaded_from_then_on() {
+    fn load_must_return_the_saved_snapshot() {
         let load = |loaded| {
             let save = (0, Request::Save { version: 5 }, Some((10, Answer::Done)));
             [save, (20, Request::Load, Some((30, Answer::Loaded(loaded))))]
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn a_save_of_unknown_outcome_may_take_effect_between_two_reads_and_not_be_undone() {
+    fn unanswered_save_may_apply_late_but_not_revert() {
         let loads = |first, second| {
             [
                 (0, Request::Save { version: 5 }, None),
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_is_refused_only_where_a_later_one_is_kept() {
+    fn save_is_rejected_only_if_version_is_not_newer() {
         let second = |version, answer| {
             let first = (0, Request::Save { version: 5 }, Some((10, Answer::Done)));
             [first, (20, Request::Save { version }, Some((30, answer)))]
