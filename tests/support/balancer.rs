@@ -6,15 +6,15 @@ use tokio::{
 };
 use tokio_util::task::AbortOnDropHandle;
 
-/// Passes connections on until it is dropped.
+/// Forwards connections until dropped.
 pub struct Balancer {
-    /// Where players connect.
+    /// The address that players connect to.
     pub address: String,
     _accepting: AbortOnDropHandle<()>,
 }
 
 impl Balancer {
-    /// Gives each connection to the next of these servers that accepts it.
+    /// Distributes connections round-robin, skipping servers that refuse them.
     pub async fn start(servers: Vec<String>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
@@ -32,7 +32,7 @@ impl Balancer {
 async fn pass_on(mut player: TcpStream, servers: Vec<String>) {
     for address in servers {
         if let Ok(mut server) = TcpStream::connect(address).await {
-            // It ends when either side is gone.
+            // Copy until the connection closes or fails.
             let _ = copy_bidirectional(&mut player, &mut server).await;
             return;
         }

@@ -1,4 +1,4 @@
-//! Running a command of the binary to its end.
+//! Runs `roomraft` commands to completion.
 
 use std::{
     path::PathBuf,
@@ -12,12 +12,12 @@ pub fn binary() -> PathBuf {
     std::env::var_os("CARGO_BIN_EXE_roomraft").map_or_else(beside_deps, PathBuf::from)
 }
 
-/// The built binary, with an environment that says nothing of roomraft.
+/// A command for the built binary, with all `ROOMRAFT_*` variables removed.
 pub fn roomraft() -> Command {
     roomraft_through(&[])
 }
 
-/// The same, started by another program such as `env`.
+/// Like `roomraft`, but started through a wrapper such as `env`.
 pub fn roomraft_through(wrapper: &[&str]) -> Command {
     let binary = binary().display().to_string();
     let words = [wrapper, &[&binary]].concat();
@@ -30,14 +30,14 @@ pub fn roomraft_through(wrapper: &[&str]) -> Command {
     command
 }
 
-/// How a command ended, and what it printed.
+/// A command's exit code and output.
 pub struct Ended {
     pub code: Option<i32>,
     pub stdout: String,
     pub stderr: String,
 }
 
-/// Runs a command to its end.
+/// Runs a command to completion.
 pub fn run(arguments: &[&str]) -> Ended {
     ended(roomraft().args(arguments).output().expect("the built binary starts"))
 }
@@ -47,7 +47,7 @@ pub fn ended(output: Output) -> Ended {
     Ended { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
 }
 
-/// Runs a command to its end in a folder.
+/// Runs a command to completion, with `folder` as its working directory.
 pub fn run_in(folder: &std::path::Path, arguments: &[&str]) -> Ended {
     ended(roomraft().current_dir(folder).args(arguments).output().expect("the built binary starts"))
 }

@@ -1,4 +1,4 @@
-//! Many players at once, that know nothing of each other.
+//! Joins many independent players concurrently.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,13 +9,13 @@ use tokio::{sync::Semaphore, task::JoinSet};
 
 use super::player::{CallError, Place, Player};
 
-/// How many handshakes are under way at once, so that the test's own sockets are not what fails.
+/// Limit on concurrent handshakes, so that the test's own sockets are not overloaded.
 const HANDSHAKES: usize = 128;
 
-/// A join that has ended.
+/// The result of a join.
 pub type Joined = Result<(Player, Place), CallError>;
 
-/// Sends players to the gateways in turn, all at once, to rooms of the type `arena`.
+/// Joins `count` players concurrently to `arena` rooms, round-robin over the gateways.
 pub fn crowd(gateways: &[String], count: usize) -> JoinSet<(usize, Joined)> {
     let gate = Arc::new(Semaphore::new(HANDSHAKES));
     let mut joins = JoinSet::new();
@@ -32,7 +32,7 @@ pub fn crowd(gateways: &[String], count: usize) -> JoinSet<(usize, Joined)> {
 /// The players of each room.
 ///
 /// # Panics
-/// Where one sits in a room twice.
+/// If a player appears twice in a room.
 pub fn rooms_of(places: &[Place]) -> BTreeMap<&str, BTreeSet<&str>> {
     let mut rooms: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for place in places {

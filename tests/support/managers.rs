@@ -1,4 +1,4 @@
-//! Room managers on Redis inside this process, each with its own adapter: many servers at little cost.
+//! In-process room managers, each with its own Redis adapter, for running many servers cheaply.
 
 use std::sync::Arc;
 
@@ -37,7 +37,8 @@ pub async fn start_manager(
     manager
 }
 
-/// Joins a new player, who then stays: to the held seat, or else to a room of the type. `Some` for a redirect.
+/// Joins a new player to the held seat if given, or else to a room of the type. The player stays connected. Returns
+/// `Some` for a redirect.
 pub async fn join(
     manager: &DistributedRoomManager,
     room_type: &str,

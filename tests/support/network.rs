@@ -1,6 +1,6 @@
-//! A network between nodes that can be cut or slow: each node is dialled through a proxy of its own.
+//! Injects partitions and latency through one UDP proxy per node.
 //!
-//! A node sends from the socket that it listens on, so a proxy knows who a datagram comes from.
+//! A node sends from its listening socket, so a proxy can identify the sender of each datagram.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -19,23 +19,23 @@ const DATAGRAM_MAX: usize = 65_536;
 /// Where the proxies of a slow network listen. A node can advertise another host for its relay, but not another port.
 pub const FAR_HOST: &str = "127.0.0.2";
 
-/// The proxies of some nodes. They end when this is dropped.
+/// A set of proxies, which stop when this is dropped.
 pub struct Network {
     cuts: Arc<Mutex<Cuts>>,
     proxies: JoinSet<()>,
 }
 
-/// The nodes whose packets are lost, by the addresses that they listen on.
+/// Listen addresses of the nodes whose packets are dropped.
 #[derive(Default)]
 struct Cuts {
-    /// Those that no other node hears.
+    /// Nodes whose outgoing packets are dropped.
     mute: BTreeSet<SocketAddr>,
-    /// Those that hear no other node.
+    /// Nodes whose incoming packets are dropped.
     deaf: BTreeSet<SocketAddr>,
 }
 
 impl Network {
-    /// A proxy for each of these addresses; gives those of the proxies, in the same order.
+    /// Starts a proxy for each node. Returns the proxy addresses in the same order.
     pub async fn start(nodes: &[SocketAddr]) -> (Self, Vec<SocketAddr>) {
         let mut network = Self { cuts: Arc::default(), proxies: JoinSet::new() };
         let mut addresses = Vec::new();
@@ -49,7 +49,7 @@ impl Network {
         (network, addresses)
     }
 
-    /// A proxy that adds this round trip for each of these addresses, on the same port of [`FAR_HOST`].
+    /// Starts a proxy for each node that adds `round_trip` of latency. Each listens on its node's port at [`FAR_HOST`].
     pub async fn slow(nodes: &[SocketAddr], round_trip: Duration) -> Self {
         let mut network = Self { cuts: Arc::default(), proxies: JoinSet::new() };
         for node in nodes {
@@ -60,23 +60,23 @@ impl Network {
         network
     }
 
-    /// Lets nothing through any more between this node and all others.
+    /// Drops all packets to and from `node`.
     pub fn cut_off(&self, node: &str) {
         self.mute(node);
         self.deafen(node);
     }
 
-    /// Lets nothing through any more from this node to all others.
+    /// Drops all packets from `node`.
     pub fn mute(&self, node: &str) {
         self.cuts.lock().mute.insert(node.parse().expect("an address"));
     }
 
-    /// Lets nothing through any more from all others to this node.
+    /// Drops all packets to `node`.
     pub fn deafen(&self, node: &str) {
         self.cuts.lock().deaf.insert(node.parse().expect("an address"));
     }
 
-    /// Lets everything through again that concerns this node alone.
+    /// Undoes `mute` and `deafen` for `node`.
     pub fn rejoin(&self, node: &str) {
         let node = node.parse().expect("an address");
         let mut cuts = self.cuts.lock();
@@ -84,7 +84,7 @@ impl Network {
         cuts.deaf.remove(&node);
     }
 
-    /// Lets everything through again.
+    /// Restores all links.
     pub fn heal(&self) {
         *self.cuts.lock() = Cuts::default();
     }
@@ -100,7 +100,7 @@ struct Proxy {
 
 impl Proxy {
     async fn run(self) {
-        // For each sender a socket of its own, so that the node's answers find back to it.
+        // One socket per sender, so that the node's replies can be routed back.
         let mut senders: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();
         let mut answers = JoinSet::new();
         let mut buffer = vec![0; DATAGRAM_MAX];
@@ -129,7 +129,7 @@ impl Proxy {
     async fn answer(self, forward: Arc<UdpSocket>, sender: SocketAddr) {
         let mut buffer = vec![0; DATAGRAM_MAX];
         loop {
-            // A node that is not there answers with an error.
+            // `recv` fails while the node is down.
             let Ok(length) = forward.recv(&mut buffer).await else { continue };
             if self.passes(self.node, sender) {
                 self.send(&self.socket, &buffer[..length], sender).await;

@@ -1,4 +1,4 @@
-//! A player that speaks the protocol with nothing but a WebSocket library.
+//! A minimal protocol client on a plain WebSocket.
 
 use std::{
     collections::VecDeque,
@@ -19,10 +19,10 @@ use tokio_tungstenite::{
 
 use super::wait::DEADLINE;
 
-/// Why a call did not get an answer of its own.
+/// Why a call failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CallError {
-    /// The server refused it, with its code and its words.
+    /// The server returned an error.
     Refused { code: String, message: String },
     /// The connection could not be made, or ended.
     Gone(String),
@@ -38,7 +38,7 @@ impl CallError {
     }
 }
 
-/// Where a player sits.
+/// Identifies a player's seat.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
     pub room_id: String,
@@ -46,7 +46,7 @@ pub struct Place {
     pub session_token: String,
 }
 
-/// A connection from this address to the server of a `ws://IP:PORT/`.
+/// Connects from `source` to a URL of the form `ws://IP:PORT/`.
 async fn dial(url: &str, source: IpAddr) -> Result<TcpStream, tungstenite::Error> {
     let server = url.trim_start_matches("ws://").trim_end_matches('/');
     let server: SocketAddr = server.parse().map_err(|error| std::io::Error::other(format!("{server}: {error}")))?;
@@ -61,13 +61,13 @@ pub type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 /// One connection of one player.
 pub struct Player {
     socket: Socket,
-    /// Whom it trusts, where that is not for the system to say.
+    /// TLS configuration that overrides the default trust roots.
     connector: Option<Connector>,
-    /// Its own address, where that is not for the system to choose.
+    /// Local address to bind, or `None` to let the OS choose.
     source: Option<IpAddr>,
     next_id: u64,
     messages: VecDeque<(String, Value)>,
-    /// The gateway it is connected to, as it was given.
+    /// The gateway address, as passed to `connect`.
     pub gateway: String,
     /// How many redirects were followed to get here.
     pub redirects: usize,
@@ -78,7 +78,7 @@ impl Player {
         Self::connect_by(address, None, None).await
     }
 
-    /// The same, by `wss://` with trust of the test's own, or from an address of its own.
+    /// Like `connect`, but with custom TLS roots or a specific source address.
     pub async fn connect_by(
         address: &str,
         connector: Option<Connector>,
@@ -106,7 +106,7 @@ impl Player {
         }
     }
 
-    /// Calls and awaits the answer; messages that come before it are kept for [`Player::message`].
+    /// Makes a call and waits for its response. Earlier messages are buffered for [`Player::message`].
     pub async fn call(&mut self, name: &str, input: Value) -> Result<Value, CallError> {
         let id = self.next_id;
         self.next_id += 1;
@@ -191,12 +191,12 @@ impl Player {
         }
     }
 
-    /// Sends text as it is, well formed or not.
+    /// Sends raw text without validation.
     pub async fn send_text(&mut self, text: &str) -> Result<(), CallError> {
         self.socket.send(Message::text(text)).await.map_err(|error| CallError::Gone(error.to_string()))
     }
 
-    /// Reads on until the connection ends or the server sends the player to another one.
+    /// Reads until the connection closes or a `$redirect` arrives.
     pub async fn undisturbed(mut self) {
         while let Some(Ok(message)) = self.socket.next().await {
             if matches!(message, Message::Text(text) if text.contains("$redirect")) {
@@ -205,12 +205,12 @@ impl Player {
         }
     }
 
-    /// Its bare WebSocket.
+    /// Returns the underlying WebSocket.
     pub fn into_socket(self) -> Socket {
         self.socket
     }
 
-    /// Cuts the connection without a word, as a lost network does.
+    /// Drops the connection without a close frame.
     pub fn cut(self) {
         drop(self);
     }

@@ -9,12 +9,11 @@ use std::{
     sync::Mutex,
 };
 
-/// What keeps a port for this process until it ends: a name that the system gives to one only.
+/// Abstract Unix sockets that act as system-wide locks on this process's ports until it exits.
 static RESERVED: Mutex<Vec<UnixListener>> = Mutex::new(Vec::new());
 
-/// A port on loopback that nobody listens on, for TCP and UDP alike, and that no other call gets while this process
-/// lives, here or in another test. It lies below those that the system gives to outgoing connections, one of which
-/// could take it before the node does.
+/// Returns a loopback port that is free for both TCP and UDP, reserved against all tests until this process exits. The
+/// port is below the ephemeral range, so an outgoing connection cannot take it first.
 pub fn free_port() -> u16 {
     loop {
         let port = rand::random_range(10_000..32_000);
@@ -28,7 +27,7 @@ pub fn free_port() -> u16 {
     }
 }
 
-/// Such a port with its address.
+/// Returns a loopback address with a port from `free_port`.
 pub fn free_address() -> SocketAddr {
     (Ipv4Addr::LOCALHOST, free_port()).into()
 }

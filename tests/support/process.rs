@@ -19,7 +19,7 @@ use super::{
     wait::until,
 };
 
-/// Where a test that serves in the place of the binary finds its arguments.
+/// Environment variable that passes arguments to a test running in place of the binary.
 pub const ARGUMENTS: &str = "ROOMRAFT_TEST_NODE";
 
 /// One node: its addresses, its folder and, while it runs, its process.
@@ -34,20 +34,20 @@ pub struct Node {
     command: &'static str,
     arguments: Vec<String>,
     variables: Vec<(String, String)>,
-    /// What its points of failure do, in the words of the crate `fail`.
+    /// Failpoint configuration in the syntax of the `fail` crate.
     pub failpoints: String,
-    /// Another program than the crate's binary, from the next start on.
+    /// Overrides the binary from the next start on.
     pub program: Option<PathBuf>,
-    /// An ignored test of this very binary that serves instead of the crate's binary.
+    /// An ignored test in this test binary to run instead of `roomraft`.
     stand_in: Option<&'static str>,
-    /// How many files it may open; by default as many as the test.
+    /// Limit on open files. Inherited from the test by default.
     open_files: Option<u32>,
     log: PathBuf,
     child: Option<Child>,
 }
 
 impl Node {
-    /// A node of the raft adapter that has not been started.
+    /// Configures a Raft node without starting it.
     pub fn new(folder: &Path, server_id: &str) -> Self {
         let address = || free_address().to_string();
         Self {
@@ -68,20 +68,20 @@ impl Node {
         }
     }
 
-    /// A node that is to be started with `dev`.
+    /// Configures a node that runs `roomraft dev`.
     pub fn dev(folder: &Path) -> Self {
         let mut node = Self::new(folder, "dev");
         node.command = "dev";
         node
     }
 
-    /// Further arguments for each start.
+    /// Adds command-line arguments.
     pub fn with(mut self, arguments: &[&str]) -> Self {
         self.arguments.extend(arguments.iter().map(|argument| (*argument).to_owned()));
         self
     }
 
-    /// A variable of the environment for each start.
+    /// Adds an environment variable.
     pub fn with_variable(mut self, name: &str, value: &str) -> Self {
         self.set_variable(name, value);
         self
@@ -92,24 +92,24 @@ impl Node {
         self.variables.push((name.to_owned(), value.to_owned()));
     }
 
-    /// The value that it is given for a variable.
+    /// Returns the configured value of an environment variable.
     pub fn variable(&self, name: &str) -> Option<&str> {
         self.variables.iter().rfind(|(given, _)| given == name).map(|(_, value)| value.as_str())
     }
 
-    /// Lets its process open fewer files.
+    /// Sets the process's limit on open files.
     pub fn with_open_files(mut self, count: u32) -> Self {
         self.open_files = Some(count);
         self
     }
 
-    /// Has an ignored test of this very binary serve in the place of the crate's binary: it finds the same arguments
-    /// in the variable [`ARGUMENTS`], a line each.
+    /// Runs an ignored test of this test binary instead of `roomraft`. The test receives the arguments in
+    /// [`ARGUMENTS`], one per line.
     pub fn serve_by(&mut self, test: &'static str) {
         self.stand_in = Some(test);
     }
 
-    /// Gives it its flags as variables too, for a game that reads only those. Each flag must have a value.
+    /// Also passes the flags as environment variables, for games that read no flags. Each flag must have a value.
     pub fn set_flags_as_variables(&mut self) {
         for pair in self.flags().chunks(2) {
             let name = pair[0].trim_start_matches('-').replace('-', "_").to_uppercase();
@@ -129,7 +129,7 @@ impl Node {
         own.into_iter().map(str::to_owned).chain(self.arguments.iter().cloned()).collect()
     }
 
-    /// Starts its process; standard output and error go to its log.
+    /// Starts the process, with stdout and stderr appended to its log.
     pub fn start(&mut self) {
         let log = File::options().create(true).append(true).open(&self.log).expect("a log file");
         let arguments = self.flags();
@@ -163,7 +163,7 @@ impl Node {
         self.child = Some(child);
     }
 
-    /// Waits until it serves players.
+    /// Waits until the node is ready for players.
     pub async fn ready(&self) {
         until(&format!("readiness of {}", self.server_id), || async {
             self.http("/readyz").await.map_err(|error| format!("{error}; its log:\n{}", self.log_tail()))
@@ -171,7 +171,7 @@ impl Node {
         .await;
     }
 
-    /// One GET on its ops listener, as JSON; an error where the status is not 200.
+    /// Sends a GET to the ops listener and returns the body as JSON. Fails on an error status.
     pub async fn http(&self, path: &str) -> Result<Value, String> {
         let url = format!("http://{}{path}", self.ops);
         tokio::task::spawn_blocking(move || {
@@ -188,13 +188,13 @@ impl Node {
         self.http("/status").await
     }
 
-    /// `GET /rooms`, the rooms themselves.
+    /// Returns the room list from `GET /rooms`.
     pub async fn rooms(&self) -> Result<Vec<Value>, String> {
         let answer = self.http("/rooms?limit=1000000").await?;
         answer["rooms"].as_array().cloned().ok_or_else(|| format!("no rooms in {answer}"))
     }
 
-    /// Whether the room runs in this process, whatever the registry says.
+    /// Whether the room runs in this process, regardless of the registry.
     pub async fn runs(&self, room_id: &str) -> Result<bool, String> {
         Ok(self.http(&format!("/rooms/{room_id}")).await?["runsHere"] == true)
     }
@@ -210,19 +210,19 @@ impl Node {
         self.child.is_some()
     }
 
-    /// The number of its process.
+    /// The process id.
     pub fn process(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
     }
 
-    /// Sends its process a signal; waits until it has stopped where it is SIGSTOP.
+    /// Sends a signal. For SIGSTOP, waits until the process has stopped.
     pub fn signal(&self, signal: Signal) {
         if let Some(child) = &self.child {
             send(child, signal);
         }
     }
 
-    /// kill -9, and its exit awaited.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().expect("kill");
@@ -230,7 +230,7 @@ impl Node {
         }
     }
 
-    /// Waits for its process to end by itself.
+    /// Waits for the process to exit.
     pub async fn exit(&mut self) -> ExitStatus {
         let child = self.child.as_mut().expect("a started node");
         let server_id = self.server_id.clone();
@@ -244,12 +244,12 @@ impl Node {
         status
     }
 
-    /// All that it has printed so far, over all its starts.
+    /// The node's output so far, including earlier runs.
     pub fn log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 
-    /// The last lines of its log.
+    /// The last 20 lines of the log.
     pub fn log_tail(&self) -> String {
         let log = self.log();
         let lines: Vec<&str> = log.lines().collect();
@@ -266,7 +266,7 @@ impl Drop for Node {
     }
 }
 
-/// Some nodes that know each other's addresses and share a secret, in one throwaway folder.
+/// Nodes that share a peer list, a secret and a temporary directory.
 pub struct Cluster {
     pub nodes: Vec<Node>,
     pub folder: tempfile::TempDir,
@@ -274,7 +274,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// `count` nodes `s1`, `s2`, … that are not started; each gets `arguments` too.
+    /// Configures `count` nodes `s1`, `s2`, … with extra `arguments`, without starting them.
     pub fn new(count: usize, arguments: &[&str]) -> Self {
         let folder = tempfile::tempdir().expect("a throwaway folder");
         let nodes: Vec<Node> = (1..=count).map(|n| Node::new(folder.path(), &format!("s{n}"))).collect();
@@ -282,7 +282,7 @@ impl Cluster {
         Self::of(nodes, folder, &peers, arguments)
     }
 
-    /// `count` nodes that reach each other through a network that can be cut, not started.
+    /// Like `new`, but on a network that can be partitioned.
     pub async fn on_a_network(count: usize, arguments: &[&str]) -> (Self, Network) {
         let folder = tempfile::tempdir().expect("a throwaway folder");
         let nodes: Vec<Node> = (1..=count).map(|n| Node::new(folder.path(), &format!("s{n}"))).collect();
@@ -293,7 +293,7 @@ impl Cluster {
         (Self::of(nodes, folder, &peers, arguments), network)
     }
 
-    /// `count` nodes with this round trip between them, for their relays too; not started.
+    /// Like `new`, but adds `round_trip` of latency to Raft and relay traffic.
     pub async fn far_apart(count: usize, round_trip: Duration, arguments: &[&str]) -> (Self, Network) {
         let folder = tempfile::tempdir().expect("a throwaway folder");
         let (mut nodes, mut peers, mut sockets) = (Vec::new(), Vec::new(), Vec::new());
@@ -324,14 +324,14 @@ impl Cluster {
         cluster
     }
 
-    /// A started cluster that serves players through every node.
+    /// Starts a cluster and waits until every node is ready.
     pub async fn started(count: usize, arguments: &[&str]) -> Self {
         let mut cluster = Self::new(count, arguments);
         cluster.start().await;
         cluster
     }
 
-    /// Starts every node that does not run, and waits until all serve players.
+    /// Starts all stopped nodes and waits until every node is ready.
     pub async fn start(&mut self) {
         for node in self.nodes.iter_mut().filter(|node| !node.is_running()) {
             node.start();
@@ -341,14 +341,14 @@ impl Cluster {
         }
     }
 
-    /// Waits until fast failover would notice the end of any running node.
+    /// Waits until every running node has its two witnesses for fast failover.
     pub async fn witnessed(&self) {
         for node in self.nodes.iter().filter(|node| node.is_running()) {
             super::witnesses::until_watched(node).await;
         }
     }
 
-    /// A further node with the same peers and secret, not started.
+    /// Configures another node with the same peers and secret, without starting it.
     pub fn another(&self, server_id: &str) -> Node {
         Node::new(self.folder.path(), server_id).with(&self.common())
     }
@@ -357,7 +357,7 @@ impl Cluster {
         self.arguments.iter().map(String::as_str).collect()
     }
 
-    /// The place of the leader among the nodes, as the running ones agree.
+    /// Waits until the running nodes agree on a leader, and returns its index.
     pub async fn leader(&self) -> usize {
         until("one leader that all running nodes name", || async {
             let mut named = Vec::new();
@@ -375,7 +375,7 @@ impl Cluster {
         .await
     }
 
-    /// The place of a running node that does not lead.
+    /// Returns the index of a running node other than the leader.
     pub async fn follower(&self) -> usize {
         let leader = self.leader().await;
         (0..self.nodes.len()).find(|place| *place != leader && self.nodes[*place].is_running()).expect("a follower")

@@ -1,4 +1,4 @@
-//! Players who wait in a queue, and what must hold when the queue's server is killed.
+//! Matchmaking clients, and a shared test of queue failover.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use super::{
 /// The arguments of the nodes for [`a_queue_outlives_its_server`].
 pub const EIGHT_SEATS: [&str; 2] = ["--room", "relay=relay,max_players=8"];
 
-/// One connection that has asked for a match.
+/// A connection that is waiting for a match.
 pub struct Seeker {
     pub player: Player,
     input: Value,
@@ -30,7 +30,7 @@ impl Seeker {
         Ok(Self { player, input })
     }
 
-    /// The next `$waiting` that is as wanted.
+    /// Returns the next `$waiting` message that matches `is_wanted`.
     pub async fn progress(&mut self, is_wanted: impl Fn(&Value) -> bool) -> Value {
         let progress =
             until("the wanted $waiting", async || match self.player.next_message().await.expect("connected") {
@@ -48,7 +48,7 @@ impl Seeker {
         self.progress(|progress| progress["players"] == players).await
     }
 
-    /// The same ticket, through another gateway.
+    /// Resumes the ticket through another gateway.
     pub async fn resume(&self, gateway: &str) -> Self {
         until("a gateway that takes the ticket", async || Self::enter(gateway, None, self.input.clone()).await).await
     }
@@ -82,7 +82,7 @@ pub fn join_input(seat: &Value) -> Value {
     json!({ "roomId": seat["roomId"], "reservation": seat["reservation"], "reservations": true })
 }
 
-/// Seven of a party of eight wait on three servers when the queue's server is killed. The last one enters afterwards.
+/// Kills the queue's server while seven of a party of eight are waiting, then adds the eighth and expects a match.
 pub async fn a_queue_outlives_its_server(cluster: &mut Cluster) {
     let ticket = json!({ "queue": "relay", "party": { "code": "eight friends", "size": 8 } });
     let mut seekers = Vec::new();

@@ -1,4 +1,4 @@
-//! Redis servers of a test's own, on free ports; they end with the value that holds them.
+//! Temporary Redis servers on free ports, killed on drop.
 
 use std::{
     path::Path,
@@ -11,9 +11,9 @@ use tempfile::TempDir;
 
 use super::{ports::free_port, signals::send};
 
-/// How long a server may take to answer.
+/// Startup timeout.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// How often a port may turn out to be taken.
+/// Limit on start attempts, since a port may already be in use.
 const STARTS_MAX: usize = 10;
 
 /// Whether there is a `redis-server` to start.
@@ -21,7 +21,7 @@ pub fn is_installed() -> bool {
     Command::new("redis-server").arg("--version").stdout(Stdio::null()).status().is_ok_and(|status| status.success())
 }
 
-/// One `redis-server` process with a folder of its own.
+/// A `redis-server` process with its own temporary directory.
 pub struct RedisServer {
     pub port: u16,
     process: Child,
@@ -30,12 +30,12 @@ pub struct RedisServer {
 }
 
 impl RedisServer {
-    /// Starts one with further arguments and waits until it answers.
+    /// Starts a server with extra arguments and waits until it responds.
     pub fn start(arguments: &[&str]) -> Self {
         Self::start_with(|_, _| arguments.iter().map(ToString::to_string).collect())
     }
 
-    /// The same with arguments that depend on its folder and its port, made anew where a port turns out to be taken.
+    /// Like `start`, but builds the arguments from the directory and port. Retries on a new port if startup fails.
     pub fn start_with(arguments: impl Fn(&Path, u16) -> Vec<String>) -> Self {
         for _ in 0..STARTS_MAX {
             let (port, folder) = (free_port(), tempfile::tempdir().unwrap());
@@ -61,7 +61,7 @@ impl RedisServer {
         self.folder.path()
     }
 
-    /// Runs one command by `redis-cli` and gives what it prints.
+    /// Runs a command with `redis-cli` and returns its output.
     pub fn cli(&self, arguments: &[&str]) -> String {
         let mut command = Command::new("redis-cli");
         command.args(["-p", &self.port.to_string()]);
@@ -73,7 +73,7 @@ impl RedisServer {
         }
         command.args(arguments);
         let output = command.output().unwrap();
-        // Errors of the connection come on the other one.
+        // Connection errors go to stderr.
         String::from_utf8(output.stdout).unwrap() + &String::from_utf8_lossy(&output.stderr)
     }
 
@@ -90,31 +90,32 @@ impl RedisServer {
         }
     }
 
-    /// A number from `INFO`, such as `total_commands_processed`, or the calls of `cmdstat_publish`; 0 if it is not listed.
+    /// A number from `INFO`, such as `total_commands_processed`, or the calls of `cmdstat_publish`; 0 if it is not
+    /// listed.
     pub fn statistic(&self, name: &str) -> f64 {
         let info = self.cli(&["info", "stats", "cpu", "commandstats"]);
         let value = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.split(',').next());
         value.map_or(0.0, |value| value.trim().trim_start_matches("calls=").parse().unwrap())
     }
 
-    /// Sends its process a signal; waits until it has stopped where it is SIGSTOP.
+    /// Sends a signal. For SIGSTOP, waits until the process has stopped.
     pub fn signal(&self, signal: Signal) {
         send(&self.process, signal);
     }
 
-    /// Starts it again on its port and its data, after [`kill`](Self::kill).
+    /// Restarts the server with the same port and data, after [`kill`](Self::kill).
     pub fn restart(&mut self) {
         self.process = spawn(self.port, self.folder.path(), &self.arguments);
         assert!(self.answers(), "redis-server starts again on port {}", self.port);
     }
 
-    /// Ends it as a crash does.
+    /// Kills the server with SIGKILL.
     pub fn kill(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 
-    /// Waits until it answers; `false` where it has ended instead.
+    /// Waits until the server responds. Returns `false` if it exits first.
     fn answers(&mut self) -> bool {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -162,7 +163,7 @@ pub struct RedisCluster {
 impl RedisCluster {
     pub fn start() -> Self {
         let arguments = |_: &Path, _| {
-            // By default its bus has the port plus 10,000, which may be somebody's.
+            // The default bus port (port + 10,000) may be in use.
             let bus = free_port().to_string();
             let fixed = ["--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--cluster-port"];
             fixed.map(str::to_owned).into_iter().chain([bus]).collect()
@@ -182,14 +183,14 @@ impl RedisCluster {
         Self { servers }
     }
 
-    /// From now on no replica takes its master's place, however long that is silent.
+    /// Prevents automatic failover by raising the node timeout to an hour.
     pub fn never_fails_over(&self) {
         for server in &self.servers {
             server.cli(&["config", "set", "cluster-node-timeout", "3600000"]);
         }
     }
 
-    /// The place of the node that owns a key.
+    /// Returns the index of the master that owns `key`.
     pub fn owner(&self, key: &str) -> usize {
         let slot: u32 = self.servers[0].cli(&["cluster", "keyslot", key]).trim().parse().unwrap();
         let owns = |server: &&RedisServer| {

@@ -17,7 +17,7 @@ impl Release {
         std::env::var_os(variable).unwrap_or_else(|| panic!("set {variable}=$({command})")).into()
     }
 
-    /// The newest data format that it reads, for `ROOMRAFT_FORMAT_MAX`.
+    /// The newest data format that this release reads, for `ROOMRAFT_FORMAT_MAX`.
     pub fn format(self) -> &'static str {
         match self {
             Self::Last => "7",

@@ -1,4 +1,4 @@
-//! A game for tests of requests: shops, and a single room `bank` that counts what they report.
+//! A game for request tests: shops report their purchases to a single `bank` room.
 
 use std::collections::BTreeMap;
 
@@ -6,20 +6,20 @@ use roomraft::{prelude::*, room::Reply};
 
 #[derive(Deserialize)]
 pub enum Order {
-    /// Is saved, and answered with the number of purchases.
+    /// Saves a purchase and returns the number of purchases.
     Buy {
         id: String,
     },
-    /// The same, but the shop first reports it to the bank, whose answer is the answer.
+    /// Saves a purchase, reports it to the bank and returns the bank's answer.
     Pay {
         id: String,
     },
-    /// Is answered with what the bank has.
+    /// Returns the bank's bookings.
     Accounts,
     Refuse,
     Never,
     Panic,
-    /// Reports to the bank, and ends the shop at once.
+    /// Reports to the bank and immediately disposes of the shop.
     Close,
 }
 
@@ -83,10 +83,10 @@ impl Room for Shop {
 
 #[derive(Deserialize)]
 enum BankRequest {
-    /// Is saved, and answered with the number of bookings.
+    /// Saves a booking and returns the number of bookings.
     Book(String),
     Accounts,
-    /// Is answered with a text of this length.
+    /// Returns a string of this length.
     Statement(usize),
 }
 

@@ -10,8 +10,8 @@ use nix::{
     unistd::Pid,
 };
 
-/// Sends a child process a signal. After SIGSTOP it waits until the process has stopped: until each of its threads
-/// has heard of the signal, it may still answer.
+/// Sends a signal to a child process. For SIGSTOP, waits until all threads have stopped, because the process can still
+/// respond until then.
 pub fn send(child: &Child, signal: Signal) {
     let id = Pid::from_raw(i32::try_from(child.id()).expect("a process id"));
     kill(id, signal).expect("the process takes the signal");

@@ -1,10 +1,10 @@
-//! Waiting for what a room's snapshot holds. That it has one says nothing: a new room is saved at once, still empty.
+//! Waits for specific snapshot content. Existence is not enough, because a new room is saved while still empty.
 
 use serde_json::Value;
 
 use super::{command::run, process::Cluster, wait::until};
 
-/// Waits until a room's snapshot has this many players, and a state that is as wanted.
+/// Waits until a room's snapshot has `players` players and a state that matches `is_wanted`.
 pub async fn until_saved(cluster: &Cluster, room_id: &str, players: usize, is_wanted: impl Fn(&Value) -> bool) {
     let token = operators_token(cluster);
     until(&format!("the wanted snapshot of {room_id}"), async || {

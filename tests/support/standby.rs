@@ -1,4 +1,4 @@
-//! Kills the server of a room of the type `arena`, a relay, and checks that its standby has saved the play.
+//! Kills the server of an `arena` relay room, and checks that the standby preserved the room's state.
 
 use serde_json::{Value, json};
 
@@ -9,15 +9,15 @@ use super::{
     wait::until,
 };
 
-/// The arguments for such nodes. Copies and snapshots keep their defaults.
+/// Node arguments for these tests. Standby copies and snapshots keep their defaults.
 pub const ARENA: [&str; 4] = ["--room", "arena=relay,max_players=4", "--redirect", "never"];
-/// The size of the last move, by which it shows in a standby's memory.
+/// Size of the last move, large enough to detect in `roomraft_standby_bytes`.
 const LAST_MOVE_BYTES: usize = 10_000;
 
-/// Plays in a room on one node through the gateway of another, and kills the first once a standby has the last move.
+/// Plays in a room on `owner` through `gateway`, and kills `owner` once a standby has the last move.
 pub async fn a_kill_loses_no_copied_move(cluster: &mut Cluster, owner: usize, gateway: usize) {
     let (mut player, room_id) = Box::pin(seated(cluster, owner, gateway)).await;
-    // The snapshot after the joins is over then, and the next one is up to 30 s away.
+    // Wait for the snapshot that the joins trigger. The next one is up to 30 s away.
     until_saved(cluster, &room_id, 2, |_| true).await;
     for number in 1..=20 {
         set(&mut player, "move", &json!(number)).await;
@@ -32,8 +32,8 @@ pub async fn a_kill_spares_a_new_room(cluster: &mut Cluster, owner: usize, gatew
     set(&mut player, "move", &json!(1)).await;
 }
 
-/// Makes a move that a standby has and the snapshot lacks, and kills the room's server. Returns the restored state, which
-/// must have that move.
+/// Makes a move that a standby has and the snapshot lacks, and kills the room's server. Returns the restored state,
+/// which must have that move.
 async fn kill_after_a_copied_move(cluster: &mut Cluster, owner: usize, player: &mut Player, room_id: &str) -> Value {
     let version = async || cluster.nodes[owner].snapshot_version(room_id).await.expect("a snapshot from the start");
     let mut last = String::new();
@@ -49,7 +49,7 @@ async fn kill_after_a_copied_move(cluster: &mut Cluster, owner: usize, player: &
             if kept.iter().any(|bytes| *bytes > last.len()) { Ok(()) } else { Err(format!("{kept:?}")) }
         })
         .await;
-        // The snapshot after a join comes at a random moment, and may have the move.
+        // Retry if a snapshot was saved meanwhile, because it may contain the move.
         if version().await == before {
             break;
         }

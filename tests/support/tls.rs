@@ -25,7 +25,7 @@ impl SelfSigned {
     }
 }
 
-/// What a player connects with who trusts only this certificate.
+/// Builds a TLS connector that trusts only this certificate.
 pub fn trust(der: Vec<u8>) -> Connector {
     let mut roots = RootCertStore::empty();
     roots.add(der.into()).expect("a certificate");

@@ -1,16 +1,16 @@
-//! Waiting for a condition, with a deadline and without guessing how long it takes.
+//! Polls for a condition with a deadline.
 
 use std::{fmt::Debug, time::Duration};
 
 use tokio::time::Instant;
 
-/// How long a condition may take before a test gives up; far above what is normal, for loaded machines.
+/// Generous timeout that allows for loaded machines.
 pub const DEADLINE: Duration = Duration::from_secs(30);
 
-/// Asks until the answer is `Ok`, and gives its content.
+/// Polls `ask` until it returns `Ok`, and returns the value.
 ///
 /// # Panics
-/// After [`DEADLINE`], with the last answer that was not `Ok`.
+/// After [`DEADLINE`], with the last error.
 pub async fn until<T, E: Debug>(what: &str, mut ask: impl AsyncFnMut() -> Result<T, E>) -> T {
     let (deadline, mut last) = (Instant::now() + DEADLINE, "no answer".to_owned());
     while let Ok(answer) = tokio::time::timeout_at(deadline, ask()).await {

@@ -1,4 +1,4 @@
-//! What the tests of fast failover share between backends.
+//! Fast failover helpers for all backends.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::{
     wait::until,
 };
 
-/// Leases that outlast any test: a takeover that comes at all has come before the lease's end.
+/// These leases outlast any test, so a takeover can only come from fast failover.
 pub const ARGUMENTS: [&str; 10] = [
     "--lease-ms",
     "300000",
@@ -50,7 +50,7 @@ pub async fn record(at: &Node, server_id: &str) -> Result<Value, String> {
     found.cloned().ok_or_else(|| format!("{server_id} is not online"))
 }
 
-/// A room on this node with a saved score of 7. Returns a player who is connected there, and one who is relayed.
+/// Creates a room on `victim` with a saved score of 7. Returns a directly connected player and a relayed player.
 async fn saved_match(cluster: &Cluster, victim: usize) -> (Player, Player) {
     let node = &cluster.nodes[victim];
     let (host, place) = until("a room on the node to be killed", async || {
@@ -75,7 +75,7 @@ async fn saved_match(cluster: &Cluster, victim: usize) -> (Player, Player) {
     (host, guest)
 }
 
-/// Kills a node while it runs a room, and waits until a player at another node plays on there with the same state.
+/// Kills a node that runs a room, and waits until a relayed player can continue with the same state.
 pub async fn kill_and_play_on(cluster: &mut Cluster, victim: usize) {
     let (_host, mut guest) = Box::pin(saved_match(cluster, victim)).await;
     until_watched(&cluster.nodes[victim]).await;

@@ -1,6 +1,6 @@
-//! Rounds of play and rest on one set of servers. `tests/soak.rs` runs a few of them.
+//! Soak test harness that alternates load and idle phases on one cluster. `tests/soak.rs` runs a few rounds.
 //!
-//! The first server is never killed, so whatever a process leaks adds up there.
+//! The first server is never killed, so leaks accumulate there.
 
 mod players;
 mod setup;
@@ -17,9 +17,9 @@ pub use self::{
 };
 use crate::{process::Cluster, redis::RedisServer};
 
-/// How long servers may take to start, to notice a death, or to let go of what players have left behind.
+/// Timeout for startup, failure detection and cleanup after players leave.
 const PATIENCE: Duration = Duration::from_mins(2);
-/// Servers are looked at seldom, to keep the load light.
+/// Poll interval, long enough to add little load.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 pub struct Soak {
@@ -35,7 +35,7 @@ pub struct Soak {
 #[derive(Debug, Clone, Copy)]
 pub struct Round {
     pub in_play: Usage,
-    /// Above its bounds only if it has not returned to them in time.
+    /// Idle usage. Exceeds the bounds only if the wait for cleanup timed out.
     pub at_rest: Usage,
 }
 
@@ -52,7 +52,7 @@ impl Soak {
         Ok(soak)
     }
 
-    /// Players come and go for a time, and then the servers rest. In every second round a server is killed in play.
+    /// Runs player load for `time`, then an idle phase. With failover, every second round kills a server under load.
     pub async fn round(&mut self, time: Duration) -> Result<Round, String> {
         let has_kill =
             self.cluster.nodes.len() > 1 && self.setting.has_failover() && self.rests.len().is_multiple_of(2);
@@ -70,7 +70,7 @@ impl Soak {
         Ok(round)
     }
 
-    /// Checks that nothing keeps rising, and sums up.
+    /// Checks that no resource keeps growing, and returns a summary.
     pub async fn finish(self) -> Result<String, String> {
         // Some things are removed only after a minute, such as the names of rooms in Redis.
         within("the usage to fall", async || usage::check_rise(&self.rests, self.usage().await?)).await?;

@@ -1,6 +1,7 @@
-//! The players of a round. Each visit has names of its own, so that whatever is kept by name adds up.
+//! The player load of a round. Each visit uses unique names, which exposes leaks in maps keyed by name.
 //!
-//! A visit may fail, since servers are killed. Also in the others, about half of the players just drop their connection.
+//! Visits may fail, because servers are killed. In successful visits, about half of the players disconnect without
+//! leaving.
 
 use std::{fmt, ops::AddAssign, time::Duration};
 
@@ -15,9 +16,9 @@ use crate::{player::Player, queues::join_input};
 
 /// The time between a room's moves.
 const PACE: Duration = Duration::from_millis(500);
-/// After this time a visit is given up: its room may be gone.
+/// Timeout for a visit, whose room may have been lost.
 const VISIT_MAX: Duration = Duration::from_secs(15);
-/// Two such players make a large room.
+/// Player data size that makes a two-player room large.
 const PLAYER_DATA_BYTES: usize = 120_000;
 
 #[derive(Debug, Clone, Copy)]
@@ -29,11 +30,11 @@ enum Visit {
     List,
 }
 
-/// How many visits have gone well, by kind.
+/// Number of successful visits of each kind.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Visits([usize; Visit::ALL.len()]);
 
-/// Makes visits of each kind side by side, one after the other, until the time is over and one of each has gone well.
+/// Runs one loop per kind of visit concurrently, until `time` has passed and each kind has succeeded once.
 pub(super) async fn play(gateways: Vec<String>, time: Duration) -> Result<Visits, String> {
     let (began, gateways) = (Instant::now(), Gateways(gateways));
     let mut visits = Visits::default();
@@ -46,7 +47,7 @@ pub(super) async fn play(gateways: Vec<String>, time: Duration) -> Result<Visits
         }
     });
     join_all(kinds).await;
-    // Servers that refuse all players would use little.
+    // Servers that reject all players would trivially pass the usage checks.
     if visits.0.contains(&0) { Err(format!("a kind of visit has never gone well: {visits}")) } else { Ok(visits) }
 }
 
@@ -65,7 +66,7 @@ impl Visit {
     }
 }
 
-/// Three players, of whom the last does not ask for redirects.
+/// Plays with three players. The last does not request redirects.
 async fn small_room(gateways: &Gateways, create: Value) -> Option<()> {
     let (host, place) = gateways.connect().await?.join_with(create).await.ok()?;
     let mut players = vec![host];
@@ -93,7 +94,7 @@ async fn large_room(gateways: &Gateways, table: Value) -> Option<()> {
     clients[0].leave().await.ok()
 }
 
-/// A party that gets its match, and a player whose party never comes.
+/// Queues a complete party, which is matched, and one player whose party stays incomplete.
 async fn queue(gateways: &Gateways, table: Value) -> Option<()> {
     let enter = async |code: String| {
         let mut player = gateways.connect().await?;
@@ -109,7 +110,7 @@ async fn queue(gateways: &Gateways, table: Value) -> Option<()> {
     play_and_go(try_join_all(party).await.ok()?).await
 }
 
-/// Watches all small rooms, and then those of a filter that nobody else has.
+/// Subscribes to the list of all small rooms, then to a list with a unique filter.
 async fn list(gateways: &Gateways, table: Value) -> Option<()> {
     let mut watcher = gateways.connect().await?;
     for filter in [json!({ "roomType": "relay" }), json!({ "roomType": "relay", "metadata": table })] {

@@ -1,4 +1,4 @@
-//! The backends and settings that are tried.
+//! The backends and settings under test.
 
 use crate::{process::Cluster, redis::RedisServer};
 
@@ -20,13 +20,13 @@ impl Backend {
         }
     }
 
-    /// The settings that make a difference on it.
+    /// The settings that are relevant to this backend.
     pub fn settings(self) -> &'static [Setting] {
         if self == Self::Memory { &[Setting::Usual, Setting::NoSnapshots] } else { &Setting::ALL }
     }
 }
 
-/// The usual settings, or how they differ.
+/// The baseline configuration and its variations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Setting {
     Usual,
@@ -64,7 +64,7 @@ impl Setting {
         }
     }
 
-    /// Without failover, the rooms of a killed server are meant to stay, parked.
+    /// Without failover, the rooms of a killed server stay parked by design.
     pub(super) fn has_failover(self) -> bool {
         !matches!(self, Self::NoFailover | Self::AllOff)
     }
@@ -81,7 +81,7 @@ impl Setting {
         }
     }
 
-    /// Seats are kept for a short time, and large rooms are saved often, so that a round does much in little time.
+    /// Room definitions with a short reconnect grace and frequent saves, so that short rounds do a lot of work.
     fn rooms(self) -> [String; 2] {
         let copies = if matches!(self, Self::NoCopies | Self::AllOff) { ",copy_rate=0" } else { "" };
         let saves = if matches!(self, Self::NoSnapshots | Self::AllOff) { "" } else { ",snapshot_interval_ms=1000" };
@@ -92,7 +92,7 @@ impl Setting {
     }
 }
 
-/// Servers that are not started.
+/// Configures the servers without starting them.
 pub(super) fn cluster(backend: Backend, setting: Setting, redis: Option<&RedisServer>) -> Cluster {
     let ([small, large], url) = (setting.rooms(), redis.map(RedisServer::url));
     let mut flags = vec!["--adapter", backend.name(), "--room", &small, "--room", &large];

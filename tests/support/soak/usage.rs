@@ -1,4 +1,4 @@
-//! What servers use, and how much of it they may keep at rest.
+//! Resource usage of the servers, and its limits when idle.
 
 use std::{fs, io, os::unix::fs::MetadataExt, path::Path};
 
@@ -22,7 +22,7 @@ const COUNT_KEYS: &str = "
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Resource {
     Memory,
-    /// Without those of the log's files.
+    /// Open file descriptors, excluding Raft log files.
     Descriptors,
     Tasks,
     /// The data directory without the Raft log.
@@ -48,7 +48,7 @@ impl Resource {
         }
     }
 
-    /// The most that a server may use at rest. `bench/README.md` has the same table.
+    /// Usage limit of an idle server. `bench/README.md` has the same table.
     pub fn bound(self, backend: Backend) -> u64 {
         let [memory, raft, redis] = match self {
             Self::Memory => [40, 200, 120],
@@ -66,7 +66,8 @@ impl Resource {
         }
     }
 
-    /// By how much it may rise after the first rounds. The log takes many rounds to reach the size at which it is cut.
+    /// Allowed growth after the first rounds. Unlimited for the log, which takes many rounds to reach its purge
+    /// threshold.
     fn rise_max(self) -> u64 {
         match self {
             // The caches of the log and the store fill slowly.
@@ -79,7 +80,7 @@ impl Resource {
     }
 }
 
-/// For each resource, the most that one server uses.
+/// The highest usage of each resource among the servers.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Usage([u64; Resource::ALL.len()]);
 
@@ -124,7 +125,7 @@ impl Usage {
 
         let log = node.data_dir.join("log");
         let files = fs::read_dir(process.join("fd"))?.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
-        // A file of the log that is deleted but still open does count.
+        // Deleted log files that are still open count as leaks.
         let others = files.filter(|file| !(file.starts_with(&log) && file.exists()));
         self.raise(Resource::Descriptors, others.count() as u64);
 
@@ -135,7 +136,8 @@ impl Usage {
     }
 }
 
-/// Fails if `now` and every rest of the last quarter use more than any of the second. The first quarter fills caches.
+/// Fails if `now` and all samples of the last quarter exceed the second quarter's peak by more than `rise_max`. The
+/// first quarter is cache warm-up.
 pub(super) fn check_rise(rests: &[Usage], now: Usage) -> Result<(), String> {
     let quarter = rests.len() / 4;
     for resource in Resource::ALL {
@@ -150,14 +152,14 @@ pub(super) fn check_rise(rests: &[Usage], now: Usage) -> Result<(), String> {
     Ok(())
 }
 
-/// 0 for a release without this metric.
+/// Returns the node's task count, or 0 for a release without this metric.
 async fn tasks(node: &Node) -> Result<u64, String> {
     let metrics = node.http("/metrics").await?;
     let lines = metrics.as_str().unwrap_or_default().lines().filter(|line| line.starts_with("roomraft_tasks{"));
     Ok(lines.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum())
 }
 
-/// What a file or folder takes on the disk; nothing if it is gone.
+/// Disk usage of a file or directory, or 0 if it does not exist.
 fn bytes(path: &Path) -> u64 {
     let inside = fs::read_dir(path).into_iter().flatten().flatten().map(|entry| bytes(&entry.path()));
     inside.sum::<u64>() + fs::metadata(path).map_or(0, |metadata| metadata.blocks() * 512)
@@ -166,7 +168,7 @@ fn bytes(path: &Path) -> u64 {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_steady_rise_fails_but_filling_caches_and_cycles_pass() {
+    fn leak_check_flags_only_steady_growth() {
         let check = |tasks: fn(u64) -> u64| {
             let rests: Vec<_> = (0..40).map(|round| super::Usage([0, 0, tasks(round), 0, 0, 0, 0])).collect();
             super::check_rise(&rests, rests[39])
