@@ -1,4 +1,4 @@
-//! Plays many seeds, each in processes of its own.
+//! Runs many seeds, each in a separate process.
 
 use std::{
     path::PathBuf,
@@ -14,19 +14,19 @@ use crate::{cluster::Outcome, games::Game};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
-    /// How many seeds to play.
+    /// Number of seeds to run.
     #[arg(long, default_value_t = 100)]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// Plays them with this game instead of halls and locks.
+    /// Runs this game instead of the default room and lock workload.
     #[arg(long)]
     game: Option<Game>,
-    /// Begins no further seed after this time.
+    /// Starts no new seeds after this many minutes.
     #[arg(long)]
     minutes: Option<u64>,
-    /// Plays each seed once only: this takes half the time, but does not notice whether a seed always gives the same run.
+    /// Runs each seed only once, which halves the time but skips the determinism check.
     #[arg(long)]
     once: bool,
     /// How many processes run at once.
@@ -34,7 +34,7 @@ pub(crate) struct Options {
     jobs: usize,
 }
 
-/// Prints what became of a seed. The last line is the same for two runs of it.
+/// Prints the outcome of a seed. The last line is deterministic.
 pub(crate) fn report(seed: u64, outcome: &Outcome) {
     let Outcome { faults, nodes, passed_ms, trace: (hash, events), broken } = outcome;
     for (number, fault) in faults {
@@ -47,7 +47,7 @@ pub(crate) fn report(seed: u64, outcome: &Outcome) {
     );
 }
 
-/// Plays many seeds; true if all rules held in all of them.
+/// Runs many seeds. Returns `true` if no rule was violated.
 pub(crate) fn play(options: &Options) -> bool {
     let (begun, game) = (Instant::now(), options.game);
     let limit = options.minutes.map(|minutes| Duration::from_secs(minutes * 60));
@@ -82,7 +82,7 @@ pub(crate) fn play(options: &Options) -> bool {
     failed.is_empty()
 }
 
-/// What was played. Time and events are those of all runs of a seed.
+/// Campaign totals. Time and events include every run of each seed.
 #[derive(Debug, Default)]
 struct Tally {
     seeds: u64,
@@ -109,14 +109,14 @@ impl Tally {
     }
 }
 
-/// Two runs of a seed: the report that both gave. Otherwise what was wrong.
+/// Runs a seed twice and returns its report. Fails if either run fails or the reports differ.
 fn play_twice(seed: u64, game: Option<Game>) -> Result<String, String> {
     let [first, second] = [(); 2].map(|()| play_one(seed, game, None));
     let (first, second) = (first?, second?);
     if first == second { Ok(first) } else { Err(format!("seed {seed} gives different runs:\n{first}{second}")) }
 }
 
-/// One run in a process of its own: its report, as an error if it failed.
+/// Runs a seed in a child process. Returns its report, as `Err` if the run failed.
 fn play_one(seed: u64, game: Option<Game>, only: Option<&[usize]>) -> Result<String, String> {
     let mut command = Command::new(program());
     command.args(arguments(seed, game, only)).stdin(Stdio::null());
@@ -153,8 +153,7 @@ fn chosen(faults: &[usize]) -> Vec<String> {
     ["--only".to_owned()].into_iter().chain((!numbers.is_empty()).then(|| numbers.join(","))).collect()
 }
 
-/// Leaves out the faults of a failing seed one after the other, as long as it still fails, until all that are left are
-/// needed.
+/// Removes a failing seed's faults one at a time, until every remaining fault is needed for the failure.
 pub(crate) fn shrink(seed: u64, game: Option<Game>) -> bool {
     let Err(mut report) = play_one(seed, game, None) else {
         println!("seed {seed} does not fail");
@@ -164,7 +163,7 @@ pub(crate) fn shrink(seed: u64, game: Option<Game>) -> bool {
     let mut left: Vec<usize> = (0..count).collect();
     loop {
         let before = left.len();
-        // The last ones first: what comes after the failure is never needed.
+        // Start from the end, because faults after the failure are never needed.
         for fault in left.clone().into_iter().rev() {
             let fewer: Vec<usize> = left.iter().copied().filter(|other| *other != fault).collect();
             if let Err(smaller) = play_one(seed, game, Some(&fewer)) {

@@ -1,8 +1,7 @@
-//! Randomness that a seed determines, for everything in this process.
+//! Makes all randomness in this process deterministic.
 //!
-//! Hash maps, election times, TLS and tokio's `select!` all begin with random bytes of the system. They get them from the
-//! functions `getrandom` and `syscall` of the C library. Both are defined here once more, and the linker prefers them.
-//! That takes `unsafe`, which the rest of the project does without.
+//! Hash maps, election timeouts, TLS and tokio's `select!` are all seeded through libc's `getrandom` or `syscall`. This
+//! module overrides both symbols at link time. That requires `unsafe`, which the rest of the project avoids.
 
 use std::{
     cell::Cell,
@@ -12,20 +11,20 @@ use std::{
 
 use rand::{SeedableRng, rngs::StdRng};
 
-/// What new threads begin with.
+/// The seed of each thread's random stream.
 static SEED: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
-    /// How much this thread has taken so far.
+    /// Number of random bytes that this thread has consumed.
     static TAKEN: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Sets the seed for threads that have taken nothing yet.
+/// Sets the seed for threads that have not yet consumed randomness.
 pub(crate) fn seed(seed: u64) {
     SEED.store(seed, Ordering::SeqCst);
 }
 
-/// A generator for one purpose, so that what one part of a run takes changes nothing for the others.
+/// Returns an independent RNG for `purpose`, so that one component's draws do not affect the others.
 pub(crate) fn dice(seed: u64, purpose: &str) -> StdRng {
     let purpose = purpose.bytes().fold(seed, |mixed, byte| mix(mixed ^ u64::from(byte)));
     StdRng::seed_from_u64(purpose)
@@ -39,7 +38,7 @@ fn mix(state: u64) -> u64 {
     state ^ (state >> 31)
 }
 
-/// Fills memory with this thread's next bytes.
+/// Fills `buffer` from this thread's random stream.
 ///
 /// # Safety
 /// `length` bytes from `buffer` on must be writable.
@@ -49,31 +48,31 @@ unsafe fn fill(buffer: *mut u8, length: usize) {
         let count = TAKEN.get();
         TAKEN.set(count + 1);
         let [byte, ..] = mix(seed ^ mix(count)).to_le_bytes();
-        // SAFETY: `at` is below `length`, which the caller vouches for.
+        // SAFETY: `at < length`, and the caller guarantees `length` writable bytes.
         unsafe { buffer.add(at).write(byte) };
     }
 }
 
-/// Takes the place of the C library's function.
+/// Overrides libc's `getrandom`.
 ///
 /// # Safety
-/// As there: `length` bytes from `buffer` on must be writable.
+/// `buffer` must be writable for `length` bytes.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, _flags: c_uint) -> isize {
-    // SAFETY: the caller vouches for the memory.
+    // SAFETY: the caller guarantees that the buffer is writable.
     unsafe { fill(buffer.cast(), length) };
     length.cast_signed()
 }
 
 type Syscall = unsafe extern "C" fn(c_long, usize, usize, usize, usize, usize, usize) -> c_long;
 
-/// Takes the place of the C library's function, which some libraries call for random bytes. Everything else is passed on.
+/// Overrides libc's `syscall` to intercept `SYS_getrandom`. Forwards all other calls.
 ///
-/// The original takes a variable number of arguments. On the platforms of the Linux ABI that Rust supports, up to six
-/// integers are passed alike either way, and what a caller did not pass the system does not read.
+/// The original is variadic. On the Linux ABIs that Rust supports, up to six integers are passed the same way to
+/// variadic and fixed functions, and the kernel ignores unused arguments.
 ///
 /// # Safety
-/// As there.
+/// The requirements of libc's `syscall` apply.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn syscall(
     number: c_long,
@@ -86,7 +85,7 @@ unsafe extern "C" fn syscall(
 ) -> c_long {
     static ORIGINAL: AtomicUsize = AtomicUsize::new(0);
     if number == libc::SYS_getrandom {
-        // SAFETY: the caller vouches for the memory, as with `getrandom`.
+        // SAFETY: the caller guarantees that the buffer is writable, as for `getrandom`.
         unsafe { fill(first as *mut u8, second) };
         return c_long::try_from(second).unwrap_or(c_long::MAX);
     }
@@ -97,7 +96,7 @@ unsafe extern "C" fn syscall(
         ORIGINAL.store(original, Ordering::Relaxed);
     }
     if original == 0 {
-        // SAFETY: it only ends the process.
+        // SAFETY: `_exit` only terminates the process.
         unsafe { libc::_exit(c_int::from(u8::MAX)) }
     }
     // SAFETY: the address is that of the C library's `syscall`, and the arguments are the caller's.

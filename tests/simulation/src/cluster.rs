@@ -1,4 +1,4 @@
-//! One run: nodes, players and faults, step by step, until the faults are over and everything works again.
+//! The main loop of a run. Steps nodes, players and faults until the cluster has recovered from the last fault.
 
 use std::sync::Arc;
 
@@ -24,24 +24,24 @@ use crate::{
     world::World,
 };
 
-/// How long the cluster has to work again once the last fault is over.
+/// Time limit for recovery after the last fault.
 const RECOVERY_MS: u64 = 30_000;
-/// Time between two looks at all registries.
+/// Interval between registry checks.
 const LOOK_EVERY_MS: u64 = 250;
-/// A link that loses or delays more is no good link.
+/// Limits on the loss rate and jitter of a healthy link.
 const GOOD_LOST: f64 = 0.05;
 const GOOD_DELAY_US: u64 = 20_000;
-/// Nor is one whose latency has just risen: the lease is too short for it until the nodes have measured it.
+/// A link counts as unhealthy for this long after its latency rises, while the nodes adapt their leases.
 const MEASURE_MS: u64 = 5_000;
 
-/// What became of a run.
+/// The result of a run.
 #[derive(Debug)]
 pub(crate) struct Outcome {
-    /// With their numbers.
+    /// The injected faults, with their indexes in the plan.
     pub(crate) faults: Vec<(usize, Fault)>,
     pub(crate) nodes: usize,
     pub(crate) passed_ms: u64,
-    /// A hash of everything that has happened, and how many things that were.
+    /// The hash and count of all traced events.
     pub(crate) trace: (u64, u64),
     /// The first rule that was broken.
     pub(crate) broken: Option<String>,
@@ -53,12 +53,12 @@ pub(crate) struct Cluster {
     pub(crate) tcp: Arc<Tcp>,
     pub(crate) nodes: Vec<Node>,
     pub(crate) players: Vec<Player>,
-    /// The players of a game, who take the place of the others.
+    /// The game's players, used instead of `players` when a game is selected.
     session: Option<Session>,
     _folder: tempfile::TempDir,
 }
 
-/// Plays one seed. Of its faults only those pass that `chosen` accepts by their number.
+/// Runs one seed, with only the faults whose index satisfies `chosen`.
 pub(crate) fn run(seed: u64, game: Option<Game>, round_trip_ms: u64, chosen: impl Fn(usize) -> bool) -> Outcome {
     let mut draws = dice(seed, "plan");
     let nodes = if draws.random_bool(0.2) { 5 } else { 3 };
@@ -86,7 +86,7 @@ pub(crate) fn run_outages(seed: u64, game: Game, outage: plan::Outage) -> Outcom
     cluster.outcome(faults)
 }
 
-/// A folder in memory, if there is one: the nodes sync nothing in earnest.
+/// Creates a temporary directory, in memory if possible, because durability is only simulated.
 fn folder() -> std::io::Result<tempfile::TempDir> {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir())
 }
@@ -154,7 +154,7 @@ impl Cluster {
         }
     }
 
-    /// Lets one millisecond pass, and checks the rules.
+    /// Advances one millisecond and checks the rules.
     pub(crate) fn step(&mut self) {
         let now_ms = self.world.now_ms() + 1;
         self.world.set_now_ms(now_ms);
@@ -211,7 +211,7 @@ impl Cluster {
         }
     }
 
-    /// What does not work yet, or again.
+    /// Describes the first unmet recovery condition, if any.
     fn unfinished(&self, calm_ms: u64) -> Option<String> {
         for node in &self.nodes {
             let name = node.number;

@@ -1,4 +1,4 @@
-//! Standbys in runs with random faults: which nodes have none, faults that lose copies, and which copies must be found.
+//! Standbys in random runs: picks nodes without them, adds faults that lose copies, and tracks expected copies.
 
 use rand::{Rng, rngs::StdRng};
 
@@ -7,17 +7,17 @@ use crate::{
     plan::{Fault, Kind},
 };
 
-/// How long after the end of a fault the servers have registered again and their partners are connected.
+/// Time allowed after a fault for servers to re-register and reconnect to their partners.
 const RECOVERED_MS: u64 = 5_000;
 
-/// In some runs, has some nodes act like the last release.
+/// In a quarter of the runs, makes random nodes behave like the last release.
 pub(crate) fn choose_older(cluster: &Cluster, dice: &mut StdRng) {
     let share = if dice.random_bool(0.25) { 0.4 } else { 0.0 };
     let older = (0..cluster.nodes.len()).filter(|_| dice.random_bool(share));
     cluster.world.rules(|rules| rules.timelines.older.extend(older));
 }
 
-/// Further faults: cuts between partners around some of the `others`, and a kill after all have ended.
+/// Generates extra faults: partner partitions around some of `others`, and one kill after all faults have ended.
 pub(crate) fn draw(dice: &mut StdRng, others: &[Fault], nodes: usize) -> Vec<Fault> {
     let (mut faults, share) = (Vec::new(), if dice.random_bool(0.5) { 0.5 } else { 0.0 });
     for other in others {
@@ -34,7 +34,7 @@ pub(crate) fn draw(dice: &mut StdRng, others: &[Fault], nodes: usize) -> Vec<Fau
     faults
 }
 
-/// Tells the rules what the standbys have, if the fault that begins now is a kill and the only one.
+/// If `fault` is a kill with no other recent fault, records the standby copies that the takeover must restore.
 pub(crate) fn before_fault(cluster: &Cluster, fault: &Fault, all: &[(usize, Fault)]) {
     let is_recent = |other: &Fault| (other.from_ms..=other.to_ms + RECOVERED_MS).contains(&fault.from_ms);
     let is_alone = all.iter().filter(|(_, other)| is_recent(other)).count() == 1;

@@ -1,4 +1,4 @@
-//! Scripted runs with fast failover: processes that end, and processes that only seem to.
+//! Scripted fast failover scenarios with real and apparent process deaths.
 
 use rand::Rng;
 use roomraft::{
@@ -19,7 +19,7 @@ use crate::{
 const CONNECT_MS: u64 = 40_000;
 /// Less than an election timeout, and far less than a lease.
 const FAST_MS: u64 = 300;
-/// Time for a lease to end, and for the takeover after that.
+/// Time allowed for lease expiry plus takeover.
 const LEASE_MS: u64 = 3_000;
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
@@ -32,13 +32,13 @@ pub(crate) enum Scenario {
     LearnerWitness,
     /// The leader of three nodes 150 ms apart is killed.
     FarApart,
-    /// The witnesses hear of a kill only when the next process has the port.
+    /// The witnesses notice a kill only after the restarted process has bound the port.
     QuickRestart,
     /// A machine loses its power, and a node without fast failover is killed.
     NoSign,
     /// Connections are reset and refused while the server answers; then they are reset while it is paused.
     FalseAlarms,
-    /// A firewall cuts a server off and imitates its end.
+    /// A firewall isolates a server and makes it look dead.
     Imitation,
     /// Without fast failover, the leader of five voters is killed while a follower has a slow disk.
     SlowFollower,
@@ -74,7 +74,7 @@ pub(crate) fn run(seed: u64, scenario: Scenario) -> Outcome {
     cluster.outcome(Vec::new())
 }
 
-/// Cuts, slows down and resets links and pauses processes for so long. No process ends, so the rules allow no witnessed end.
+/// Injects link faults, resets and pauses for `seconds`. No process dies, so witnesses must not end any registration.
 pub(crate) fn run_bad_links(seed: u64, seconds: u64) -> Outcome {
     let mut draws = dice(seed, "bad links");
     let nodes = if draws.random_bool(0.2) { 5 } else { 3 };
@@ -127,7 +127,7 @@ fn far_apart(cluster: &mut Cluster) -> Checked {
 fn quick_restart(cluster: &mut Cluster) -> Checked {
     await_witnesses(cluster, 0)?;
     cluster.nodes[0].close_delay_ms = 10;
-    // The next process has the port at once, and does not get as far as registering.
+    // The new process binds the port immediately, but its slow disk delays registration.
     cluster.nodes[0].change_condition(|disk| disk.sync_ms = 1_000);
     cluster.nodes[0].crash(false);
     wait_for(cluster, "the end of the former registration", FAST_MS, |cluster| witnessed(cluster) == 1)
@@ -156,7 +156,7 @@ fn false_alarms(cluster: &mut Cluster) -> Checked {
     expect(registration(cluster) == before, "a live server has lost its registration")
 }
 
-/// The server is told of the reset, so it pauses its rooms before others have them.
+/// The server also receives the reset, so it pauses its rooms before other servers take them over.
 fn imitation(cluster: &mut Cluster) -> Checked {
     let has_rooms = |node: &&Node| node.server().is_some_and(|server| !server.manager.rooms().is_empty());
     let node = cluster.nodes.iter().find(has_rooms).ok_or("there is no room")?.number;
@@ -230,7 +230,7 @@ fn is_taken_over(cluster: &Cluster, node: usize) -> bool {
     })
 }
 
-/// Also waits until the witnesses know that they are.
+/// Waits for two witness connections, plus time for their setup to complete.
 fn await_witnesses(cluster: &mut Cluster, node: usize) -> Checked {
     pass(cluster, 500);
     wait_for(cluster, "two witnesses", CONNECT_MS, |cluster| is_watched(cluster, node))?;
@@ -246,7 +246,7 @@ fn leader(cluster: &Cluster) -> Result<usize, String> {
     in_role(cluster, RaftRole::Leader).first().copied().ok_or_else(|| "nobody leads".to_owned())
 }
 
-/// How many registrations witnesses have ended.
+/// Number of registrations ended by witnesses.
 fn witnessed(cluster: &Cluster) -> usize {
     cluster.world.rules(|rules| rules.witnesses.ended.len())
 }

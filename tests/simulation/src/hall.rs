@@ -1,4 +1,4 @@
-//! The room that is played in: it counts, saves its count, and has everything that it does checked.
+//! The default workload's room: a saved counter whose hooks report to the rules.
 
 use std::sync::{Arc, Weak};
 
@@ -26,7 +26,7 @@ impl Hall {
         Self { server, count: 0, moment: 0 }
     }
 
-    /// The server on which it runs and the epoch of its ownership; the room is acting now.
+    /// Reports a running hook to the rules. Returns the room's server and ownership epoch.
     fn act(&self, context: &RoomContext, hook: &str) -> Option<(Arc<Server>, u64)> {
         let server = self.server.upgrade()?;
         let epoch = server.room_acts(context.id(), hook)?;
@@ -74,7 +74,7 @@ impl RoomHooks for Hall {
         self.count += 1;
         self.moment = server.world.rules(|rules| rules.timelines.step(context.id().as_str(), epoch, self.moment));
         if message_type == "panic" {
-            // Unlike `panic!`, this does not end the run: a game's faults are part of it.
+            // Unlike `panic!`, this skips the panic hook, which would fail the run.
             std::panic::resume_unwind(Box::new("a fault of the game"));
         }
         if message_type == "save" {
@@ -117,7 +117,7 @@ impl RoomHooks for Hall {
         if let Some((server, epoch)) = self.act(context, "restore") {
             server.world.check(|rules, _| rules.rooms.restored(context.id().as_str(), epoch, self.count));
             let stored = server.adapter.load_snapshot(context.id()).await.ok().flatten();
-            // While it was read, the room may have got another owner, who has saved.
+            // A new owner may have taken over and saved during the read.
             let record = server.adapter.room(context.id(), Consistency::Linearizable).await.ok().flatten();
             let stored = stored.filter(|_| record.is_some_and(|record| record.epoch.0 == epoch));
             let stored = stored.and_then(|stored| stored.state["moment"].as_u64());

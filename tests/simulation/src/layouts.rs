@@ -14,15 +14,15 @@ use crate::{
 
 /// How long a cluster may take to form, or to adapt to a change.
 const SETTLE_MS: u64 = 30_000;
-/// How long it must then run undisturbed.
+/// How long the cluster must then stay stable.
 const STEADY_MS: u64 = 10_000;
 
-/// Where the nodes are, and what happens to them.
+/// A network topology and its scripted faults.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 pub(crate) enum Layout {
     /// Three nodes 150 ms apart; the leader dies.
     Continents,
-    /// The same with 300 ms.
+    /// Three nodes 300 ms apart; the leader dies.
     Antipodes,
     /// Two nodes near each other, and the leader 200 ms from them.
     FarLeader,
@@ -110,16 +110,16 @@ pub(crate) fn settle(cluster: &mut Cluster) -> Checked {
     })
 }
 
-/// After a jump to 300 ms. Until the nodes have measured it, one lost packet can end the lease of a local network.
+/// Waits for leases to grow after the round trip jumps to 300 ms. Until then, one lost packet can expire a lease.
 fn adapt_to_distance(cluster: &mut Cluster) -> Checked {
     let short_ms = leases_ms(cluster).into_iter().max().unwrap_or_default();
     wait_for(cluster, "longer leases", SETTLE_MS, |cluster| leases_ms(cluster).iter().all(|lease| *lease > 3_000))?;
-    // Servers may still hold a short one.
+    // Servers may still hold a short lease.
     (0..short_ms).for_each(|_| cluster.step());
     settle(cluster)
 }
 
-/// There is no election, and no lease runs out.
+/// Checks that no election occurs and no lease expires for `STEADY_MS`.
 fn stay_steady(cluster: &mut Cluster) -> Checked {
     let first_term = term(cluster);
     for _ in 0..STEADY_MS {
@@ -158,7 +158,7 @@ pub(crate) fn wait_for(cluster: &mut Cluster, what: &str, limit_ms: u64, holds: 
     Err(format!("waited {limit_ms} ms for {what}"))
 }
 
-/// Whether a node takes players, and knows the round trip to each other member and that it answers.
+/// Whether a node accepts players, reaches every member and has measured each round-trip time.
 fn works(node: &Node) -> bool {
     let (Some(server), Some(status)) = (node.server(), status(node)) else { return false };
     server.manager.is_serving()

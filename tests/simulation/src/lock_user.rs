@@ -1,4 +1,4 @@
-//! A user of locks on each server: they all want the same few.
+//! A workload in which all servers compete for a few locks.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,7 +8,6 @@ use tokio::time::sleep;
 
 use crate::server::Server;
 
-/// The locks.
 const KEYS: [&str; 2] = ["left", "right"];
 
 /// Takes locks for as long as the server runs.
@@ -22,7 +21,7 @@ pub(crate) async fn run(server: Arc<Server>, mut dice: StdRng) {
         server.note_lock();
         server.world.trace("lock", &[server.node as u64, token.0]);
         server.world.check(|rules, now| rules.locks.granted(key, token.0, server.node, asked_ms, ttl_ms, now));
-        // Some let the time pass, some ask for more, some give the lock back.
+        // Randomly let the lock expire, extend it or release it.
         let choice = dice.random_range(0..4);
         if choice < 2 {
             continue;
@@ -40,7 +39,7 @@ pub(crate) async fn run(server: Arc<Server>, mut dice: StdRng) {
         } else {
             server.adapter.extend_lock(key, token, ttl).await
         };
-        // After an error the lock ends by itself.
+        // After an error, let the lock expire.
         let Ok(had_it) = changed else { continue };
         server.world.check(|rules, now_ms| {
             if !had_it && now_ms < until_ms {

@@ -1,4 +1,4 @@
-//! Shows what the simulated nodes log, with the virtual time and the node.
+//! Prints the simulated nodes' logs, prefixed with virtual time and node.
 
 use std::{
     fmt,
@@ -18,16 +18,16 @@ use tracing_subscriber::{
 static NOW_MS: AtomicU64 = AtomicU64::new(0);
 static NODE: AtomicUsize = AtomicUsize::new(0);
 
-/// From now on `node` logs, at this time.
+/// Sets the node and time for subsequent log lines.
 pub(crate) fn set(node: usize, now_ms: u64) {
     NODE.store(node, Ordering::Relaxed);
     NOW_MS.store(now_ms, Ordering::Relaxed);
 }
 
-/// How long, in real time, the nodes may be busy before the virtual time goes on.
+/// A run counts as stuck if virtual time does not advance for this much real time.
 const STUCK_AFTER: Duration = Duration::from_mins(1);
 
-/// Waits until a run ends; an error if it never will.
+/// Waits for a run to finish. Fails if the run is stuck.
 pub(crate) fn wait_for<T>(run: &JoinHandle<T>) -> Result<(), ()> {
     let (mut seen, mut since) = (0, Instant::now());
     while !run.is_finished() {
@@ -51,9 +51,9 @@ impl FormatTime for VirtualTime {
     }
 }
 
-/// Shows everything from this level on.
+/// Enables logging at `level`.
 pub(crate) fn show(level: Level) {
-    // openraft tells in detail what it does.
+    // openraft is too verbose below WARN.
     let shown = Targets::new().with_default(level).with_target("openraft", level.min(Level::WARN));
     let lines = tracing_subscriber::fmt::layer().with_ansi(false).with_timer(VirtualTime).with_writer(std::io::stderr);
     tracing_subscriber::registry().with(lines).with(shown).init();

@@ -1,4 +1,4 @@
-//! A node's machine: its part of the network, and a disk that can be slow or full and that forgets what was not synced.
+//! A node's simulated socket and disk. The disk can be slow or full, and can lose unsynced data.
 
 use std::{
     collections::BTreeMap,
@@ -18,19 +18,18 @@ use roomraft::raft::internals::Machine as Seam;
 
 use crate::network::{Network, address};
 
-/// What is not written at once, on a real disk, is written in units of so many bytes.
+/// The unit of atomic disk writes, in bytes.
 const SECTOR: usize = 512;
 
-/// How a disk is at present.
+/// A disk's current fault settings.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Condition {
     /// The longest time that a sync takes, in milliseconds.
     pub(crate) sync_ms: u64,
-    /// Whether it is full: nothing more can be made durable.
+    /// Whether the disk is full, which makes every sync fail.
     pub(crate) full: bool,
 }
 
-/// A disk on which nothing is wrong.
 pub(crate) const HEALTHY: Condition = Condition { sync_ms: 3, full: false };
 
 /// The machine of one process. The next process of the same node gets another one.
@@ -46,7 +45,7 @@ pub(crate) struct Machine {
 struct Disk {
     condition: Condition,
     dice: StdRng,
-    /// How much of each file of the log is durable.
+    /// Durable length of each log file.
     synced: BTreeMap<OsString, u64>,
 }
 
@@ -67,8 +66,7 @@ impl Machine {
         self.disk.lock().condition = condition;
     }
 
-    /// Copies to `folder` what is on the disk after a crash. If only the process is gone, that is everything; if the power
-    /// went, any part of what was not synced may be missing.
+    /// Copies the post-crash disk contents to `folder`. With `power`, any part of the unsynced log may be lost.
     pub(crate) fn crash(&self, power: bool, folder: &Path) -> io::Result<()> {
         copy(&self.folder, folder, &["lock", "sled", "sled.clean"])?;
         if !power {
@@ -88,7 +86,7 @@ impl Machine {
     }
 }
 
-/// Takes away a part of what follows the first `synced` bytes.
+/// Randomly truncates and zeroes the data after the first `synced` bytes.
 fn tear(bytes: &mut Vec<u8>, synced: usize, dice: &mut StdRng) {
     let kept = dice.random_range(synced..=bytes.len());
     bytes.truncate(kept);
@@ -103,7 +101,7 @@ fn tear(bytes: &mut Vec<u8>, synced: usize, dice: &mut StdRng) {
     }
 }
 
-/// The lengths of the log's files in a data folder.
+/// The lengths of the log files in a data directory.
 fn lengths(folder: &Path) -> BTreeMap<OsString, u64> {
     let Ok(entries) = fs::read_dir(folder.join("log")) else { return BTreeMap::new() };
     let length = |entry: fs::DirEntry| Some((entry.file_name(), entry.metadata().ok()?.len()));
@@ -129,7 +127,7 @@ fn copy(from: &Path, to: &Path, left_out: &[&str]) -> io::Result<()> {
 
 impl Seam for Machine {
     fn socket(&self, _: SocketAddr) -> Arc<dyn AsyncUdpSocket> {
-        // The log was just opened, and with that everything in it was synced.
+        // The log was just opened, which syncs all of it.
         self.disk.lock().synced = lengths(&self.folder);
         self.network.socket(address(self.node))
     }

@@ -21,9 +21,8 @@
 //! | the bank, the chests and the queue | `games` |
 //! | why a seed always gives the same run | `chance` |
 //!
-//! **Real** are the adapter, openraft, QUIC with its encryption, the log with its files, sled, leases, room manager and
-//! rooms. **Simulated** are time, randomness, the network, and when something is durable. What this cannot find is listed
-//! in `.github/CONTRIBUTING.md`.
+//! The adapter, openraft, QUIC with encryption, the log files, sled, leases, the room manager and rooms are **real**.
+//! Time, randomness, the network and durability are **simulated**. `.github/CONTRIBUTING.md` lists the limitations.
 
 mod campaign;
 mod chance;
@@ -61,15 +60,15 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Plays many seeds, each twice, and prints those that fail.
+    /// Runs many seeds twice each, and prints those that fail.
     Play(campaign::Options),
-    /// Plays one seed and prints what became of it.
+    /// Runs one seed and prints the result.
     Run(Run),
-    /// Plays a failing seed with fewer and fewer faults, as long as it still fails.
+    /// Reduces a failing seed to the faults needed for the failure.
     Shrink {
         /// The seed.
         seed: u64,
-        /// The game with which it fails.
+        /// The game with which the seed fails.
         #[arg(long)]
         game: Option<games::Game>,
     },
@@ -79,31 +78,31 @@ enum Command {
 struct Run {
     /// The seed.
     seed: u64,
-    /// Only these of its faults, by their numbers from 0. Without a number it has none.
+    /// Injects only the faults with these zero-based indexes, or none if no index is given.
     #[arg(long, num_args = 0..=1, value_delimiter = ',')]
     only: Option<Vec<usize>>,
-    /// Plays the random faults with this game instead of halls and locks.
+    /// Runs this game instead of the default room and lock workload.
     #[arg(long, conflicts_with_all = ["layout", "death", "bad_links", "redials"])]
     game: Option<games::Game>,
-    /// Plays the game with this fault on each node in turn, instead of random faults.
+    /// Injects this fault on each node in turn, instead of random faults.
     #[arg(long, requires = "game", conflicts_with_all = ["only", "round_trip_ms"])]
     each_node: Option<plan::Outage>,
-    /// Plays this wide-area layout instead of random faults.
+    /// Runs this wide-area layout instead of random faults.
     #[arg(long, conflicts_with = "only")]
     layout: Option<layouts::Layout>,
-    /// Plays this scenario of fast failover instead.
+    /// Runs this fast failover scenario instead of random faults.
     #[arg(long, conflicts_with_all = ["only", "layout", "round_trip_ms"])]
     death: Option<deaths::Scenario>,
-    /// Plays so many seconds of cut, slow and lossy links with fast failover instead.
+    /// Runs fast failover over cut, slow and lossy links for this many seconds.
     #[arg(long, value_name = "SECONDS", conflicts_with_all = ["only", "layout", "round_trip_ms", "death"])]
     bad_links: Option<u64>,
-    /// Cuts one link so many times instead, and measures how soon its two ends are connected again.
+    /// Cuts one link this many times, and measures the time to reconnect.
     #[arg(long, value_name = "CUTS", conflicts_with_all = ["only", "layout", "death", "bad_links"])]
     redials: Option<NonZeroUsize>,
-    /// Plays the random faults or the cuts with this steady round trip between all nodes.
+    /// Base round-trip time between all nodes, for random faults and link cuts.
     #[arg(long, default_value_t = 0, conflicts_with = "layout")]
     round_trip_ms: u64,
-    /// Shows what the nodes log, from this level on: error, warn, info, debug or trace.
+    /// Prints the nodes' logs at this level: error, warn, info, debug or trace.
     #[arg(long)]
     log: Option<tracing::Level>,
 }
@@ -117,14 +116,14 @@ fn main() -> ExitCode {
     if succeeded { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Plays one seed on a new thread, which has taken no randomness yet.
+/// Runs one seed on a new thread, whose random stream is still unused.
 fn run(options: Run) -> bool {
     let Run { seed, only, game, each_node, layout, death, bad_links, redials, round_trip_ms, log } = options;
     if let Some(level) = log {
         log::show(level);
     }
     chance::seed(seed);
-    // A task that panics ends alone: without this, the run would go on.
+    // Tokio catches task panics, so record them here to fail the run.
     let panics = Arc::new(Mutex::new(None));
     let first = Arc::clone(&panics);
     std::panic::set_hook(Box::new(move |panic| {

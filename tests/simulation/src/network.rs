@@ -1,4 +1,4 @@
-//! The network between the nodes: datagrams that are delayed, lost, doubled and overtaken, and links that are cut.
+//! A simulated UDP network with delay, loss, duplication, reordering and partitions.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -18,26 +18,26 @@ use rand::{Rng, rngs::StdRng};
 
 use crate::world::World;
 
-/// The most datagrams that wait for a node that does not read; the system's buffers are limited, too.
+/// Receive buffer limit of a socket, in datagrams.
 const WAITING_MAX: usize = 2_000;
 
 /// The ports of a node: for Raft, and for its server's partners.
 const RAFT_PORT: u16 = 7400;
 const PARTNERS_PORT: u16 = 7401;
 
-/// How one direction between two nodes is at present.
+/// The state of a one-way link between two nodes.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Link {
-    /// How many faults cut it now.
+    /// Number of active faults that cut this link.
     pub(crate) cuts: u32,
-    /// The shares of datagrams that are lost and doubled.
+    /// Probabilities of datagram loss and duplication.
     pub(crate) lost: f64,
     pub(crate) doubled: f64,
-    /// The longest delay in microseconds. It differs for each datagram, so they overtake each other.
+    /// Maximum jitter in microseconds. Each datagram gets a random delay, which causes reordering.
     pub(crate) delay_us: u64,
-    /// A steady delay in microseconds, which is added to that.
+    /// Fixed latency in microseconds, in addition to the jitter.
     pub(crate) latency_us: u64,
-    /// When that last rose.
+    /// Time of the last latency increase.
     pub(crate) slowed_ms: Option<u64>,
 }
 
@@ -65,9 +65,9 @@ pub(crate) struct Network {
 struct State {
     dice: StdRng,
     links: BTreeMap<(usize, usize), Link>,
-    /// How many faults cut each node off from partners now.
+    /// Number of active faults that cut each node off from its partners.
     partner_cuts: BTreeMap<usize, u32>,
-    /// By the time of arrival in microseconds, and a number.
+    /// Datagrams in flight, keyed by arrival time in microseconds and sequence number.
     travelling: BTreeMap<(u64, u64), Datagram>,
     sent: u64,
     sockets: BTreeMap<SocketAddr, Arc<Socket>>,
@@ -104,14 +104,14 @@ impl Network {
         Self { world, state: Mutex::new(state) }
     }
 
-    /// A new socket at an address. The socket that had it before gets nothing any more.
+    /// Binds a new socket, replacing any earlier socket at `address`.
     pub(crate) fn socket(self: &Arc<Self>, address: SocketAddr) -> Arc<Socket> {
         let socket = Arc::new(Socket { address, network: Arc::clone(self), inbox: Mutex::default() });
         self.state.lock().sockets.insert(address, Arc::clone(&socket));
         socket
     }
 
-    /// The node is gone, and with it what has arrived and was not read.
+    /// Removes a node's sockets and their unread datagrams.
     pub(crate) fn unplug(&self, node: usize) {
         self.state.lock().sockets.retain(|address, _| node_at(*address) != node);
     }
@@ -132,7 +132,7 @@ impl Network {
         self.state.lock().links.get(&(from, to)).copied().unwrap_or(GOOD)
     }
 
-    /// Hands over what arrives until `now_us`.
+    /// Delivers the datagrams that are due by `now_us`.
     pub(crate) fn deliver(&self, now_us: u64) {
         loop {
             let arrived = {

@@ -1,7 +1,6 @@
-//! One simulated node: a runtime with a time of its own, in which a whole game server runs.
+//! A simulated node: a whole game server on its own runtime and clock.
 //!
-//! Its process can end at any moment: then its runtime is dropped with all tasks, wherever they wait. It can be paused:
-//! then its time stands still and jumps afterwards.
+//! A crash drops the runtime with all its tasks. A pause stops the node's clock, which jumps forward on resume.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -22,15 +21,15 @@ use crate::{
     world::World,
 };
 
-/// A longer gap in a node's time is a jump.
+/// Longer gaps advance a node's clock in a single jump.
 const JUMP_MS: u64 = 20;
-/// How much faster or slower a node's clock may be, in millionths.
+/// Maximum clock drift in parts per million.
 const DRIFT_MAX: i64 = 10_000;
 
-/// How long after a disk was full its node may end because of that.
+/// A node may exit for up to this long after its disk was full without failing the run.
 const FULL_NOTICED_MS: u64 = 10_000;
 
-/// What all nodes have in common.
+/// Configuration shared by all nodes.
 #[derive(Debug, Clone)]
 pub(crate) struct Common {
     pub(crate) world: Arc<World>,
@@ -39,7 +38,7 @@ pub(crate) struct Common {
     pub(crate) secret: ClusterSecret,
     pub(crate) nodes: usize,
     pub(crate) folder: PathBuf,
-    /// What the servers run instead of halls and locks.
+    /// The game that replaces the default room and lock workload.
     pub(crate) game: Option<Game>,
 }
 
@@ -51,21 +50,21 @@ pub(crate) struct Node {
     clock: Clock,
     drift: i64,
     condition: Condition,
-    /// When its disk was last full.
+    /// The last time at which the disk was full.
     full_ms: u64,
-    /// How many processes it has had.
+    /// Number of process starts so far.
     processes: u32,
-    /// No simulated fault loses synced data, so it must never change.
+    /// The Raft node id. Must never change, because no simulated fault loses synced data.
     raft_id: Option<u64>,
     data: PathBuf,
     process: Option<Process>,
-    /// How many faults pause it now.
+    /// Number of active pause faults.
     pub(crate) pauses: u32,
-    /// How many faults keep it down now.
+    /// Number of active faults that prevent a restart.
     pub(crate) downs: u32,
-    /// How long after a kill its kernel closes the sockets.
+    /// Delay between a kill and the kernel closing the sockets.
     pub(crate) close_delay_ms: u64,
-    /// When its process is started again.
+    /// Earliest time of the next process start.
     start_at_ms: u64,
 }
 
@@ -76,13 +75,13 @@ struct Process {
     machine: Arc<Machine>,
     origin: Instant,
     begun_ms: u64,
-    /// The time that has passed for it.
+    /// Elapsed time on this process's clock.
     passed_ms: u64,
 }
 
 impl Node {
     pub(crate) fn new(number: usize, common: Common, mut dice: StdRng) -> Self {
-        // The deadlines of saved requests and of tickets are times of the wall clock, so games need clocks that were set.
+        // Saved requests and tickets have wall-clock deadlines, so games need roughly synchronized clocks.
         let latest_ms = if common.game.is_some() { 1_002_000 } else { 1_000_000_000 };
         let clock = Clock::manual(dice.random_range(1_000_000..latest_ms));
         let drift = dice.random_range(-DRIFT_MAX..=DRIFT_MAX);
@@ -112,7 +111,7 @@ impl Node {
         self.process.as_ref().filter(|_| self.pauses == 0).map(|process| &process.server)
     }
 
-    /// Its copy of the registry, while its process runs and is a member.
+    /// The node's copy of the registry, while it is a running member.
     pub(crate) fn registry(&self) -> Option<Registry> {
         let node = self.server()?.adapter.node()?;
         Some(node.registry().view())
@@ -126,24 +125,24 @@ impl Node {
         &self.common.tcp
     }
 
-    /// Whether it has a process, which may be paused.
+    /// Whether the process exists, even if paused.
     pub(crate) fn is_running(&self) -> bool {
         self.process.is_some()
     }
 
-    /// Which of its processes runs.
+    /// Sequence number of the current process.
     pub(crate) fn process_number(&self) -> u32 {
         self.processes
     }
 
-    /// Starts a task in its process.
+    /// Spawns a task on the node's runtime.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         if let Some(process) = &self.process {
             process.runtime.spawn(task);
         }
     }
 
-    /// Changes how its disk is.
+    /// Changes the disk's fault settings.
     pub(crate) fn change_condition(&mut self, change: impl FnOnce(&mut Condition)) {
         change(&mut self.condition);
         if let Some(process) = &self.process {
@@ -151,7 +150,7 @@ impl Node {
         }
     }
 
-    /// Lets it work until `now_ms`.
+    /// Runs the node until `now_ms`.
     pub(crate) fn pass(&mut self, now_ms: u64) {
         if self.pauses > 0 {
             return;
@@ -207,7 +206,7 @@ impl Node {
             machine: Arc::clone(&machine),
             seed: self.dice.random(),
         };
-        // Whoever asks for the time already now must get the virtual one.
+        // Enter the runtime, so that constructors read virtual time.
         let server = {
             let _virtual = runtime.enter();
             Server::new(setup)
@@ -217,9 +216,9 @@ impl Node {
         self.process = Some(Process { runtime, server, machine, origin, begun_ms: now_ms, passed_ms: 0 });
     }
 
-    /// Its process has ended by itself.
+    /// Handles a process that exited without being killed.
     fn end(&mut self, reason: &str, now_ms: u64) {
-        // The folder has another name in each run.
+        // Strip the temporary path, which differs between runs.
         let reason = reason.replace(&*self.common.folder.to_string_lossy(), "");
         if reason != STOPPED && now_ms > self.full_ms + FULL_NOTICED_MS {
             self.common.world.fail(&format!("s{} ended by itself: {reason}", self.number));
@@ -232,7 +231,7 @@ impl Node {
         self.start_at_ms = now_ms + self.dice.random_range(100..1_000);
     }
 
-    /// Kills its process, or with `power` its machine.
+    /// Kills the process. With `power`, simulates a power cut.
     pub(crate) fn crash(&mut self, power: bool) {
         let Some(process) = self.process.take() else { return };
         self.common.world.trace("crash", &[self.number as u64, u64::from(power)]);
@@ -243,7 +242,7 @@ impl Node {
         process.machine.crash(power, &next).expect("the folder for the simulation can be written");
         let former = std::mem::replace(&mut self.data, next);
         drop(process);
-        // What is left of it takes only space.
+        // A failed cleanup only wastes space.
         let _ = std::fs::remove_dir_all(former);
     }
 }

@@ -17,15 +17,15 @@ use crate::{
     world::World,
 };
 
-/// What a player does next.
+/// A player's next connection attempt.
 #[derive(Debug, Default, Clone)]
 struct Next {
-    /// When, by the true time.
+    /// Time of the attempt on the simulation clock.
     at_ms: u64,
-    /// The server that it was redirected to.
+    /// The redirect target, if any.
     node: Option<usize>,
     reservation: Option<SeatId>,
-    /// The session that it takes up again.
+    /// The session to resume.
     token: Option<String>,
 }
 
@@ -35,18 +35,18 @@ pub(crate) struct Player {
     room_type: RoomType,
     dice: StdRng,
     shared: Arc<Shared>,
-    /// The node and the process that it is connected to.
+    /// Node and process number of the current connection.
     connected: Option<(usize, u32)>,
 }
 
 #[derive(Debug)]
 struct Shared {
     world: Arc<World>,
-    /// What it does once it is not connected any more.
+    /// The next attempt, set when the current connection ends.
     next: Mutex<Option<Next>>,
-    /// The session that it has now.
+    /// The current session token.
     session: Mutex<Option<String>>,
-    /// When it was last in a room.
+    /// The last time at which the player was in a room.
     played_ms: Mutex<u64>,
 }
 
@@ -59,12 +59,12 @@ impl Player {
         Self { id, room_type, dice, shared, connected: None }
     }
 
-    /// When it was last in a room, by the true time.
+    /// The last time at which the player was in a room, on the simulation clock.
     pub(crate) fn played_ms(&self) -> u64 {
         *self.shared.played_ms.lock()
     }
 
-    /// Connects it where it wants to, if it is time.
+    /// Starts the next connection attempt if it is due.
     pub(crate) fn pass(&mut self, now_ms: u64, nodes: &[Node]) {
         if let Some((node, process)) = self.connected {
             let ended = self.shared.next.lock().is_some();
@@ -83,7 +83,7 @@ impl Player {
         let Some(next) = waiting.take_if(|next| next.at_ms <= now_ms) else { return };
         let node = &nodes[next.node.unwrap_or_else(|| self.dice.random_range(0..nodes.len()))];
         let Some(server) = node.server() else {
-            // Nobody answers there: it tries another one.
+            // The node is unavailable, so retry at a random node.
             *waiting = Some(Next { at_ms: now_ms + 200, node: None, reservation: None, ..next });
             return;
         };
@@ -100,7 +100,7 @@ impl Player {
     }
 }
 
-/// A player's time on one server.
+/// One connection of a player to a server.
 struct Visit {
     id: PlayerId,
     room_type: RoomType,
@@ -115,10 +115,10 @@ impl Visit {
         let after = match self.enter(&next, &connection).await {
             Ok(JoinOutcome::Joined(joined)) => self.play(joined, &connection, inbox).await,
             Ok(JoinOutcome::Redirect(redirect)) => self.follow(redirect),
-            // Its seat is gone: it begins anew.
+            // The seat is gone, so start a new session.
             Err(JoinError::NotFound(_)) => self.later(100, None),
             Err(_) => {
-                // Its room may have failed too often. Nobody waits for ever.
+                // The room may have failed permanently, so sometimes abandon the session.
                 let token = next.token.filter(|_| self.dice.random_bool(0.5));
                 self.later(500, token)
             }
@@ -138,7 +138,7 @@ impl Visit {
         manager.join(JoinRequest { reservation: next.reservation, ..request }).await
     }
 
-    /// A purchase that a player has seen is saved.
+    /// Reports a confirmed purchase to the rules, which require it to be durable.
     fn read(&self, message: &Outgoing) {
         let Outgoing::Text(text) = message else { return };
         let packet: Value = serde_json::from_str(text).expect("a packet is JSON");
@@ -173,7 +173,6 @@ impl Visit {
             if self.server.manager.handle_message(&player_id, what, Value::Null).await.is_err() {
                 return self.later(200, Some(joined.session_token));
             }
-            // Nobody waits for ever.
             if let Ok(Some(message)) = timeout(Duration::from_secs(2), inbox.recv()).await {
                 self.read(&message);
             }
@@ -186,7 +185,7 @@ impl Visit {
             }
         }
         if self.dice.random_bool(0.5) {
-            // Its connection ends, and it comes back.
+            // Disconnect, and reconnect later.
             return self.later(2_000, Some(joined.session_token));
         }
         self.server.manager.leave(&player_id, "enough").await;

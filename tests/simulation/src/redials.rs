@@ -1,4 +1,4 @@
-//! One link is cut again and again: how soon are its ends connected afterwards?
+//! Cuts one link repeatedly and measures the time to reconnect.
 
 use std::{num::NonZeroUsize, sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ use crate::{
 
 /// The time of one step while the link works, and while it is cut.
 const STEPS_MS: [u64; 2] = [5, 100];
-/// The limit at p95. It is about half a lease, which must also cover an election and a heartbeat.
+/// Limit on the p95 reconnect time: about half a lease, leaving time for an election and a heartbeat.
 const LOCAL_MAX_MS: u64 = 700;
 const ROUND_TRIPS_MAX: u64 = 4;
 
@@ -46,7 +46,7 @@ pub(crate) fn run(seed: u64, round_trip_ms: u64, cuts: NonZeroUsize) -> Outcome 
                 pass(&cluster, STEPS_MS[1]).await;
             }
         }
-        // The first dial followed no cut.
+        // Skip the initial connection, which is not a reconnect.
         waits_ms.split_off(1)
     });
     waits_ms.sort_unstable();

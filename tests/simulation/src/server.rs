@@ -36,10 +36,10 @@ use crate::{
 /// The room types: one whose rooms end when they are empty, and one whose rooms stay.
 pub(crate) const TYPES: [&str; 2] = ["match", "town"];
 
-/// Why a server has ended that was asked to.
+/// The exit reason after a graceful stop.
 pub(crate) const STOPPED: &str = "it was stopped";
 
-/// What a server is started with.
+/// A server's startup parameters.
 pub(crate) struct Setup {
     pub(crate) node: usize,
     pub(crate) common: Common,
@@ -55,14 +55,14 @@ pub(crate) struct Server {
     pub(crate) world: Arc<World>,
     pub(crate) adapter: Arc<RaftAdapter>,
     pub(crate) manager: DistributedRoomManager,
-    /// None if it acts like the last release.
+    /// `None` if the server emulates the last release.
     pub(crate) partners: Option<Partners>,
     pub(crate) queue: Option<QueueEntrance>,
     pub(crate) seed: u64,
     game: Option<Game>,
     stopping: Notify,
     ended: Mutex<Option<String>>,
-    /// When it last got a lock, by the true time.
+    /// Simulation time of the last lock acquisition.
     locked_ms: AtomicU64,
 }
 
@@ -77,7 +77,7 @@ impl Server {
         let mut config = RaftConfig::new(name.clone(), data_dir, security);
         config.listen = address(node);
         config.peers = (0..common.nodes).map(|node| address(node).to_string()).collect();
-        // As small as it may be, so that nodes that were away get Raft snapshots.
+        // The minimum log size, so that lagging nodes receive Raft snapshots.
         config.snapshots = SnapshotLimits { log_bytes: 64 * 1024, entries_kept: 100, ..SnapshotLimits::default() };
         config.machine = Some(machine);
         let adapter = Arc::new(RaftAdapter::new(RaftOptions { clock: clock.clone(), ..RaftOptions::new(config) }));
@@ -118,13 +118,13 @@ impl Server {
         })
     }
 
-    /// Runs until it is stopped or cannot go on.
+    /// Runs until the server is stopped or fails.
     pub(crate) async fn run(self: Arc<Self>) {
         let reason = tokio::select! {
             biased;
             reason = self.serve() => reason,
             () = self.stopping.notified() => {
-                // What does not come to an end in time is ended by the lease.
+                // Ignore errors: lease expiry cleans up after an incomplete stop.
                 let _ = self.manager.stop(true).await;
                 if let Some(partners) = &self.partners { partners.close(); }
                 let _ = self.adapter.disconnect().await;
@@ -136,7 +136,7 @@ impl Server {
 
     async fn serve(self: &Arc<Self>) -> String {
         while let Err(error) = self.manager.start().await {
-            // Without a leader it tries again, as whoever starts a server does.
+            // Retry while there is no leader, as a real application would.
             if !matches!(error, AdapterError::Unavailable(_) | AdapterError::Timeout(_)) {
                 return error.to_string();
             }
@@ -148,17 +148,16 @@ impl Server {
         self.adapter.failed().await
     }
 
-    /// Asks it to hand over its rooms and to end.
+    /// Requests a graceful stop, which hands over the rooms.
     pub(crate) fn stop(&self) {
         self.stopping.notify_one();
     }
 
-    /// Whether it has registered.
     pub(crate) fn is_registered(&self) -> bool {
         self.manager.server_epoch().is_some()
     }
 
-    /// Tells the rules that a hook of one of its rooms runs. Returns the epoch of the room's ownership.
+    /// Reports a running hook to the rules. Returns the room's ownership epoch.
     pub(crate) fn room_acts(&self, room: &RoomId, hook: &str) -> Option<u64> {
         let epoch = self.manager.room(room)?.epoch().0;
         self.world.check(|rules, now_ms| {
@@ -169,7 +168,6 @@ impl Server {
         Some(epoch)
     }
 
-    /// When it last got a lock.
     pub(crate) fn locked_ms(&self) -> u64 {
         self.locked_ms.load(Ordering::Relaxed)
     }
@@ -178,7 +176,7 @@ impl Server {
         self.locked_ms.store(self.world.now_ms(), Ordering::Relaxed);
     }
 
-    /// Why it has ended.
+    /// The exit reason, once the server has exited.
     pub(crate) fn ended(&self) -> Option<String> {
         self.ended.lock().clone()
     }

@@ -1,7 +1,7 @@
-//! TCP between servers and their witnesses, with the part that the machines' kernels play.
+//! Simulated TCP between servers and their witnesses, including kernel behaviour.
 //!
-//! Segments arrive in order. One that is lost, or meets a cut link or a machine without power, is sent again later. The
-//! kernel of a paused process takes connections, and that of a killed one closes them.
+//! Segments arrive in order, and are retransmitted after loss, a cut link or a power cut at the receiver. The kernel
+//! accepts connections for a paused process and closes them for a killed process.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -20,7 +20,7 @@ use crate::{
     world::World,
 };
 
-/// The time after which a segment is sent again.
+/// Retransmission timeout.
 const RESEND_MS: u64 = 200;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +33,7 @@ enum Segment {
     Reset,
 }
 
-/// A connection's number, and whether it is the side that has accepted it.
+/// The connection number, and `true` for the accepting side.
 type EndId = (u64, bool);
 
 #[derive(Debug)]
@@ -41,7 +41,7 @@ struct End {
     node: usize,
     /// `None` unless a process has the socket.
     process: Option<UnboundedSender<Segment>>,
-    /// With the time of arrival at the other end.
+    /// Segments in flight, with their arrival times.
     sent: VecDeque<(u64, Segment)>,
 }
 
@@ -49,7 +49,7 @@ struct End {
 struct Host {
     has_power: bool,
     listener: Option<UnboundedSender<Socket>>,
-    /// How many firewalls refuse connections to it.
+    /// Number of active firewalls that refuse connections to this host.
     firewalls: u32,
 }
 
@@ -78,13 +78,13 @@ impl Tcp {
         Self { world, network, state: Mutex::new(state) }
     }
 
-    /// What a new process of this node uses.
+    /// Creates the TCP interface for a new process on `node`.
     pub(crate) fn for_process(self: &Arc<Self>, node: usize) -> Arc<dyn partners::Tcp> {
         self.state.lock().hosts.entry(node).or_default().has_power = true;
         Arc::new(Process { tcp: Arc::clone(self), node })
     }
 
-    /// A process is killed, and its kernel closes its connections after `delay_ms`. `None` if the power is gone.
+    /// Closes a killed process's connections after `delay_ms`. `None` means a power cut, which sends nothing.
     pub(crate) fn kill(&self, node: usize, delay_ms: Option<u64>) {
         let mut state = self.state.lock();
         let host = state.hosts.entry(node).or_default();
@@ -98,7 +98,7 @@ impl Tcp {
         }
     }
 
-    /// Something on the way resets the connections of a node's witnesses; `both_ends`: the node is told too.
+    /// Resets a node's witness connections, as a middlebox would. With `both_ends`, the node also receives the reset.
     pub(crate) fn reset(&self, node: usize, both_ends: bool) {
         let mut state = self.state.lock();
         let accepted = state.ends.iter().filter(|((_, accepts), end)| *accepts && end.node == node);
@@ -111,7 +111,7 @@ impl Tcp {
         }
     }
 
-    /// Puts up a firewall near the other nodes that refuses their connections to this one, or takes it down.
+    /// Adds or removes a firewall that immediately refuses connections to `node`.
     pub(crate) fn refuse(&self, node: usize, begins: bool) {
         let mut state = self.state.lock();
         let firewalls = &mut state.hosts.entry(node).or_default().firewalls;
@@ -130,7 +130,7 @@ impl Tcp {
         accepted.filter_map(|id| Some(open(other(*id))?.node)).collect()
     }
 
-    /// Hands over what has arrived by now.
+    /// Delivers the segments that are due by `now_ms`.
     pub(crate) fn deliver(self: &Arc<Self>, now_ms: u64) {
         while let Some((to, segment)) = self.next_arrival(now_ms) {
             self.world.trace("segment", &[to.0, u64::from(to.1)]);
@@ -176,7 +176,7 @@ impl Tcp {
         }
     }
 
-    /// Gives an end to a process.
+    /// Creates the socket for one end of a connection.
     fn socket(self: &Arc<Self>, id: EndId) -> Socket {
         let (sender, arrived) = unbounded_channel();
         let mut state = self.state.lock();

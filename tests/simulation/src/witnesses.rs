@@ -1,4 +1,4 @@
-//! Fast failover in runs with random faults: which nodes have it, and faults that delay or imitate the end of a process.
+//! Fast failover in random runs: picks the nodes that use it, and adds faults that delay or fake a process death.
 
 use rand::{Rng, rngs::StdRng};
 
@@ -8,7 +8,7 @@ use crate::{
     plan::{Fault, Kind},
 };
 
-/// Gives fast failover to all nodes, or to some or none.
+/// Enables fast failover on all, some or none of the nodes.
 pub(crate) fn choose_watched(cluster: &mut Cluster, dice: &mut StdRng) {
     let share = [1.0, 1.0, 1.0, 0.6, 0.0][dice.random_range(0..5)];
     let watched: Vec<usize> = (0..cluster.nodes.len()).filter(|_| dice.random_bool(share)).collect();
@@ -19,12 +19,12 @@ pub(crate) fn choose_watched(cluster: &mut Cluster, dice: &mut StdRng) {
     }
 }
 
-/// Gives fast failover to these nodes, from their next start on.
+/// Enables fast failover on these nodes from their next start.
 pub(crate) fn watch(cluster: &Cluster, nodes: impl IntoIterator<Item = usize>) {
     cluster.world.rules(|rules| rules.witnesses.watched.extend(nodes));
 }
 
-/// Further faults, each at the beginning of one of the `others` or soon after it.
+/// Generates connection resets, each shortly after the start of one of `others`.
 pub(crate) fn draw(dice: &mut StdRng, others: &[Fault], nodes: usize) -> Vec<Fault> {
     let share = [0.0, 0.3, 1.0][dice.random_range(0..3)];
     let mut faults = Vec::new();
@@ -42,7 +42,7 @@ pub(crate) fn draw(dice: &mut StdRng, others: &[Fault], nodes: usize) -> Vec<Fau
     faults
 }
 
-/// Resets the connections of a node's witnesses. A firewall that also `refuses` new ones imitates the end of its process.
+/// Resets a node's witness connections. With `refuses`, also refuses new ones, which makes the process look dead.
 pub(crate) fn switch_reset(node: &Node, begins: bool, both_ends: bool, refuses: bool) {
     if begins {
         node.tcp().reset(node.number, both_ends);
@@ -52,7 +52,7 @@ pub(crate) fn switch_reset(node: &Node, begins: bool, both_ends: bool, refuses: 
     }
 }
 
-/// Tells the rules about the registrations, and about the nodes whose end is imitated.
+/// Reports current registrations and firewalled nodes to the rules.
 pub(crate) fn observe(cluster: &Cluster, now_ms: u64) {
     for node in &cluster.nodes {
         if let Some(registration) = node.server().and_then(|server| server.manager.server_epoch()) {

@@ -1,4 +1,4 @@
-//! What a run knows from outside: the true time, what the nodes have said and done, and the first rule that was broken.
+//! Global state of a run: the simulation clock, the event trace and the first rule violation.
 
 use parking_lot::{Mutex, MutexGuard};
 
@@ -23,7 +23,7 @@ struct State {
     rules: Rules,
 }
 
-/// The rules that hold at all times, with what they need to remember.
+/// The state of all invariant checkers.
 #[derive(Debug)]
 pub(crate) struct Rules {
     pub(crate) leases: Leases,
@@ -61,7 +61,7 @@ impl World {
         Self { state: Mutex::new(state) }
     }
 
-    /// The true time since the beginning, which no node knows.
+    /// The simulation clock, which the nodes cannot read.
     pub(crate) fn now_ms(&self) -> u64 {
         self.state.lock().now_ms
     }
@@ -70,7 +70,7 @@ impl World {
         self.state.lock().now_ms = now_ms;
     }
 
-    /// Adds something that happened to the trace, by which two runs are compared (FNV-1a).
+    /// Adds an event to the FNV-1a trace hash that is used to compare runs.
     pub(crate) fn trace(&self, what: &str, numbers: &[u64]) {
         let mut state = self.state.lock();
         let now = state.now_ms.to_le_bytes();
@@ -88,7 +88,7 @@ impl World {
         (state.trace, state.events)
     }
 
-    /// Notes what a rule says about something that has happened: an error if it must not happen.
+    /// Runs a rule check and records any violation.
     pub(crate) fn check(&self, look: impl FnOnce(&mut Rules, u64) -> Result<(), String>) {
         let mut state = self.state.lock();
         let now_ms = state.now_ms;
@@ -97,12 +97,12 @@ impl World {
         }
     }
 
-    /// Reads what the rules remember, or tells them something.
+    /// Gives access to the rules' state.
     pub(crate) fn rules<T>(&self, access: impl FnOnce(&mut Rules) -> T) -> T {
         access(&mut self.state.lock().rules)
     }
 
-    /// Notes that something went wrong.
+    /// Fails the run, unless it has already failed.
     pub(crate) fn fail(&self, problem: &str) {
         broken(&mut self.state.lock(), problem);
     }

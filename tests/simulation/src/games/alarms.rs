@@ -1,4 +1,5 @@
-//! Alarms: players set a timer in a named room and leave, so that it falls asleep. The rules count a timer as a request that the room makes of itself.
+//! Alarms: players set a timer in a named room and leave, so the room sleeps. The rules treat a timer as a request from
+//! the room to itself.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,7 +15,7 @@ use crate::rules::moments::Moment;
 
 const TOWER: &str = "tower";
 const PLAYERS: usize = 3;
-/// Few, so that players create the same room at once.
+/// Few keys, so that players race to create the same room.
 const KEYS: [&str; 3] = ["north", "s\u{fc}d", "su\u{308}d"];
 
 #[derive(Default, Serialize, Deserialize)]
@@ -79,7 +80,7 @@ async fn play(mut client: Client) {
     }
 }
 
-/// Goes by the snapshots.
+/// Describes any unfinished work, based on the stored snapshots.
 pub(super) fn unfinished(shared: &Shared) -> Option<String> {
     let records = shared.records.lock();
     let waiting = records.saved().find(|(_, record)| record.state["waiting"] != 0);

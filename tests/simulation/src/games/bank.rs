@@ -21,27 +21,27 @@ use crate::{
 pub(super) const VAULT: &str = "vault";
 const ACCOUNT: &str = "account";
 
-/// Near the most unanswered requests that a room may have.
+/// Just below a room's limit of unanswered requests.
 const OPEN_MAX: u32 = 250;
 const TRANSFERS_EACH_TICK: usize = 25;
-/// Longer than any run, so that no transfer is given up.
+/// Longer than any run, so that no transfer times out.
 const TIMEOUT: Duration = Duration::from_mins(10);
 
-/// Large payments go to an account whose node has just failed. They are more than the sender may have open, and more
-/// than the receiver keeps ids for.
+/// Size of a large payment, sent to an account whose node has just failed. Exceeds both the sender's limit of pending
+/// requests and the receiver's deduplication window.
 const LARGE_COINS: u32 = 500;
-/// They take most of a run's CPU time.
+/// Number of large payments per run. They dominate its CPU time.
 const LARGE_PAYMENTS: usize = 2;
 
 #[derive(Default, Serialize, Deserialize)]
 struct Account {
     moment: Moment,
     coins: i64,
-    /// To whom it has to pay how much.
+    /// Pending payments: recipient and remaining coins.
     due: VecDeque<(String, u32)>,
-    /// The transfers without an outcome.
+    /// Number of transfers in flight.
     open: u32,
-    /// Both together.
+    /// Total coins in `due` and `open`.
     unsettled: u32,
 }
 
@@ -50,7 +50,7 @@ enum Order {
     Pay { name: String, to: String, coins: u32 },
 }
 
-/// One coin. The sender's moment tells transfers apart, also those that a crash has undone.
+/// A transfer of one coin. The sender's `Moment` identifies it uniquely, even across crash rollbacks.
 #[derive(Deserialize)]
 enum Transfer {
     Credit(Moment),
@@ -133,7 +133,7 @@ impl Account {
             }
             Err(error) => rules.requests.in_doubt(name, error.to_string()),
         });
-        // The new one may overtake older ones that wait for their repetition.
+        // The new transfer may overtake older ones that are waiting for a retry.
         self.transfer(ctx);
     }
 }
@@ -151,7 +151,7 @@ pub(super) fn define_vault(manager: &DistributedRoomManager) {
     manager.define_single(VAULT, Account::CONFIG, hosted::<Account>).expect("a valid name");
 }
 
-/// The faults that are still to get a large payment: when they begin and end, and their nodes.
+/// Start time, end time and node of each outage that has yet to trigger a large payment.
 type Outages = Arc<Mutex<Vec<(u64, u64, usize)>>>;
 
 pub(super) fn start(shared: &Arc<Shared>) {
@@ -188,7 +188,7 @@ impl Customer {
         }
     }
 
-    /// `None` if the seat is lost.
+    /// Orders one payment. Returns `None` if the seat is lost.
     async fn order(&mut self, seat: &mut Seat) -> Option<()> {
         self.orders += 1;
         let name = format!("order {} of {}", self.orders, self.client.id);
@@ -226,7 +226,7 @@ impl Customer {
     }
 }
 
-/// Goes by the snapshots. When none of them has anything left to pay, they fit together.
+/// Checks the stored snapshots. Once no account has pending payments, the balances must add up.
 pub(super) fn unfinished(shared: &Shared) -> Option<String> {
     let records = shared.records.lock();
     let balance = |state| coins::Balance::deserialize(state).expect("an account");

@@ -1,4 +1,4 @@
-//! Chests: each has one prize, and ends itself in the hook that hands it out. Several players go for the same one.
+//! Chests: each room holds one prize and disposes of itself in the hook that awards it. Players compete for it.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What a game's client does: it follows redirects, takes its seat up again, and repeats a request until it is answered.
+//! A simulated game client that follows redirects, reconnects, and retries requests until they are answered.
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::{Shared, socket::Socket};
 use crate::{chance::dice, rules::outputs::Output, server::Server};
 
-/// An order of the bank takes about this long, with all its saves.
+/// Lead time before a fault: roughly the duration of a bank order, including its saves.
 const BEFORE_FAULT_MS: Range<u64> = 1..30;
 
 pub(super) struct Client {
@@ -23,14 +23,14 @@ pub(super) struct Client {
     last_request: u64,
 }
 
-/// A player's place in a room. If it is dropped, the connection ends, and the room keeps the seat for a while.
+/// A player's seat in a room. Dropping it closes the connection, and the room keeps the seat for the grace period.
 pub(super) struct Seat {
     pub(super) room: RoomId,
     token: String,
     socket: Socket,
 }
 
-/// How a player asks for a seat.
+/// A join or reconnect request.
 #[derive(Clone)]
 enum Entry {
     Join(JoinTarget, Option<SeatId>),
@@ -44,25 +44,25 @@ impl Client {
         Self { dice: dice(shared.seed, id.as_str()), id, shared: Arc::clone(shared), last_request: 0 }
     }
 
-    /// Whether the game goes on.
+    /// Whether the game is still running.
     pub(super) fn plays(&self) -> bool {
         self.shared.waiting().is_some()
     }
 
-    /// It has got what it came for.
+    /// Records that this player completed an operation.
     pub(super) fn served(&self) {
         let now_ms = self.shared.world.now_ms();
         self.shared.world.rules(|rules| rules.games.service.served(self.id.as_str(), now_ms));
     }
 
-    /// Waits for a while. It stops just before the next fault, so that the fault finds something half done.
+    /// Sleeps for a random time, but wakes just before the next fault so that the fault interrupts an operation.
     pub(super) async fn pause(&mut self, ms: Range<u64>) {
         let soon_ms = self.shared.world.now_ms() + self.dice.random_range(BEFORE_FAULT_MS);
         let until_faults = self.shared.faults.iter().filter_map(|fault| fault.from_ms.checked_sub(soon_ms));
         sleep(Duration::from_millis(until_faults.fold(self.dice.random_range(ms), u64::min))).await;
     }
 
-    /// Connects to any server.
+    /// Connects to a random server.
     pub(super) fn connect(&mut self) -> Socket {
         Socket::connect(&self.shared, self.dice.random_range(0..self.shared.nodes))
     }
@@ -96,7 +96,7 @@ impl Client {
         seat.socket.call(|server, _| async move { server.manager.leave(&id, "enough").await }).await;
     }
 
-    /// Sends a request once, and reads up to its response. `None` if the connection is lost or the room has left it.
+    /// Sends a request once and waits for its response. Returns `None` on disconnect or `$left`.
     async fn ask(&self, seat: &mut Seat, request: Value) -> Option<Value> {
         let (player, id) = (self.id.clone(), request["id"].clone());
         let send =
@@ -117,7 +117,7 @@ impl Client {
         }
     }
 
-    /// `None` if the session is over.
+    /// Retries until reconnected. Returns `None` if the session has ended.
     async fn reconnect(&mut self, token: &str) -> Option<Seat> {
         loop {
             self.pause(20..300).await;
@@ -153,7 +153,7 @@ impl Entry {
     async fn at(self, server: Arc<Server>, id: PlayerId, connection: Connection) -> Result<JoinOutcome, JoinError> {
         match self {
             Self::Join(target, reservation) => {
-                // As a gateway does: a login is in one room of a server.
+                // Like a gateway, allow each player only one room per server.
                 server.manager.leave(&id, "joined another room").await;
                 server.manager.join(JoinRequest { reservation, ..JoinRequest::new(target, id, connection) }).await
             }

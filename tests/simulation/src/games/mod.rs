@@ -38,14 +38,14 @@ pub(crate) enum Game {
     Alarms,
     /// Accounts, one of them a single room, pay each other by requests when players order it.
     Bank,
-    /// Rooms that have one prize each, and end themselves.
+    /// Rooms that award one prize and then close.
     Chests,
     /// Parties and single players wait in a queue for matches of two teams.
     Queue,
 }
 
 impl Game {
-    /// Defines its rooms on a server, and its queue if it has one.
+    /// Defines the game's room types and queue, if any, on a server.
     pub(crate) fn define(
         self,
         manager: &DistributedRoomManager,
@@ -72,13 +72,13 @@ pub(crate) struct Session {
     origin: Instant,
 }
 
-/// What all players know.
+/// State shared by all players.
 struct Shared {
     seed: u64,
     world: Arc<World>,
     nodes: usize,
     faults: Vec<Fault>,
-    /// Each player must be served after this time. They play until all are.
+    /// The game continues until every player has been served after this time.
     last_ms: u64,
     records: Mutex<Records>,
     connections: mpsc::UnboundedSender<Incoming>,
@@ -112,7 +112,7 @@ impl Session {
         Self { game, shared, incoming, runtime, origin }
     }
 
-    /// Lets the players act until `now_ms`, and checks what they and the rooms have got meanwhile.
+    /// Runs the players until `now_ms`, and checks the outputs that players and rooms received.
     pub(crate) fn pass(&mut self, now_ms: u64, nodes: &[Node]) {
         let until = self.origin + Duration::from_millis(now_ms);
         self.runtime.block_on(async { sleep_until(until).await });
@@ -128,7 +128,7 @@ impl Session {
         }
     }
 
-    /// What must still happen.
+    /// Describes the first unmet completion condition, if any.
     pub(crate) fn unfinished(&self) -> Option<String> {
         let waiting = self.shared.waiting();
         match self.game {

@@ -1,4 +1,4 @@
-//! Tells the rules what the hooks of a game's rooms do.
+//! Reports the activity of room hooks to the rules.
 
 use std::sync::{Arc, Weak};
 
@@ -22,14 +22,14 @@ impl Observer {
     }
 }
 
-/// A hook runs.
+/// Records that a hook is running.
 pub(super) fn acts(ctx: &RoomContext, hook: &str) {
     if let Some(server) = ctx.shared::<Observer>().server.upgrade() {
         server.room_acts(ctx.id(), hook);
     }
 }
 
-/// A hook changes its room, whose state names this moment, and asks for a save.
+/// Records a state change by advancing `moment`, and requests a save.
 pub(super) fn saves(ctx: &RoomContext, hook: &str, moment: &mut Moment) {
     acts(ctx, hook);
     let world = &ctx.shared::<Observer>().world;
@@ -38,12 +38,12 @@ pub(super) fn saves(ctx: &RoomContext, hook: &str, moment: &mut Moment) {
     ctx.save();
 }
 
-/// Tells the rules something that may always happen.
+/// Records an event that cannot violate a rule.
 pub(super) fn note(ctx: &RoomContext, tell: impl FnOnce(&mut GameRules)) {
     ctx.shared::<Observer>().world.rules(|rules| tell(&mut rules.games));
 }
 
-/// A hook handles a request, and so has reached this moment.
+/// Records that `request` was handled at `moment`.
 pub(super) fn handles(ctx: &RoomContext, request: &str, moment: Moment) {
     let world = &ctx.shared::<Observer>().world;
     world.check(|rules, _| rules.games.requests.handled(request, moment, &rules.games.moments));

@@ -24,12 +24,12 @@ use crate::{
 };
 
 const ARENA: &str = "arena";
-/// The players, by their numbers, in the groups in which they enter.
+/// Player numbers, grouped by party.
 const GROUPS: [&[usize]; 6] = [&[0, 1], &[2, 3], &[4], &[5], &[6], &[7]];
 const SEAT_HOLD: Duration = Duration::from_secs(3);
 /// How long a party waits for its second member, once the first has a seat or was refused.
 const PARTY_PATIENCE: Duration = Duration::from_secs(8);
-/// Time between two looks at the matches' players.
+/// Interval between seat checks.
 const LOOK_EVERY_MS: u64 = 50;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -84,7 +84,7 @@ async fn play(mut group: Vec<Member>) {
         let party = Party::new(code, group.len());
         let mut searches: FuturesUnordered<_> = group.iter_mut().map(|member| member.search(&party)).collect();
         searches.next().await;
-        // The party goes on without a member who takes too long.
+        // The party continues without a member who times out.
         let _ = timeout(PARTY_PATIENCE, searches.count()).await;
         join_all(group.iter_mut().map(Member::play)).await;
     }
@@ -93,7 +93,8 @@ async fn play(mut group: Vec<Member>) {
 struct Member {
     client: Client,
     seat: Option<Seat>,
-    /// The seat of its last match, if it has stayed there, as in a second tab. The queue has to remove it from that.
+    /// The seat in the previous match, if left open as in a second browser tab. The queue must remove the player from
+    /// it.
     former_seat: Option<Seat>,
 }
 
@@ -159,7 +160,7 @@ impl Member {
     }
 }
 
-/// Looks at the players of all matches, unless a fault is recent.
+/// Checks that no player has two seats. Skipped during and shortly after faults.
 pub(super) fn check_seats(shared: &Shared, nodes: &[Node]) {
     let now_ms = shared.world.now_ms();
     let is_disturbed = shared.faults.iter().any(|fault| (fault.from_ms..fault.to_ms + TWO_SEATS_MS).contains(&now_ms));

@@ -15,7 +15,7 @@ use crate::{node::Node, world::World};
 
 #[derive(Debug, Default)]
 pub(super) struct Records {
-    /// The last command that was read.
+    /// Index of the last command read.
     index: u64,
     rooms: BTreeMap<String, Record>,
 }
@@ -26,11 +26,11 @@ pub(super) struct Record {
     pub(super) is_asleep: bool,
     /// The saved state of a `game::Room`, or null.
     pub(super) state: Value,
-    /// The command that has stored it.
+    /// Index of the command that stored the snapshot.
     stored_by: Option<u64>,
 }
 
-/// A snapshot has the state of the hooks, and that has the state of the game's room.
+/// One level of snapshot nesting. The game's state is at `state.state`.
 #[derive(Default, Deserialize)]
 struct Saved<S> {
     #[serde(default)]
@@ -47,7 +47,8 @@ impl Records {
         self.rooms.iter().filter(|(_, record)| !record.state.is_null()).map(|(room, record)| (room.as_str(), record))
     }
 
-    /// Reads what has changed, and tells the rules of new snapshots. Nobody learns of a command before a node applies it.
+    /// Reads registry changes and reports new snapshots to the rules. A command has no visible effect before some node
+    /// applies it.
     pub(super) fn read(&mut self, nodes: &[Node], world: &World) {
         for node in nodes.iter().filter_map(|node| node.server()?.adapter.node()) {
             if node.registry().read(Registry::last_index) > self.index {

@@ -1,4 +1,4 @@
-//! A player's connection to one server. It takes the place of a WebSocket and the gateway, and ends with the process.
+//! A player's connection to one server, in place of the WebSocket and gateway. Closes when the process exits.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,7 +13,7 @@ use tokio::{
 use super::Shared;
 use crate::{node::Node, server::Server};
 
-/// How long a player waits for a server that says nothing.
+/// Timeout for a server's response.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 type Call = Box<dyn FnOnce(Arc<Server>, Connection) -> BoxFuture<'static, ()> + Send>;
@@ -39,7 +39,7 @@ impl Socket {
         Self { calls, inbox }
     }
 
-    /// Does something on the server. `None` if the connection is lost.
+    /// Runs `call` on the server. Returns `None` if the connection is lost.
     pub(super) async fn call<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
         &mut self,
         call: impl FnOnce(Arc<Server>, Connection) -> F + Send + 'static,
@@ -67,7 +67,7 @@ impl Socket {
 }
 
 impl Incoming {
-    /// Refuses the connection if its node does not answer.
+    /// Accepts the connection, unless the node is down or paused.
     pub(super) fn accept(self, nodes: &[Node]) {
         let node = &nodes[self.node];
         if let Some(server) = node.server() {

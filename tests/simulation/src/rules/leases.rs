@@ -1,39 +1,39 @@
-//! No server is declared dead that lives and can be reached, and none that counts on its lease.
+//! A server must not be declared dead while it is alive and reachable, or while it considers its lease valid.
 
 use std::collections::VecDeque;
 
-/// How long before its end a server's silence counts: a lease, and the time to commit its end. Time in which nobody can lead
-/// does not pass: the end is committed as soon as a quorum is back.
+/// Look-back window before an expiry: one lease plus commit time. Time without a quorum is excluded, because an expiry
+/// commits only once a quorum returns.
 const WINDOW_MS: u64 = 6_000;
-/// How long a server must have been away from a leader that could have heard it. Less than a lease, since a connection
-/// needs time to recover after a cut.
+/// Minimum unreachable time that justifies an expiry. Less than a lease, because a connection needs time to recover
+/// after a cut.
 const AWAY_MIN_MS: u64 = 500;
 
-/// When each node could have led without hearing a certain other one.
+/// Tracks when each server was unreachable from each potential leader.
 #[derive(Debug)]
 pub(crate) struct Leases {
-    /// `missed[leader][server]`: spans of the time in which somebody can lead, the newest last.
+    /// `missed[leader][server]`: unreachable periods, oldest first. The times exclude `leaderless_ms`.
     missed: Vec<Vec<VecDeque<(u64, u64)>>>,
-    /// How long nobody could lead so far.
+    /// Total time without a possible leader.
     leaderless_ms: u64,
-    /// The newest command that has declared a server dead. Others hear of it later.
+    /// Index of the latest expiry checked. Other nodes report the same expiry later.
     newest: u64,
-    /// Which servers count on their leases.
+    /// Whether each server considers its lease valid.
     act: Vec<bool>,
 }
 
-/// What the network and the nodes are like at one moment.
+/// The state of the network and nodes at one instant.
 #[derive(Debug, Default)]
 pub(crate) struct Situation {
     /// Whether the node's process runs and its server is registered.
     pub(crate) serves: Vec<bool>,
-    /// Whether the node's server counts on its lease, and may act as the owner of its rooms.
+    /// Whether the server considers its lease valid, and so may run its rooms.
     pub(crate) acts: Vec<bool>,
     /// Whether the node's process runs.
     pub(crate) runs: Vec<bool>,
     /// `reaches[from][to]`: whether datagrams can arrive.
     pub(crate) reaches: Vec<Vec<bool>>,
-    /// The same, and the link is good.
+    /// `is_good[from][to]`: whether the link is up with low loss and jitter.
     pub(crate) is_good: Vec<Vec<bool>>,
 }
 
@@ -76,7 +76,7 @@ impl Leases {
         }
     }
 
-    /// A node learns that a server was declared dead by the command `index`, because no heartbeat came.
+    /// Checks a heartbeat timeout of `server`, committed by the command at `index`.
     pub(crate) fn expired(&mut self, server: usize, index: u64, now_ms: u64) -> Result<(), String> {
         if index <= self.newest {
             return Ok(());

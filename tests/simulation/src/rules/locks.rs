@@ -1,31 +1,31 @@
-//! A lock has one holder until its time is over or it is released.
+//! A lock has one holder until it expires or is released.
 
 use std::collections::BTreeMap;
 
-/// How much of a lock's time the leader's clock may be ahead, as a divisor: clocks differ by a hundredth at most.
+/// Divisor of the TTL that gives the margin for clock drift, which is at most 1 % per clock.
 const CLOCKS_DIFFER: u64 = 50;
 
-/// Who has held which lock.
+/// The history of lock holders.
 #[derive(Debug, Default)]
 pub(crate) struct Locks {
-    /// By key and token. A larger token was given later.
+    /// Keyed by lock key and token. Later grants have larger tokens.
     held: BTreeMap<(String, u64), Held>,
 }
 
 #[derive(Debug)]
 struct Held {
     node: usize,
-    /// Nobody else may have it before that.
+    /// No other node may acquire the lock before this time.
     until_ms: u64,
 }
 
-/// A lock's time by the slowest clock, less what is lost in steps of the simulation.
+/// The earliest valid expiry, allowing for clock drift and the simulation's step size.
 fn certain(asked_ms: u64, ttl_ms: u64) -> u64 {
     (asked_ms + ttl_ms - ttl_ms / CLOCKS_DIFFER).saturating_sub(5)
 }
 
 impl Locks {
-    /// A node got a lock for which it had asked at `asked_ms`.
+    /// Checks and records the grant of a lock requested at `asked_ms`.
     pub(crate) fn granted(
         &mut self,
         key: &str,
@@ -49,14 +49,14 @@ impl Locks {
         Ok(())
     }
 
-    /// The holder got more time, for which it had asked at `asked_ms`.
+    /// Records an extension requested at `asked_ms`.
     pub(crate) fn extended(&mut self, key: &str, token: u64, asked_ms: u64, ttl_ms: u64) {
         if let Some(held) = self.held.get_mut(&(key.to_owned(), token)) {
             held.until_ms = certain(asked_ms, ttl_ms);
         }
     }
 
-    /// The holder asks to change it. Until it knows the outcome, nothing is certain. Returns until when it surely has it.
+    /// Clears the guaranteed hold time while an extend or release is in flight. Returns the previous value.
     pub(crate) fn changes(&mut self, key: &str, token: u64) -> u64 {
         let held = self.held.get_mut(&(key.to_owned(), token));
         held.map(|held| std::mem::take(&mut held.until_ms)).unwrap_or_default()

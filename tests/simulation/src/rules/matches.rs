@@ -10,7 +10,7 @@ pub(crate) const TWO_SEATS_MS: u64 = 8_000;
 pub(crate) struct Matches(BTreeMap<String, (String, usize)>);
 
 impl Matches {
-    /// A member of a party has taken its seat.
+    /// Checks that a party member joined the same room and team as the rest of the party.
     pub(crate) fn joined(&mut self, party: &str, room: &str, team: usize) -> Result<(), String> {
         let (first_room, first_team) = self.0.entry(party.to_owned()).or_insert_with(|| (room.to_owned(), team));
         if first_room == room && *first_team == team {
@@ -20,7 +20,7 @@ impl Matches {
     }
 }
 
-/// Looks at the players of all matches, each with its room, while no fault is recent.
+/// Checks that no player appears twice among the (player, room) pairs. Call only when no fault is recent.
 pub(crate) fn one_seat_each(seats: impl IntoIterator<Item = (String, String)>) -> Result<(), String> {
     let mut rooms = BTreeMap::new();
     for (player, room) in seats {

@@ -1,6 +1,6 @@
-//! What must hold at every moment, whatever fails, and what must have happened once the faults are over.
+//! Safety rules, which must always hold, and liveness rules, which must hold after the faults end.
 //!
-//! Pure: each rule is told what happened and when by the true time, and says whether that may be.
+//! The rules do no I/O. Each receives events with their simulation time and reports violations.
 
 pub(crate) mod coins;
 pub(crate) mod leases;

@@ -1,17 +1,17 @@
-//! Each change of a room leads to a new *moment*, which its state names. The moments form a tree: after a takeover,
-//! the former owner's last moments are on a branch of their own, however many they are.
+//! A *moment* is a unique id for one version of a room's state, stored in that state. Moments form a tree: changes lost
+//! in a takeover stay on a separate branch.
 
 use std::collections::BTreeMap;
 
-/// The number of a moment. It is greater than that of the moment before; every room begins at 0.
+/// A moment's id, always greater than its parent's. Every room starts at 0.
 pub(crate) type Moment = u64;
 
-/// The moment before each one.
+/// Maps each moment to its parent.
 #[derive(Debug, Default)]
 pub(crate) struct Moments(BTreeMap<Moment, Moment>);
 
 impl Moments {
-    /// A new moment that follows this one.
+    /// Creates a child of `before`.
     pub(crate) fn after(&mut self, before: Moment) -> Moment {
         let moment = self.0.len() as u64 + 1;
         self.0.insert(moment, before);
@@ -26,7 +26,7 @@ impl Moments {
         self.back_from(later).any(|moment| moment == earlier)
     }
 
-    /// Checks that a room goes on from a moment that includes an `earlier` one, which is that of `what`.
+    /// Checks that `restored` equals or descends from `earlier`. `what` describes `earlier` in the error.
     pub(crate) fn check(&self, room: &str, what: &str, earlier: Moment, restored: Moment) -> Result<(), String> {
         if self.leads_to(earlier, restored) {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Nothing of a change that asks for a save leaves its room before the registry has stored it, and what is stored stays.
+//! The outputs of a hook that requests a save must wait until the save is stored. Stored changes are never lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,11 +10,11 @@ pub(crate) struct Outputs {
     stored: BTreeSet<Moment>,
     /// The moment of each room's last snapshot.
     newest: BTreeMap<String, Moment>,
-    /// What has left the rooms since the registry was last read.
+    /// Outputs received since the registry was last read.
     unchecked: Vec<Output>,
 }
 
-/// Something that has reached a player or another room.
+/// A message received by a player or another room.
 #[derive(Debug)]
 pub(crate) struct Output {
     pub(crate) what: String,
@@ -23,7 +23,7 @@ pub(crate) struct Output {
 }
 
 impl Outputs {
-    /// The registry has a new snapshot of a room.
+    /// Records a new snapshot, and checks that it includes the previous one.
     pub(crate) fn stored(&mut self, room: &str, moment: Moment, moments: &Moments) -> Result<(), String> {
         let before = self.newest.insert(room.to_owned(), moment).unwrap_or_default();
         moments.check(room, "its snapshot before", before, moment)?;
@@ -39,7 +39,7 @@ impl Outputs {
         self.unchecked.push(output);
     }
 
-    /// Call when the registry has been read. A room that is gone from there cannot go back any more.
+    /// Checks pending outputs after a registry read. Deleted rooms are exempt, because they cannot roll back.
     pub(crate) fn check(&mut self, exists: impl Fn(&str) -> bool) -> Result<(), String> {
         let arrived = std::mem::take(&mut self.unchecked);
         match arrived.iter().find(|output| !self.is_stored(output.moment) && exists(&output.room)) {

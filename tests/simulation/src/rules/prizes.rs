@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 pub(crate) struct Prizes(BTreeMap<String, String>);
 
 impl Prizes {
-    /// A player has heard that it gets the prize.
+    /// Records a win, and fails if the chest already has a winner.
     pub(crate) fn won(&mut self, chest: &str, player: &str) -> Result<(), String> {
         match self.0.insert(chest.to_owned(), player.to_owned()) {
             Some(first) => Err(format!("room {chest} has paid its prize twice: to {first} and to {player}")),
@@ -15,7 +15,7 @@ impl Prizes {
         }
     }
 
-    /// What has not happened yet.
+    /// Reports a chest that still exists after paying its prize.
     pub(crate) fn unfinished(&self, exists: impl Fn(&str) -> bool) -> Option<String> {
         let chest = self.0.keys().find(|chest| exists(chest))?;
         Some(format!("room {chest} still exists, although it has ended itself"))

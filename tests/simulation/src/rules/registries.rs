@@ -7,15 +7,15 @@ use roomraft::{model::RoomQuery, registry::Registry};
 /// How many states are remembered.
 const KEPT: usize = 4_096;
 
-/// What the registries were like.
+/// Recent registry states, for comparison between nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Registries {
-    /// A hash of all records after the command with this number.
+    /// Hash of all records, by index of the last applied command.
     states: BTreeMap<u64, u64>,
 }
 
 impl Registries {
-    /// Looks at the registry of one node.
+    /// Checks one node's registry.
     pub(crate) fn seen(&mut self, node: usize, registry: &Registry) -> Result<(), String> {
         for room in registry.rooms(&RoomQuery::default()) {
             if room.seat_count > room.max_players || room.player_count > room.seat_count {

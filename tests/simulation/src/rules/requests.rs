@@ -1,12 +1,12 @@
-//! No request is handled twice. Each one that was accepted is handled, unless its sender is told that it was not.
+//! Each accepted request is handled exactly once, unless its sender receives `NotHandled`.
 //!
-//! What a crash has undone does not count, so everything is noted with the moment at which it happened.
+//! Each event is recorded with its `Moment`, so that events rolled back by a crash can be ignored.
 
 use std::collections::BTreeMap;
 
 use super::moments::{Moment, Moments};
 
-/// By the requests' names.
+/// All requests, by name.
 #[derive(Debug, Default)]
 pub(crate) struct Requests(BTreeMap<String, Request>);
 
@@ -14,14 +14,14 @@ pub(crate) struct Requests(BTreeMap<String, Request>);
 struct Request {
     accepted: Option<Moment>,
     handled: Vec<Moment>,
-    /// When its sender was told that it was not handled.
+    /// The moments at which the sender received `NotHandled`.
     declined: Vec<Moment>,
-    /// The last error that left this open.
+    /// The last error that left the outcome unknown.
     doubt: Option<String>,
 }
 
 impl Requests {
-    /// A room has made a request at this moment, or a player has got an answer from it.
+    /// Records that a room sent the request at `moment`, or that a player received its answer.
     pub(crate) fn accepted(&mut self, name: String, moment: Moment) {
         self.0.entry(name).or_default().accepted = Some(moment);
     }
@@ -43,7 +43,7 @@ impl Requests {
         self.0.entry(name).or_default().doubt = Some(error);
     }
 
-    /// What is wrong, once no request is open any more.
+    /// Reports lost or wrongly declined requests. Call once no request is pending.
     pub(crate) fn unfinished(&self, is_stored: impl Fn(Moment) -> bool) -> Option<String> {
         let mut lost = Vec::new();
         for (name, request) in &self.0 {

@@ -2,23 +2,23 @@
 
 use std::collections::BTreeMap;
 
-/// What rooms have done.
+/// The observed history of all rooms.
 #[derive(Debug, Default)]
 pub(crate) struct Rooms {
     rooms: BTreeMap<String, Deeds>,
-    /// Who has a seat.
+    /// The player in each seat.
     seats: BTreeMap<u128, String>,
 }
 
 #[derive(Debug, Default)]
 struct Deeds {
-    /// The newest ownership that has acted, and where.
+    /// The newest epoch that ran a hook, and its node.
     acting: (u64, usize),
-    /// The state with which each ownership began.
+    /// The restored state, by epoch.
     begun: BTreeMap<u64, u64>,
-    /// The newest state that each ownership was told is saved.
+    /// The last state confirmed as saved, by epoch.
     saved: BTreeMap<u64, u64>,
-    /// Whether it was disposed of.
+    /// Whether the room was disposed of.
     over: bool,
 }
 
@@ -35,7 +35,7 @@ impl Deeds {
 }
 
 impl Rooms {
-    /// A room's hook runs on a node, under an ownership with this epoch.
+    /// Checks that `node` may run a hook of `room` in `epoch`.
     pub(crate) fn acts(&mut self, room: &str, epoch: u64, node: usize) -> Result<(), String> {
         let deeds = self.rooms.entry(room.to_owned()).or_default();
         let (newest, elsewhere) = deeds.acting;
@@ -51,10 +51,10 @@ impl Rooms {
         Ok(())
     }
 
-    /// A room goes on from a saved state.
+    /// Checks that a restored state includes all confirmed saves.
     pub(crate) fn restored(&mut self, room: &str, epoch: u64, state: u64) -> Result<(), String> {
         let deeds = self.rooms.entry(room.to_owned()).or_default();
-        // After a panic it starts again under the same ownership.
+        // After a panic, the room restarts in the same epoch.
         let saved = deeds.saved.get(&epoch).copied().unwrap_or_default();
         if state < saved {
             return Err(format!("room {room} starts again with state {state}, although {saved} was saved"));
@@ -63,7 +63,7 @@ impl Rooms {
         deeds.check_saved(room)
     }
 
-    /// A room was told that a state is saved.
+    /// Records a confirmed save.
     pub(crate) fn saved(&mut self, room: &str, epoch: u64, state: u64) -> Result<(), String> {
         let deeds = self.rooms.entry(room.to_owned()).or_default();
         let saved = deeds.saved.entry(epoch).or_default();
@@ -71,7 +71,6 @@ impl Rooms {
         deeds.check_saved(room)
     }
 
-    /// A room was disposed of.
     pub(crate) fn disposed(&mut self, room: &str) {
         self.rooms.entry(room.to_owned()).or_default().over = true;
     }
@@ -82,7 +81,7 @@ impl Rooms {
         kept.map(|(room, _)| room.clone()).collect()
     }
 
-    /// A player is in its seat.
+    /// Checks that no other player has used this seat.
     pub(crate) fn seated(&mut self, seat: u128, player: &str) -> Result<(), String> {
         let has_it = self.seats.entry(seat).or_insert_with(|| player.to_owned());
         if has_it == player { Ok(()) } else { Err(format!("{has_it} and {player} have the same seat")) }

@@ -1,4 +1,4 @@
-//! Once the faults are over, every player of a game gets what it has come for: an answer, a prize or a match.
+//! After the faults end, every player must receive an answer, a prize or a match.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ impl Service {
         self.0.insert(player.to_owned(), now_ms);
     }
 
-    /// A player who has not been served since then.
+    /// Returns a player who has not been served since `since_ms`.
     pub(crate) fn waiting(&self, since_ms: u64) -> Option<String> {
         self.0.iter().find(|(_, served_ms)| **served_ms <= since_ms).map(|(player, _)| player.clone())
     }

@@ -1,5 +1,5 @@
-//! Where a room may go on: never behind a stored snapshot, a confirmed save, or a live standby's copy at its first
-//! takeover, and never in a state that a panic has rolled back.
+//! A restored state must include the stored snapshot, all confirmed saves and, on the first takeover, a live standby's
+//! copy. It must not be a state that a panic rolled back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,14 +18,14 @@ pub(crate) struct Timelines {
 
 #[derive(Debug, Default)]
 struct Timeline {
-    /// The newest ownership, and its last moment.
+    /// The newest epoch and its last moment.
     head: (u64, Moment),
-    /// By epoch: where each ownership began, and the last save that was confirmed to it.
+    /// The first moment and the last confirmed save of each epoch.
     begun: BTreeMap<u64, Moment>,
     saved: BTreeMap<u64, Moment>,
 }
 
-/// A room goes on from a saved state.
+/// An observed restore of a room.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Restore {
     pub(crate) node: usize,
@@ -36,7 +36,7 @@ pub(crate) struct Restore {
 }
 
 impl Timelines {
-    /// A room changes. Returns its new moment.
+    /// Records a state change and returns the new moment.
     pub(crate) fn step(&mut self, room: &str, epoch: u64, before: Moment) -> Moment {
         let moment = self.tree.after(before);
         let timeline = self.rooms.entry(room.to_owned()).or_default();
@@ -44,7 +44,7 @@ impl Timelines {
         moment
     }
 
-    /// A room, or one of its players, was told that a moment is saved.
+    /// Records a save that was confirmed to the room or a player.
     pub(crate) fn saved(&mut self, room: &str, epoch: u64, moment: Moment) -> Result<(), String> {
         let timeline = self.rooms.entry(room.to_owned()).or_default();
         let saved = timeline.saved.entry(epoch).or_default();
@@ -71,14 +71,14 @@ impl Timelines {
         if let Some(copy) = self.copies.remove(room).filter(|_| has_copies) {
             self.tree.check(room, "its standby's copy", copy, moment)?;
         }
-        // Before a restart, the same ownership may have begun a write that arrives only now.
+        // Skip restarts: a write from before the restart may land afterwards, since the epoch is unchanged.
         if let Some(stored) = stored.filter(|_| !is_restart) {
             self.tree.check(room, "the stored snapshot", stored, moment)?;
         }
         timeline.saved.values().try_for_each(|saved| self.tree.check(room, "a confirmed save", *saved, moment))
     }
 
-    /// A room's owner is killed while nothing else fails, and another server has this copy.
+    /// Requires the next takeover to include `copy`. Called when the owner's kill is the only fault.
     pub(crate) fn expect_copy(&mut self, room: &str, copy: Moment) {
         if self.rooms.get(room).is_some_and(|timeline| self.tree.leads_to(copy, timeline.head.1)) {
             let expected = self.copies.entry(room.to_owned()).or_default();
@@ -86,7 +86,7 @@ impl Timelines {
         }
     }
 
-    /// Something else fails, so a standby may not be reached.
+    /// Clears the expected copies, because another fault may make a standby unreachable.
     pub(crate) fn expect_no_copies(&mut self) {
         self.copies.clear();
     }

@@ -1,8 +1,8 @@
-//! Witnesses end a registration only if its server has fast failover, and was killed or is behind a firewall that rejects.
+//! Witnesses may end a registration only if the server has fast failover and was killed or blocked by a firewall.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How long after a firewall has imitated its end a server may still act: a lease, also between distant nodes.
+/// How long a server may keep running rooms after a firewall makes it look dead: one lease, even between distant nodes.
 const OVERLAP_MS: u64 = 5_000;
 
 #[derive(Debug, Default)]
@@ -11,9 +11,9 @@ pub(crate) struct Witnesses {
     pub(crate) watched: BTreeSet<usize>,
     /// By node and epoch: whether that registration may be ended by witnesses.
     registrations: BTreeMap<(usize, u64), bool>,
-    /// When the end of each node was last imitated.
+    /// The last time at which a firewall made each node look dead.
     imitated_ms: BTreeMap<usize, u64>,
-    /// The commands that have ended one, each with the node.
+    /// Command index and node of each registration ended by witnesses.
     pub(crate) ended: BTreeSet<(u64, usize)>,
 }
 
@@ -22,25 +22,25 @@ impl Witnesses {
         self.registrations.entry((node, epoch)).or_default();
     }
 
-    /// The node's process has ended, or seems to.
+    /// Records that the node's process died or appears dead.
     pub(crate) fn seems_dead(&mut self, node: usize) {
         if let Some((_, may_end)) = self.registrations.range_mut((node, 0)..(node + 1, 0)).next_back() {
             *may_end = self.watched.contains(&node);
         }
     }
 
-    /// A firewall refuses the connections of the node's witnesses.
+    /// Records that a firewall refuses connections from the node's witnesses.
     pub(crate) fn imitated(&mut self, node: usize, now_ms: u64) {
         self.seems_dead(node);
         self.imitated_ms.insert(node, now_ms);
     }
 
-    /// Whether the node's rooms may act beside their new owners'.
+    /// Whether the node may still run rooms that already have new owners.
     pub(crate) fn may_overlap(&self, node: usize, now_ms: u64) -> bool {
         self.watched.contains(&node) && self.imitated_ms.get(&node).is_some_and(|at_ms| now_ms < at_ms + OVERLAP_MS)
     }
 
-    /// A node learns that the command `index` has ended a registration that two witnesses reported.
+    /// Checks a registration that the command at `index` ended after two witness reports.
     pub(crate) fn expired(&mut self, node: usize, index: u64) -> Result<(), String> {
         self.ended.insert((index, node));
         match self.registrations.range((node, 0)..(node, index)).next_back() {

@@ -1,19 +1,19 @@
-//! Plays the scenarios of fast failover, and a short round of bad links.
+//! Runs the fast failover scenarios and a short run with faulty links.
 
 use crate::simulate;
 
 #[test]
-fn the_rooms_of_any_of_three_nodes_are_taken_over_long_before_its_lease_ends() {
+fn takeover_happens_before_the_lease_expires() {
     play(["--death", "three-nodes"]);
 }
 
 #[test]
-fn five_voters_replace_a_killed_leader_without_the_election_timeout() {
+fn five_voters_elect_a_leader_before_the_timeout() {
     play(["--death", "five-voters"]);
 }
 
 #[test]
-fn a_learner_is_a_witness_like_any_other() {
+fn learner_can_act_as_a_witness() {
     play(["--death", "learner-witness"]);
 }
 
@@ -23,27 +23,27 @@ fn witnesses_work_between_distant_nodes() {
 }
 
 #[test]
-fn a_new_process_on_the_same_port_does_not_hide_the_end_of_the_old_one() {
+fn quick_restart_does_not_hide_a_crash() {
     play(["--death", "quick-restart"]);
 }
 
 #[test]
-fn a_power_cut_and_a_server_without_the_option_are_left_to_the_lease() {
+fn unwitnessed_crashes_fall_back_to_lease_expiry() {
     play(["--death", "no-sign"]);
 }
 
 #[test]
-fn a_server_that_answers_or_keeps_its_port_outlives_reset_connections() {
+fn connection_resets_do_not_evict_a_live_server() {
     play(["--death", "false-alarms"]);
 }
 
 #[test]
-fn a_server_whose_end_is_imitated_pauses_its_rooms_and_registers_again() {
+fn firewalled_server_pauses_rooms_and_reregisters() {
     play(["--death", "imitation"]);
 }
 
 #[test]
-fn bad_links_make_no_witness_end_a_healthy_server() {
+fn faulty_links_do_not_evict_a_healthy_server() {
     play(["--bad-links", "60"]);
 }
 

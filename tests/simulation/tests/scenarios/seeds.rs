@@ -1,47 +1,47 @@
-//! Plays some seeds as a part of the usual tests.
+//! Runs a few seeds as part of the regular test suite.
 
 use crate::simulate;
 
-/// For each of four tests. Enough to notice what breaks often; many more are played by `tests/simulation/run`.
+/// Seeds per test, enough to catch frequent failures. `tests/simulation/run` runs many more.
 const SEEDS: &str = "2";
 
 #[test]
-fn whatever_fails_with_seeds_1_and_2_no_rule_is_broken() {
+fn invariants_hold_for_seeds_1_and_2() {
     play_seeds_from("1");
 }
 
 #[test]
-fn whatever_fails_with_seeds_3_and_4_no_rule_is_broken() {
+fn invariants_hold_for_seeds_3_and_4() {
     play_seeds_from("3");
 }
 
 #[test]
-fn whatever_fails_with_seeds_5_and_6_no_rule_is_broken() {
+fn invariants_hold_for_seeds_5_and_6() {
     play_seeds_from("5");
 }
 
 #[test]
-fn whatever_fails_with_seeds_7_and_8_no_rule_is_broken() {
+fn invariants_hold_for_seeds_7_and_8() {
     play_seeds_from("7");
 }
 
 #[test]
-fn a_slow_disk_costs_no_lease_in_an_election() {
+fn slow_follower_keeps_its_lease_in_an_election() {
     simulate(&["run", "1", "--death", "slow-follower"]);
 }
 
 #[test]
-fn nodes_150_ms_apart_are_stable_and_fail_over_in_about_five_seconds() {
+fn nodes_150_ms_apart_fail_over_in_time() {
     play_layout("continents");
 }
 
 #[test]
-fn nodes_300_ms_apart_need_no_settings() {
+fn default_settings_work_at_300_ms_round_trip() {
     play_layout("antipodes");
 }
 
 #[test]
-fn leadership_moves_to_where_a_majority_is_near() {
+fn leadership_moves_away_from_a_distant_node() {
     play_layout("far-leader");
 }
 
@@ -51,12 +51,12 @@ fn a_far_learner_keeps_its_lease() {
 }
 
 #[test]
-fn timeouts_follow_a_route_that_becomes_slow_and_fast_again() {
+fn timeouts_adapt_to_latency_changes() {
     play_layout("slow-route");
 }
 
 #[test]
-fn a_distant_node_is_connected_again_well_within_its_lease_although_packets_are_lost() {
+fn distant_node_reconnects_quickly_despite_loss() {
     simulate(&["run", "1", "--redials", "200", "--round-trip-ms", "300"]);
 }
 
