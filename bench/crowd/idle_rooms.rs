@@ -1,4 +1,4 @@
-//! Rooms in which nothing happens, registered by a node of their own.
+//! Idle rooms, registered by a separate node.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use roomraft::model::RoomType;
 use serde_json::{Value, json};
 use test_support::{ports::free_address, process::Cluster};
 
-/// Registers so many rooms in the cluster; they are there until the process ends.
+/// Registers `rooms` rooms, which exist until the child process exits.
 pub fn register(cluster: &Cluster, rooms: usize) -> Child {
     let own = free_address().to_string();
     let peers: Vec<&String> = cluster.nodes.iter().map(|node| &node.listen).chain([&own]).collect();
@@ -24,7 +24,7 @@ pub fn register(cluster: &Cluster, rooms: usize) -> Child {
     child
 }
 
-/// The process: registers as many rooms as it is told, and then keeps its lease.
+/// Child process entry point: registers the requested number of rooms and keeps renewing its lease.
 pub fn serve(role: &Value) {
     let runtime = bench_support::runtime();
     let adapter = raft_node::adapter(role);

@@ -1,4 +1,4 @@
-//! One more player, who joins and leaves again and again while the crowd comes, stays and leaves.
+//! A probe player that repeatedly joins and leaves while the crowd arrives, stays and leaves.
 
 use std::{
     sync::Arc,
@@ -14,7 +14,7 @@ use tokio::{
     time::{MissedTickBehavior, interval},
 };
 
-/// What the crowd does meanwhile; the last is all of it together.
+/// The crowd's phases. The last entry covers all three.
 pub const PHASES: [&str; 4] = ["come", "stay", "leave", "come, stay or leave"];
 /// Time between two joins.
 const EVERY: Duration = Duration::from_millis(100);
@@ -28,10 +28,10 @@ pub struct Joins {
     pub p99_ms: f64,
 }
 
-/// What it has seen: the time of each join in the phase in which it began; none for one that failed.
+/// Join latencies, grouped by the phase in which each join started. `None` is a failed join.
 type Seen = Arc<Mutex<Vec<Vec<Option<Duration>>>>>;
 
-/// The player, until it is dropped.
+/// The probe player, which stops when dropped.
 pub struct Lone {
     seen: Seen,
     task: JoinHandle<()>,
@@ -45,12 +45,11 @@ impl Lone {
         Self { seen, task }
     }
 
-    /// The next phase begins.
     pub fn next_phase(&self) {
         self.seen.lock().push(Vec::new());
     }
 
-    /// What came of the joins of each phase, and of all of them.
+    /// Returns a summary for each phase, followed by an overall summary.
     pub fn finish(self) -> Vec<Joins> {
         let seen = self.seen.lock();
         seen.iter().map(|joins| summary(joins)).chain([summary(&seen.concat())]).collect()

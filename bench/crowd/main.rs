@@ -1,13 +1,12 @@
 //! What happens when a crowd comes at once, stays, and leaves at once?
 //!
-//! Three `roomraft node` processes with default settings serve rooms of four. In each round so many players connect and
-//! join as fast as they can, 192 at a time, stay while their rooms save their snapshots, and then all lose their
-//! connections in the same moment: their processes are ended by `kill -9`. Meanwhile one more player joins and leaves
-//! again and again, and its joins are timed. With `--busy N` so many threads besides do nothing but compute, with
-//! `--idle-rooms N` a fourth node has registered so many rooms.
+//! Three `roomraft node` processes with default settings serve rooms of four. In each round, players join as fast as
+//! possible, 192 at a time, and stay while their rooms save snapshots. `kill -9` on the player processes then drops all
+//! connections at once. A probe player measures join latency throughout. `--busy N` adds N CPU-bound threads, and
+//! `--idle-rooms N` adds a fourth node with N rooms.
 //!
 //! ```sh
-//! cargo bench --bench crowd                          # 55,000 players, ten rounds: the limit of open files must allow it
+//! cargo bench --bench crowd                          # 55,000 players, ten rounds; needs a high limit on open files
 //! cargo bench --bench crowd -- --quick               # 4,500 players, one round
 //! cargo bench --bench crowd -- --players 20000 --at-once 5000 --seconds 30 --rounds 2 --busy 2
 //! ```
@@ -30,7 +29,7 @@ use test_support::process::Cluster;
 
 use round::{Plan, Round};
 
-/// Room enough for everybody; nothing else differs from the defaults.
+/// Raises the capacity limits. All other settings are defaults.
 const ARGUMENTS: [&str; 4] = ["--capacity", "1000000", "--connections-max", "200000"];
 
 fn main() -> ExitCode {

@@ -1,4 +1,4 @@
-//! The crowd: players in processes of their own, so that all of them can leave in the same moment.
+//! The crowd's players run in child processes, so that they can all be disconnected at once.
 
 use std::{
     net::Ipv4Addr,
@@ -15,13 +15,13 @@ use serde_json::{Value, json};
 use test_support::player::{CallError, Player};
 use tokio::runtime::Runtime;
 
-/// Players of one process, so that the usual limit of open files is enough.
+/// Players per process, chosen to fit the usual limit on open files.
 const EACH: usize = 10_000;
 
 /// The processes of a crowd.
 pub struct Crowd(Vec<Child>);
 
-/// How a crowd arrived.
+/// The result of the join phase.
 #[derive(Debug)]
 pub struct Arrival {
     pub seated: usize,
@@ -30,7 +30,7 @@ pub struct Arrival {
 }
 
 impl Crowd {
-    /// Lets so many players join by these gateways as fast as they can, `at_once` of them at the same time.
+    /// Joins `players` players as fast as possible, `at_once` at a time.
     pub fn arrive(gateways: &[String], players: usize, at_once: usize) -> (Self, Arrival) {
         let (processes, began) = (players.div_ceil(EACH), Instant::now());
         let mut crowd: Vec<Child> = (0..processes).map(|_| Child::start(&Value::Null)).collect();
@@ -43,7 +43,7 @@ impl Crowd {
         (Self(crowd), Arrival { seated: sum("seated"), refused: sum("refused"), took: began.elapsed() })
     }
 
-    /// How many have lost their connection since, or were sent to another server.
+    /// Number of players who were disconnected or redirected after joining.
     pub fn disturbed(&mut self) -> usize {
         self.0.iter_mut().filter_map(|child| number(&child.ask("look"))).sum()
     }
@@ -58,8 +58,8 @@ fn number(value: &Value) -> Option<usize> {
     usize::try_from(value.as_u64()?).ok()
 }
 
-/// One process: answers `["gateway", …] NUMBER AT_ONCE PLAYERS` with how many got a seat, and `look` with how many have
-/// been disturbed since.
+/// Child process entry point. `["gateway", …] NUMBER AT_ONCE PLAYERS` joins players and returns the counts. `look`
+/// returns how many were later disconnected or redirected.
 pub fn serve() {
     let runtime = bench_support::runtime();
     let disturbed = Arc::new(AtomicUsize::new(0));
@@ -72,8 +72,8 @@ pub fn serve() {
     });
 }
 
-/// An address for each player, as in the world. From a single one the system would search thousands of taken ports for
-/// each connection, once there are 14,000 to one gateway.
+/// Gives each player its own source address. With a shared address, the kernel scans thousands of used ports per
+/// connect once a gateway has 14,000 connections.
 fn address(process: usize, player: usize) -> Ipv4Addr {
     let byte = |number: usize| u8::try_from(number).expect("a process has few players");
     Ipv4Addr::new(127, byte(process), byte(player / 250), byte(player % 250 + 1))

@@ -13,33 +13,33 @@ use super::{
     players::{Arrival, Crowd},
 };
 
-/// How long the rooms of a crowd that left may take to end.
+/// Timeout for all rooms to end after the crowd leaves.
 const END_MAX: Duration = Duration::from_mins(2);
-/// Time between two looks at them.
+/// Poll interval for the room count.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// What is done in each round.
+/// The parameters of each round.
 #[derive(Debug)]
 pub struct Plan {
     pub players: usize,
-    /// Players who connect or join at the same time.
+    /// Number of concurrent joins.
     pub at_once: usize,
-    /// How long they stay.
+    /// How long the players stay.
     pub seconds: u64,
-    /// Rooms that are registered besides.
+    /// Number of additional idle rooms.
     pub idle_rooms: usize,
 }
 
-/// What came of one.
+/// The results of one round.
 #[derive(Debug)]
 pub struct Round {
     pub arrival: Arrival,
     /// Players who lost their connection, or were sent to another server, before they left.
     pub disturbed: usize,
-    /// By how many terms the cluster went on.
+    /// Increase of the Raft term.
     pub elections: usize,
     pub registrations_lost: usize,
-    /// From the moment in which all left until no room was left.
+    /// Time from the mass disconnect until all rooms ended.
     pub end: Duration,
     pub lone: Vec<Joins>,
 }
@@ -72,7 +72,7 @@ impl Round {
         }
     }
 
-    /// What must not happen to anybody.
+    /// Number of events that fail the benchmark.
     pub fn faults(&self) -> usize {
         self.disturbed + self.registrations_lost
     }
@@ -96,7 +96,7 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
     tokio::task::spawn_blocking(work).await.expect("no panic")
 }
 
-/// Waits until beside the idle rooms only the lone player's may be left; returns when that was seen.
+/// Waits until only the idle rooms and the probe player's room remain. Returns the time of that observation.
 async fn rooms_end(cluster: &Cluster, idle_rooms: usize) -> Instant {
     let began = Instant::now();
     loop {

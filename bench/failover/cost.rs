@@ -1,4 +1,4 @@
-//! The CPU time of servers while none dies.
+//! Server CPU use in the absence of failures.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ use crate::{
 
 const ARENAS: usize = 20;
 const PLAYERS: usize = 20;
-/// Time between two messages of a player in an arena, and in a fleet.
+/// Message intervals of a player in the arena and fleet measurements.
 const STEER_EVERY: Duration = Duration::from_millis(500);
 const WRITE_EVERY: Duration = Duration::from_millis(100);
 /// Time for the first snapshots, and for servers to connect to each other.

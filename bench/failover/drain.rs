@@ -1,4 +1,4 @@
-//! How long players hear nothing while their rooms' server stops in order, with default settings.
+//! Measures the gap in state updates during a graceful shutdown, with default settings.
 //!
 //! Eight rooms of four are on the server that gets SIGTERM. In each, one relayed player changes the state every 10 ms;
 //! the three others follow redirects. A player's silence is its longest time between two states, those 10 ms included.
@@ -23,7 +23,7 @@ use crate::{
     servers::{Backend, Build, Failover, open_room},
 };
 
-/// Without a grace, rooms end with their round. The fifth seat is for the player who opens the room.
+/// With no reconnect grace, rooms end after each round. The fifth seat is for the player who creates the room.
 const ARGUMENTS: [&str; 2] = ["--room", "arena=relay,max_players=5,reconnect_grace_ms=0"];
 const ROOMS: usize = 8;
 const TICK: Duration = Duration::from_millis(10);
@@ -62,7 +62,7 @@ pub async fn measure(builds: &[Build], stops: usize, broken: &mut Vec<String>) -
     figures
 }
 
-/// Stops one node; gives the silences of the relayed and of the redirected players.
+/// Stops one node. Returns the longest update gaps of the relayed and the redirected players.
 async fn stop(cluster: &mut Cluster, place: usize) -> Result<(Vec<Duration>, Vec<Duration>), String> {
     let (mut writers, mut guests) = (Vec::new(), Vec::new());
     for room in 0..ROOMS {

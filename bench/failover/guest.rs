@@ -1,4 +1,4 @@
-//! A player: the crate's own client with its defaults, and what it has been told.
+//! A player that uses the crate's client with default settings and records its events.
 
 use std::{
     sync::Arc,
@@ -17,16 +17,16 @@ use tokio_util::task::AbortOnDropHandle;
 /// The key of the state under which a player writes the time, in milliseconds.
 const TIME: &str = "time";
 
-/// What a player knows.
+/// A player's observations.
 #[derive(Debug, Default)]
 struct Known {
-    /// The room's state, as it was told since the player came in or came back.
+    /// The room state received since the last join or reconnect.
     state: Map<String, Value>,
-    /// When it was cut off and came back, for the last time.
+    /// Times of the last disconnect and reconnect.
     lost: Option<Instant>,
     back: Option<Instant>,
     closed: Option<String>,
-    /// The time in the last state before it was cut off, and in the first one after that.
+    /// The timestamps in the last state before the disconnect and the first state after it.
     time_before: u64,
     time_after: Option<u64>,
     silence: Silence,
@@ -72,7 +72,7 @@ impl Guest {
         Self { client, room_id: joined.room_id, player_id: joined.player_id, known }
     }
 
-    /// Writes a pair of the room's state.
+    /// Sets one key of the room's state.
     pub async fn set(&self, key: &str, value: Value) {
         self.client.send("$set", json!({ "key": key, "value": value })).await.expect("a connection");
     }
@@ -84,13 +84,13 @@ impl Guest {
         AbortOnDropHandle::new(tokio::spawn(async move {
             loop {
                 ticks.tick().await;
-                // It fails while the player reconnects.
+                // Sending fails while the player reconnects.
                 let _ = client.send("$set", json!({ "key": TIME, "value": began.elapsed().as_millis() })).await;
             }
         }))
     }
 
-    /// By how much that time went back when it returned; none until it has its first state.
+    /// How far the state's timestamp rolled back. `None` until the first state after a reconnect.
     pub fn time_undone(&self) -> Option<Duration> {
         let known = self.known.lock();
         known.time_after.map(|after| Duration::from_millis(known.time_before.saturating_sub(after)))
@@ -109,25 +109,24 @@ impl Guest {
         Value::Object(self.known.lock().state.clone())
     }
 
-    /// How long after `since` it was back in its seat; none where it is not.
+    /// Time from `since` to the reconnect, or `None` if the player has not reconnected since then.
     pub fn back_after(&self, since: Instant) -> Option<Duration> {
         let known = self.known.lock();
         known.back.filter(|back| known.lost.is_some_and(|lost| lost >= since && lost <= *back)).map(|back| back - since)
     }
 
-    /// Whether it has the room's state since it came back.
+    /// Whether a state has arrived since the last disconnect.
     pub fn has_state(&self) -> bool {
         !self.known.lock().state.is_empty()
     }
 
-    /// Why it gave up, where it did.
+    /// The close reason, if the client has given up.
     pub fn closed(&self) -> Option<String> {
         self.known.lock().closed.clone()
     }
 
-    /// Gives the seat up.
     pub async fn leave(self) {
-        // A seat that is lost already needs no leaving.
+        // The seat may already be lost.
         let _ = self.client.leave().await;
     }
 }

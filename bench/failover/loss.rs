@@ -1,9 +1,9 @@
 //! How much play a `kill -9` undoes, with default settings.
 //!
-//! Each server has a room, whose player writes the time into the state 20 times a second. The loss is the last time that
-//! the player saw, less the time in the first state after its return. A room must be older than the time between two
-//! snapshots, and a lease on Redis takes as long again. So several clusters run at once, and each loses its three servers
-//! one after the other.
+//! Each server has a room whose player writes a timestamp into the state 20 times a second. The loss is the last
+//! timestamp seen before the kill minus the first one seen after reconnecting. Runs are slow: a room must outlive one
+//! snapshot interval, and a Redis lease takes as long to expire. Several clusters therefore run concurrently, and each
+//! loses its three servers in turn.
 
 use std::time::{Duration, Instant};
 
@@ -21,14 +21,14 @@ use crate::{
 const ARGUMENTS: [&str; 2] = ["--room", "arena=relay"];
 const SERVERS: usize = 3;
 const TICK: Duration = Duration::from_millis(50);
-/// How long no process starts before a kill: a start takes a whole core.
+/// Quiet period before a kill. No process may start during it, because startup uses a whole core.
 const CALM: Duration = Duration::from_millis(200);
 /// How long a restarted server runs before the next one is killed.
 const SETTLE: Duration = Duration::from_secs(2);
-/// Longer than any lease, and than a client tries.
+/// Reconnect timeout, longer than any lease and the client's retry limit.
 const RETURN_MAX: Duration = Duration::from_secs(70);
 
-/// What one kill has cost.
+/// The lost play time and reconnect time of one kill.
 pub struct Loss {
     pub undone: Duration,
     pub back: Duration,
@@ -114,7 +114,7 @@ async fn run(
 
 async fn kill(cluster: &mut Cluster, place: usize, guest: &Guest, machine: &Mutex<()>) -> Result<Loss, String> {
     let calm = machine.lock().await;
-    // At any moment between two copies.
+    // Kill at a random point between two standby copies.
     sleep(CALM.mul_f64(1.0 + rand::random::<f64>())).await;
     let killed = Instant::now();
     cluster.nodes[place].kill();

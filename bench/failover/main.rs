@@ -1,13 +1,13 @@
-//! What does a dead server cost its players, and what does it cost to be prepared for one?
+//! Measures the impact of a server failure on players, and the steady-state cost of failover support.
 //!
 //! | part | measures |
 //! |---|---|
-//! | `players` | on Raft with fast failover: the time from `kill -9` until the last player is back, and the steps to it |
+//! | `players` | on Raft with fast failover: each stage from `kill -9` until the last player has reconnected |
 //! | `lost` | on Raft with default settings: how much play a `kill -9` undoes |
 //! | `redis` | both on Redis with its default lease |
 //! | `cpu` | the servers' CPU time for 20 arenas of 20 players |
 //! | `fleet` | the CPU time of one server among 3 and among 100, with fast failover |
-//! | `drain` | the longest silence of each player while its room's server stops in order |
+//! | `drain` | the longest silence of each player while its room's server shuts down gracefully |
 //! | `many` | a leader with many rooms is killed; only if it is named |
 //!
 //! ```sh
@@ -16,9 +16,9 @@
 //! cargo bench --profile release --bench failover -- players --kills 5 --rooms 90 --json
 //! cargo bench --profile release --bench failover -- many --many-rooms 20000
 //! ```
-//! `ROOMRAFT_PEER` names another `roomraft` binary, such as that of the last release, and `ROOMRAFT_PEER_ARENA` its
-//! example `arena`. They are measured by turns with these, and never with fast failover. `redis` and `fleet` need
-//! `redis-server`. It fails if a room was lost, came back with another state, or a player did not come back.
+//! `ROOMRAFT_PEER` names a baseline `roomraft` binary, such as the last release, and `ROOMRAFT_PEER_ARENA` names its
+//! `arena` example. The baseline runs in alternate turns, without fast failover. `redis` and `fleet` need
+//! `redis-server`. The benchmark fails if a room or its state is lost, or a player does not reconnect.
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
@@ -44,7 +44,7 @@ use bench_support::{
 
 use servers::{Backend, Build};
 
-/// What was measured of this build, and of the peer if there is one.
+/// Samples from this build and from the optional peer build.
 pub struct Compared<T> {
     pub ours: Vec<T>,
     pub peer: Vec<T>,
@@ -63,7 +63,7 @@ impl<T> Compared<T> {
         Figure { case, ours: value(&self.ours), peer: (!self.peer.is_empty()).then(|| value(&self.peer)), unit }
     }
 
-    /// The median and the worst of a time.
+    /// The median and maximum of a duration.
     fn times(&self, case: &str, time: impl Fn(&T) -> Duration) -> [Figure; 2] {
         let all = |samples: &[T]| samples.iter().map(|sample| millis(time(sample))).collect::<Vec<_>>();
         [
@@ -109,7 +109,7 @@ async fn measure(part: &str, options: &Options, broken: &mut Vec<String>) -> Vec
         "redis" => {
             let losses = loss::measure(&builds, Backend::Redis, kills, warm, broken).await;
             let mut figures = loss::figures("Redis", &losses);
-            // The peer waits for the lease, and those kills have taken long enough.
+            // The peer always waits for lease expiry, so reuse its slow measurements from above.
             let peer = losses.peer.iter().map(|loss| loss.back).collect();
             let back = Compared { ours: players::on_redis(&builds[0], kills, rooms, broken).await, peer };
             figures.extend(back.times("Redis, fast failover: last player back", |time| *time));

@@ -1,6 +1,6 @@
-//! A server with many rooms: how long its death, the next leader and its restart take.
+//! Measures failure detection, failover and restart of a server with many rooms.
 //!
-//! Each room has one player, who is away, and is saved; all of them are on the leader, which is the worst case.
+//! Each room is saved and has one disconnected player. All rooms are on the leader, which is the worst case.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::watch::{self, Survivor};
 
-/// A player who is away keeps the seat, and so the room; nothing else differs from the defaults but the room for them.
+/// A long reconnect grace keeps the rooms alive. Apart from that and the capacity limits, all settings are defaults.
 const ARGUMENTS: [&str; 8] = [
     "--capacity",
     "1000000",
@@ -25,14 +25,14 @@ const ARGUMENTS: [&str; 8] = [
     "--room",
     "lobby=relay",
 ];
-/// Players who make rooms at the same time.
+/// Number of concurrent room creations.
 const AT_ONCE: usize = 512;
-/// Time between two looks at all rooms.
+/// Poll interval for the room list.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// How long anything may take.
+/// Timeout for each wait.
 const DEADLINE: Duration = Duration::from_mins(3);
 
-/// Kills the leader with so many rooms on it, and starts it again.
+/// Creates `rooms` rooms on the leader, then kills and restarts it.
 pub async fn measure(rooms: usize) -> Vec<Figure> {
     let mut cluster = Cluster::started(3, &ARGUMENTS).await;
     let place = cluster.leader().await;
@@ -68,12 +68,12 @@ pub async fn measure(rooms: usize) -> Vec<Figure> {
     ]
 }
 
-/// A player makes a room and loses the connection.
+/// Creates a room by joining, then drops the connection.
 async fn make_room(gateway: &str) -> Result<(), CallError> {
     Player::join(gateway, "arena").await.map(|(player, _)| player.cut())
 }
 
-/// The time until so many rooms are as wanted, by their owner and the version of their snapshot.
+/// Returns the time until `rooms` rooms satisfy `wanted`, which receives the owner and snapshot version.
 async fn until_rooms(ops: &str, wanted: impl Fn(Option<&str>, u64) -> bool, rooms: usize) -> Duration {
     let began = Instant::now();
     loop {

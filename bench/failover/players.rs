@@ -1,7 +1,7 @@
-//! The time until players are back, with fast failover.
+//! Measures player reconnect time with fast failover.
 //!
-//! Three processes serve rooms of two players each. One is killed, and started again once all is well. Every room's state
-//! is written and seen in a snapshot before the kill, and compared after it.
+//! Three processes serve rooms of two players. One is killed, and restarted after recovery. Each room's state is saved
+//! before the kill and verified afterwards.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ const ARGUMENTS: [&str; 6] = [
     "lobby=relay,max_players=1000,reconnect_grace_ms=0",
 ];
 
-/// One of the moments that are timed.
+/// The label and accessor of a timed milestone.
 type Moment = (&'static str, fn(&Round) -> Duration);
 
 const MOMENTS: [Moment; 6] = [
@@ -35,7 +35,7 @@ const MOMENTS: [Moment; 6] = [
     ("cluster whole after the restart", |round| round.whole),
 ];
 
-/// Kills the leader and another node of each build by turns.
+/// Alternately kills the leader and a follower in each build's cluster.
 pub async fn on_raft(builds: &[Build], kills: usize, rooms: usize, broken: &mut Vec<String>) -> Vec<Figure> {
     let mut clusters = Vec::new();
     for build in builds {
@@ -58,7 +58,7 @@ pub async fn on_raft(builds: &[Build], kills: usize, rooms: usize, broken: &mut 
         .collect()
 }
 
-/// Kills each server in turn; gives the times until the last player was back.
+/// Kills each server in turn. Returns the times until the last player reconnected.
 pub async fn on_redis(build: &Build, kills: usize, rooms: usize, broken: &mut Vec<String>) -> Vec<Duration> {
     let mut servers = build.start(3, Backend::Redis, Failover::Fast, &ARGUMENTS).await;
     let mut times = Vec::new();

@@ -1,4 +1,4 @@
-//! One round: rooms and players are made, a node is killed, and what follows is timed.
+//! One round: creates rooms and players, kills a node and times the recovery.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -20,7 +20,7 @@ use crate::{
 
 /// Players in each room.
 const PARTY: usize = 2;
-/// Longer than what the rooms take to save what changed.
+/// Longer than a room needs to save a change.
 const QUIET: Duration = Duration::from_millis(400);
 
 /// Which node is killed.
@@ -28,7 +28,7 @@ const QUIET: Duration = Duration::from_millis(400);
 pub enum Victim {
     Leader,
     Follower,
-    /// Each in turn, on a backend without a leader.
+    /// Each server in turn, for a backend without a leader.
     Any,
 }
 
@@ -42,7 +42,7 @@ impl fmt::Display for Victim {
     }
 }
 
-/// What came of one kill; times count from it, but `whole` from the restart.
+/// The results of one kill. `whole` is measured from the restart, and all other times from the kill.
 #[derive(Debug)]
 pub struct Round {
     pub victim: Victim,
@@ -54,7 +54,7 @@ pub struct Round {
     pub whole: Duration,
     /// Rooms that changed their server.
     pub moved: usize,
-    /// By how many rooms the survivors differ.
+    /// Difference between the survivors' room counts.
     pub uneven: usize,
     pub broken: Vec<String>,
 }
@@ -142,7 +142,7 @@ impl fmt::Display for Round {
     }
 }
 
-/// Fills rooms through all gateways alike.
+/// Fills rooms, using all gateways equally.
 async fn seat(cluster: &Cluster, rooms: usize) -> Vec<Guest> {
     let gateways = cluster.gateways();
     let mut guests = Vec::new();
@@ -156,7 +156,7 @@ async fn seat(cluster: &Cluster, rooms: usize) -> Vec<Guest> {
     guests
 }
 
-/// Writes each room's state and waits until a snapshot has it; gives the state of each room.
+/// Writes each room's state and waits until it is saved. Returns the states.
 async fn write_and_save(cluster: &Cluster, guests: &[Guest], turn: usize) -> BTreeMap<String, Value> {
     let ops = &cluster.any().ops;
     let quiet = until("snapshots of every room, and no further ones", || async {
@@ -186,7 +186,7 @@ async fn write_and_save(cluster: &Cluster, guests: &[Guest], turn: usize) -> BTr
     expected
 }
 
-/// The time until the last of these players was back with its room's state, and what went wrong with any.
+/// Waits for all `guests` to reconnect with the expected state. Returns the longest time and any errors.
 async fn until_back(guests: &[Guest], expected: &BTreeMap<String, Value>, killed: Instant) -> (Duration, Vec<String>) {
     let mut last = Duration::ZERO;
     let mut broken = Vec::new();
@@ -209,7 +209,7 @@ async fn until_back(guests: &[Guest], expected: &BTreeMap<String, Value>, killed
     (last, broken)
 }
 
-/// By how many rooms of the type `arena` the survivors differ.
+/// Difference between the survivors' `arena` room counts.
 async fn difference(survivors: &[Survivor]) -> usize {
     let rooms = watch::rooms(&survivors[0].ops).await;
     let count = |survivor: &Survivor| {

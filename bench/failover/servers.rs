@@ -10,11 +10,11 @@ use test_support::{
     wait::until,
 };
 
-/// A program that serves.
+/// A server binary under test.
 pub struct Build {
     program: PathBuf,
     pub is_peer: bool,
-    /// Whether it reads its settings only from variables.
+    /// Whether the binary reads its settings only from environment variables.
     is_game: bool,
 }
 
@@ -27,7 +27,7 @@ pub enum Backend {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Failover {
     ByLease,
-    /// The peer stays with leases.
+    /// Fast failover. The peer build still uses leases.
     Fast,
 }
 
@@ -39,7 +39,7 @@ pub struct Servers {
 }
 
 impl Servers {
-    /// The cluster, once its fast failover is in effect, if it has any.
+    /// Returns the cluster, after waiting for witnesses if fast failover is enabled.
     pub async fn prepared(&mut self) -> &mut Cluster {
         if self.is_fast {
             self.cluster.witnessed().await;
@@ -54,7 +54,7 @@ impl Build {
         Self::both(env!("CARGO_BIN_EXE_roomraft").into(), "ROOMRAFT_PEER", false)
     }
 
-    /// The same for the example `arena`.
+    /// This build's `arena` example, then the peer's if there is one.
     pub fn arenas() -> Vec<Self> {
         let ours = Path::new(env!("CARGO_BIN_EXE_roomraft")).with_file_name("examples").join("arena");
         assert!(ours.exists(), "{} is missing: build the example with the same profile", ours.display());

@@ -1,4 +1,4 @@
-//! What can be seen of a failover from outside, each with the moment at which it was seen.
+//! Observes and times the stages of a failover from outside.
 
 use std::{
     collections::BTreeMap,
@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use test_support::{player::Player, process::Node, wait::DEADLINE};
 use tokio::{task::JoinSet, time::sleep};
 
-/// Time between two looks.
 const GLANCE: Duration = Duration::from_millis(5);
 
 /// A survivor's addresses.
@@ -99,7 +98,8 @@ pub async fn until_restored(survivors: Vec<Survivor>, rooms_lost: Vec<String>, k
 async fn until_it_runs(owner: Survivor, room_id: String, killed: Instant) -> Option<Duration> {
     let mut watcher = Player::connect(&owner.gateway).await.ok()?;
     while killed.elapsed() < DEADLINE {
-        // Until the room has started, its players are listed from the registry. Older releases list none then, and have no `runsHere`.
+        // Until the room has started, its players are listed from the registry. Older releases list none then, and have
+        // no `runsHere`.
         let has_started = get(&owner.ops, &format!("/rooms/{room_id}")).await?["runsHere"] != false;
         let info = watcher.call("GetRoomInfo", json!({ "roomId": room_id })).await.ok()?;
         if has_started && info["players"].as_array().is_some_and(|players| !players.is_empty()) {

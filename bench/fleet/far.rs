@@ -1,4 +1,4 @@
-//! Three servers that are far from each other on Raft, or near each other and far from their Redis.
+//! Three servers with high latency between the Raft nodes, or between the servers and Redis.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use crate::{
     processes::on_redis,
 };
 
-/// Joins a second.
+/// Joins per second.
 const RATE: usize = 3;
 
 pub async fn run(backend: &str, round_trip: Duration, seconds: usize) -> Rows {

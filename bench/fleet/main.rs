@@ -1,4 +1,4 @@
-//! What do a join, a server at rest and a failover cost with many servers, or with distant ones?
+//! Measures join cost, idle cost and failover with many or distant servers.
 //!
 //! | part | runs |
 //! |---|---|
@@ -13,8 +13,8 @@
 //! cargo bench --bench fleet -- raft --servers 60 --turns 1
 //! ROOMRAFT_PEER=path/to/another/roomraft cargo bench --bench fleet -- --json
 //! ```
-//! The program in `ROOMRAFT_PEER`, such as an optimised build of the last release, is measured by turns with this one in
-//! the first two parts. It needs `redis-server`; the last two need `ulimit -n 8192`.
+//! `ROOMRAFT_PEER` names a baseline binary for `redis` and `raft`, such as an optimised build of the last release. The
+//! benchmark needs `redis-server`. `thousand` and `cluster` also need `ulimit -n 8192`.
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
@@ -31,7 +31,7 @@ use bench_support::{
     figures::{Figure, median},
 };
 
-/// What one run has measured: names, values and units, the same in each run of a case.
+/// The name, value and unit of each measurement. All runs of a case have the same rows.
 type Rows = Vec<(&'static str, f64, &'static str)>;
 
 fn main() -> ExitCode {

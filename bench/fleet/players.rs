@@ -12,19 +12,19 @@ use crate::Rows;
 
 /// The arguments of every node.
 pub const ARENA: [&str; 4] = ["--capacity", "1000", "--room", "arena=relay,max_players=4"];
-/// A room is saved within a second after a join; that belongs to the join's cost.
+/// Wait for the save that follows within a second of a join, which counts towards the join's cost.
 const SAVED: Duration = Duration::from_millis(1_500);
 
 /// Players who have joined.
 pub struct Crowd {
-    /// Each with the id of its room.
+    /// Each player and its room id.
     seated: Vec<(Player, String)>,
     pub median_ms: f64,
     pub refused: f64,
 }
 
 impl Crowd {
-    /// `rate` players a second join, through the servers in turn. Unless they `follow_redirects`, they are relayed.
+    /// Joins `rate` players per second, round-robin over the servers. Without `follow_redirects`, they are relayed.
     pub async fn join(cluster: &Cluster, rate: usize, seconds: usize, follow_redirects: bool) -> Self {
         let gateways = cluster.gateways();
         let joins = gateways.iter().cycle().take(rate * seconds).enumerate().map(|(number, gateway)| async move {
@@ -40,7 +40,7 @@ impl Crowd {
         Self { refused: count(rate * seconds - seated.len()), seated, median_ms: median(&times) }
     }
 
-    /// Kills a server, and waits until the players of its rooms who are connected to other servers play again.
+    /// Kills a server, and waits until its rooms' relayed players can write again.
     pub async fn survive(&mut self, cluster: &mut Cluster, victim: usize) -> Rows {
         let victim = &mut cluster.nodes[victim];
         let mut rooms = victim.rooms().await.expect("the rooms");
@@ -64,7 +64,7 @@ impl Crowd {
     }
 }
 
-/// Writes until the room confirms it: what was sent to the dead server is lost.
+/// Retries a write until the room confirms it, because messages to the dead server are lost.
 async fn write(player: &mut Player, key: &str) -> Option<()> {
     loop {
         player.say("$set", json!({ "key": key, "value": true })).await.ok()?;

@@ -15,9 +15,9 @@ use crate::{
     usage::{counts_per_join, reset_counts},
 };
 
-/// Joins a second while costs are measured, and while latency is.
+/// Joins per second for the cost measurement and the latency measurement.
 const RATES: [usize; 2] = [25, 100];
-/// How long the servers have to come to rest.
+/// Time for the servers to become idle after startup.
 const SETTLE: Duration = Duration::from_secs(4);
 
 /// The arguments of a node on Redis.
@@ -25,7 +25,7 @@ pub fn on_redis(url: &str) -> Vec<&str> {
     [&ARENA[..], &["--redis-url", url, "--server-ttl-ms", "2000"]].concat()
 }
 
-/// Starts three at a time: each needs 64 MiB and some CPU time to derive its keys.
+/// Starts three nodes at a time: each needs 64 MiB and some CPU time to derive its keys.
 async fn start(servers: usize, program: Option<&Path>, arguments: &[&str]) -> Cluster {
     let mut cluster = Cluster::new(3, arguments);
     let mut nodes = std::mem::take(&mut cluster.nodes);

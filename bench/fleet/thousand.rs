@@ -1,4 +1,4 @@
-//! Room managers in a few processes, each with its own connections to Redis. A third of the processes is killed at once.
+//! Many room managers in a few processes, each with its own Redis connections. Kills a third of the processes at once.
 
 use std::{
     collections::BTreeMap,
@@ -26,11 +26,11 @@ use crate::{
 };
 
 const PROCESSES: usize = 6;
-/// On a Redis Cluster of three masters, each has the shard of one of them.
+/// These room types hash to different masters of a three-master Redis Cluster.
 const TYPES: [&str; 3] = ["arena", "lobby", "race"];
 /// Rooms that each server creates before the kill, besides those of the players.
 const ROOMS: usize = 9;
-/// Joins a second.
+/// Joins per second.
 const RATE: usize = 100;
 const TAKEOVER_MAX: Duration = Duration::from_mins(1);
 
@@ -45,11 +45,11 @@ enum Order {
         held: Option<Held>,
     },
     Fill,
-    /// The answer has the epoch and the number of running rooms of each server.
+    /// Returns each server's epoch and number of running rooms.
     Report,
 }
 
-/// The life of a child process.
+/// Child process entry point.
 pub fn serve(role: &Value) {
     let (urls, lease_ms): (Vec<String>, u64) = serde_json::from_value(role.clone()).expect("a role");
     let (runtime, mut managers) = (bench_support::runtime(), BTreeMap::new());
@@ -141,7 +141,7 @@ fn kill_a_third(mut children: Vec<Child>, lease: Duration) -> Rows {
         let missing = kept.iter().sum::<f64>() + orphans - running.iter().sum::<f64>();
         if missing < 1.0 || killed.elapsed() > TAKEOVER_MAX {
             let seconds = killed.elapsed().as_secs_f64();
-            // An expired server learns it with its next heartbeat.
+            // A server detects its own expiry at its next heartbeat.
             sleep(lease);
             let expired = epochs.iter().zip(&report(&mut children).0).filter(|(before, now)| before != now).count();
             return vec![

@@ -1,4 +1,4 @@
-//! What Redis counts over a stretch of time.
+//! Redis statistics over a measurement period.
 
 use bench_support::figures::count;
 use test_support::redis::RedisServer;
@@ -11,7 +11,7 @@ pub fn reset_counts(redis: &[RedisServer]) {
     }
 }
 
-/// Commands and bytes since [`reset_counts`], for each join. They include what servers do at rest.
+/// Commands and bytes per join since [`reset_counts`], including background traffic.
 pub fn counts_per_join(redis: &[RedisServer], joins: usize) -> Rows {
     let each = |name| redis.iter().map(|server| server.statistic(name)).sum::<f64>() / count(joins);
     vec![

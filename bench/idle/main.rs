@@ -1,17 +1,15 @@
-//! What does a node take that has nothing to do, beside etcd?
+//! Compares the resource usage of an idle node with etcd.
 //!
-//! Three `roomraft node` processes with default settings, their servers online, no players and no
-//! rooms; and three etcd servers with theirs, empty. Both stand side by side for as long as is
-//! measured; before that they have a few seconds to come to rest. Processor time is that which
-//! the kernel has counted for each process, memory what is resident at the end, the pages of the
-//! executable included.
+//! Three `roomraft node` processes without players or rooms run alongside three empty etcd servers, all with default
+//! settings. Measurement starts after a few seconds of settling. CPU time comes from the kernel's per-process
+//! accounting. Memory is the final resident size, including the executable's pages.
 //!
 //! ```sh
 //! cargo bench --bench idle                       # 30 s
 //! cargo bench --bench idle -- --quick --json     # 10 s
 //! cargo bench --bench idle -- --seconds 300
 //! ```
-//! etcd takes part where `etcd` and `protoc` are installed (Debian: `etcd-server`, `protobuf-compiler`).
+//! etcd is included if `etcd` and `protoc` are installed (Debian: `etcd-server`, `protobuf-compiler`).
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
@@ -25,17 +23,17 @@ use bench_support::{
 };
 use test_support::process::Cluster;
 
-/// How long both clusters have to come to rest.
+/// Time for both clusters to become idle.
 const SETTLE: Duration = Duration::from_secs(5);
 const MEBIBYTE: f64 = 1024.0 * 1024.0;
 
-/// What one process took.
+/// The resource usage of one process.
 struct Idle {
-    /// In hundredths of a core.
+    /// CPU use in percent of a core.
     processor: f64,
-    /// In MiB.
+    /// Resident memory in MiB.
     resident: f64,
-    /// The part of it that is the process's own and not a page of a file, in MiB.
+    /// Anonymous resident memory in MiB.
     anonymous: f64,
 }
 
@@ -54,7 +52,7 @@ fn measure(options: &Options) -> Vec<Figure> {
     report(&ours, &theirs)
 }
 
-/// Looks at all processes at the same two moments.
+/// Measures all processes over the same period.
 fn watch(ours: &[u32], theirs: &[u32], seconds: usize) -> (Vec<Idle>, Vec<Idle>) {
     let all: Vec<String> = ours.iter().chain(theirs).map(u32::to_string).collect();
     let before: Vec<f64> = all.iter().map(|process| processor_time(process)).collect();

@@ -1,11 +1,9 @@
-//! How many joins a second, and does it matter how many rooms there are?
+//! Measures join throughput against the number of registered rooms.
 //!
-//! A join is `JoinRoom` over an open WebSocket until its final answer, redirects followed; the
-//! connect does not count. Each caller brings in one player at a time and has it stay until three
-//! more have joined; its leave does not count either, but it and the rooms that come and go take
-//! their share of the machine. Three server processes, callers spread evenly over their gateways,
-//! rooms of four. Two clusters stand side by side and are
-//! measured in turns: one has no rooms but those of the callers, the other so many besides, all full.
+//! A join is timed from `JoinRoom` on an open WebSocket to the final response, including redirects. Each caller joins
+//! one player at a time, who stays until three more have joined. Leaves are not timed, but they and the room turnover
+//! use CPU. Callers are spread evenly over three server processes with rooms of four. Two clusters are measured
+//! alternately: one has only the callers' rooms, and the other also has many full rooms.
 //!
 //! ```sh
 //! cargo bench --bench join_room                      # 64 callers; Redis where redis-server is installed
@@ -53,7 +51,7 @@ fn measure_all(options: &Options) -> Vec<Figure> {
     figures
 }
 
-/// One backend, with ever more rooms registered.
+/// Measures one backend at increasing room counts.
 fn measure(backend: Backend, options: &Options) -> Vec<Figure> {
     let callers = options.number("--callers", 64, 64);
     let turns = options.number("--turns", 3, 7);

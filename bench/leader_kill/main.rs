@@ -1,18 +1,16 @@
-//! How long until a write is accepted again after the leader was killed, beside etcd?
+//! Compares write downtime after a leader kill with etcd.
 //!
-//! Three Raft nodes in processes of their own, with default settings, and three etcd servers with
-//! theirs. By turns the leader of the one and of the other is killed with `kill -9`; then a write
-//! is begun every 10 ms at each survivor, whatever became of those before, until that survivor
-//! has acknowledged one. Times count from the kill. A write is the acquisition of a lock, and a
-//! `put` by etcd's native client. The killed one is started again, and both clusters are whole
-//! and at rest for a second before the next kill.
+//! Three Raft node processes and three etcd servers run with default settings. Their leaders are killed alternately
+//! with `kill -9`. Each survivor then gets a new write every 10 ms until it acknowledges one. Times count from the
+//! kill. A write is a lock acquisition, or a `put` through etcd's native client. The killed node restarts, and its
+//! cluster idles for a second before the next kill.
 //!
 //! ```sh
 //! cargo bench --bench leader_kill                       # 20 kills each
 //! cargo bench --bench leader_kill -- --quick --json
 //! cargo bench --bench leader_kill -- --kills 50
 //! ```
-//! etcd takes part where `etcd` and `protoc` are installed (Debian: `etcd-server`, `protobuf-compiler`).
+//! etcd is included if `etcd` and `protoc` are installed (Debian: `etcd-server`, `protobuf-compiler`).
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
@@ -37,12 +35,13 @@ const REST: Duration = Duration::from_secs(1);
 pub struct Outage {
     /// Until the first survivor acknowledged a write.
     first: f64,
-    /// Until every survivor had.
+    /// Until every survivor acknowledged a write.
     all: f64,
 }
 
 impl Outage {
-    /// Of survivors that began to write so long after the kill and took so many milliseconds each.
+    /// `begun` is the delay from the kill to the first attempt. `times` holds each survivor's further wait in
+    /// milliseconds.
     pub fn new(begun: Duration, times: &[f64]) -> Self {
         let begun = begun.as_secs_f64() * 1000.0;
         Self { first: begun + times.iter().copied().fold(f64::INFINITY, f64::min), all: begun + maximum(times) }

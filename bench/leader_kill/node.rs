@@ -1,4 +1,4 @@
-//! A child: one Raft node, which writes when it is told to.
+//! Child process with one Raft node, which writes on command.
 
 use std::{
     sync::Arc,
@@ -13,12 +13,12 @@ use tokio::{
     time::{interval, timeout},
 };
 
-/// Another write is begun so often, whatever became of those before.
+/// Interval between overlapping write attempts.
 const EVERY: Duration = Duration::from_millis(10);
-/// After so long it is given up.
+/// Overall timeout.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Serves until the parent is gone.
+/// Handles commands until the parent exits.
 pub fn serve(role: &Value) {
     let own = raft_node::name("server", role);
     raft_node::serve(role, async |adapter, _| {
@@ -28,7 +28,7 @@ pub fn serve(role: &Value) {
     });
 }
 
-/// Returns once one of its writes was accepted.
+/// Sends writes until one succeeds.
 async fn until_accepted(adapter: &Arc<RaftAdapter>, own: &str) {
     let (mut writes, mut turns) = (JoinSet::new(), interval(EVERY));
     for number in 0_u64.. {

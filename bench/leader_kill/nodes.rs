@@ -13,7 +13,7 @@ use super::Outage;
 const AGREEMENT_TIMEOUT: Duration = Duration::from_mins(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Kills the leader after a rest, has the others write, and starts it again.
+/// Waits for `rest`, kills the leader, times writes on the survivors, and restarts the killed node.
 pub fn lose_leader(cluster: &mut RaftCluster, rest: Duration) -> Outage {
     leader(cluster);
     sleep(rest);

@@ -1,4 +1,4 @@
-//! The same with etcd's servers.
+//! Kills the leader of an etcd cluster, and times the outage.
 
 use std::{
     io::{BufRead, BufReader, Write},
@@ -11,7 +11,7 @@ use bench_support::etcd::Etcd;
 
 use super::Outage;
 
-/// Kills the leader after a rest, has the others take puts, and starts it again.
+/// Waits for `rest`, kills the leader, times puts on the survivors, and restarts the killed server.
 pub fn lose_leader(etcd: &mut Etcd, rest: Duration) -> Outage {
     let leader = etcd.leader();
     let others = etcd.driver_beside(leader, "first-put").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();

@@ -1,4 +1,4 @@
-//! Callers with one read at a time each, and what they came to.
+//! Concurrent callers with one read in flight each.
 
 use std::{
     future::Future,
@@ -9,10 +9,10 @@ use bench_support::figures::{count, percentile};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
-/// After so many reads of one caller the others get a turn, since a read that need not wait never gives way.
+/// A caller yields after this many reads, because a local read never yields on its own.
 const IN_A_ROW: usize = 64;
 
-/// What one slice of a measurement came to.
+/// The results of one measurement interval.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct Slice {
     pub per_second: f64,
@@ -20,7 +20,7 @@ pub struct Slice {
     pub p99_us: f64,
 }
 
-/// Has so many callers read for so long; `read` is one read of a caller's, by its number and that of the read.
+/// Runs `callers` read loops for `seconds`. `read` receives the caller's index plus its read count.
 pub async fn run<F, R>(callers: usize, seconds: u64, read: F) -> Slice
 where
     F: Fn(usize) -> R + Clone + Send + 'static,
@@ -49,7 +49,7 @@ where
     slice(times.collect(), length)
 }
 
-/// Rates and percentiles of so many times.
+/// Computes throughput and latency percentiles.
 pub fn slice(mut times: Vec<Duration>, length: Duration) -> Slice {
     times.sort_unstable();
     let at = |thousandth| percentile(&times, thousandth).map_or(0.0, |time| time.as_secs_f64() * 1e6);

@@ -1,18 +1,17 @@
-//! How many reads a second does a node serve, and what would Redis on the same machine?
+//! Compares a node's read throughput with Redis on the same machine.
 //!
-//! Three Raft nodes, each a process of its own, with rooms registered. Callers within one of them,
-//! a follower most likely, look for an open room, read a room by its id and list a page of ten, each with one
-//! call at a time: *local* reads are of what this node has applied, *linearizable* ones first ask the leader how far
-//! that has to be. Beside them, by turns, callers of a real `redis-server` on loopback read a value as
-//! large as a room's record with GET and its fields with HGETALL, by the crate `redis` from a process that does
-//! nothing else: one caller over a blocking connection, 64 over a shared one on which their commands travel together.
+//! Three Raft node processes hold registered rooms. Callers inside one node, usually a follower, find an open room,
+//! read a room by id and list ten rooms, one call at a time. *Local* reads use the node's applied state. *Linearizable*
+//! reads first get a read index from the leader. In alternate turns, a separate process reads a room's record from a
+//! loopback `redis-server` with GET and HGETALL, using the `redis` crate. A single caller uses a blocking connection,
+//! and 64 callers share a multiplexed one.
 //!
 //! ```sh
 //! cargo bench --bench local_reads                       # 10,000 rooms; 1 and 64 callers
 //! cargo bench --bench local_reads -- --quick --json
 //! cargo bench --bench local_reads -- --rooms 100000
 //! ```
-//! Redis takes part where `redis-server` is installed.
+//! Redis is included if `redis-server` is installed.
 #![allow(
     clippy::expect_used,
     clippy::unwrap_used,
@@ -37,7 +36,7 @@ use callers::Slice;
 use redis_reads::RedisReads;
 use serde_json::{Value, json};
 
-/// What is read from a node, and what Redis reads instead.
+/// Each registry read and the Redis command that it is compared with.
 const READS: [(&str, &str); 5] = [
     ("room, local", "GET"),
     ("room, linearizable", "GET"),
@@ -87,7 +86,7 @@ fn slice(answer: Value) -> Slice {
     serde_json::from_value(answer).expect("a child gives figures")
 }
 
-/// Medians over the slices; a peer that was not there is none.
+/// Reports the medians over all slices. `peer` may be empty.
 fn report(figures: &mut Vec<Figure>, case: &str, ours: &[Slice], peer: &[Slice]) {
     let of = |slices: &[Slice], value: fn(&Slice) -> f64| {
         (!slices.is_empty()).then(|| median(&slices.iter().map(value).collect::<Vec<_>>()))

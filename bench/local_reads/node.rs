@@ -1,4 +1,4 @@
-//! A child: one Raft node, the rooms that it registers, and the callers on it.
+//! Child process with one Raft node, its rooms and its callers.
 
 use std::{hint::black_box, sync::Arc, time::Duration};
 
@@ -15,12 +15,12 @@ use serde_json::{Value, json};
 
 use super::callers::{self, Slice};
 
-/// Rooms that are registered at once.
+/// Number of concurrent room registrations.
 const AT_ONCE: usize = 256;
-/// Between two looks at whether the rooms have arrived.
+/// Poll interval while waiting for the rooms to replicate.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Serves until the parent is gone.
+/// Handles commands until the parent exits.
 pub fn serve(role: &Value) {
     let mut rooms: Arc<[RoomId]> = Arc::default();
     raft_node::serve(role, async |adapter, order| {
@@ -44,7 +44,7 @@ struct Node {
 }
 
 impl Node {
-    /// Registers so many open rooms, and gives what one looks like.
+    /// Registers `rooms` open rooms and returns a sample record.
     async fn fill(&self, rooms: u64) -> Value {
         let name = raft_node::name("server", &self.role);
         let server = game_server::online(Arc::clone(&self.adapter), name, self.room_type.clone(), 4).await;
@@ -59,7 +59,7 @@ impl Node {
         json!(room.expect("a room"))
     }
 
-    /// Waits until this node has so many rooms, and gives their ids.
+    /// Waits until this node has `rooms` rooms, and returns their ids.
     async fn until(&self, rooms: u64) -> Vec<RoomId> {
         loop {
             let listed = self.adapter.rooms(&RoomQuery::default(), Consistency::Local).await.expect("an answer");

@@ -18,8 +18,8 @@ pub struct RedisReads {
 }
 
 impl RedisReads {
-    /// Starts a server that holds a room's record, as one value and by its fields; none where there is no
-    /// `redis-server`, which is said.
+    /// Starts a server with `record` stored both as a string and as a hash. Prints a notice and returns `None` if
+    /// `redis-server` is missing.
     pub fn start(record: &Value) -> Option<Self> {
         if !is_installed() {
             eprintln!("Redis takes no part: install redis-server");
@@ -34,13 +34,13 @@ impl RedisReads {
         Some(Self { callers, _server: server })
     }
 
-    /// Has so many callers send a command for so long.
+    /// Runs `command` from `callers` callers for `seconds`.
     pub fn run(&mut self, command: &str, callers: usize, seconds: usize) -> Value {
         self.callers.ask(json!({ "command": command, "callers": callers, "seconds": seconds }))
     }
 }
 
-/// The callers: serves until the parent is gone.
+/// Entry point of the callers' process. Runs until the parent exits.
 pub fn serve(role: &Value) {
     let runtime = bench_support::runtime();
     let client = redis::Client::open(role["redis"].as_str().expect("an address")).expect("an address");
@@ -58,7 +58,7 @@ pub fn serve(role: &Value) {
     });
 }
 
-/// One caller on a blocking connection of its own: the quickest way for one, which nobody has to wake.
+/// Runs one caller on a blocking connection, which is fastest because it needs no task wakeups.
 fn alone(client: &redis::Client, command: &str, seconds: u64) -> Slice {
     let mut connection = client.get_connection().expect("a connection");
     let command = read_command(command);
@@ -76,7 +76,7 @@ fn alone(client: &redis::Client, command: &str, seconds: u64) -> Slice {
     }
 }
 
-/// Many callers on one connection, whose commands travel together.
+/// Runs many callers on one multiplexed connection.
 async fn run(connection: &redis::aio::MultiplexedConnection, command: &str, callers: usize, seconds: u64) -> Slice {
     let (connection, command) = (connection.clone(), read_command(command));
     let read = move |_| {

@@ -1,4 +1,4 @@
-//! The same random players in every run.
+//! Seeded random players, identical in every run.
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
@@ -18,7 +18,7 @@ impl Chance {
         1500.0 + 300.0 * ((0..12).map(|_| self.0.random::<f64>()).sum::<f64>() - 6.0)
     }
 
-    /// The seconds until the next of independent arrivals.
+    /// Seconds until the next arrival in a Poisson process.
     pub fn gap(&mut self, per_second: f64) -> f64 {
         -(1.0 - self.0.random::<f64>()).ln() / per_second
     }

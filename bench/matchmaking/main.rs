@@ -1,9 +1,9 @@
-//! How good are the matches, how many tickets can the matcher take, and what does a queue cost beside a plain join?
+//! Measures match quality, matcher throughput, and the cost of a queue compared with a plain join.
 //!
 //! - `quality`: the default matcher and first come, first served, on the same seeded arrivals and virtual time.
 //! - `matcher`: one call of the default matcher with 100,000 waiting tickets, on one thread.
-//! - `raft`, `redis`, `memory`: the servers and callers of `join_room`. In turns, its players join rooms of four by type,
-//!   and through a queue: `FindMatch`, `$match`, `JoinRoom`, with redirects.
+//! - `raft`, `redis`, `memory`: the servers and callers of `join_room`. In turns, its players join rooms of four by
+//!   type, and through a queue: `FindMatch`, `$match`, `JoinRoom`, with redirects.
 //!
 //! ```sh
 //! cargo bench --bench matchmaking
@@ -61,7 +61,7 @@ fn measure_all(options: &Options) -> Vec<Figure> {
     figures
 }
 
-/// The peer of each figure is that of plain joins.
+/// Measures joins through a queue, with plain joins as the baseline.
 fn end_to_end(backend: Backend, options: &Options) -> Vec<Figure> {
     // Each caller has four players, and each of these a connection to every server.
     let open_files = getrlimit(Resource::Nofile);

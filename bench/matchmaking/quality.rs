@@ -9,7 +9,7 @@ use super::chance::Chance;
 
 const PLAYERS: usize = 8_000;
 const ARRIVALS_PER_SECOND: f64 = 2.0;
-/// As in a queue.
+/// The tick interval of a real queue.
 const TICK_SECONDS: f64 = 0.1;
 /// How fast the skill range grows, in points a second. The default is 25.
 const WIDENINGS: [f64; 6] = [100.0, 50.0, 25.0, 10.0, 5.0, 2.0];

@@ -55,7 +55,7 @@ fn mixed(chance: &mut Chance, number: usize) -> Ticket {
     ticket.with_round_trips((0..5).map(round_trip).collect())
 }
 
-/// Every search goes to its limit in vain.
+/// A ticket in a unique region, so that every search reaches its limit without a match.
 fn isolated(chance: &mut Chance, number: usize) -> Ticket {
     single(chance, number).with_region(Some(format!("region-{number}")))
 }

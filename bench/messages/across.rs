@@ -26,12 +26,12 @@ use tokio::sync::oneshot;
 use super::Slice;
 
 const ROOM_TYPE: &str = "island";
-/// So much text is in each message, as in those between players.
+/// Payload size, equal to that of the player messages.
 const TEXT_BYTES: usize = 256;
-/// A message that did not come by then is lost: they are delivered at most once.
+/// Timeout after which a message counts as lost. Delivery is at most once.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Three servers on raft, each a process of its own.
+/// Three servers on raft, each in its own process.
 pub struct Servers {
     processes: Vec<Child>,
     rooms: Vec<String>,
@@ -39,7 +39,7 @@ pub struct Servers {
 }
 
 impl Servers {
-    /// Starts them, with a room on each.
+    /// Starts the servers, with one room on each.
     pub fn start() -> Self {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let mut processes: Vec<Child> = raft_node::roles(3, folder.path()).iter().map(Child::start).collect();
@@ -47,7 +47,7 @@ impl Servers {
         Self { rooms: rooms.collect(), processes, _folder: folder }
     }
 
-    /// Each server's room talks to that of the next one; so many exchanges are under way at a time.
+    /// Each server's room sends to the next server's room, with `pairs` exchanges in flight in total.
     pub fn run(&mut self, pairs: usize, seconds: usize) -> Slice {
         let before: f64 = self.processes.iter().map(Child::processor_time).sum();
         let began = Instant::now();
@@ -66,7 +66,7 @@ impl Servers {
         let at = |thousandth| percentile(&times, thousandth).unwrap_or_default();
         let after: f64 = self.processes.iter().map(Child::processor_time).sum();
         Slice {
-            // There and back are two messages.
+            // A round trip is two messages.
             per_second: 2.0 * count(times.len()) / took,
             p50_ms: at(500),
             p99_ms: at(990),
@@ -76,10 +76,10 @@ impl Servers {
     }
 }
 
-/// Answers that are awaited, by the number of their question.
+/// Pending replies, by request number.
 type Awaited = Arc<Mutex<BTreeMap<u64, oneshot::Sender<()>>>>;
 
-/// A room that answers what comes from elsewhere, and hands answers to whoever waits for them.
+/// A room that echoes remote requests and passes replies to the waiting tasks.
 struct Island {
     manager: Arc<OnceLock<DistributedRoomManager>>,
     awaited: Awaited,
@@ -97,13 +97,13 @@ impl RoomHooks for Island {
         if message_type == "answer" {
             let number = data["number"].as_u64().expect("a number");
             if let Some(waiting) = self.awaited.lock().expect("no panic").remove(&number) {
-                // Whoever gave up does not want it any more.
+                // The receiver may have timed out.
                 let _ = waiting.send(());
             }
             return Ok(());
         }
         let manager = self.manager.get().expect("set before the first room").clone();
-        // A room that waited for its answer's way would hold up everybody else in it.
+        // Send from a separate task, so that the room is not blocked.
         tokio::spawn(async move {
             let back = RoomId::new(data["from"].as_str().expect("a room")).expect("a room's id");
             let answer = json!({ "number": data["number"], "text": data["text"] });
@@ -113,7 +113,7 @@ impl RoomHooks for Island {
     }
 }
 
-/// Serves until the parent is gone.
+/// Handles commands until the parent exits.
 pub fn serve(role: &Value) {
     let runtime = bench_support::runtime();
     let awaited = Awaited::default();
@@ -161,7 +161,7 @@ async fn start(role: &Value, awaited: Awaited) -> Server {
     server
 }
 
-/// One exchange after another.
+/// A loop of sequential round trips.
 struct Talk<'a> {
     manager: &'a DistributedRoomManager,
     awaited: &'a Awaited,
@@ -170,7 +170,7 @@ struct Talk<'a> {
 }
 
 impl Talk<'_> {
-    /// The times of all exchanges until then in milliseconds, and how many were lost.
+    /// Runs until `until`. Returns the round-trip times in milliseconds and the number of lost exchanges.
     async fn run(&self, first: u64, until: Instant) -> (Vec<f64>, u64) {
         let text = "x".repeat(TEXT_BYTES);
         let (mut times, mut lost) = (Vec::new(), 0);

@@ -1,14 +1,11 @@
-//! How fast are messages, in a room and between servers, and what does a connection take?
+//! Measures message speed within a room and between servers, and memory per connection.
 //!
-//! - *In a room*: pairs of players in rooms of their own on three `roomraft node` processes, by
-//!   `roomraft loadtest`: one says something, the other answers once it has heard it. Players are
-//!   always connected to the server of their room, so this never crosses servers.
-//! - *Between servers*: what does cross them is a message from one room to a room elsewhere
-//!   (`send_to_remote_room`). A room on one server sends, the one on another server answers from its
-//!   `on_remote_message`, and the time until that answer is in the first room counts. Each way finds
-//!   the room's owner by a linearizable read.
-//! - *Memory*: one node with default settings, before, with 1,000 connections, and with all of them
-//!   in rooms of four.
+//! - *In a room*: `roomraft loadtest` runs pairs of players on three `roomraft node` processes, one room per pair.
+//!   One player sends and the other replies. Both connect to the room's server, so no message crosses servers.
+//! - *Between servers*: a room calls `send_to_remote_room`, and a room on another server replies from
+//!   `on_remote_message`. The round trip is timed. Each direction looks up the owner with a linearizable read.
+//! - *Memory*: one node with default settings is measured idle, with 1,000 connections, and with those players in
+//!   rooms of four.
 //!
 //! ```sh
 //! cargo bench --bench messages
@@ -34,16 +31,16 @@ use bench_support::{
     figures::{Figure, median},
 };
 
-/// One talks alone, and many at once.
+/// The concurrency levels to measure.
 const CALLERS: [usize; 2] = [1, 64];
 
-/// What one run came to.
+/// The results of one run.
 #[derive(Debug)]
 pub struct Slice {
     pub per_second: f64,
     pub p50_ms: f64,
     pub p99_ms: f64,
-    /// Processor time a second: of the servers, and of those who talk where they are a process of their own.
+    /// CPU use in cores of the servers, and of the callers if they run in a separate process.
     pub servers_cores: f64,
     pub callers_cores: Option<f64>,
 }

@@ -1,4 +1,4 @@
-//! What a player's connection takes of a node's memory.
+//! Measures a node's memory per player connection.
 
 use std::time::Duration;
 
@@ -13,15 +13,15 @@ use tokio::time::sleep;
 
 /// Players that connect or join at the same time.
 const AT_ONCE: usize = 16;
-/// Time until a node has put away what a burst of connections took for a moment.
+/// Time for a node to free temporary memory after a burst of connections.
 const REST: Duration = Duration::from_secs(2);
 
-/// One node, with so many connections and then with their players in rooms of four.
+/// Measures one node with idle connections, and then with their players in rooms of four.
 pub async fn measure(connections: usize) -> Vec<Figure> {
     let cluster = Cluster::started(1, &["--capacity", "100000", "--bootstrap-expect", "1"]).await;
     let node = &cluster.nodes[0];
     let process = node.process().expect("a process").to_string();
-    // What the first player makes the node map and allocate once is no part of a connection.
+    // Warm up, to exclude one-time allocations.
     let (warm, _) = Player::join(&node.gateway, "relay").await.expect("a seat");
     drop(warm);
     let memory = async || {

@@ -1,4 +1,4 @@
-//! Players who talk in rooms: real nodes, and the binary's own load test.
+//! Measures messages within rooms, using real nodes and `roomraft loadtest`.
 
 use std::process::Command;
 
@@ -8,7 +8,7 @@ use test_support::process::Cluster;
 
 use super::Slice;
 
-/// The gateways' limit on packets is not what is asked about.
+/// Raises the packet rate limit so that it does not affect the result.
 const ARGUMENTS: [&str; 6] =
     ["--packets-per-second", "1000000", "--packets-burst", "1000000", "--room", "relay=relay,max_players=2"];
 
@@ -17,7 +17,7 @@ pub async fn start() -> Cluster {
     Cluster::started(3, &ARGUMENTS).await
 }
 
-/// So many pairs talk for so long.
+/// Runs `pairs` pairs of players for `seconds`.
 pub async fn run(cluster: &Cluster, pairs: usize, seconds: usize) -> Slice {
     let before = servers_time(cluster);
     let mut command = Command::new(env!("CARGO_BIN_EXE_roomraft"));
@@ -34,7 +34,7 @@ pub async fn run(cluster: &Cluster, pairs: usize, seconds: usize) -> Slice {
         per_second: figure("per_second"),
         p50_ms: figure("p50_ms"),
         p99_ms: figure("p99_ms"),
-        // The way into the rooms and out of them is in it.
+        // Includes the CPU time for joining and leaving.
         servers_cores: (servers_time(cluster) - before) / figure("seconds"),
         callers_cores: Some(figure("own_cores")),
     }

@@ -1,4 +1,4 @@
-//! What the disk and the loopback network take by themselves.
+//! Baseline latencies of the disk and the loopback network.
 
 use std::{
     fs::File,
@@ -12,7 +12,7 @@ use bench_support::figures;
 
 use super::{PAYLOAD_BYTES, Slice};
 
-/// Time between two appends of the one who only looks how long they take.
+/// Interval between the background probe's appends.
 const LOOK: Duration = Duration::from_millis(20);
 /// Round trips that are timed.
 const ROUND_TRIPS: usize = 2000;
@@ -25,7 +25,7 @@ pub fn run(seconds: usize) -> Slice {
     Slice { per_second, p50_ms: at(&times, 500), p99_ms: at(&times, 990), p999_ms: at(&times, 999), processor_us: 0.0 }
 }
 
-/// The median time of an append with its fdatasync, in milliseconds, while something else is done.
+/// Runs `work` while probing the disk. Also returns the median append and fdatasync time in milliseconds.
 pub fn beside<T>(work: impl FnOnce() -> T) -> (T, f64) {
     let over = AtomicBool::new(false);
     std::thread::scope(|scope| {

@@ -1,11 +1,9 @@
-//! How many commits a second, and how long does one take, beside etcd on the same disk?
+//! Compares commit throughput and latency with etcd on the same disk.
 //!
-//! Three Raft nodes in processes of their own, callers spread evenly over them, each with one call
-//! at a time. *Locks* are acquired and released by turns, under keys of 256 bytes; *registrations*
-//! are rooms with 256 bytes of metadata, registered and removed by turns. Beside them three etcd
-//! servers with as many callers that put 256 bytes each by etcd's native client, one node alone,
-//! and a thread that does nothing but append 256 bytes and wait for fdatasync. All are measured in
-//! turns; each alone at its time.
+//! Callers are spread evenly over three Raft node processes, with one call in flight each. *Locks* acquires and
+//! releases locks with 256-byte keys. *Registrations* adds and removes rooms with 256 bytes of metadata. The baselines
+//! are three etcd servers with equally many native clients that put 256 bytes, a single Raft node, and a thread that
+//! appends 256 bytes with fdatasync. The cases run in turns, one at a time.
 //!
 //! ```sh
 //! cargo bench --bench raft_commit
@@ -13,7 +11,7 @@
 //! cargo bench --bench raft_commit -- --callers 64        # 1, 16, 64 or 256 alone
 //! TMPDIR=/dev/shm cargo bench --bench raft_commit        # the same without a disk
 //! ```
-//! etcd takes part where `etcd` and `protoc` are installed (Debian: `etcd-server`, `protobuf-compiler`).
+//! etcd is included if `etcd` and `protoc` are installed (Debian: `etcd-server`, `protobuf-compiler`).
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
@@ -32,17 +30,16 @@ use bench_support::{
 use nodes::Work;
 use serde::Deserialize;
 
-/// The bytes of a payload.
 const PAYLOAD_BYTES: usize = 256;
 
-/// What one slice of a measurement came to.
+/// The results of one measurement interval.
 #[derive(Debug, Clone, Copy, Deserialize)]
 pub struct Slice {
     per_second: f64,
     p50_ms: f64,
     p99_ms: f64,
     p999_ms: f64,
-    /// Microseconds of processor time a commit, of all nodes and callers together; 0 where it is not known.
+    /// CPU microseconds per commit, summed over all nodes and callers. 0 if unknown.
     #[serde(default)]
     processor_us: f64,
 }
@@ -96,14 +93,14 @@ fn measure(options: &Options) -> Vec<Figure> {
     figures
 }
 
-/// Has so many callers put to etcd for so long.
+/// Runs etcd puts from `callers` callers for `seconds`.
 fn put(etcd: &Etcd, callers: usize, seconds: usize) -> Slice {
     let mut puts = etcd.driver("puts", &[callers, seconds, PAYLOAD_BYTES].map(|number| number.to_string()));
     let slice = etcd::answer(&mut puts).expect("etcd takes puts");
     serde_json::from_value(slice).expect("a slice")
 }
 
-/// Medians over the slices; a peer that was not there is none.
+/// Reports the medians over all slices. `peer` may be empty.
 fn report(figures: &mut Vec<Figure>, case: &str, ours: &[Slice], peer: &[Slice]) {
     let of = |slices: &[Slice], value: fn(&Slice) -> f64| {
         (!slices.is_empty()).then(|| median(&slices.iter().map(value).collect::<Vec<_>>()))

@@ -1,4 +1,4 @@
-//! A child: one Raft node, and the callers on it.
+//! Child process with one Raft node and its callers.
 
 use std::{
     sync::Arc,
@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use super::PAYLOAD_BYTES;
 
-/// Serves until the parent is gone.
+/// Handles commands until the parent exits.
 pub fn serve(role: &Value) {
     let mut registered = None;
     raft_node::serve(role, async |adapter, command| {

@@ -1,4 +1,4 @@
-//! Raft nodes, each a process of its own, and the callers in them.
+//! Raft nodes, each in its own process, and the callers in them.
 
 use std::{fmt, time::Duration};
 
@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::Slice;
 
-/// What the callers do.
+/// The callers' workload.
 #[derive(Debug, Clone, Copy)]
 pub enum Work {
     /// Acquire a lock, release it, acquire it again.
@@ -25,7 +25,7 @@ impl fmt::Display for Work {
     }
 }
 
-/// Has so many callers, spread over the nodes, work for so long.
+/// Runs `work` for `seconds`, with `callers` callers spread over the nodes.
 pub fn run(cluster: &mut RaftCluster, work: Work, callers: usize, seconds: usize) -> Slice {
     let count = cluster.nodes.len();
     let processor_time = |nodes: &[Child]| nodes.iter().map(Child::processor_time).sum::<f64>();

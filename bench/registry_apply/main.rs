@@ -1,8 +1,8 @@
-//! How many commands a second does the pure core take, and does it matter how many rooms there are?
+//! Measures the registry state machine's throughput against the number of rooms.
 //!
-//! One thread, no disk, no network: commands in, outcomes out. Registries with 0 and with ever more
-//! rooms, all of which are full, are measured in turns. Joins are `reserve_seat` in rooms of four:
-//! one in four makes a room. What the joins added is removed between the turns and not timed.
+//! Runs on one thread without disk or network. An empty registry alternates with registries that hold increasing
+//! numbers of full rooms. A join is `reserve_seat` in rooms of four, so every fourth join creates a room. The joins are
+//! undone between turns, outside the timing.
 //!
 //! ```sh
 //! cargo bench --bench registry_apply
@@ -22,7 +22,7 @@ use bench_support::{
 
 use world::World;
 
-/// What is timed: how it is done so many times, and how often a second it was.
+/// A case's name, and a function that runs it for a given count and returns operations per second.
 type Work = (&'static str, fn(&mut World, usize) -> f64);
 
 const WORKS: [Work; 4] = [

@@ -1,4 +1,4 @@
-//! A registry, and what is done to it.
+//! A populated registry and the operations to measure.
 
 use std::{hint::black_box, time::Instant};
 
@@ -11,7 +11,7 @@ use roomraft::{
     registry::{Command, Operation, Registry, Reply},
 };
 
-/// So much is done at once, and timed.
+/// Operations per timed batch.
 pub const AT_ONCE: usize = 20_000;
 /// Servers among which the rooms are spread.
 const SERVERS: usize = 10;
@@ -25,7 +25,7 @@ pub struct World {
 }
 
 impl World {
-    /// A registry with so many rooms of one seat, which is taken.
+    /// Creates a registry with `count` full single-seat rooms.
     pub fn with_rooms(count: usize) -> Self {
         let mut world = Self { registry: Registry::default(), servers: Vec::new(), rooms: Vec::new(), seats: 0 };
         world.servers = (0..SERVERS).map(|number| world.server(number)).collect();
@@ -40,7 +40,7 @@ impl World {
         world
     }
 
-    /// Joins a second.
+    /// Measures joins per second.
     pub fn joins(&mut self, count: usize) -> f64 {
         let requests: Vec<SeatRequest> = (0..count).map(|number| self.request_any(number)).collect();
         let commands: Vec<Command> = requests.into_iter().map(Operation::ReserveSeat).map(command).collect();
@@ -54,7 +54,7 @@ impl World {
         figures::count(count) / took.as_secs_f64()
     }
 
-    /// Searches for an open room a second; there is one.
+    /// Measures searches per second, with one open room.
     pub fn finds(&mut self, count: usize) -> f64 {
         let request = self.request_any(0);
         let grant = self.seat(request);
@@ -64,17 +64,17 @@ impl World {
         rate
     }
 
-    /// Reads of one room a second; of none where there is none.
+    /// Measures lookups by id per second. In an empty registry, every lookup misses.
     pub fn rooms_by_id(&mut self, count: usize) -> f64 {
         let unknown = [RoomId::new("arena-unknown").expect("a name")];
         let ids = if self.rooms.is_empty() { &unknown[..] } else { &self.rooms };
-        // A stride without a common divisor with the counts visits the rooms without an order.
+        // A stride coprime to the room count scatters the accesses.
         rate(count, |number| {
             black_box(self.registry.room(&ids[(number * 7_919) % ids.len()]));
         })
     }
 
-    /// Pages of ten rooms a second.
+    /// Measures ten-room page queries per second.
     pub fn pages(&mut self, count: usize) -> f64 {
         let query = RoomQuery { room_type: Some(room_type()), limit: Some(10), ..RoomQuery::default() };
         rate(count / 10, |_| {
@@ -147,7 +147,7 @@ impl World {
     }
 }
 
-/// How often a second something is done.
+/// Runs `work` `count` times and returns calls per second.
 fn rate(count: usize, mut work: impl FnMut(usize)) -> f64 {
     let began = Instant::now();
     for number in 0..count {

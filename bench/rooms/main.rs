@@ -1,8 +1,8 @@
-//! What does a game with a state cost its server, beside Colyseus?
+//! Compares the server cost of a game with state sync with Colyseus.
 //!
-//! A hundred rooms of eight players who move all the time, 20 ticks and 20 states a second, on one server in memory. By turns
-//! with it a server on Colyseus does the same; players of both are Node processes with the client that belongs to the server.
-//! Measured is the servers' processor time. npm installs the packages into the target folder.
+//! One server on the memory backend runs a hundred rooms of eight moving players, at 20 ticks and 20 state updates per
+//! second. A Colyseus server runs the same game in alternate turns. The players are Node processes that use each
+//! server's own client. The benchmark measures server CPU time. npm installs the packages into the target directory.
 //!
 //! ```sh
 //! cargo bench --bench rooms
@@ -91,7 +91,7 @@ fn main() -> ExitCode {
     bench_support::run("rooms", &["--rooms", "--turns", "--seconds"], measure)
 }
 
-/// The child: one server until its parent is gone.
+/// Child process entry point: runs one server until the parent exits.
 fn serve() {
     let runtime = roomraft::server::players_runtime().expect("threads");
     let server = runtime.block_on(async {
@@ -105,12 +105,12 @@ fn serve() {
     child::serve(|_| json!(server.address().to_string()));
 }
 
-/// What one side takes.
+/// The measured cost of one server.
 #[derive(Clone, Copy)]
 struct Cost {
-    /// Of one core.
+    /// CPU use in cores.
     cores: f64,
-    /// For each player.
+    /// Rates per player.
     states_per_second: f64,
     kib_per_second: f64,
 }
@@ -148,7 +148,7 @@ fn measure(options: &Options) -> Vec<Figure> {
 
 fn play(side: &str, address: &str, players: usize, time: Duration, processor_time: impl Fn() -> f64) -> Cost {
     let mut clients = Node::start("players.mjs", &[side, address, &players.to_string(), FOLDER]);
-    // Node is slow before it has compiled what it runs often.
+    // Let Node's JIT warm up.
     sleep(Duration::from_secs(3));
     clients.ask();
     let before = processor_time();

@@ -1,4 +1,4 @@
-//! A child: the server of `join_room`, with named rooms that sleep.
+//! Child process with the `join_room` server and named rooms that sleep.
 
 use std::{sync::Arc, time::Duration};
 
@@ -6,14 +6,14 @@ use bench_support::{child, joins::server};
 use futures_util::{StreamExt, future::join_all, stream};
 use roomraft::{clock::Clock, prelude::*};
 
-/// How many rooms a server addresses at a time, and how many may be awake on it before it goes on.
+/// Rooms per batch, and the limit on awake rooms above which the next batch waits.
 const AT_ONCE: usize = 64;
 const AWAKE_MAX: usize = 1_000;
 
 #[derive(Default, Serialize, Deserialize)]
 struct Den {
     ballast: String,
-    /// For each firing of its timer, how late that was in milliseconds.
+    /// Delay of each timer firing, in milliseconds.
     late_ms: Vec<u64>,
 }
 
@@ -40,7 +40,7 @@ pub fn den(number: usize) -> RoomId {
     RoomId::named("den", &number.to_string()).expect("a valid key")
 }
 
-/// Serves until the parent is gone. A command is a word, or `[what, first room, end, data]`.
+/// Handles commands until the parent exits. A command is a word, or `[what, first room, end, data]`.
 pub fn serve(role: &Value) {
     let runtime = bench_support::runtime();
     let (adapter, raft) = server::backend(role);
@@ -64,8 +64,8 @@ pub fn serve(role: &Value) {
     });
 }
 
-/// `tell` sends the data to the rooms. `read` gives the `late_ms` of each, and `empty` those that lack their ballast, without
-/// waking them.
+/// `tell` sends `data` to the rooms. `read` returns each room's `late_ms`, and `empty` returns the states without
+/// `ballast`. Only `tell` wakes the rooms.
 async fn visit(manager: &DistributedRoomManager, rooms: Vec<RoomId>, what: &str, data: &Value) -> Vec<Value> {
     let adapter = manager.adapter();
     if what != "tell" {

@@ -1,8 +1,8 @@
 //! What do sleeping rooms cost, and how fast do they wake?
 //!
-//! Two clusters of `join_room` stand side by side. One gets named rooms of 2 KB, which fall asleep. Both are then measured at
-//! rest, and in turns with the callers of `join_room`. One caller joins sleeping rooms, in turns with one who joins as usual.
-//! At last some rooms get a timer for the same moment, and a server that is not the leader is killed a second after it.
+//! One of two `join_room` clusters gets sleeping named rooms of 2 KB. Both clusters are measured idle, then alternately
+//! under join load. Next, joins that wake a room are compared with normal joins. Finally, some rooms get timers for the
+//! same instant, and a follower is killed one second after they are due.
 //!
 //! ```sh
 //! cargo bench --bench sleep                    # Redis where redis-server is installed
@@ -37,7 +37,7 @@ use bench_support::{
 use serde_json::{Value, json};
 
 const TURN: Duration = Duration::from_secs(1);
-/// For how long Redis keeps the replies to calls, and the ids of new rooms for a check.
+/// How long Redis retains cached replies and the ids of new rooms.
 const REDIS_MEMORY: Duration = Duration::from_mins(1);
 
 fn main() -> ExitCode {
@@ -102,7 +102,8 @@ fn measure(backend: Backend, options: &Options) -> Vec<Figure> {
     figures
 }
 
-/// How long a join takes that wakes a room, and a usual one. Each is the mean of all gateways, since a leader's is faster.
+/// Returns the latencies of a waking join and a normal join. Averages over all gateways, because the leader's is
+/// faster.
 fn join_times(
     full: &mut Fleet,
     empty: &mut Fleet,
@@ -150,7 +151,7 @@ fn tell(fleet: &mut Fleet, rooms: Range<usize>, data: &Value, all: usize) -> Dur
     began.elapsed()
 }
 
-/// Until all have slept for longer than a server takes to look for due timers.
+/// Waits until all rooms have been asleep for longer than the poll interval for due timers.
 fn wait_for_sleep(server: &mut child::Child, all: usize) {
     let mut since = Instant::now();
     while since.elapsed() < TURN * 3 {
@@ -161,7 +162,7 @@ fn wait_for_sleep(server: &mut child::Child, all: usize) {
     }
 }
 
-/// Returns for each room how late its timer has fired each time, and how many survivors were disturbed.
+/// Returns each room's timer delays, and the number of survivors whose epoch, term or leader changed.
 fn fire_timers(fleet: &mut Fleet, timers: usize, all: usize, lead: Duration) -> (Vec<Vec<f64>>, usize) {
     wait_for_sleep(&mut fleet.servers()[0], all);
     let due = Instant::now() + lead;

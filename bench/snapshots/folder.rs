@@ -1,14 +1,14 @@
-//! How large a node's data folder is.
+//! Measures the size of a node's data directory.
 
 use std::{fs, os::unix::fs::MetadataExt, path::Path};
 
 use bench_support::figures::{Figure, count};
 
-/// What the file system counts in.
+/// The unit of `st_blocks`.
 const BLOCK_BYTES: f64 = 512.0;
 const MEBIBYTE: f64 = 1024.0 * 1024.0;
 
-/// What a node keeps on disk, in bytes.
+/// A node's disk usage in bytes.
 pub struct Sizes {
     pub log: f64,
     store: f64,
@@ -16,13 +16,13 @@ pub struct Sizes {
 }
 
 impl Sizes {
-    /// Looks at a node's folder.
+    /// Measures a data directory.
     pub fn of(folder: &Path) -> Self {
         let size = |name: &str| allocated(&folder.join(name));
         Self { log: size("log"), store: size("sled"), snapshots: size("snapshots") }
     }
 
-    /// Adds what a node keeps to the figures.
+    /// Appends the sizes to `figures`.
     pub fn report(&self, figures: &mut Vec<Figure>, when: &str) {
         let parts = [
             ("log", self.log),
@@ -35,7 +35,7 @@ impl Sizes {
     }
 }
 
-/// The bytes of all files below; those that go away meanwhile do not count.
+/// Allocated bytes of all files under `path`. Ignores files that are deleted during the scan.
 fn allocated(path: &Path) -> f64 {
     let Ok(entries) = fs::read_dir(path) else { return 0.0 };
     let size = |entry: fs::DirEntry| match entry.metadata() {

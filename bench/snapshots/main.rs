@@ -1,10 +1,10 @@
 //! What do the snapshots of a thousand rooms cost?
 //!
-//! Three Raft nodes, each a process of its own, own a thousand rooms together, and save 16 KiB of each
-//! in rounds, as fast as it goes; a snapshot counts once it is acknowledged, durable on a quorum. By
-//! turns with that, and meanwhile, callers reserve seats and free them again, by the adapter. Then the
-//! folders are looked at, and one node is started again: after an orderly stop, and after `kill -9`, when it makes its
-//! store anew. It is back when it gives the last state of a room, read linearizably.
+//! Three Raft node processes own a thousand rooms in total. Each round saves 16 KiB per room as fast as possible. A
+//! snapshot counts once it is durable on a quorum. Callers reserve and release seats through the adapter, both during
+//! and between rounds. The benchmark then measures disk usage and restarts one node: after a clean stop, and after
+//! `kill -9`, which forces a store rebuild. The restart is complete when a linearizable read returns a room's last
+//! state.
 //!
 //! ```sh
 //! cargo bench --bench snapshots                        # 120 rounds: an hour's, one each 30 s
@@ -85,7 +85,7 @@ fn measure(options: &Options) -> Vec<Figure> {
     figures
 }
 
-/// Starts the last node again and again, by turns after an orderly stop and after a kill.
+/// Restarts the last node repeatedly, alternating clean stops and kills.
 fn restarts(cluster: &mut RaftCluster, version: usize, times: usize, figures: &mut Vec<Figure>) {
     let (mut clean, mut killed) = (Vec::new(), Vec::new());
     for _ in 0..times {

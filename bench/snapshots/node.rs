@@ -1,4 +1,4 @@
-//! A child: one Raft node, the rooms that its server owns, and the callers on it.
+//! Child process with one Raft node, its rooms and its callers.
 
 use std::{
     sync::{
@@ -25,14 +25,14 @@ use serde_json::{Value, json};
 
 use super::STATE_BYTES;
 
-/// So many snapshots of one node are under way at once.
+/// Concurrent saves per node.
 const AT_ONCE: usize = 32;
-/// Seats of a room that is only joined.
+/// Capacity of the lobby that the callers join.
 const SEATS: u32 = 1000;
-/// How long a node that has just begun waits before it looks again.
+/// Poll interval after a restart.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Serves until the parent is gone.
+/// Handles commands until the parent exits.
 pub fn serve(role: &Value) {
     let mut owner = None;
     raft_node::serve(role, async |adapter, order| {
@@ -53,7 +53,7 @@ pub fn serve(role: &Value) {
     });
 }
 
-/// Waits until a room has the state of a version.
+/// Waits until a room's snapshot has at least `version`.
 async fn has(adapter: &dyn DistributedAdapter, version: u64) {
     loop {
         if let Ok(rooms) = adapter.rooms(&RoomQuery::default(), Consistency::Linearizable).await
@@ -72,7 +72,7 @@ struct Owner {
     adapter: Arc<dyn DistributedAdapter>,
     server: ServerEpoch,
     rooms: Vec<RoomRegistration>,
-    /// The room that is joined.
+    /// The room that the callers join.
     lobby: RoomRegistration,
 }
 
@@ -93,7 +93,7 @@ impl Owner {
         Self { adapter, server, rooms, lobby }
     }
 
-    /// Saves all rooms if that is ordered, with callers beside it if there are to be any; else lets the callers work.
+    /// Runs the requested callers while saving all rooms, or for a fixed time if no save is requested.
     async fn work(&self, order: &Value) -> Value {
         let callers = order["join"].as_u64().unwrap_or_default();
         let over = AtomicBool::new(false);
@@ -130,7 +130,7 @@ impl Owner {
         stream::iter(&self.rooms).map(save).buffer_unordered(AT_ONCE).collect::<Vec<()>>().await;
     }
 
-    /// Reserves a seat and frees it until it is over; gives the times of the reservations in milliseconds.
+    /// Reserves and releases seats until `over` is set. Returns the reservation latencies in milliseconds.
     async fn joins(&self, over: &AtomicBool) -> Vec<f64> {
         let mut times = Vec::new();
         while !over.load(Ordering::Relaxed) {

@@ -4,8 +4,8 @@
 //! cargo bench --profile release --bench soak -- --minutes 60
 //! cargo bench --profile release --bench soak -- raft/usual --minutes 5 --program path/to/roomraft
 //! ```
-//! The backends run side by side: with the usual settings for half of the time, then with one other setting after the
-//! other. It needs `redis-server`, and exits with 1 if a bound is exceeded or keeps rising.
+//! The backends run concurrently. Each uses the baseline settings for half of the time, then each variation in turn.
+//! The benchmark needs `redis-server`, and exits with 1 if usage exceeds a bound or keeps rising.
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
@@ -43,7 +43,7 @@ struct Options {
     /// The folder for `soak.csv` and `soak.svg`, which are written after each round
     #[arg(long, default_value = env!("CARGO_TARGET_TMPDIR"))]
     output: PathBuf,
-    /// Cargo passes it.
+    /// Ignored. `cargo bench` passes this flag.
     #[arg(long, hide = true)]
     bench: bool,
 }
@@ -70,7 +70,7 @@ struct Record {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     let Options { filter, minutes, program: original, output, .. } = Options::parse();
-    // A build may replace the original meanwhile.
+    // Copy the binary, because a build may replace it during the run.
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let program = folder.path().join("roomraft");
     fs::copy(original, &program).expect("--program names a file");
@@ -94,7 +94,7 @@ async fn main() -> ExitCode {
     if passed.contains(&false) { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
-/// Runs the setups of one backend; whether all have passed. The first gets as much time as all others together.
+/// Runs one backend's setups and returns whether all passed. The first gets as much time as all others together.
 async fn in_turn(lane: &[Setup], time: Duration, program: &Path, record: &Record) -> bool {
     let others = u32::try_from(lane.len().saturating_sub(1)).expect("a few setups");
     let mut have_passed = true;

@@ -8,7 +8,7 @@ use crate::Sample;
 const WIDTH: u64 = 300;
 const HEIGHT: u64 = 100;
 const MARGIN: u64 = 50;
-/// With round ends, so that a single sample shows as a dot.
+/// Round line caps make a single sample visible as a dot.
 const LINE: &str = r#"fill="none" stroke-width="2" stroke-linecap="round""#;
 /// In the order of [`Setting::ALL`].
 const COLOURS: [&str; 8] = ["#000000", "#e69f00", "#56b4e9", "#009e73", "#0072b2", "#d55e00", "#cc79a7", "#999999"];

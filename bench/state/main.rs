@@ -1,9 +1,9 @@
-//! What does it take to show players the state of a room?
+//! Measures the cost of syncing a room's state to its players.
 //!
-//! A hundred things move, each with a place and an angle; ten of 10,000 numbers change. Measured is what happens for each
-//! patch, however many players get it: writing the state down, comparing it with the last one, and the message. By turns with
-//! it `@colyseus/schema` does the same for the hundred, which npm installs into the target folder; without npm there is no
-//! peer. The last row is the time from a player's message to its reply, in a room that compares views for that.
+//! In one case, a hundred entities change position and angle. In another, ten of 10,000 numbers change. The benchmark
+//! times the work per patch that is independent of the player count: serializing, diffing and encoding. If npm can
+//! install `@colyseus/schema` into the target directory, that library runs the entity case in alternate turns. The last
+//! row is the reply latency in a room that diffs views before replying.
 //!
 //! ```sh
 //! cargo bench --bench state
@@ -49,7 +49,7 @@ struct Rounded {
     angle: f32,
 }
 
-/// What a patch takes.
+/// The size and time of one patch.
 #[derive(Clone, Copy)]
 struct Cost {
     bytes: f64,
@@ -126,7 +126,7 @@ fn patches<S: Serialize>(state: &mut S, change: impl Fn(&mut S)) -> Cost {
     Cost { bytes: median(&bytes), us: median(&times) }
 }
 
-/// Another state library in Node.
+/// A Node process that runs `@colyseus/schema`.
 struct Peer {
     process: Child,
     answers: BufReader<ChildStdout>,
@@ -159,7 +159,7 @@ impl Peer {
 
 impl Drop for Peer {
     fn drop(&mut self) {
-        // It ends by itself too, when nobody writes to it any more.
+        // Ignore errors: the process also exits when its stdin closes.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

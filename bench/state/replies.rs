@@ -1,4 +1,4 @@
-//! The time of a hook that replies to one of fifty players, each of whom has a view of its own.
+//! Measures reply latency in a room of fifty players with per-player views.
 
 use std::{
     collections::BTreeMap,
@@ -50,7 +50,7 @@ impl<const OWN: bool> Room for Field<OWN> {
     }
 }
 
-/// The peer is the room with one view for all.
+/// The baseline is a room with one shared view.
 pub fn measure(turns: usize) -> Figure {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let (own, shared): (Vec<f64>, Vec<f64>) =

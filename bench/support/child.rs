@@ -1,7 +1,6 @@
-//! Processes of the benchmark's own: the same executable, started again to serve.
+//! Child processes that re-run the benchmark's executable in a given role.
 //!
-//! A child reads commands from its standard input and answers each with one line; it ends with its
-//! parent, since its input ends then.
+//! A child reads commands from stdin and answers each with one line. It exits with its parent, when stdin closes.
 
 use std::{
     fmt,
@@ -11,19 +10,19 @@ use std::{
 
 use serde_json::Value;
 
-/// What tells a process that it is a child, and of what kind.
+/// Environment variable that holds a child's role as JSON.
 const VARIABLE: &str = "ROOMRAFT_BENCH_CHILD";
 
-/// Clock ticks a second of the processor times in `/proc`, on every Linux of today.
+/// Clock ticks per second in `/proc` CPU times (`USER_HZ`).
 const TICKS: f64 = 100.0;
 
-/// What this process is to serve, if it is a child.
+/// Returns this process's role if it is a child.
 pub fn role() -> Option<Value> {
     let role = std::env::var(VARIABLE).ok()?;
     Some(serde_json::from_str(&role).expect("the parent writes JSON"))
 }
 
-/// Answers commands, one a line, until the parent is gone. To be called on a thread of its own.
+/// Answers one command per line until the parent exits. Blocks the calling thread.
 pub fn serve(mut answer: impl FnMut(&str) -> Value) {
     for line in io::stdin().lock().lines() {
         let Ok(line) = line else { return };
@@ -44,7 +43,7 @@ pub struct Child {
 }
 
 impl Child {
-    /// Starts one with its role.
+    /// Starts a child with the given role.
     pub fn start(role: &Value) -> Self {
         let executable = std::env::current_exe().expect("this executable");
         let mut process = Command::new(executable)
@@ -58,12 +57,12 @@ impl Child {
         Self { process, orders, answers }
     }
 
-    /// Sends a command; the answer is to be taken by [`answer`](Self::answer).
+    /// Sends a command. Read the reply with [`answer`](Self::answer).
     pub fn order(&mut self, command: impl fmt::Display) {
         writeln!(self.orders, "{command}").expect("the child reads");
     }
 
-    /// The answer to the oldest command that has none yet.
+    /// Reads the next reply.
     pub fn answer(&mut self) -> Value {
         let mut line = String::new();
         self.answers.read_line(&mut line).expect("the child answers");
@@ -71,29 +70,29 @@ impl Child {
         serde_json::from_str(&line).expect("the child writes JSON")
     }
 
-    /// Sends a command and takes its answer.
+    /// Sends a command and returns its reply.
     pub fn ask(&mut self, command: impl fmt::Display) -> Value {
         self.order(command);
         self.answer()
     }
 
-    /// Ends it by kill -9.
+    /// Kills the child with SIGKILL.
     pub fn kill(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 
-    /// The number of its process.
+    /// The process id.
     pub fn id(&self) -> String {
         self.process.id().to_string()
     }
 
-    /// The processor time that it has used, in seconds.
+    /// CPU time used so far, in seconds.
     pub fn processor_time(&self) -> f64 {
         processor_time(&self.id())
     }
 
-    /// Its memory that is in use now, in bytes.
+    /// Resident memory in bytes.
     pub fn resident(&self) -> u64 {
         resident(&self.id())
     }
@@ -105,7 +104,7 @@ impl Drop for Child {
     }
 }
 
-/// The processor time in seconds that a process has used: its number, or `self`. In steps of 10 ms.
+/// CPU time in seconds, with 10 ms resolution. `process` is a PID or `self`.
 pub fn processor_time(process: &str) -> f64 {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
     // The name in the second field may hold spaces; after it the fields are numbers.
@@ -113,17 +112,17 @@ pub fn processor_time(process: &str) -> f64 {
     fields.split_whitespace().skip(11).take(2).filter_map(|field| field.parse::<f64>().ok()).sum::<f64>() / TICKS
 }
 
-/// The memory in bytes that a process has in use now: its number, or `self`.
+/// Resident memory in bytes. `process` is a PID or `self`.
 pub fn resident(process: &str) -> u64 {
     status(process, "VmRSS:")
 }
 
-/// The part of it that is no page of a file.
+/// Anonymous resident memory in bytes.
 pub fn anonymous(process: &str) -> u64 {
     status(process, "RssAnon:")
 }
 
-/// A line of a process's status that counts kB, in bytes.
+/// Reads a kB field of `/proc/PID/status` and converts it to bytes.
 fn status(process: &str, field: &str) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix(field)).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! What the machine was like while a benchmark ran.
+//! Reports machine load and disk latency before and after a benchmark.
 
 use std::{
     fmt,
@@ -7,10 +7,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// So many appends are timed.
+/// Number of appends to time.
 const APPENDS: usize = 200;
 
-/// The conditions of the moment.
+/// A sample of the machine's conditions.
 #[derive(Debug)]
 pub struct Conditions {
     cores: usize,
@@ -19,7 +19,7 @@ pub struct Conditions {
 }
 
 impl Conditions {
-    /// Looks at the machine; takes a moment, since the disk is tried.
+    /// Samples the conditions. Blocks briefly to time the disk.
     pub fn now() -> Self {
         let cores = std::thread::available_parallelism().map_or(0, usize::from);
         let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
@@ -38,7 +38,7 @@ impl fmt::Display for Conditions {
     }
 }
 
-/// The median time of an append of 4 KiB with its fdatasync, where throwaway folders are.
+/// Median time of a 4 KiB append with fdatasync in the temporary directory.
 fn fdatasync_median() -> io::Result<Duration> {
     let folder = tempfile::tempdir()?;
     let mut file = File::create(folder.path().join("appended"))?;

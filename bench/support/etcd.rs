@@ -1,4 +1,4 @@
-//! Three etcd servers with default settings, and the program that calls them by etcd's native client.
+//! Three etcd servers with default settings, and a driver program that uses etcd's native client.
 
 use std::{
     net::TcpListener,
@@ -10,14 +10,13 @@ use std::{
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// How many servers there are.
 const SERVERS: usize = 3;
-/// How long the servers may take to become a cluster.
+/// Timeout for cluster formation.
 const START_MAX: Duration = Duration::from_secs(30);
-/// Time between two looks at whether they are one.
+/// Poll interval during cluster formation.
 const GLANCE: Duration = Duration::from_millis(100);
 
-/// A cluster; its servers are ended when it is dropped.
+/// An etcd cluster, killed on drop.
 #[derive(Debug)]
 pub struct Etcd {
     servers: Vec<Option<Child>>,
@@ -28,8 +27,8 @@ pub struct Etcd {
 }
 
 impl Etcd {
-    /// Starts the servers and waits until they have a leader; none where etcd or its driver is not to be had, which is
-    /// said.
+    /// Starts the servers and waits for a leader. Prints a notice and returns `None` if etcd or the driver is
+    /// unavailable.
     pub fn start() -> Option<Self> {
         let driver = driver().inspect_err(|problem| eprintln!("etcd takes no part: {problem}")).ok()?;
         let listeners: Vec<TcpListener> =
@@ -49,14 +48,14 @@ impl Etcd {
         Some(etcd)
     }
 
-    /// A call of the driver at all servers, with what it is to be told besides.
+    /// Builds a driver command for all servers, with extra arguments.
     pub fn driver(&self, mode: &str, further: &[String]) -> Command {
         let mut command = Command::new(&self.driver);
         command.args([mode, &self.clients.join(",")]).args(further);
         command
     }
 
-    /// A call of the driver at all servers but one.
+    /// Builds a driver command for all servers except `left_out`.
     pub fn driver_beside(&self, left_out: usize, mode: &str) -> Command {
         let mut endpoints = self.clients.clone();
         endpoints.remove(left_out);
@@ -65,7 +64,7 @@ impl Etcd {
         command
     }
 
-    /// The number of the leader, once all servers run and agree on it and on what they have applied.
+    /// Returns the leader's index, once all servers agree on the leader and the applied index.
     pub fn leader(&self) -> usize {
         let deadline = Instant::now() + START_MAX;
         loop {
@@ -77,7 +76,7 @@ impl Etcd {
         }
     }
 
-    /// Ends a server by kill -9.
+    /// Kills a server with SIGKILL.
     pub fn kill(&mut self, number: usize) {
         if let Some(mut server) = self.servers[number].take() {
             let _ = server.kill();
@@ -85,7 +84,7 @@ impl Etcd {
         }
     }
 
-    /// Starts those again that were killed, with the data that they had.
+    /// Restarts the killed servers with their existing data.
     pub fn restart(&mut self) {
         for number in 0..SERVERS {
             if self.servers[number].is_none() {
@@ -94,7 +93,7 @@ impl Etcd {
         }
     }
 
-    /// The numbers of the running servers' processes.
+    /// The PIDs of the running servers.
     pub fn processes(&self) -> Vec<u32> {
         self.servers.iter().flatten().map(Child::id).collect()
     }
@@ -123,7 +122,7 @@ impl Drop for Etcd {
     }
 }
 
-/// What the driver printed, else what it complained of.
+/// Runs the driver and parses its JSON output. On failure, returns its stderr.
 pub fn answer(command: &mut Command) -> Result<Value, String> {
     let output = command.output().map_err(|error| error.to_string())?;
     serde_json::from_slice(&output.stdout).map_err(|_| String::from_utf8_lossy(&output.stderr).into_owned())

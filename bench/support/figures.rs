@@ -1,17 +1,17 @@
-//! A benchmark's figures, for people and for scripts.
+//! Benchmark results, printed as a table or as JSON.
 
 use serde_json::{Value, json};
 
-/// One figure; `peer` is what another system does in the same case, where one was measured beside it.
+/// One result, with an optional baseline for comparison.
 #[derive(Debug)]
 pub struct Figure {
-    /// What was measured.
+    /// The name of the measurement.
     pub case: String,
-    /// What came out.
+    /// The measured value.
     pub ours: f64,
-    /// What came out for the peer.
+    /// The baseline's value, such as that of another system.
     pub peer: Option<f64>,
-    /// Of both.
+    /// The unit of both values.
     pub unit: &'static str,
 }
 
@@ -28,7 +28,7 @@ impl Figure {
     }
 }
 
-/// Prints figures, one a line.
+/// Prints one figure per line.
 pub fn print(bench: &str, figures: &[Figure], as_json: bool) {
     for figure in figures {
         if as_json {
@@ -40,24 +40,24 @@ pub fn print(bench: &str, figures: &[Figure], as_json: bool) {
     }
 }
 
-/// The value that half of the values do not exceed; 0 where there is none.
+/// The lower median, or 0 for an empty slice.
 pub fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
     sorted.get(sorted.len().saturating_sub(1) / 2).copied().unwrap_or_default()
 }
 
-/// The value of sorted ones that so many thousandths do not exceed; none where there is none.
+/// The `thousandth / 1000` quantile of a sorted slice, or `None` if it is empty.
 pub fn percentile<T: Copy>(sorted: &[T], thousandth: usize) -> Option<T> {
     sorted.get(sorted.len() * thousandth / 1000).copied()
 }
 
-/// The greatest value; 0 where there is none.
+/// The maximum, or 0 for an empty slice.
 pub fn maximum(values: &[f64]) -> f64 {
     values.iter().copied().max_by(f64::total_cmp).unwrap_or_default()
 }
 
-/// A count as a figure; one above four billion counts as that.
+/// Converts a count to `f64`, saturating at `u32::MAX`.
 pub fn count(number: usize) -> f64 {
     f64::from(u32::try_from(number).unwrap_or(u32::MAX))
 }

@@ -1,4 +1,4 @@
-//! A server in the registry that only keeps its lease.
+//! A stub server that only registers and renews its lease.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,9 +11,9 @@ use roomraft::{
     },
 };
 
-/// Rooms that are registered at once.
+/// Number of concurrent room registrations.
 const AT_ONCE: usize = 256;
-/// How long a lease may go without a renewal at most.
+/// Upper limit on the heartbeat interval.
 const RENEWAL_MAX: Duration = Duration::from_secs(5);
 
 /// Registers a server for rooms of a type, and renews its lease as long as this process runs.
@@ -57,13 +57,13 @@ pub struct Stock {
 }
 
 impl Stock {
-    /// Registers it.
+    /// Registers the server.
     pub async fn start(adapter: Arc<dyn DistributedAdapter>, name: String, room_type: RoomType) -> Self {
         let epoch = online(Arc::clone(&adapter), name, room_type.clone(), 1).await;
         Self { adapter, epoch, room_type }
     }
 
-    /// Registers full rooms. The server drains but for that, so that no player is placed on it.
+    /// Registers full rooms, then marks the server as draining so that no player is placed on it.
     pub async fn add(&self, rooms: usize) {
         self.turn(ServerStatus::Online).await;
         stream::iter(0..rooms).for_each_concurrent(AT_ONCE, |_| self.full_room()).await;

@@ -24,8 +24,8 @@ use tokio::runtime::{Builder, Runtime};
 
 use self::{conditions::Conditions, figures::Figure};
 
-/// A whole benchmark: reads the command line, measures between two looks at the machine, and prints the figures.
-/// `pairs` are its names that take a number.
+/// Runs a benchmark: parses the command line, measures, and prints the machine conditions and figures. `pairs` lists
+/// the benchmark's numeric options.
 pub fn run(name: &str, pairs: &[&str], measure: impl FnOnce(&Options) -> Vec<Figure>) -> ExitCode {
     let options = match Options::read(pairs) {
         Ok(options) => options,
@@ -41,12 +41,12 @@ pub fn run(name: &str, pairs: &[&str], measure: impl FnOnce(&Options) -> Vec<Fig
     ExitCode::SUCCESS
 }
 
-/// Two threads, as many as there are cores on the machine of the figures.
+/// A runtime with two workers, matching the cores of the machine used for the published figures.
 pub fn runtime() -> Runtime {
     Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("a runtime")
 }
 
-/// What one of several gets of a whole that is spread evenly over them.
+/// The size of part `number` when `whole` is split evenly into `parts`.
 pub fn share(whole: usize, parts: usize, number: usize) -> usize {
     whole / parts + usize::from(number < whole % parts)
 }
@@ -63,10 +63,10 @@ pub struct Options {
 }
 
 impl Options {
-    /// Reads the command line; `pairs` are the further names that take a number.
+    /// Parses the command line. `pairs` lists the numeric options.
     ///
     /// # Errors
-    /// What is not understood, and what would be.
+    /// Returns a usage message for an invalid argument.
     pub fn read(pairs: &[&str]) -> Result<Self, String> {
         let mut options = Self { quick: false, json: false, part: None, pairs: Vec::new() };
         let mut arguments = std::env::args().skip(1);
@@ -87,17 +87,17 @@ impl Options {
         Ok(options)
     }
 
-    /// Whether a part of the benchmark is wanted: all are, unless one is named.
+    /// Whether `part` should run. All parts run unless one is named.
     pub fn wants(&self, part: &str) -> bool {
         self.part.as_ref().is_none_or(|wanted| wanted == part)
     }
 
-    /// Whether this very part is named.
+    /// Whether `part` was named explicitly.
     pub fn names(&self, part: &str) -> bool {
         self.part.as_deref() == Some(part)
     }
 
-    /// The number that was given for a name, else the one for a quick or a full run.
+    /// Returns a numeric option, defaulting to `quick` or `full` according to `--quick`.
     pub fn number(&self, name: &str, quick: usize, full: usize) -> usize {
         let given = self.pairs.iter().rev().find(|(given, _)| given == name).map(|(_, value)| *value);
         given.unwrap_or(if self.quick { quick } else { full })

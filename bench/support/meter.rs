@@ -17,7 +17,7 @@ pub struct Meter {
     before: Vec<(u32, f64)>,
 }
 
-/// What processes have used.
+/// The CPU usage of a set of processes.
 pub struct Usage {
     seconds: f64,
     /// CPU time of each, in seconds.
@@ -36,7 +36,7 @@ impl Meter {
 }
 
 impl Usage {
-    /// Of one core, for all processes together.
+    /// Total CPU use in percent of one core.
     pub fn percent(&self) -> f64 {
         100.0 * self.cpu.iter().sum::<f64>() / self.seconds
     }
@@ -45,7 +45,7 @@ impl Usage {
         self.cpu.iter().map(|cpu| 100.0 * cpu / self.seconds).collect()
     }
 
-    /// Microseconds for each join, without what the processes use at rest.
+    /// CPU microseconds per join, minus idle usage.
     pub fn per_join(&self, rest: &Self, joins: usize) -> f64 {
         (self.percent() - rest.percent()) * self.seconds * 1e4 / count(joins)
     }

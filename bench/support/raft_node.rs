@@ -1,4 +1,4 @@
-//! A Raft node in a child process: what its parent tells it, and what it makes of that.
+//! Raft nodes in child processes, configured by JSON roles.
 
 use std::{
     net::UdpSocket,
@@ -75,7 +75,7 @@ pub fn serve(role: &Value, mut answer: impl AsyncFnMut(Arc<RaftAdapter>, Value) 
     });
 }
 
-/// What so many nodes of one cluster are told, on free ports and with their data in a folder.
+/// Builds the roles of a `count`-node cluster, with free ports and data under `folder`.
 pub fn roles(count: usize, folder: &Path) -> Vec<Value> {
     let sockets: Vec<UdpSocket> = (0..count).map(|_| UdpSocket::bind("127.0.0.1:0").expect("a free port")).collect();
     let peers: Vec<String> =
@@ -85,7 +85,7 @@ pub fn roles(count: usize, folder: &Path) -> Vec<Value> {
     (0..count).map(role).collect()
 }
 
-/// The name of what is told a role.
+/// Joins `stem` and the role's number, as in `server-0`.
 pub fn name(stem: &str, role: &Value) -> String {
     format!("{stem}-{}", role["number"])
 }
@@ -96,7 +96,7 @@ pub fn security(role: &Value) -> ClusterSecurity {
     )
 }
 
-/// The node of a role, not connected yet.
+/// Creates the adapter for a role without connecting it.
 pub fn adapter(role: &Value) -> Arc<RaftAdapter> {
     let text = |key: &str| role[key].as_str().expect("the parent says it").to_owned();
     let name = name("server", role);

@@ -1,4 +1,4 @@
-//! Three nodes with players in rooms of four, beside three processes of Node and of the least that Rust does.
+//! Compares three nodes with three Node.js relays and three minimal Rust relays, using rooms of four.
 
 use bench_support::{Options, figures::Figure};
 use test_support::process::{Cluster, Node};
@@ -10,12 +10,12 @@ use super::{
     side::{Side, Turn, take_turns},
 };
 
-/// More players than by default, all from one address; nothing else differs from the defaults.
+/// Raises the capacity and per-address limits. All other settings are defaults.
 const ARGUMENTS: [&str; 4] = ["--capacity", "100000", "--connections-per-address", "100000"];
 const SERVERS: usize = 3;
 const FLUSH_MS: u64 = 20;
-/// More relayed players than this need more than two cores; then connections between the servers break, and the players are
-/// brought back again and again.
+/// Limit on relayed players. More would overload two cores, which breaks inter-server connections and causes repeated
+/// reconnects.
 const RELAYED_MAX: usize = 1_000;
 
 pub fn measure(options: &Options, players: usize) -> Vec<Figure> {

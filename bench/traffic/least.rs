@@ -1,5 +1,5 @@
-//! The least that a server in Rust does for a room, in a process of its own: one thread, no registry, no other server. What
-//! one player says goes to the others as it came, written straight into their sockets, or together every few milliseconds.
+//! A minimal single-threaded Rust relay without registry or cluster, in its own process. It forwards messages
+//! unchanged, either immediately or in batches every few milliseconds.
 
 use std::{
     cell::{Cell, RefCell},
@@ -29,24 +29,24 @@ use tokio_tungstenite::{
     },
 };
 
-/// How a call begins; everything else is a message.
+/// The prefix of a call packet. All other packets are messages.
 const CALL: &[u8] = b"[0,";
 
 pub struct Least {
     process: Child,
-    /// Where players connect.
+    /// The address that players connect to.
     pub address: String,
 }
 
 impl Least {
-    /// `flush_ms`: how long messages wait for others to go with them.
+    /// `flush_ms` is the batching delay, or 0 to write immediately.
     pub fn start(seats: usize, flush_ms: u64) -> Self {
         let mut process = Child::start(&json!({ "seats": seats, "flush_ms": flush_ms }));
         let port = process.ask("port");
         Self { process, address: format!("127.0.0.1:{port}") }
     }
 
-    /// The number of its process.
+    /// The process id.
     pub fn id(&self) -> String {
         self.process.id()
     }
@@ -55,7 +55,7 @@ impl Least {
 #[derive(Default)]
 struct Room {
     members: RefCell<Vec<Rc<Member>>>,
-    /// Whether what waits will be written soon.
+    /// Whether a flush is scheduled.
     is_due: Cell<bool>,
 }
 
@@ -64,7 +64,7 @@ struct Member {
     waiting: RefCell<Vec<u8>>,
 }
 
-/// The process: it serves until its parent is gone.
+/// Child process entry point. Runs until the parent exits.
 pub fn serve(role: &Value) {
     let seats = role["seats"].as_u64().expect("a number");
     let flush = Duration::from_millis(role["flush_ms"].as_u64().expect("a number"));
@@ -138,7 +138,7 @@ fn tell_others(room: &Rc<Room>, own: &Rc<Member>, frame: &[u8], flush: Duration)
     }
 }
 
-/// Players here read all that comes, so that there is always space.
+/// Assumes that the send buffer never fills, because the players read continuously.
 fn write(member: &Member, frames: &[u8]) {
     (&member.socket).write_all(frames).expect("a connection with space");
 }

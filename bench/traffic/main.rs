@@ -1,13 +1,14 @@
-//! What does a message cost, beside servers that only pass messages on?
+//! Compares the cost per message with plain relay servers.
 //!
-//! Players say something, and each time their room passes it on to the others. Players and servers share the machine.
+//! Each room forwards every player's messages to the other players. Players and servers share the machine.
 //!
-//! - `bun`: one `roomraft node` in memory beside Bun, whose server is uWebSockets. Each has one thread, on a core that the
-//!   players do not use. Rooms of 4 and of 50, with and without TLS, and with players who all speak at once.
-//! - `overload`: the same two, with ever more messages until p99 passes 50 ms, and then with twice as many.
-//! - `direct`, `relayed`, `flushed`, `least`: three nodes on Raft beside three Node processes with the package `ws`. Players
-//!   are connected to their room's server or to another one; or the nodes have a `flush_interval` of 20 ms; or in their place
-//!   run three processes that do the same as Node in Rust, and nothing else.
+//! - `bun`: one `roomraft node` on the memory backend against Bun (uWebSockets). Each has one thread, on a core that
+//!   the players do not use. Covers rooms of 4 and 50, with and without TLS, and bursts.
+//! - `overload`: the same servers at a rising message rate until p99 exceeds 50 ms, then at twice that rate.
+//! - `direct`: three Raft nodes against three Node processes with `ws`. Players connect to their room's server.
+//! - `relayed`: like `direct`, but players connect to another server.
+//! - `flushed`: like `direct`, with a `flush_interval` of 20 ms.
+//! - `least`: three minimal Rust relays instead of the Raft nodes.
 //!
 //! ```sh
 //! cargo bench --bench traffic -- --quick
@@ -15,8 +16,8 @@
 //! cargo bench --bench traffic -- bun --row 6
 //! cargo bench --bench traffic -- relayed --players 600 --seats 20
 //! ```
-//! `ROOMRAFT_PEER` names another `roomraft` binary, such as that of the last release, which takes its turns too. It needs
-//! `taskset`, Node with Debian's `node-ws`, and npm, which installs Bun into the target folder.
+//! `ROOMRAFT_PEER` adds another `roomraft` binary, such as the last release. The benchmark needs `taskset`, Node with
+//! Debian's `node-ws`, and npm, which installs Bun into the target directory.
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 

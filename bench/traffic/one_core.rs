@@ -1,4 +1,4 @@
-//! One node in memory beside Bun, each with one thread on a core of its own.
+//! Compares one node on the memory backend with Bun, each with one thread on a dedicated core.
 
 use std::{
     path::PathBuf,
@@ -49,7 +49,7 @@ enum Server {
     Roomraft(Option<PathBuf>),
 }
 
-/// Bun is the first.
+/// The servers to compare, starting with Bun.
 fn servers() -> Vec<(&'static str, Server)> {
     let peer = super::peer().map(|program| ("peer", Server::Roomraft(Some(program))));
     [("bun", Server::Bun), ("roomraft", Server::Roomraft(None))].into_iter().chain(peer).collect()
@@ -105,7 +105,7 @@ pub fn overload(options: &Options) -> Vec<Figure> {
     figures
 }
 
-/// Raises the rate by a fifth each time. One slow turn may be the machine's fault, so it takes two.
+/// Raises the rate in steps of 20 % until two turns in a row are too slow. One slow turn may be noise.
 fn saturate(side: &mut Side, seconds: usize) -> [f64; 6] {
     let mut talk = |per_second| {
         let turn = side.talk(Load { keeps_rate: true, ..Load::steady(per_second, seconds) });

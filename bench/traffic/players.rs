@@ -1,4 +1,4 @@
-//! Players who talk in their rooms, in a process of their own. Each message bears the time at which it was sent.
+//! Load-generating players in a child process. Each message carries its send time.
 
 use std::{
     panic, process,
@@ -24,40 +24,40 @@ use test_support::{
 use tokio::{runtime::Builder, task::JoinSet, time::sleep_until};
 use tokio_tungstenite::tungstenite::Message;
 
-/// A turn is over once nothing has come for so long.
+/// A turn ends after this long without a message.
 const REST: Duration = Duration::from_millis(150);
 
 /// How players reach their room's server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Way {
-    /// They are connected to it.
+    /// Players connect to the room's server.
     Direct,
-    /// They are connected to another one, which carries their packets.
+    /// Players connect to another server, which relays their packets.
     Relayed,
 }
 
 #[derive(Serialize, Deserialize)]
 pub struct Seating {
-    /// They get the rooms in turn.
+    /// Server addresses. Rooms are assigned round-robin.
     pub servers: Vec<String>,
     pub players: usize,
     pub seats: usize,
     pub way: Way,
-    /// Of the servers, for TLS.
+    /// The servers' TLS certificate.
     pub certificate: Option<Vec<u8>>,
-    /// Of the players' process.
+    /// Number of threads in the players' process.
     pub threads: usize,
 }
 
-/// How players talk in one turn.
+/// The message load of one turn.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct Load {
-    /// Messages of each player.
+    /// Messages per second per player.
     pub per_second: usize,
     pub seconds: usize,
-    /// The time within which all players of a room speak. Without it, everybody has a moment of its own.
+    /// The window in which all players of a room send. `None` spreads the sends evenly.
     pub burst: Option<Duration>,
-    /// Whether a player who is late sends all that is due, with the time at which it was due. Otherwise it leaves that out.
+    /// Whether a late player sends all missed messages, stamped with their due times, instead of skipping them.
     pub keeps_rate: bool,
 }
 
@@ -70,7 +70,7 @@ impl Load {
         Duration::from_secs(1).div_f64(count(self.per_second))
     }
 
-    /// When a player speaks first.
+    /// Delay before a player's first message.
     fn offset(&self, player: usize, seating: &Seating) -> Duration {
         let share = |time: Duration, number, all| time.mul_f64(count(number % all) / count(all));
         let Seating { players, seats, .. } = *seating;
@@ -81,19 +81,19 @@ impl Load {
     }
 }
 
-/// What players have heard in one turn.
+/// Statistics of the messages received in one turn.
 #[derive(Serialize, Deserialize)]
 pub struct Heard {
     pub messages: f64,
-    /// Until the last one came.
+    /// Delivery rate, measured up to the last received message.
     pub per_second: f64,
     pub p50_ms: f64,
     pub p99_ms: f64,
-    /// How many have lost their connection.
+    /// Number of lost connections.
     pub lost: usize,
 }
 
-/// The process of some players.
+/// A child process that runs players.
 pub struct Players(Child);
 
 impl Players {
@@ -107,16 +107,16 @@ impl Players {
         serde_json::from_value(self.0.ask(json!(load))).expect("figures")
     }
 
-    /// The number of their process.
+    /// The process id.
     pub fn id(&self) -> String {
         self.0.id()
     }
 }
 
-/// The process: seats the players, then answers each [`Load`] with what they have heard.
+/// Child process entry point: joins the players, then runs each [`Load`] and returns its statistics.
 pub fn serve(role: &Value) {
     let report = panic::take_hook();
-    // One player who fails spoils the figures of all.
+    // Exit on any panic, because one failed player invalidates the results.
     panic::set_hook(Box::new(move |failure| {
         report(failure);
         process::exit(1);
@@ -143,9 +143,9 @@ struct Crowd {
 
 #[derive(Default)]
 struct Log {
-    /// Of the messages of this turn, in µs.
+    /// Message latencies in this turn, in µs.
     delays: Vec<u32>,
-    /// When the last one came.
+    /// Arrival time of the last message.
     last: u64,
     lost: usize,
 }
@@ -193,7 +193,7 @@ async fn join(seating: &Seating) -> Vec<Socket> {
     for room in 0..players / seats {
         let (mut join, mut gateway) = (json!({ "roomType": "relay" }), room);
         if *way == Way::Relayed {
-            // The room is made by somebody on its server, who leaves when everybody has a seat.
+            // A temporary player creates the room on its server, and leaves once everyone is seated.
             let (holder, place) = connect(room).await.join_with(json!({ "roomType": "far" })).await.expect("a seat");
             holders.push(holder);
             (join, gateway) = (json!({ "roomId": place.room_id }), room + 1);
@@ -209,7 +209,7 @@ async fn join(seating: &Seating) -> Vec<Socket> {
     sockets
 }
 
-/// One player's turn; `None` if its connection is lost.
+/// Sends one player's messages for a turn. Returns `None` if the connection is lost.
 async fn speak(sink: &mut SplitSink<Socket, Message>, load: Load, first: Instant, began: Instant) -> Option<()> {
     let (mut due, end) = (first, first + Duration::from_secs(load.seconds as u64));
     while due < end {
@@ -244,7 +244,7 @@ fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).expect("not that long")
 }
 
-/// The time in a message: the first text that begins with a zero.
+/// Extracts the timestamp, which is the first string that starts with a zero.
 fn sent_at(text: &str) -> Option<u64> {
     text.split('"').find(|part| part.starts_with('0'))?.parse().ok()
 }

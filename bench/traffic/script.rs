@@ -11,7 +11,7 @@ const PACKAGES: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/bun");
 
 pub struct Script {
     process: Child,
-    /// Where players connect.
+    /// The address that players connect to.
     pub address: String,
 }
 
@@ -20,7 +20,7 @@ impl Script {
         Self::start("node".as_ref(), "node_relay.mjs", seats, &[])
     }
 
-    /// `tls`: the files of a certificate and of its key, or nothing.
+    /// `tls` holds the certificate and key paths, or is empty.
     pub fn on_bun(seats: usize, tls: &[String]) -> Self {
         let bun = Path::new(PACKAGES).join("node_modules/.bin/bun");
         if !bun.exists() {
@@ -43,7 +43,7 @@ impl Script {
         Self { process, address: format!("127.0.0.1:{}", port.trim()) }
     }
 
-    /// The number of its process.
+    /// The process id.
     pub fn id(&self) -> String {
         self.process.id().to_string()
     }

@@ -6,13 +6,13 @@ use bench_support::{child, figures::median};
 
 use super::players::{Heard, Load, Players};
 
-/// Servers with their players, and what came out in each turn.
+/// One setup under comparison: its servers, players and results.
 pub struct Side {
     pub name: &'static str,
     players: Players,
     processes: Vec<String>,
     turns: Vec<Turn>,
-    /// What ends with it.
+    /// Stops the servers when dropped.
     _servers: Box<dyn Any>,
 }
 
@@ -63,7 +63,7 @@ pub fn take_turns(case: &str, sides: &mut [Side], load: Load, turns: usize) {
     }
 }
 
-/// The processor time of a process's present threads, in seconds. That of the process has steps of 10 ms.
+/// CPU time of a process's live threads in seconds. More precise than the process total, which has 10 ms steps.
 fn running_time(process: &str) -> f64 {
     let threads = std::fs::read_dir(format!("/proc/{process}/task")).expect("the server runs");
     let times = threads.filter_map(|thread| std::fs::read_to_string(thread.ok()?.path().join("schedstat")).ok());

@@ -1,4 +1,4 @@
-//! How long servers whose leader was killed take to accept a put again.
+//! Measures the time from a leader kill until puts succeed again.
 
 use std::{
     io::BufRead,
@@ -13,13 +13,12 @@ use tokio::{
 
 use crate::Outcome;
 
-/// Another put is begun so often, whatever became of those before: one that was sent on to the dead leader is lost,
-/// and says so only after seconds.
+/// Interval between overlapping puts. A put that was forwarded to the dead leader takes seconds to fail.
 const EVERY: Duration = Duration::from_millis(10);
-/// After so long it is given up.
+/// Overall timeout.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Prints that it is connected; at a line on its input begins, and prints each endpoint's time in milliseconds.
+/// Prints `"connected"`, waits for a line on stdin, then prints each endpoint's recovery time in milliseconds.
 pub async fn run(clients: Vec<Client>) -> Outcome<()> {
     println!("\"connected\"");
     std::io::stdin().lock().read_line(&mut String::new())?;
@@ -36,7 +35,7 @@ pub async fn run(clients: Vec<Client>) -> Outcome<()> {
     Ok(())
 }
 
-/// Returns once one of its puts was accepted.
+/// Sends puts until one succeeds.
 async fn until_accepted(client: Client) {
     let (mut puts, mut turns) = (JoinSet::new(), interval(EVERY));
     loop {

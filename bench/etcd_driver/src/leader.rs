@@ -1,10 +1,10 @@
-//! Who leads, by the maintenance API's status.
+//! Finds the leader through the maintenance API.
 
 use etcd_client::Client;
 
 use crate::Outcome;
 
-/// The place of the leader's client among all; an error while they do not agree on it and on what is applied.
+/// Returns the leader's index in `clients`. Fails if the servers disagree on the leader or the applied index.
 pub async fn find(clients: &mut [Client]) -> Outcome<usize> {
     let mut servers = Vec::new();
     for client in clients {

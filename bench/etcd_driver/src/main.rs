@@ -1,11 +1,11 @@
-//! Calls to etcd by its native client, for the benchmarks.
+//! Drives etcd through its native client for the benchmarks.
 //!
 //! ```text
 //! etcd_driver puts ENDPOINT,… CALLERS SECONDS BYTES    how many puts a second, and how long each takes
-//! etcd_driver leader ENDPOINT,…                        the place of the leader's endpoint, once all agree
+//! etcd_driver leader ENDPOINT,…                        the index of the leader's endpoint, once all agree
 //! etcd_driver first-put ENDPOINT,…                     how long until each endpoint accepts a put
 //! ```
-//! Each prints one line of JSON; `first-put` prints a line when it is connected, and begins at a line on its input.
+//! Each mode prints one line of JSON. `first-put` also prints a line once connected, then waits for a line on stdin.
 
 mod first_put;
 mod leader;
@@ -31,7 +31,7 @@ async fn main() -> Outcome<()> {
     Ok(())
 }
 
-/// One client for each endpoint, so that none of them turns to another server by itself.
+/// Connects one client per endpoint, so that no client fails over to another server.
 async fn connect(endpoints: &str) -> Outcome<Vec<Client>> {
     let mut clients = Vec::new();
     for endpoint in endpoints.split(',') {

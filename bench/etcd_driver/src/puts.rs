@@ -1,4 +1,4 @@
-//! Callers, spread over the endpoints, that each put under a key of its own, one put after the other.
+//! Concurrent callers, spread over the endpoints. Each sends sequential puts to its own key.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::Outcome;
 
-/// How many a second, and their times in milliseconds.
+/// Returns puts per second and latency percentiles in milliseconds.
 pub async fn run(clients: &[Client], callers: usize, seconds: f64, bytes: usize) -> Outcome<Value> {
     let began = Instant::now();
     let until = began + Duration::from_secs_f64(seconds);

@@ -1,4 +1,4 @@
-//! Lines into an SVG that reads well on white, in a page of whatever colour.
+//! Draws an SVG line chart on a white background, so that it is legible on any page.
 
 use std::error::Error;
 
@@ -11,10 +11,10 @@ use plotters::{
 use crate::rows::{Line, Point};
 
 const SIZE: (u32, u32) = (820, 480);
-/// Colours that also differ in lightness, for those who see fewer.
+/// Colours that also differ in lightness, for colour-blind readers.
 const COLOURS: [RGBColor; 3] = [RGBColor(0, 90, 160), RGBColor(200, 70, 20), RGBColor(70, 130, 50)];
 const GREY: RGBColor = RGBColor(225, 225, 225);
-/// How far a point's ratio stands off, in pixels.
+/// Offset of a ratio label from its point, in pixels.
 const OFF: i32 = 10;
 
 type Chart<'a> = ChartContext<'a, SVGBackend<'a>, Cartesian2d<RangedCoordf64, RangedCoordf64>>;
@@ -23,7 +23,7 @@ type Outcome = Result<(), Box<dyn Error>>;
 /// The chart of all lines.
 ///
 /// # Errors
-/// Those of the library that draws.
+/// Returns any error from the plotting library.
 pub fn svg(lines: &[Line]) -> Result<String, Box<dyn Error>> {
     let mut text = String::new();
     let area = SVGBackend::with_string(&mut text, SIZE).into_drawing_area();
@@ -87,7 +87,7 @@ fn draw_line(chart: &mut Chart<'_>, line: &Line, colour: RGBColor) -> Outcome {
     Ok(())
 }
 
-/// The ratio stands above its point, or below it where other lines run above.
+/// Draws the ratio label above its point, or below it if `below` is set.
 fn draw_ratio(chart: &Chart<'_>, point: &Point, below: bool) -> Outcome {
     let Some(ratio) = point.ratio else { return Ok(()) };
     let (vertical, off) = if below { (VPos::Top, OFF) } else { (VPos::Bottom, -OFF) };
@@ -98,18 +98,18 @@ fn draw_ratio(chart: &Chart<'_>, point: &Point, below: bool) -> Outcome {
     Ok(())
 }
 
-/// Whether other lines have points at the same place, all of them higher.
+/// Whether `point` is the lowest of several lines at its x position.
 fn is_lowest(point: &Point, lines: &[Line]) -> bool {
     let mut others = lines.iter().flat_map(|line| &line.points);
     lines.len() > 1 && others.all(|other| other.rooms != point.rooms || other.joins >= point.joins)
 }
 
-/// Where rooms are on the axis: 0 at 0, 1,000 at 1, ten times as many one further on.
+/// Maps a room count to the logarithmic x axis: 0 to 0, 1,000 to 1, 10,000 to 2 and so on.
 fn place(rooms: u32) -> f64 {
     if rooms == 0 { 0.0 } else { (f64::from(rooms).log10() - 2.0).max(0.1) }
 }
 
-/// So many places bear a label.
+/// Number of labels on the x axis.
 fn steps(right: f64) -> usize {
     (0..16_u8).filter(|step| f64::from(*step) <= right + 0.25).count()
 }
@@ -121,7 +121,7 @@ fn rooms_at(place: f64) -> String {
     if place.round() == 0.0 { "0".to_owned() } else { thousands(10_f64.powf(place.round() + 2.0)) }
 }
 
-/// A whole number with its thousands set apart.
+/// Formats an integer with thousands separators.
 fn thousands(number: f64) -> String {
     let digits = format!("{number:.0}");
     let mut text = String::new();

@@ -1,11 +1,11 @@
-//! Draws joins a second against rooms registered, from what `join_room -- --json` prints.
+//! Plots joins per second against registered rooms, from the output of `join_room -- --json`.
 //!
 //! ```sh
 //! cargo bench --bench join_room -- --json |
 //!     cargo run --release --locked --manifest-path bench/plots/Cargo.toml -- bench/joins.svg
 //! ```
-//! Each figure with rooms was measured by turns with one without on the same backend, and others minutes apart on a
-//! machine that may have been busier then. So every point bears its ratio to the one that it was measured by turns with.
+//! Points are measured minutes apart, under varying machine load. Each is therefore labelled with its ratio to an
+//! interleaved baseline without rooms on the same backend.
 
 mod chart;
 mod rows;

@@ -1,19 +1,19 @@
-//! Rows of figures in, the points of each backend out.
+//! Parses benchmark rows into one series per backend.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-/// Joins a second with so many rooms registered.
+/// Joins per second at one room count.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Point {
     pub rooms: u32,
     pub joins: f64,
-    /// Of the figure without rooms that was measured by turns with this one; none where this is that figure.
+    /// Ratio to the interleaved baseline without rooms. `None` for the baseline itself.
     pub ratio: Option<f64>,
 }
 
-/// A backend's points in order of their rooms.
+/// A backend's points, sorted by room count.
 #[derive(Debug, PartialEq)]
 pub struct Line {
     pub backend: String,
@@ -29,10 +29,10 @@ struct Row {
     unit: String,
 }
 
-/// Reads rows, one a line, in the order in which backends first come up; those of other figures are passed over.
+/// Parses one JSON row per line, skipping unrelated figures. Backends keep their order of first appearance.
 ///
 /// # Errors
-/// What is wrong with which line, or that no row is one of `join_room`.
+/// Fails on a malformed line, or if there is no `join_room` row.
 pub fn read(text: &str) -> Result<Vec<Line>, String> {
     let mut order = Vec::new();
     let mut points: BTreeMap<String, BTreeMap<u32, Point>> = BTreeMap::new();
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn points_come_by_backend_and_rooms_and_other_figures_are_passed_over() {
+    fn join_rows_are_grouped_by_backend_and_sorted() {
         let rows = r#"
             {"bench":"join_room","case":"raft/rooms=10000","ours":950.0,"peer":1000.0,"ratio":0.95,"unit":"joins/s"}
             {"bench":"join_room","case":"raft/rooms=10000, p50","ours":9.0,"peer":9.0,"ratio":1.0,"unit":"ms"}

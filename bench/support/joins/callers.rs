@@ -23,16 +23,16 @@ use crate::{
     figures::{count, percentile},
 };
 
-/// So many redirects may follow one another.
+/// Limit on the redirect chain of one join.
 const HOPS_MAX: usize = 5;
 /// How long a refused call waits before it is sent again.
 const REFUSED_PAUSE: Duration = Duration::from_millis(20);
-/// How often a waiting player checks, after the end of a run, whether others are left.
+/// Interval at which a queued player checks for remaining callers after the run ends.
 const DWINDLING_CHECK: Duration = Duration::from_millis(100);
-/// So many players of one caller sit in rooms at a time.
+/// Number of players that each caller keeps seated.
 const STAYING: usize = 4;
 
-/// What one run of all callers came to.
+/// The results of one run of all callers.
 #[derive(Debug)]
 pub struct Slice {
     pub joins_per_second: f64,
@@ -40,11 +40,11 @@ pub struct Slice {
     pub p99_ms: f64,
     /// The share of the joins that were redirected.
     pub redirected: f64,
-    /// Calls that were refused for a moment and sent again.
+    /// Number of calls retried after `UNAVAILABLE`.
     pub refused: f64,
-    /// Commands for each join, those of the leaves and of the rooms that come and go included.
+    /// Registry commands per join, including leaves and room turnover.
     pub commands: f64,
-    /// Processor time a second: of the servers, and of the callers.
+    /// CPU use in cores of the servers and of the callers.
     pub servers_cores: f64,
     pub callers_cores: f64,
 }
@@ -60,12 +60,12 @@ pub struct Callers {
 }
 
 impl Callers {
-    /// Connects so many, spread evenly over the gateways.
+    /// Connects `count` callers, spread evenly over the gateways.
     pub fn connect(fleet: &Fleet, count: usize) -> Self {
         Self::connect_to(fleet.gateways(), count)
     }
 
-    /// The same with only these gateways.
+    /// Like `connect`, but uses only the given gateways.
     pub fn connect_to(gateways: &[String], count: usize) -> Self {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let connecting = (0..count).map(|number| Caller::connect(&gateways[number % gateways.len()]));
@@ -73,7 +73,8 @@ impl Callers {
         Self { runtime, all: callers, uses_queue: false, pause: None, room_ids: RefCell::default() }
     }
 
-    /// Has them find their rooms through the queue. They are too many to connect to all servers in a warm-up.
+    /// Makes the callers join through the queue. Connects them to all servers now, because the warm-up is too short for
+    /// that.
     #[allow(dead_code, reason = "for the benchmark matchmaking")]
     pub fn through_queue(mut self, fleet: &Fleet) -> Self {
         let connect = async |caller: &mut Caller| {
@@ -87,19 +88,19 @@ impl Callers {
         Self { uses_queue: true, ..self }
     }
 
-    /// Has them join each of these rooms once, and then others as usual.
+    /// Makes the callers join each of these rooms once, then join by type.
     #[allow(dead_code, reason = "for the benchmark sleep")]
     pub fn by_id(self, room_ids: Vec<String>) -> Self {
         Self { room_ids: room_ids.into(), ..self }
     }
 
-    /// Has them wait before each join, so that it meets no work that the one before has left.
+    /// Adds a pause before each join, so that background work from the previous join can finish.
     #[allow(dead_code, reason = "for the benchmark sleep")]
     pub fn with_pause(self, pause: Option<Duration>) -> Self {
         Self { pause, ..self }
     }
 
-    /// Has them join for so long.
+    /// Runs joins for the given duration.
     pub fn run(&mut self, fleet: &mut Fleet, seconds: Duration) -> Slice {
         let commands = fleet.commands();
         let (servers, own, began) = (fleet.processor_time(), processor_time("self"), Instant::now());
@@ -125,7 +126,7 @@ impl Callers {
     }
 }
 
-/// What the callers of one run share.
+/// State shared by the callers of one run.
 struct Run {
     until: Instant,
     uses_queue: bool,
@@ -152,7 +153,7 @@ struct Tally {
 
 type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 
-/// One player at a time; each of its players stays until it has brought in a few more.
+/// Joins one player at a time, cycling through `STAYING` players.
 struct Caller {
     players: [Player; STAYING],
 }
@@ -192,7 +193,7 @@ impl Caller {
     }
 }
 
-/// One player: its own gateway, the connections to it and to those that it was sent to, and where its room is.
+/// A player, with cached connections to its home gateway and to redirect targets.
 struct Player {
     home: String,
     sockets: BTreeMap<String, Socket>,
@@ -215,7 +216,7 @@ impl Player {
         }
     }
 
-    /// Its seat in a match; `None` if nobody else comes any more.
+    /// Queues for a match and returns the seat, or `None` if too few callers remain.
     async fn find_match(&mut self, run: &Run) -> Option<Value> {
         let home = self.home.clone();
         self.call(&home, "FindMatch", &json!({ "queue": ROOM_TYPE })).await;
@@ -241,7 +242,7 @@ impl Player {
         seat
     }
 
-    /// Joins a room; says after how many redirects.
+    /// Joins a room and returns the number of redirects.
     async fn join(&mut self, mut input: Value) -> usize {
         let mut address = self.home.clone();
         for hops in 0..HOPS_MAX {
@@ -270,7 +271,7 @@ impl Player {
             match (packet[0].as_u64(), packet[1].as_u64()) {
                 (Some(1), Some(of)) if of == id => return packet[2].take(),
                 (Some(2), Some(of)) if of == id && packet[2] == "UNAVAILABLE" => {
-                    // The machine was too busy to keep a lease: the time that this costs is part of the join.
+                    // A lease lapsed under load. The retry counts towards the join's latency.
                     self.refused += 1;
                     tokio::time::sleep(REFUSED_PAUSE).await;
                     return Box::pin(self.call(address, name, input)).await;

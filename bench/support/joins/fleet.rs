@@ -1,4 +1,4 @@
-//! Three servers, each a process of its own, on one backend.
+//! Three servers, each in its own process, on one backend.
 
 use std::{
     fmt,
@@ -15,7 +15,7 @@ use crate::{
     raft_node, share,
 };
 
-/// What keeps the registry.
+/// The registry backend.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Backend {
     /// Three Raft nodes with their data on disk.
@@ -72,7 +72,7 @@ impl Fleet {
         Self { servers, gateways, rooms: 0, redis, _folder: folder }
     }
 
-    /// Where players connect.
+    /// The gateway addresses.
     pub fn gateways(&self) -> &[String] {
         &self.gateways
     }
@@ -83,7 +83,7 @@ impl Fleet {
         &mut self.servers
     }
 
-    /// Registers full rooms until there are so many; gives the time that it took.
+    /// Registers full rooms up to a total of `rooms`. Returns the time taken.
     pub fn fill(&mut self, rooms: usize) -> Duration {
         let began = Instant::now();
         let (more, count) = (rooms.saturating_sub(self.rooms), self.servers.len());
@@ -99,7 +99,7 @@ impl Fleet {
         filled
     }
 
-    /// Work goes on for seconds after a fill: Raft writes a snapshot, and Redis indexes the rooms of servers that drain.
+    /// Waits for background work after a fill: Raft writes a snapshot, and Redis indexes the rooms of draining servers.
     pub fn wait_for_rest(&self) {
         const LOOK: Duration = Duration::from_millis(500);
         let deadline = Instant::now() + Duration::from_mins(2);

@@ -1,4 +1,4 @@
-//! A child: one game server, and the full rooms that it registers beside its own.
+//! Child process with one game server, which can also register full rooms as background data.
 
 use std::{sync::Arc, time::Duration};
 
@@ -25,17 +25,17 @@ use crate::{
 
 /// The type of all rooms, and the name of their queue.
 pub const ROOM_TYPE: &str = "arena";
-/// The players of a room.
+/// Players per room.
 pub const SEATS: usize = 4;
 
-/// A match that does nothing: the joins are what is measured.
+/// A room without logic, since only joins are measured.
 #[derive(Default)]
 struct Arena;
 
 #[async_trait]
 impl RoomHooks for Arena {}
 
-/// Serves until the parent is gone.
+/// Handles commands until the parent exits.
 pub fn serve(role: &Value) {
     let runtime = runtime();
     let (adapter, node) = backend(role);
@@ -70,7 +70,7 @@ pub async fn start(role: &Value, adapter: Arc<dyn DistributedAdapter>, define: i
     let gateway = GatewayConfig {
         packets_per_second: 1_000_000,
         packets_burst: 1_000_000,
-        // Callers read nothing while others have their turn.
+        // Idle callers do not read, so they would not answer pings.
         ping_interval: Duration::from_hours(1),
         ..GatewayConfig::default()
     };
@@ -81,7 +81,7 @@ pub async fn start(role: &Value, adapter: Arc<dyn DistributedAdapter>, define: i
         .adapter(adapter)
         .distributed(distributed);
     if role["backend"] != "memory" {
-        // As in `roomraft node`: with it, rooms have a standby.
+        // Enable the relay as `roomraft node` does, so that rooms have a standby.
         built = built.relay(RelayOptions::new(([127, 0, 0, 1], 0).into(), raft_node::security(role)));
     }
     let server = built.build().await.expect("a server");
@@ -93,7 +93,7 @@ pub async fn start(role: &Value, adapter: Arc<dyn DistributedAdapter>, define: i
     server
 }
 
-/// The backend, and the node that it runs where it is raft.
+/// Returns the adapter, plus its concrete handle if the backend is Raft.
 pub fn backend(role: &Value) -> (Arc<dyn DistributedAdapter>, Option<Arc<RaftAdapter>>) {
     if role["backend"] == "memory" {
         return (Arc::new(MemoryAdapter::default()), None);
