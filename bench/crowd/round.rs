@@ -16,7 +16,7 @@ use super::{
 /// Timeout for all rooms to end after the crowd leaves.
 const END_MAX: Duration = Duration::from_mins(2);
 /// Poll interval for the room count.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The parameters of each round.
 #[derive(Debug)]
@@ -107,7 +107,7 @@ async fn rooms_end(cluster: &Cluster, idle_rooms: usize) -> Instant {
             return seen;
         }
         assert!(began.elapsed() < END_MAX, "{rooms:?} rooms are left although their players are gone");
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -28,7 +28,7 @@ const ARGUMENTS: [&str; 8] = [
 /// Number of concurrent room creations.
 const AT_ONCE: usize = 512;
 /// Poll interval for the room list.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Timeout for each wait.
 const DEADLINE: Duration = Duration::from_mins(3);
 
@@ -83,6 +83,6 @@ async fn until_rooms(ops: &str, wanted: impl Fn(Option<&str>, u64) -> bool, room
             return began.elapsed();
         }
         assert!(began.elapsed() < DEADLINE, "{ready} of {rooms} rooms are as wanted");
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use test_support::{player::Player, process::Node, wait::DEADLINE};
 use tokio::{task::JoinSet, time::sleep};
 
-const GLANCE: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A survivor's addresses.
 #[derive(Debug, Clone)]
@@ -53,7 +53,7 @@ pub async fn until_offline(survivors: Vec<Survivor>, dead: String, killed: Insta
                 return Some(killed.elapsed());
             }
         }
-        sleep(GLANCE).await;
+        sleep(POLL_INTERVAL).await;
     }
     None
 }
@@ -67,7 +67,7 @@ pub async fn until_joins(survivors: Vec<Survivor>, killed: Instant) -> Option<Du
                 if Player::join(&survivor.gateway, "lobby").await.is_ok() {
                     return Some(killed.elapsed());
                 }
-                sleep(GLANCE).await;
+                sleep(POLL_INTERVAL).await;
             }
             None
         });
@@ -90,7 +90,7 @@ pub async fn until_restored(survivors: Vec<Survivor>, rooms_lost: Vec<String>, k
                 None => true,
             }
         });
-        sleep(GLANCE).await;
+        sleep(POLL_INTERVAL).await;
     }
     watched.join_all().await.into_iter().flatten().collect()
 }
@@ -105,7 +105,7 @@ async fn until_it_runs(owner: Survivor, room_id: String, killed: Instant) -> Opt
         if has_started && info["players"].as_array().is_some_and(|players| !players.is_empty()) {
             return Some(killed.elapsed());
         }
-        sleep(GLANCE).await;
+        sleep(POLL_INTERVAL).await;
     }
     None
 }

@@ -14,7 +14,7 @@ const SERVERS: usize = 3;
 /// Timeout for cluster formation.
 const START_MAX: Duration = Duration::from_secs(30);
 /// Poll interval during cluster formation.
-const GLANCE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// An etcd cluster, killed on drop.
 #[derive(Debug)]
@@ -72,7 +72,7 @@ impl Etcd {
                 Ok(leader) => return serde_json::from_value(leader).expect("a number"),
                 Err(problem) => assert!(Instant::now() < deadline, "etcd is no cluster: {problem}"),
             }
-            std::thread::sleep(GLANCE);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 

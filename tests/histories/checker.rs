@@ -173,7 +173,7 @@ impl<'a> Search<'a> {
             has_ended.insert(*ending);
             open
         });
-        Self { open: open.collect(), older: older_equals(&calls), by_end, calls }
+        Self { open: open.collect(), older: previous_equal_calls(&calls), by_end, calls }
     }
 
     /// Returns the successors of `partial`, which linearize either `ending` or another open call.
@@ -248,7 +248,7 @@ impl<'a> Search<'a> {
 
 /// Maps each unknown-outcome call to the previous one with an equal request. Such calls are interchangeable, so the
 /// search uses the older one first. Saves are excluded, because each has unique content.
-fn older_equals(calls: &[&Call]) -> Vec<Option<usize>> {
+fn previous_equal_calls(calls: &[&Call]) -> Vec<Option<usize>> {
     let is_alike = |at: usize| calls[at].answer.is_none() && !matches!(calls[at].request, Request::Save { .. });
     let is_equal = |at: usize, other: usize| is_alike(other) && calls[other].request == calls[at].request;
     let older = |at| if is_alike(at) { (0..at).rev().find(|other| is_equal(at, *other)) } else { None };

@@ -25,7 +25,7 @@ const TIMES: [&str; 6] = [
 ];
 
 /// Waits until every server is ready, lists all the others and accepts joins.
-async fn all_is_well(cluster: &Cluster) {
+async fn until_healthy(cluster: &Cluster) {
     for node in &cluster.nodes {
         node.ready().await;
         servers(node, cluster.nodes.len()).await;
@@ -63,7 +63,7 @@ async fn flushall_ends_rooms_and_servers_reregister() {
         if log.contains("registration is over") { Ok(()) } else { Err(log) }
     })
     .await;
-    all_is_well(&cluster).await;
+    until_healthy(&cluster).await;
     let rooms = cluster.nodes[1].rooms().await.expect("rooms");
     assert!(rooms.iter().all(|room| room["roomId"] != place.room_id.as_str()), "nobody runs it any more: {rooms:?}");
     let mut back = Player::connect(&cluster.nodes[0].gateway).await.expect("a gateway");
@@ -90,7 +90,7 @@ async fn redis_is_killed(redis: &mut RedisServer, keeps: bool) {
         .await;
     }
     redis.restart();
-    all_is_well(&cluster).await;
+    until_healthy(&cluster).await;
     let rooms = cluster.nodes[1].rooms().await.expect("rooms");
     let kept = rooms.iter().any(|room| room["roomId"] == place.room_id.as_str());
     assert_eq!(kept, keeps, "{rooms:?}");
@@ -144,7 +144,7 @@ async fn rooms_survive_redis_pause_longer_than_lease() {
         assert_eq!(node.status().await.expect("it tells")["quorum"], false);
     }
     redis.signal(Signal::SIGCONT);
-    all_is_well(&cluster).await;
+    until_healthy(&cluster).await;
     write(&mut player, "after", &json!(2)).await.expect("its connection and its room are there");
     assert_eq!(epoch().await, before, "no other server has taken it over");
 }
@@ -176,7 +176,7 @@ async fn full_redis_rejects_joins_until_memory_is_free() {
     })
     .await;
     redis.cli(&["config", "set", "maxmemory", "0"]);
-    all_is_well(&cluster).await;
+    until_healthy(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -197,11 +197,11 @@ async fn wrong_password_is_fatal_and_not_logged() {
     let node = cluster.nodes.remove(0).with_variable("ROOMRAFT_REDIS_PASSWORD", "sesame-open");
     cluster.nodes.push(node);
     cluster.start().await;
-    all_is_well_alone(&cluster.nodes[0]).await;
+    until_joinable(&cluster.nodes[0]).await;
     assert!(!cluster.nodes[0].log().contains("sesame-open"));
 }
 
-async fn all_is_well_alone(node: &Node) {
+async fn until_joinable(node: &Node) {
     until("a join", || async {
         Player::join(&node.gateway, "relay").await.map(drop).map_err(|error| format!("{error:?}"))
     })
@@ -226,6 +226,6 @@ async fn node_waits_for_redis_and_reclaims_id_after_crash() {
     // The restart must not wait for the old 30 s lease to expire.
     let killed = std::time::Instant::now();
     cluster.start().await;
-    all_is_well_alone(&cluster.nodes[0]).await;
+    until_joinable(&cluster.nodes[0]).await;
     assert!(killed.elapsed() < Duration::from_secs(30), "it did not wait for its own lease");
 }

@@ -90,12 +90,12 @@ async fn joins_use_indexes_and_never_scan() {
     let scripts = counts.get(&("evalsha".to_owned(), false)).copied().unwrap_or(0);
     assert!(scripts >= joins, "{counts:?}");
     for line in &lines {
-        whole_reads_are_of_small_things(line);
+        assert_read_is_bounded(line);
     }
 }
 
 /// Allows HGETALL and unbounded ranges only on per-room and server keys, which do not grow with the room count.
-fn whole_reads_are_of_small_things(line: &str) {
+fn assert_read_is_bounded(line: &str) {
     let Some((name, _)) = command(line) else { return };
     let words: Vec<&str> = line.split('"').skip(1).step_by(2).collect();
     let key = words.get(1).copied().unwrap_or_default();

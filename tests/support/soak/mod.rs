@@ -20,7 +20,7 @@ use crate::{process::Cluster, redis::RedisServer};
 /// Timeout for startup, failure detection and cleanup after players leave.
 const PATIENCE: Duration = Duration::from_mins(2);
 /// Poll interval, long enough to add little load.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub struct Soak {
     backend: Backend,
@@ -115,7 +115,7 @@ impl Soak {
         .await?;
         let deadline = Instant::now() + PATIENCE;
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             let usage = within("a sample", async || self.usage().await).await?;
             if usage.check_bounds(self.backend).is_ok() || Instant::now() >= deadline {
                 return Ok(usage);
@@ -133,7 +133,7 @@ async fn within<T>(what: &str, ask: impl AsyncFn() -> Result<T, String>) -> Resu
     loop {
         match tokio::time::timeout(PATIENCE, ask()).await.unwrap_or_else(|_| Err("no answer".to_owned())) {
             Err(last) if Instant::now() >= deadline => return Err(format!("waited in vain for {what}: {last}")),
-            Err(_) => sleep(LOOK_EVERY).await,
+            Err(_) => sleep(POLL_INTERVAL).await,
             answer => return answer,
         }
     }

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 /// The observed history of all rooms.
 #[derive(Debug, Default)]
 pub(crate) struct Rooms {
-    rooms: BTreeMap<String, Deeds>,
+    rooms: BTreeMap<String, RoomHistory>,
     /// The player in each seat.
     seats: BTreeMap<u128, String>,
 }
 
 #[derive(Debug, Default)]
-struct Deeds {
+struct RoomHistory {
     /// The newest epoch that ran a hook, and its node.
     acting: (u64, usize),
     /// The restored state, by epoch.
@@ -22,7 +22,7 @@ struct Deeds {
     over: bool,
 }
 
-impl Deeds {
+impl RoomHistory {
     fn check_saved(&self, room: &str) -> Result<(), String> {
         for (epoch, state) in &self.begun {
             let saved = self.saved.range(..epoch).map(|(_, saved)| *saved).max().unwrap_or_default();
@@ -37,8 +37,8 @@ impl Deeds {
 impl Rooms {
     /// Checks that `node` may run a hook of `room` in `epoch`.
     pub(crate) fn acts(&mut self, room: &str, epoch: u64, node: usize) -> Result<(), String> {
-        let deeds = self.rooms.entry(room.to_owned()).or_default();
-        let (newest, elsewhere) = deeds.acting;
+        let history = self.rooms.entry(room.to_owned()).or_default();
+        let (newest, elsewhere) = history.acting;
         if epoch < newest {
             return Err(format!(
                 "room {room} acts on s{node} (epoch {epoch}), although it has already acted on s{elsewhere} (epoch {newest})"
@@ -47,28 +47,28 @@ impl Rooms {
         if epoch == newest && elsewhere != node {
             return Err(format!("room {room} has two owners in epoch {epoch}: s{elsewhere} and s{node}"));
         }
-        deeds.acting = (epoch, node);
+        history.acting = (epoch, node);
         Ok(())
     }
 
     /// Checks that a restored state includes all confirmed saves.
     pub(crate) fn restored(&mut self, room: &str, epoch: u64, state: u64) -> Result<(), String> {
-        let deeds = self.rooms.entry(room.to_owned()).or_default();
+        let history = self.rooms.entry(room.to_owned()).or_default();
         // After a panic, the room restarts in the same epoch.
-        let saved = deeds.saved.get(&epoch).copied().unwrap_or_default();
+        let saved = history.saved.get(&epoch).copied().unwrap_or_default();
         if state < saved {
             return Err(format!("room {room} starts again with state {state}, although {saved} was saved"));
         }
-        deeds.begun.insert(epoch, state);
-        deeds.check_saved(room)
+        history.begun.insert(epoch, state);
+        history.check_saved(room)
     }
 
     /// Records a confirmed save.
     pub(crate) fn saved(&mut self, room: &str, epoch: u64, state: u64) -> Result<(), String> {
-        let deeds = self.rooms.entry(room.to_owned()).or_default();
-        let saved = deeds.saved.entry(epoch).or_default();
+        let history = self.rooms.entry(room.to_owned()).or_default();
+        let saved = history.saved.entry(epoch).or_default();
         *saved = state.max(*saved);
-        deeds.check_saved(room)
+        history.check_saved(room)
     }
 
     pub(crate) fn disposed(&mut self, room: &str) {
@@ -77,7 +77,7 @@ impl Rooms {
 
     /// The rooms that must still exist, since they have saved something and nobody has disposed of them.
     pub(crate) fn kept(&self) -> Vec<String> {
-        let kept = self.rooms.iter().filter(|(_, deeds)| !deeds.saved.is_empty() && !deeds.over);
+        let kept = self.rooms.iter().filter(|(_, history)| !history.saved.is_empty() && !history.over);
         kept.map(|(room, _)| room.clone()).collect()
     }
 
