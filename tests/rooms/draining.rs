@@ -61,7 +61,9 @@ async fn drain_parks_or_disposes_rooms_that_cannot_move() {
     let backend = backend();
     let script = Script::saving();
     let source = serving(&backend, "s1", seats(4), &script).await;
-    source.define("stateless", seats(4), || crate::fixtures::probe::Probe::new(&Script::default())).expect("a valid type");
+    source
+        .define("stateless", seats(4), || crate::fixtures::probe::Probe::new(&Script::default()))
+        .expect("a valid type");
     let narrow = bare(&backend, "s2", |options| options.capacity = 1);
     define(&narrow, seats(4), &script);
     narrow.start().await.expect("connected");
