@@ -33,4 +33,12 @@ jobs:
           node-version: 20
       - name: Let git read the checkout, which belongs to another user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Cache the binaries of earlier releases, and cargo-semver-checks
+        uses: actions/cache@v5
+        with:
+          path: |
+            target/last-release
+            target/semver-checks-*
+          key: tools-${{ hashFiles('tests/last_release', 'tests/public_api') }}
       - run: .ci/run
+      - run: tests/public_api

@@ -23,6 +23,4 @@ mod reserve_body;
 mod secrets;
 mod signals;
 mod sleep;
-mod snippets;
-mod three_nodes;
 mod variables;

@@ -1,6 +1,8 @@
-//! The repository's own files: the code map, the manual and the SDK packages.
+//! The repository's own files: the code map, the manual with its commands, and the SDK packages.
 #![expect(clippy::expect_used, reason = "tests report failures by panicking")]
 
 mod code_map;
 mod manual;
 mod sdk_packages;
+mod snippets;
+mod three_nodes;
