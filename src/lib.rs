@@ -8,7 +8,7 @@
 //! **Start with the [`guide`].** The rest of this page is for readers of the source.
 //!
 //! # Code map
-//! A module may depend only on modules in lower rows. `tests/code_map.rs` reads this table and enforces that.
+//! A module may depend only on modules in lower rows. `tests/repository/code_map.rs` reads this table and enforces that.
 //!
 //! ```text
 //! guide                 | the manual

@@ -82,7 +82,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}: its disk takes more than 100 ms for a write, and joins wait for it"
-          action: "Give the data folder a local disk of its own"
+          action: "Give the data directory a local disk of its own"
       - alert: RoomraftConsensusBusy
         expr: rate(roomraft_raft_busy_seconds[5m]) > 0.8
         for: 2m

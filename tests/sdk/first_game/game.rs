@@ -8,7 +8,7 @@ enum Input {
     Steer { dx: f32, dy: f32 },
 }
 
-/// The room is its state: saved as it is, and seen by the players as it is.
+/// The room's state. The whole struct is saved and sent to the players.
 #[derive(Default, Serialize, Deserialize)]
 struct Arena {
     fighters: BTreeMap<PlayerId, Fighter>,
