@@ -47,7 +47,8 @@ impl Registry {
     /// Removes a room from the registry; its seats must be removed before.
     pub(super) fn remove_room(&mut self, effects: &mut Effects, number: RoomNumber) -> Option<Arc<Room>> {
         let room = self.rooms.remove(&number)?;
-        debug_assert!(room.seats.is_empty(), "seats are removed before their room");
+        #[cfg(any(debug_assertions, feature = "internals"))]
+        assert!(room.seats.is_empty(), "seats are removed before their room");
         self.remove_from_indexes(&room);
         self.index_attributes(number);
         let registration = &room.registration;
@@ -88,8 +89,10 @@ impl Registry {
     pub(super) fn remove_server(&mut self, effects: &mut Effects, server_id: &ServerId) {
         effects.change(Change::Server(server_id.clone()));
         let Some(server) = self.servers.remove(server_id) else { return };
-        debug_assert!(server.rooms.is_empty(), "rooms are orphaned or disposed of before their server is removed");
-        debug_assert!(server.offered.is_empty(), "offers are withdrawn before their target is removed");
+        #[cfg(any(debug_assertions, feature = "internals"))]
+        assert!(server.rooms.is_empty(), "rooms are orphaned or disposed of before their server is removed");
+        #[cfg(any(debug_assertions, feature = "internals"))]
+        assert!(server.offered.is_empty(), "offers are withdrawn before their target is removed");
         if let Some(deadline_ms) = server_deadline(&server) {
             self.deadlines.remove(&(deadline_ms, Due::Server(server_id.clone())));
         }
