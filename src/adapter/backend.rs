@@ -95,7 +95,7 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     }
     /// The bytes of a room's last snapshot, by a linearizable read.
     async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>>;
-    /// For this crate's own backends: the bytes of the snapshot that a record names, or of a newer one.
+    /// Not called by this crate; kept for source compatibility.
     #[doc(hidden)]
     async fn snapshot_bytes_of(&self, record: &RoomRegistration) -> AdapterResult<Option<Bytes>> {
         self.snapshot_bytes(&record.room_id).await
@@ -442,10 +442,6 @@ impl<B: RegistryBackend> DistributedAdapter for B {
 
     async fn load_with_logins(&self, room_id: &RoomId) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
         decode_with_logins(room_id, self.snapshot_bytes(room_id).await?.as_deref())
-    }
-
-    async fn load_woken(&self, record: &RoomRegistration) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
-        decode_with_logins(&record.room_id, self.snapshot_bytes_of(record).await?.as_deref())
     }
 
     async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()> {

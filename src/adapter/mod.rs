@@ -304,8 +304,7 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     async fn load_with_logins(&self, room_id: &RoomId) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
         Ok(self.load_snapshot(room_id).await?.map(|snapshot| (snapshot, SavedLogins::default())))
     }
-    /// For this crate's own backends: the same for a room that the caller has just woken, and has not saved since. With its
-    /// record, a backend can be faster.
+    /// Not called by this crate; kept for source compatibility.
     #[doc(hidden)]
     async fn load_woken(&self, record: &RoomRegistration) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
         self.load_with_logins(&record.room_id).await

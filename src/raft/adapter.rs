@@ -26,7 +26,7 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, DeathReport, EventHub, Lease, RegistryBackend, SnapshotTerms},
     clock::Clock,
-    model::{DistributedEvent, NodeId, RoomId, RoomRegistration, ServerEpoch, ServerId},
+    model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
     registry::{Format, Operation, Registry, Rejection, Reply},
 };
 
@@ -359,10 +359,6 @@ impl RegistryBackend for RaftAdapter {
 
     async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
         self.front()?.snapshot_bytes(room_id).await
-    }
-
-    async fn snapshot_bytes_of(&self, record: &RoomRegistration) -> AdapterResult<Option<Bytes>> {
-        self.front()?.snapshot_bytes_of(record).await
     }
 
     fn hub(&self) -> &EventHub {

@@ -361,10 +361,6 @@ impl DistributedAdapter for RedisAdapter {
         decode_with_logins(room_id, self.core.snapshot_bytes(room_id).await?.as_deref())
     }
 
-    async fn load_woken(&self, record: &RoomRegistration) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
-        decode_with_logins(&record.room_id, self.core.woken_snapshot_bytes(record).await?.as_deref())
-    }
-
     async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()> {
         self.core.delete_snapshot(room).await
     }

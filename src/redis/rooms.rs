@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::{
     core::Core,
-    keys::{ShardName, shard_base},
+    keys::ShardName,
     scripts::{
         self,
         arguments::{Arguments, arguments, call_name, number, time},
@@ -156,21 +156,14 @@ impl Core {
 
     /// The bytes of a room's last snapshot.
     pub(super) async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Vec<u8>>> {
-        let Some(shard) = self.shard_of(room_id).await? else { return Ok(None) };
         let call = arguments!({ "op": "load_snapshot", "room": room_id });
+        if let Some(shard) = self.likely_shard(room_id)
+            && let Some(bytes) = self.shard_call(&scripts::ROOMS, &shard, call.clone(), &[]).await?.bytes()?
+        {
+            return Ok(Some(bytes));
+        }
+        let Some(shard) = self.shard_of(room_id).await? else { return Ok(None) };
         self.shard_call(&scripts::ROOMS, &shard, call, &[]).await?.bytes()
-    }
-
-    /// The same without a script, which would first dispose of rooms that have expired: this one has an owner.
-    pub(super) async fn woken_snapshot_bytes(&self, record: &RoomRegistration) -> AdapterResult<Option<Vec<u8>>> {
-        let (room_type, room_id) = (&record.room_type, &record.room_id);
-        let named = || room_type.is_named().then(|| ShardName::of_single(room_type, room_id, self.options.shards));
-        let Some(shard) = ShardName::in_room_id(room_id).or_else(named) else {
-            return self.snapshot_bytes(room_id).await;
-        };
-        let key = format!("{}snap:{room_id}", shard_base(&self.options.prefix, &shard));
-        let redis::Value::BulkString(bytes) = self.link()?.query(&redis::Cmd::get(key)).await? else { return Ok(None) };
-        Ok(Some(bytes))
     }
 
     /// Sends a message to the node of a room's owner, at most once.

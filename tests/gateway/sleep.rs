@@ -7,10 +7,7 @@ use roomraft::{
     adapter::{Consistency, carry_over},
     game::TestGame,
     gateway::GatewayConfig,
-    model::{
-        DistributedEvent, EventKind, EventPayload, NewRoom, NewServer, RoomClaim, RoomQuery, RoomRegistration,
-        RoomSnapshot, RoomType, RoomTypeSpec, ServerEpoch, ServerId,
-    },
+    model::{DistributedEvent, EventKind, EventPayload, RoomClaim, RoomQuery, RoomRegistration},
     prelude::*,
     room::RoomOrder,
 };
@@ -173,37 +170,6 @@ async fn rooms_sleep_and_wake_on_a_sharded_redis_cluster() {
     Box::pin(joins_messages_timers_and_requests_wake_a_room(handles("one:"))).await;
     Box::pin(nothing_is_lost_while_a_room_falls_asleep(handles("two:"))).await;
 }
-
-/// A Raft follower may apply a commit after the writer has received its response.
-async fn lagging_server_never_loads_a_stale_snapshot(adapters: [Arc<dyn DistributedAdapter>; 2]) {
-    tokio::try_join!(adapters[0].connect(), adapters[1].connect()).expect("the backend is there");
-    let (server_id, room_type): (ServerId, RoomType) =
-        ("host".parse().expect("an id"), "den$named$single$private".parse().expect("a type"));
-    let epoch =
-        adapters[0].register_server(NewServer::new(server_id.clone(), "127.0.0.1", 1)).await.expect("a backend");
-    let server = ServerEpoch { server_id, epoch };
-    for round in 0..20 {
-        let (writer, reader) = (&adapters[round % 2], &adapters[1 - round % 2]);
-        let room = NewRoom { room_id: Some(den(0)), ..NewRoom::new(room_type.clone(), RoomTypeSpec::default()) };
-        let mut record = writer.register_room(&server, room).await.expect("the name is free");
-        for version in 1..=2 {
-            let snapshot = RoomSnapshot {
-                room_id: den(0),
-                room_type: room_type.clone(),
-                state: json!(round),
-                players: Vec::new(),
-                was_joined: false,
-                version,
-                timestamp: 0,
-            };
-            writer.save_snapshot(record.epoch, &snapshot).await.expect("it is saved");
-            record.snapshot_version = Some(version);
-            assert_eq!(reader.load_woken(&record).await.expect("a backend").map(|(read, _)| read), Some(snapshot));
-        }
-        writer.unregister_room(&record.room_epoch(), "the next round").await.expect("it ends");
-    }
-}
-on_every_backend!(lagging_server_never_loads_a_stale_snapshot);
 
 /// If the room woke elsewhere, a server whose events always lag could forward the message forever.
 #[tokio::test(start_paused = true)]

@@ -54,7 +54,7 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult, EventHub},
     clock::{Clock, millis},
-    model::{DistributedEvent, NodeId, RoomId, RoomRegistration, ServerEpoch, ServerId},
+    model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
     registry::{Format, Operation, Registry, Reply},
     util::{
         gather::Gather,
@@ -241,20 +241,6 @@ impl RaftCalls {
     /// `Unavailable` without a quorum or a file descriptor; `Damaged` where they cannot be read.
     pub(in crate::raft) async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
         self.catch_up().await?;
-        self.local_snapshot_bytes(room_id).await
-    }
-
-    /// The bytes of the snapshot that a record names, or of a newer one. Asks no other node if this one has them.
-    pub(in crate::raft) async fn snapshot_bytes_of(&self, record: &RoomRegistration) -> AdapterResult<Option<Bytes>> {
-        // A node that is behind may still have an earlier room of this name.
-        let saved = |room: &RoomRegistration| (room.created_at, room.snapshot_version);
-        if self.registry().read(|registry| registry.room(&record.room_id).map(saved)) != Some(saved(record)) {
-            self.catch_up().await?;
-        }
-        self.local_snapshot_bytes(&record.room_id).await
-    }
-
-    async fn local_snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
         let loaded = self.registry().load_snapshot(room_id).await;
         loaded.map(|found| found.map(|(_, bytes)| bytes)).map_err(|error| match error.to_string() {
             problem if shortage(&problem).is_some() => AdapterError::Unavailable(problem),

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::{FormerOwner, Hook, RoomActor, hook::BEGIN_LIMIT, is_loss, wait_for_stop};
 use crate::{
     adapter::AdapterResult,
-    model::{RoomRegistration, RoomSnapshot, RoomState, RoomUpdate, SavedLogins},
+    model::{RoomSnapshot, RoomState, RoomUpdate, SavedLogins},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
     room::{RoomError, core::Ended},
     util::crash_point::crash_point,
@@ -31,13 +31,13 @@ pub(crate) enum Start {
     Create { options: Value, keeps_empty: bool },
     /// From its last snapshot, which may be read already. `former_owner`: set if a running server is handing it over.
     /// `has_failed`: servers have tried before and said why they could not. `keeps_empty`: as for a new one.
-    /// `is_first_attempt`: no other server has claimed it since it last ran. `woken`: its record, if it has slept since then.
+    /// `is_first_attempt`: no other server has claimed it since it last ran. `is_waking`: and it has slept since then.
     Restore {
         snapshot: Option<Box<(RoomSnapshot, SavedLogins)>>,
         former_owner: Option<FormerOwner>,
         has_failed: bool,
         is_first_attempt: bool,
-        woken: Option<Box<RoomRegistration>>,
+        is_waking: bool,
         keeps_empty: bool,
     },
 }
@@ -47,7 +47,7 @@ impl RoomActor {
     pub(super) async fn begin(&mut self, start: Start) -> Result<(), Ended> {
         self.wait_for_lease().await?;
         self.gate.close();
-        let is_waking = matches!(start, Start::Restore { woken: Some(_), .. });
+        let is_waking = matches!(start, Start::Restore { is_waking: true, .. });
         let mut stop = self.receivers.stop.clone();
         let made = tokio::select! {
             made = self.create_or_restore(start) => made,
@@ -88,12 +88,11 @@ impl RoomActor {
                 self.keep_while_empty(keeps_empty);
                 self.run_first_hook(Hook::Create(options)).await
             }
-            Start::Restore { snapshot, former_owner, has_failed, is_first_attempt, woken, keeps_empty } => {
-                let is_waking = woken.is_some();
+            Start::Restore { snapshot, former_owner, has_failed, is_first_attempt, is_waking, keeps_empty } => {
                 (self.transfer.former_owner, self.transfer.is_restoring) = (former_owner, true);
                 let (mut snapshot, mut logins) = match snapshot {
                     Some(snapshot) => *snapshot,
-                    None => self.load(woken.as_deref()).await?,
+                    None => self.load().await?,
                 };
                 if let Some(former_owner) =
                     self.transfer.former_owner.as_ref().filter(|former_owner| snapshot.version < former_owner.version)
@@ -141,11 +140,10 @@ impl RoomActor {
         Err(Ended::Failed(reason))
     }
 
-    async fn load(&mut self, woken: Option<&RoomRegistration>) -> Result<(RoomSnapshot, SavedLogins), Ended> {
+    async fn load(&mut self) -> Result<(RoomSnapshot, SavedLogins), Ended> {
         let adapter = std::sync::Arc::clone(&self.services.adapter);
         let room_id = self.core().room_id.clone();
-        let load = || woken.map_or_else(|| adapter.load_with_logins(&room_id), |record| adapter.load_woken(record));
-        match retried(load).await {
+        match retried(|| adapter.load_with_logins(&room_id)).await {
             Ok(Some(snapshot)) => Ok(snapshot),
             Ok(None) => Err(Ended::Failed("it has no snapshot to restore it from".to_owned())),
             Err(error) if error.is_temporary() => Err(Ended::Lost(error.to_string())),

@@ -50,10 +50,10 @@ impl Hosting {
             let unknown = format!("room type {} is not served by this server", record.room_type);
             return Err(JoinError::Unavailable(unknown));
         };
-        let admission = self.table.admit(&record.room_epoch(), |has_run| {
+        let admission = self.table.admit(&record.room_epoch(), || {
             // No room is missed: a registration is always cleared before the rooms in the table are stopped.
             let is_registered = self.local.registered.borrow().as_ref() == Some(server);
-            is_registered.then(|| self.prepare(record, definition, how_to_start(record, snapshot, has_run)))
+            is_registered.then(|| self.prepare(record, definition, how_to_start(record, snapshot)))
         });
         Ok(match admission {
             Admission::Running(room) => Some(room),
@@ -130,9 +130,8 @@ impl Hosting {
     }
 }
 
-/// Decides whether to create or restore a room. `has_run` means that the room already ran under this epoch, so the
-/// record may be older than its last save.
-fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, SavedLogins)>, has_run: bool) -> Start {
+/// A room that has never run is created; any other one is restored.
+fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, SavedLogins)>) -> Start {
     let keeps_empty = record.seat_count == 0;
     if record.state != RoomState::Creating {
         let has_failed = record.failure.as_ref().is_some_and(RoomFailure::has_reason);
@@ -142,7 +141,7 @@ fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, Saved
             former_owner: former_owner(record),
             has_failed,
             is_first_attempt,
-            woken: (record.is_waking() && !has_run).then(|| Box::new(record.clone())),
+            is_waking: record.is_waking(),
             keeps_empty,
         };
     }
