@@ -23,20 +23,23 @@ pub const EVENT_BYTES_KEPT: usize = 64 * 1024 * 1024;
 pub enum EventFilter {
     /// Every event; the pattern `*`.
     All,
-    /// Events of one kind.
+    /// Events of one kind. A name that ends in `*` matches every kind that starts with the text before the `*`.
     Kind(EventKind),
 }
 
 impl EventFilter {
-    /// Parses a pattern: `*`, or the name of a kind.
+    /// Parses a pattern: `*`, a prefix such as `room:*`, or the name of a kind. Only a final `*` is a wildcard.
     pub fn from_pattern(pattern: &str) -> Self {
         if pattern == "*" { Self::All } else { Self::Kind(EventKind::from_name(pattern)) }
     }
 
-    fn passes(&self, event: &DistributedEvent) -> bool {
+    pub(crate) fn matches_kind(&self, kind: &EventKind) -> bool {
         match self {
             Self::All => true,
-            Self::Kind(kind) => *kind == event.kind,
+            Self::Kind(EventKind::Custom(pattern)) if pattern.ends_with('*') => {
+                kind.name().starts_with(&pattern[..pattern.len() - 1])
+            }
+            Self::Kind(wanted) => wanted == kind,
         }
     }
 }
@@ -252,7 +255,9 @@ impl EventStream {
             self.next += 1;
             match entry {
                 Entry::Gap => return Some(EventItem::Lagged),
-                Entry::Event(event) if self.filter.passes(event) => return Some(EventItem::Event(Arc::clone(event))),
+                Entry::Event(event) if self.filter.matches_kind(&event.kind) => {
+                    return Some(EventItem::Event(Arc::clone(event)));
+                }
                 Entry::Event(_) => {}
             }
         }

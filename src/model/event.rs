@@ -79,6 +79,14 @@ impl EventKind {
     }
 }
 
+#[cfg(feature = "redis")]
+impl EventKind {
+    /// Every kind except [`EventKind::Custom`].
+    pub(crate) fn predefined() -> impl Iterator<Item = Self> {
+        NAMES.into_iter().map(|(kind, _)| kind)
+    }
+}
+
 impl fmt::Display for EventKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())

@@ -60,8 +60,9 @@ pub(in crate::redis) struct Inbox {
 impl Inbox {
     /// Whether the `own` queue receives every event that matches `filter`.
     pub(in crate::redis) fn own_covers(filter: &EventFilter) -> bool {
-        matches!(filter, EventFilter::Kind(kind)
-            if is_of_server(kind) || matches!(kind, EventKind::RoomMessage | EventKind::Custom(_)))
+        EventKind::predefined()
+            .filter(|kind| filter.matches_kind(kind))
+            .all(|kind| is_of_server(&kind) || kind == EventKind::RoomMessage)
     }
 
     pub(super) fn receive(&self, source: Source, payload: &[u8]) {
