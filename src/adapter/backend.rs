@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub, EventStream,
-    HeldLock, Lease, Totals, outcome,
+    HeldLock, Lease, Sealed, Support, Totals, outcome, pending_logins, take_recipient,
 };
 use crate::{
     clock::{Clock, millis},
@@ -40,6 +40,11 @@ const DUE_CHOICE: usize = 2_048;
 pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     /// The name of the backend.
     fn backend_name(&self) -> &'static str;
+    /// Classifies this backend. The prefix avoids clashes with users' method names.
+    #[doc(hidden)]
+    fn roomraft_backend_support(&self, _: Sealed) -> Support {
+        Support::CustomBackend
+    }
     /// A server's lease as this handle is set to it, and how often it is renewed.
     fn lease_terms(&self) -> Lease;
     /// How large snapshots may be, and how long they are kept.
@@ -200,6 +205,10 @@ impl<B: RegistryBackend> DistributedAdapter for B {
 
     fn name(&self) -> &'static str {
         self.backend_name()
+    }
+
+    fn roomraft_adapter_support(&self, _: Sealed) -> Support {
+        self.roomraft_backend_support(Sealed)
     }
 
     fn round_trips(&self) -> BTreeMap<String, Duration> {
@@ -421,7 +430,7 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     }
 
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {
-        self.save_with_logins(epoch, snapshot, &SavedLogins::default()).await
+        self.save_with_logins(epoch, snapshot, &pending_logins(self, epoch, snapshot)).await
     }
 
     async fn save_with_logins(&self, epoch: Epoch, snapshot: &RoomSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
@@ -451,6 +460,9 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     async fn publish(&self, event: DistributedEvent) -> AdapterResult<()> {
         if !self.is_open() {
             return Err(AdapterError::Disconnected);
+        }
+        if let Some(server_id) = take_recipient(self, &event) {
+            return self.send_to_server(&server_id, event).await;
         }
         self.broadcast(DistributedEvent { revision: None, ..event }).await
     }

@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    AdapterError, AdapterResult, Consistency, EventHub, Lease,
+    AdapterError, AdapterResult, Consistency, EventHub, Lease, Sealed, Support,
     backend::{RegistryBackend, SnapshotTerms},
     leases::LeaseTable,
 };
@@ -260,6 +260,10 @@ impl Inner {
 impl RegistryBackend for MemoryAdapter {
     fn backend_name(&self) -> &'static str {
         "memory"
+    }
+
+    fn roomraft_backend_support(&self, _: Sealed) -> Support {
+        Support::BuiltIn
     }
 
     fn lease_terms(&self) -> Lease {

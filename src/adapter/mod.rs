@@ -1,8 +1,10 @@
 //! The interface to a backend: one trait, several implementations.
 //!
 //! [`DistributedAdapter`] states what a backend does; the contract suite (module and
-//! feature `contract`) tests every implementation. Rooms, gateway and operations use only
-//! the trait and do not know which backend they run on.
+//! feature `contract`) tests every implementation. Rooms, gateway and operations reach a backend only through the trait.
+//! They distinguish one case: on Redis the registry is in another process, so they read less and repair lost writes.
+//!
+//! To wrap an adapter, see [`DistributedAdapter::forward_defaults_to`].
 
 mod backend;
 mod carry_over;
@@ -14,6 +16,8 @@ mod leases;
 mod memory;
 mod outcome;
 mod remote;
+mod support;
+mod wrapping;
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -49,12 +53,17 @@ pub use former_paths::{RedisAdapter, RedisOptions, RedisTls};
 #[cfg(feature = "raft")]
 pub(crate) use leases::LeaseTable;
 pub use memory::{MemoryAdapter, MemoryOptions};
+#[cfg(feature = "redis")]
+pub(crate) use remote::own_events_filter;
 #[cfg(feature = "gateway")]
 pub(crate) use remote::server_record;
 pub(crate) use remote::{
     CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, RemoteRegistry, ServerList, is_served, own_events,
     server_list,
 };
+pub(crate) use support::{Sealed, Support, log_missing_features};
+use wrapping::{PendingLogins, innermost, with_recipient};
+pub(crate) use wrapping::{pending_logins, take_recipient};
 
 use crate::model::{
     DistributedEvent, Epoch, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId, Revision, RoomClaim, RoomEpoch,
@@ -126,64 +135,85 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     fn is_connected(&self) -> bool;
     /// The name of the backend: `memory`, `raft` or `redis`.
     fn name(&self) -> &'static str;
+    /// The adapter that this one wraps; `None` by default.
+    ///
+    /// A wrapper returns `Some(&self.inner)`. The provided methods that it does not override then use that adapter, so
+    /// the wrapper keeps sleep, saved logins, fast failover and the backend's other features. Snapshots and events still
+    /// go through the wrapper's own methods. The [guide](crate::guide::own_adapter#wrapping-an-adapter) lists the rules.
+    fn forward_defaults_to(&self) -> Option<&dyn DistributedAdapter> {
+        None
+    }
     /// Round-trip times from this server to the others, by server id, as far as the backend knows them.
     /// Raft measures them on its connections. Empty by default.
     fn round_trips(&self) -> BTreeMap<String, Duration> {
-        BTreeMap::new()
+        self.forward_defaults_to().map(DistributedAdapter::round_trips).unwrap_or_default()
     }
-    /// The wall-clock time of a stamp of cluster time, for display. It may change with any release.
+    /// Classifies this adapter itself, not one that it wraps. The prefix avoids clashes with users' method names.
+    #[doc(hidden)]
+    fn roomraft_adapter_support(&self, _: Sealed) -> Support {
+        Support::CustomAdapter
+    }
+    /// Converts cluster time to wall-clock time, for display. This method may change with any release.
     #[doc(hidden)]
     fn display_time_ms(&self, stamp_ms: u64) -> u64 {
-        stamp_ms
+        self.forward_defaults_to().map_or(stamp_ms, |inner| inner.display_time_ms(stamp_ms))
     }
-    /// For this crate's own backends.
+    /// Returns `Some` if the registry is in another process, as on Redis.
     #[doc(hidden)]
     fn remote_registry(&self) -> Option<&dyn RemoteRegistry> {
-        None
+        self.forward_defaults_to()?.remote_registry()
     }
 
-    /// For this crate's own backends: a witness says that a server's process has ended.
+    /// Submits a witness's report that a server's process has ended.
     #[doc(hidden)]
-    async fn report_death(&self, _report: DeathReport) -> AdapterResult<()> {
-        Ok(())
+    async fn report_death(&self, report: DeathReport) -> AdapterResult<()> {
+        let Some(inner) = self.forward_defaults_to() else { return Ok(()) };
+        inner.report_death(report).await
     }
 
-    /// For this crate's own backends: publishes an event that only one server needs. Others may get it too.
+    /// Publishes an event that only one server needs. Other servers may receive it too.
     #[doc(hidden)]
-    async fn send_to_server(&self, _server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
-        self.publish(event).await
+    async fn send_to_server(&self, server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
+        let Some(inner) = self.forward_defaults_to() else { return self.publish(event).await };
+        with_recipient(innermost(inner), event.kind.clone(), server_id.clone(), self.publish(event)).await
     }
 
-    /// For this crate's own backends: the held seats of a room, as this handle knows them now.
+    /// Returns the held seats of a room, by a local read.
     #[doc(hidden)]
-    async fn held_seats(&self, _room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
-        Ok(Vec::new())
+    async fn held_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
+        let Some(inner) = self.forward_defaults_to() else { return Ok(Vec::new()) };
+        inner.held_seats(room_id).await
     }
 
-    /// For this crate's own backends: whether rooms without an owner wait for this claimant, even if it is full.
+    /// Whether there are ownerless rooms that the claimant could claim, ignoring its capacity.
     #[doc(hidden)]
-    async fn has_orphans_for(&self, _claim: &OrphanClaim) -> AdapterResult<bool> {
-        Ok(false)
+    async fn has_orphans_for(&self, claim: &OrphanClaim) -> AdapterResult<bool> {
+        let Some(inner) = self.forward_defaults_to() else { return Ok(false) };
+        inner.has_orphans_for(claim).await
     }
 
-    /// For this crate's own backends: gives up a room until something wakes it. `Rejected(Invalid)` if a seat is taken, or its
-    /// snapshot has another version.
+    /// Parks a room until it is woken. `Rejected(Invalid)` if a seat is taken, or the snapshot has another version.
     #[doc(hidden)]
-    async fn put_to_sleep(&self, _room: &RoomEpoch, _version: u64, _sleep: Sleep) -> AdapterResult<()> {
-        Err(Rejection::Invalid("rooms cannot sleep on this backend".to_owned()).into())
+    async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
+        let Some(inner) = self.forward_defaults_to() else {
+            return Err(Rejection::Invalid("rooms cannot sleep on this backend".to_owned()).into());
+        };
+        inner.put_to_sleep(room, version, sleep).await
     }
 
-    /// For this crate's own backends: claims sleeping rooms with a timer that is due. Call it after
-    /// [`claim_orphans`](Self::claim_orphans), by which a remote registry learns of them.
+    /// Claims sleeping rooms whose timer is due. Call [`claim_orphans`](Self::claim_orphans) first: on Redis, that call
+    /// finds the shards with such rooms.
     #[doc(hidden)]
-    async fn claim_due_rooms(&self, _claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
-        Ok(Vec::new())
+    async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
+        let Some(inner) = self.forward_defaults_to() else { return Ok(Vec::new()) };
+        inner.claim_due_rooms(claim).await
     }
 
-    /// For this crate's own backends: how many rooms sleep, as this handle knows it now.
+    /// Counts the sleeping rooms, by a local read.
     #[doc(hidden)]
     async fn sleeping_room_count(&self) -> AdapterResult<u64> {
-        Ok(0)
+        let Some(inner) = self.forward_defaults_to() else { return Ok(0) };
+        inner.sleeping_room_count().await
     }
 
     /// Registers a server as online, with a new lease. If the id was registered already, the rooms of the older epoch
@@ -214,16 +244,25 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     /// registrations; after three attempts only a newer release of the game may, until [`retry_room`](Self::retry_room).
     /// `Rejected(SnapshotMissing)` if there is nothing to keep. Idempotent.
     async fn park_failed_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
+        if let Some(inner) = self.forward_defaults_to() {
+            return inner.park_failed_room(room, reason).await;
+        }
         tracing::debug!(room = %room.room_id, reason, "this backend keeps no reason with a parked room");
         self.update_room(room, RoomUpdate { state: Some(RoomState::Parked), ..RoomUpdate::default() }).await
     }
     /// Parks a room that fails again and again while it runs, and keeps the reason with it. Only a newer release of the game
     /// may try again, until [`retry_room`](Self::retry_room). Otherwise as [`park_failed_room`](Self::park_failed_room).
     async fn give_up_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
+        if let Some(inner) = self.forward_defaults_to() {
+            return inner.give_up_room(room, reason).await;
+        }
         self.park_failed_room(room, reason).await
     }
     /// Lets every server try again to restore a room that failed. Idempotent.
     async fn retry_room(&self, room_id: &RoomId) -> AdapterResult<()> {
+        if let Some(inner) = self.forward_defaults_to() {
+            return inner.retry_room(room_id).await;
+        }
         self.room(room_id, Consistency::Linearizable)
             .await?
             .map(drop)
@@ -238,6 +277,9 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     /// Counts all rooms and players, and those of one server, as this handle knows them now. For metrics. The default
     /// reads all rooms; a backend that keeps counts need not.
     async fn totals(&self, server_id: &ServerId) -> AdapterResult<Totals> {
+        if let Some(inner) = self.forward_defaults_to() {
+            return inner.totals(server_id).await;
+        }
         let rooms = self.rooms(&RoomQuery::default(), Consistency::Local).await?;
         let mut totals = Totals::default();
         for room in rooms {
@@ -289,20 +331,24 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()>;
     /// The last saved snapshot of a room.
     async fn load_snapshot(&self, room_id: &RoomId) -> AdapterResult<Option<RoomSnapshot>>;
-    /// For this crate's own backends: saves a snapshot with as many of its players' logins as fit.
+    /// Saves a snapshot with as many of its players' logins as fit.
     #[doc(hidden)]
-    async fn save_with_logins(
-        &self,
-        epoch: Epoch,
-        snapshot: &RoomSnapshot,
-        _logins: &SavedLogins,
-    ) -> AdapterResult<()> {
+    async fn save_with_logins(&self, epoch: Epoch, snapshot: &RoomSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
+        let backend = self.forward_defaults_to().map(innermost);
+        let _pending = backend.map(|backend| PendingLogins::new(backend, epoch, snapshot, logins.clone()));
         self.save_snapshot(epoch, snapshot).await
     }
-    /// For this crate's own backends: the last saved snapshot of a room, and its logins.
+    /// Loads the last saved snapshot of a room, and its logins.
     #[doc(hidden)]
     async fn load_with_logins(&self, room_id: &RoomId) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
-        Ok(self.load_snapshot(room_id).await?.map(|snapshot| (snapshot, SavedLogins::default())))
+        let Some(snapshot) = self.load_snapshot(room_id).await? else { return Ok(None) };
+        // The logins need a second read, which bypasses the wrappers. They are keyed by seat, so they also fit if a newer
+        // snapshot was saved in between.
+        let stored = match self.forward_defaults_to().map(innermost) {
+            Some(backend) if !snapshot.players.is_empty() => backend.load_with_logins(room_id).await?,
+            _ => None,
+        };
+        Ok(Some((snapshot, stored.map(|(_, logins)| logins).unwrap_or_default())))
     }
     /// Not called by this crate; kept for source compatibility.
     #[doc(hidden)]

@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 
 use super::{AdapterResult, Consistency, DistributedAdapter, EventFilter, EventStream};
-use crate::model::{RoomId, RoomType, SeatId, ServerId, ServerRegistration};
+use crate::model::{EventKind, RoomId, RoomType, SeatId, ServerId, ServerRegistration};
 
 /// The kind of the event by which a remote registry asks a server to claim rooms that have no owner.
 pub(crate) const CLAIM_REQUEST: &str = "roomraft:claim";
@@ -48,12 +48,16 @@ pub trait RemoteRegistry: Send + Sync {
     async fn server_record(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>>;
 }
 
-/// The events that concern this server, or all.
+/// Subscribes to at least the events that concern this server. Uses `subscribe`, since a wrapper may transform events.
 pub(crate) async fn own_events(adapter: &dyn DistributedAdapter) -> AdapterResult<EventStream> {
-    match adapter.remote_registry() {
-        Some(remote) => remote.own_events(),
-        None => adapter.subscribe(EventFilter::All, None).await,
-    }
+    let filter = if adapter.remote_registry().is_some() { own_events_filter() } else { EventFilter::All };
+    adapter.subscribe(filter, None).await
+}
+
+/// The filter that selects [`RemoteRegistry::own_events`]. As an empty prefix it matches every kind, so a wrapper can
+/// apply it to a hub of its own. [`EventFilter::from_pattern`] never returns it.
+pub(crate) fn own_events_filter() -> EventFilter {
+    EventFilter::Kind(EventKind::from_name("*"))
 }
 
 /// The servers that are online.

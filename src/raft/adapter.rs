@@ -24,7 +24,10 @@ use super::{
     timing::FixedTimeouts,
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, DeathReport, EventHub, Lease, RegistryBackend, SnapshotTerms},
+    adapter::{
+        AdapterError, AdapterResult, Consistency, DeathReport, EventHub, Lease, RegistryBackend, Sealed, SnapshotTerms,
+        Support,
+    },
     clock::Clock,
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
     registry::{Format, Operation, Registry, Rejection, Reply},
@@ -238,6 +241,10 @@ fn start_error(error: &RaftNodeError) -> AdapterError {
 impl RegistryBackend for RaftAdapter {
     fn backend_name(&self) -> &'static str {
         "raft"
+    }
+
+    fn roomraft_backend_support(&self, _: Sealed) -> Support {
+        Support::BuiltIn
     }
 
     fn lease_terms(&self) -> Lease {

@@ -62,8 +62,8 @@ pub(crate) use self::{
 use crate::{
     adapter::{
         AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub, EventStream,
-        Freshness, HeldLock, Lease, RemoteRegistry, ServerList, Totals, decode_snapshot, decode_with_logins,
-        encode_snapshot,
+        Freshness, HeldLock, Lease, RemoteRegistry, Sealed, ServerList, Support, Totals, decode_snapshot,
+        decode_with_logins, encode_snapshot, own_events_filter, pending_logins, take_recipient,
     },
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
@@ -208,6 +208,10 @@ impl DistributedAdapter for RedisAdapter {
         "redis"
     }
 
+    fn roomraft_adapter_support(&self, _: Sealed) -> Support {
+        Support::BuiltIn
+    }
+
     fn remote_registry(&self) -> Option<&dyn RemoteRegistry> {
         Some(self)
     }
@@ -343,7 +347,7 @@ impl DistributedAdapter for RedisAdapter {
     }
 
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {
-        self.save_with_logins(epoch, snapshot, &SavedLogins::default()).await
+        self.save_with_logins(epoch, snapshot, &pending_logins(self, epoch, snapshot)).await
     }
 
     async fn save_with_logins(&self, epoch: Epoch, snapshot: &RoomSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
@@ -366,6 +370,9 @@ impl DistributedAdapter for RedisAdapter {
     }
 
     async fn publish(&self, event: DistributedEvent) -> AdapterResult<()> {
+        if let Some(server_id) = take_recipient(self, &event) {
+            return self.send_to_server(&server_id, event).await;
+        }
         let mut json = DistributedEvent { revision: None, ..event }.to_json();
         json[ROUTED] = true.into();
         let channels = &self.core.channels;
@@ -379,6 +386,9 @@ impl DistributedAdapter for RedisAdapter {
     }
 
     async fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> AdapterResult<EventStream> {
+        if filter == own_events_filter() {
+            return self.own_events();
+        }
         let (link, session) = (self.core.link()?, self.session().await?);
         let queue = if Inbox::own_covers(&filter) {
             &self.core.inbox.own

@@ -10,7 +10,7 @@ use super::{
     local_server::{LocalServer, Phase},
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, own_events},
+    adapter::{AdapterError, AdapterResult, Consistency, log_missing_features, own_events},
     model::{RoomQuery, RoomState, RoomUpdate, ServerEpoch},
     room::actor::Stop,
     util::{
@@ -50,6 +50,7 @@ impl DistributedRoomManager {
             spawn(writer.run());
         }
         lease.start_heartbeats(granted);
+        log_missing_features(local.adapter.as_ref());
         spawn(Arc::clone(events).follow(subscription));
         spawn(Reconciler::new(Arc::clone(hosting)).run());
         spawn(summarise_rooms(Arc::clone(local)));

@@ -1,0 +1,86 @@
+//! Carries arguments from a wrapper to its backend that the public adapter methods have no parameter for.
+//!
+//! Most default methods call the wrapped adapter directly. Snapshots and events cannot, because a wrapper may transform
+//! them. They go through the wrapper's own `save_snapshot` and `publish`, and the backend looks up the rest here.
+
+use std::{cell::RefCell, collections::BTreeMap};
+
+use parking_lot::Mutex;
+
+use super::DistributedAdapter;
+use crate::model::{DistributedEvent, Epoch, EventKind, RoomId, RoomSnapshot, SavedLogins, ServerId};
+
+/// Identifies a save by the backend's address, the room, its epoch and the snapshot's version.
+type SaveKey = (usize, RoomId, Epoch, u64);
+
+/// The logins of the saves in progress. Not task-local, because a wrapper may save from another task.
+static PENDING_LOGINS: Mutex<BTreeMap<SaveKey, SavedLogins>> = Mutex::new(BTreeMap::new());
+
+tokio::task_local! {
+    /// If a wrapper publishes from another task, the event is broadcast, which reaches the recipient too.
+    static RECIPIENT: RefCell<Option<Recipient>>;
+}
+
+/// Makes logins available to a backend's `save_snapshot` until dropped.
+pub(super) struct PendingLogins(SaveKey);
+
+/// The only server that needs the event being published.
+struct Recipient {
+    backend: usize,
+    kind: EventKind,
+    server_id: ServerId,
+}
+
+impl PendingLogins {
+    pub(super) fn new(
+        backend: &dyn DistributedAdapter,
+        epoch: Epoch,
+        snapshot: &RoomSnapshot,
+        logins: SavedLogins,
+    ) -> Self {
+        let key = save_key(backend, epoch, snapshot);
+        PENDING_LOGINS.lock().insert(key.clone(), logins);
+        Self(key)
+    }
+}
+
+impl Drop for PendingLogins {
+    fn drop(&mut self) {
+        PENDING_LOGINS.lock().remove(&self.0);
+    }
+}
+
+/// Returns the adapter at the end of a chain of wrappers.
+pub(super) fn innermost(adapter: &dyn DistributedAdapter) -> &dyn DistributedAdapter {
+    adapter.forward_defaults_to().map_or(adapter, innermost)
+}
+
+/// Returns the logins that belong to a snapshot; empty unless a room is saving it through a wrapper.
+pub(crate) fn pending_logins(backend: &dyn DistributedAdapter, epoch: Epoch, snapshot: &RoomSnapshot) -> SavedLogins {
+    PENDING_LOGINS.lock().get(&save_key(backend, epoch, snapshot)).cloned().unwrap_or_default()
+}
+
+/// Runs `publish`, during which the backend sends the first event of this kind to one server only.
+pub(super) fn with_recipient<F: Future>(
+    backend: &dyn DistributedAdapter,
+    kind: EventKind,
+    server_id: ServerId,
+    publish: F,
+) -> impl Future<Output = F::Output> + use<F> {
+    RECIPIENT.scope(RefCell::new(Some(Recipient { backend: address(backend), kind, server_id })), publish)
+}
+
+/// Returns the server that [`with_recipient`] has set for this event; `None` if the event is a broadcast.
+pub(crate) fn take_recipient(backend: &dyn DistributedAdapter, event: &DistributedEvent) -> Option<ServerId> {
+    let applies = |recipient: &mut Recipient| recipient.backend == address(backend) && recipient.kind == event.kind;
+    Some(RECIPIENT.try_with(|recipient| recipient.borrow_mut().take_if(applies)).ok()??.server_id)
+}
+
+fn save_key(backend: &dyn DistributedAdapter, epoch: Epoch, snapshot: &RoomSnapshot) -> SaveKey {
+    (address(backend), snapshot.room_id.clone(), epoch, snapshot.version)
+}
+
+/// Tells the adapters of one process apart.
+fn address(backend: &dyn DistributedAdapter) -> usize {
+    std::ptr::from_ref(backend).addr()
+}
