@@ -57,6 +57,11 @@ macro_rules! __contract_cases {
                 a_room_that_is_given_up_while_it_runs_waits_for_a_newer_release,
                 one_address_holds_a_limited_number_of_reservations;
             groups: a_group_gets_all_its_seats_in_one_room_or_none, a_private_room_is_found_only_by_its_id;
+            built_in: a_room_sleeps_until_a_join_wakes_it, a_seat_or_a_newer_snapshot_prevents_sleep,
+                only_a_due_timer_wakes_a_sleeping_room, a_sleeping_room_expires_with_its_snapshot,
+                logins_are_saved_with_their_snapshot, held_seats_are_listed_without_joined_ones,
+                a_full_server_sees_ownerless_rooms, an_event_for_one_server_reaches_it,
+                a_pattern_matches_event_kinds_by_prefix;
             offers: an_offered_room_goes_to_its_target_with_its_players, an_owner_takes_its_offer_back_by_claiming,
                 source_and_target_claim_at_once_and_one_wins, an_offer_ends_with_its_target,
                 a_room_that_cannot_be_restored_goes_back;

@@ -20,8 +20,12 @@
 //! [`contract_tests!`](crate::contract_tests) makes a test of each case instead. `examples/own_adapter.rs` has a whole adapter.
 //!
 //! Cases spread their calls over all handles, and use names of their own. Later releases may add cases.
+//!
+//! The cases in `built_in`, such as those of sleep, run only on the built-in adapters and on wrappers that
+//! [forward](DistributedAdapter::forward_defaults_to) to them. For other adapters they print `skipped`.
 #![expect(clippy::unwrap_used, clippy::expect_used, reason = "a case fails by a panic")]
 
+mod built_in;
 mod cases;
 mod cluster;
 mod events;
@@ -56,7 +60,7 @@ use self::{
     cluster::{Cluster, Handle},
     wait::DEADLINE,
 };
-use crate::adapter::DistributedAdapter;
+use crate::adapter::{DistributedAdapter, Support};
 
 /// After this time a case counts as hung.
 const CASE_MAX: Duration = Duration::from_secs(150);
@@ -67,6 +71,7 @@ pub struct Backend {
     handles: Vec<Handle>,
     spare: Handle,
     shards: usize,
+    may_skip: bool,
     kept: Vec<Box<dyn Any + Send + Sync>>,
 }
 
@@ -83,7 +88,7 @@ impl Backend {
         let lease = handles.first().expect("a backend needs at least one handle").lease().length;
         assert!(lease <= DEADLINE / 2, "cases cannot wait for a lease of {lease:?}: set it to about 2 s");
         assert!(!spare.is_connected(), "the spare handle must not be connected yet");
-        Self { handles, spare: Arc::new(spare), shards: 1, kept: Vec::new() }
+        Self { handles, spare: Arc::new(spare), shards: 1, may_skip: true, kept: Vec::new() }
     }
 
     /// The number of shards of a room type; 1 by default. Finding or creating a room must be atomic only within a shard.
@@ -95,6 +100,18 @@ impl Backend {
     pub fn keep(mut self, value: impl Any + Send + Sync) -> Self {
         self.kept.push(Box::new(value));
         self
+    }
+
+    /// Runs every case, whatever the adapter supports. For this crate's tests; it may change with any release.
+    #[cfg(feature = "internals")]
+    #[doc(hidden)]
+    pub fn without_skips(self) -> Self {
+        Self { may_skip: false, ..self }
+    }
+
+    fn skips(&self, case: &str) -> bool {
+        let is_custom = |handle: &Handle| Support::of(&**handle) != Support::BuiltIn;
+        self.may_skip && case.starts_with("built_in::") && self.handles.iter().any(is_custom)
     }
 }
 
@@ -111,10 +128,13 @@ impl fmt::Debug for Backend {
 pub async fn run(mut start: impl AsyncFnMut() -> Backend) {
     let mut failed = Vec::new();
     for (name, _) in CASES {
-        let passed = AssertUnwindSafe(run_case(name, start().await)).catch_unwind().await.is_ok();
-        println!("{name} ... {}", if passed { "ok" } else { "FAILED" });
-        if !passed {
+        let backend = start().await;
+        let is_skipped = backend.skips(name);
+        if AssertUnwindSafe(run_case(name, backend)).catch_unwind().await.is_err() {
+            println!("{name} ... FAILED");
             failed.push(*name);
+        } else if !is_skipped {
+            println!("{name} ... ok");
         }
     }
     assert!(failed.is_empty(), "{} of {} cases failed:\n{}", failed.len(), CASES.len(), failed.join("\n"));
@@ -129,7 +149,14 @@ pub async fn run_case(name: &str, backend: Backend) {
         panic!("there is no case {name:?}: names look like {:?}", CASES[0].0);
     };
     let whole = async {
+        let is_skipped = backend.skips(name);
         let cluster = Cluster::connect(backend).await;
+        if is_skipped {
+            println!(
+                "{name} ... skipped: the adapter is not built in, and does not forward its defaults to one that is"
+            );
+            return cluster.stop().await;
+        }
         // The handles of a failed case must not go on working beside the next one.
         let outcome = AssertUnwindSafe(case(&cluster)).catch_unwind().await;
         cluster.stop().await;

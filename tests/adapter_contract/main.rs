@@ -10,6 +10,8 @@ mod memory;
 mod raft;
 #[cfg(feature = "redis")]
 mod redis;
+mod wrapper;
+mod wrapping;
 
 use roomraft::contract_tests;
 
@@ -24,3 +26,5 @@ contract_tests!(redis_alone, crate::redis::start_one, "needs redis-server");
 contract_tests!(redis_cluster, crate::redis::start_cluster, "needs redis-server");
 #[cfg(feature = "redis")]
 contract_tests!(redis_three_shards, crate::redis::start_three_shards, "needs redis-server");
+#[cfg(feature = "redis")]
+contract_tests!(redis_wrapped, crate::redis::start_wrapped, "needs redis-server");

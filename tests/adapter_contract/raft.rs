@@ -20,7 +20,7 @@ pub async fn start_one() -> Backend {
     let folder = tempfile::tempdir().unwrap();
     let handle = node(&folder, "only", free_address(), &[]);
     let spare = node(&folder, "spare", free_address(), &[]);
-    Backend::new([handle], spare).keep(folder)
+    Backend::new([handle], spare).without_skips().keep(folder)
 }
 
 /// Three nodes of one cluster, and a fourth that may join it.
@@ -30,7 +30,7 @@ pub async fn start_three() -> Backend {
     let names = ["a", "b", "c"];
     let handles = names.iter().zip(addresses).map(|(name, listen)| node(&folder, name, listen, &addresses));
     let spare = node(&folder, "spare", free_address(), &addresses);
-    Backend::new(handles, spare).keep(folder)
+    Backend::new(handles, spare).without_skips().keep(folder)
 }
 
 fn node(folder: &TempDir, name: &str, listen: SocketAddr, peers: &[SocketAddr]) -> RaftAdapter {

@@ -1,12 +1,14 @@
 //! The Redis backend: servers of the test's own, and a Redis Cluster of six processes.
 
 use std::{
+    convert::identity,
     sync::{Arc, Weak},
     time::Duration,
 };
 
 use parking_lot::Mutex;
 use roomraft::{
+    adapter::DistributedAdapter,
     contract::Backend,
     redis::{RedisAdapter, RedisOptions},
 };
@@ -15,19 +17,25 @@ use test_support::redis::{RedisCluster, RedisServer};
 /// Three handles of a registry in one Redis server.
 pub async fn start_one() -> Backend {
     let server = RedisServer::start(&[]);
-    handles(&[server.url()], 1).keep(server)
+    handles(&[server.url()], 1, identity).keep(server)
 }
 
 /// The same with three shards for each room type, over which the servers of a test are spread.
 pub async fn start_three_shards() -> Backend {
     let server = RedisServer::start(&[]);
-    handles(&[server.url()], 3).keep(server)
+    handles(&[server.url()], 3, identity).keep(server)
 }
 
 /// Three handles of a registry in a Redis Cluster.
 pub async fn start_cluster() -> Backend {
     let cluster = shared_cluster();
-    handles(&cluster.urls(), 1).keep(cluster)
+    handles(&cluster.urls(), 1, identity).keep(cluster)
+}
+
+/// Three wrapped handles of a registry in one Redis server.
+pub async fn start_wrapped() -> Backend {
+    let server = RedisServer::start(&[]);
+    handles(&[server.url()], 1, crate::wrapper::Wrapper::new).keep(server)
 }
 
 /// A cluster takes seconds to form, so cases that overlap in one process share it. The last of them stops it.
@@ -42,7 +50,7 @@ fn shared_cluster() -> Arc<RedisCluster> {
     })
 }
 
-fn handles(urls: &[String], shards: u32) -> Backend {
+fn handles<A: DistributedAdapter>(urls: &[String], shards: u32, wrap: fn(RedisAdapter) -> A) -> Backend {
     let prefix = format!("case-{:016x}:", rand::random::<u64>());
     let handle = || {
         // Short enough to wait for, long enough for a loaded machine.
@@ -53,7 +61,7 @@ fn handles(urls: &[String], shards: u32) -> Backend {
             prefix: prefix.clone(),
             ..RedisOptions::new(urls)
         };
-        RedisAdapter::new(options)
+        wrap(RedisAdapter::new(options))
     };
-    Backend::new([handle(), handle(), handle()], handle()).shards(usize::try_from(shards).unwrap())
+    Backend::new([handle(), handle(), handle()], handle()).without_skips().shards(usize::try_from(shards).unwrap())
 }

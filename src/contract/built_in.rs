@@ -1,0 +1,163 @@
+//! Features that are required only of the built-in backends and their wrappers. Other adapters skip these cases.
+
+use serde_json::json;
+
+use super::{
+    cluster::{Cluster, Server, by_id, is_fenced, next_event, next_of_room, rejection, snapshot},
+    wait::until,
+};
+use crate::{
+    adapter::{Consistency, EventFilter, own_events},
+    model::{
+        DistributedEvent, EventKind, EventPayload, KeptLogin, OrphanClaim, PlayerSnapshot, RoomRegistration,
+        RoomSnapshot, RoomState, RoomUpdate, SavedLogins, SeatState, Sleep,
+    },
+    registry::Rejection,
+};
+
+pub(super) async fn a_room_sleeps_until_a_join_wakes_it(cluster: &Cluster) {
+    let (owner, room) = saved_room(cluster).await;
+    let other = cluster.server(&room.room_type, 7).await;
+    owner.handle.put_to_sleep(&room.room_epoch(), 1, Sleep::new(None, None)).await.unwrap();
+    for handle in cluster.handles() {
+        assert!(handle.room(&room.room_id, Consistency::Linearizable).await.unwrap().unwrap().is_asleep());
+        assert!(handle.sleeping_room_count().await.unwrap() > 0);
+    }
+    assert!(is_fenced(&owner.handle.save_snapshot(room.epoch, &snapshot(&room, 2)).await));
+    assert_eq!(other.handle.claim_orphans(claim_of(&other)).await.unwrap(), []);
+    let grant = other.join(by_id(&room)).await.unwrap();
+    assert_eq!((grant.room.server_id.as_ref(), grant.seat.state), (Some(other.id()), SeatState::Joined));
+    assert!(grant.room.is_waking() && grant.room.epoch > room.epoch);
+    assert_eq!(other.handle.load_snapshot(&room.room_id).await.unwrap(), Some(snapshot(&room, 1)));
+}
+
+pub(super) async fn a_seat_or_a_newer_snapshot_prevents_sleep(cluster: &Cluster) {
+    let (owner, room) = saved_room(cluster).await;
+    let assert_refused = async |version| {
+        let refusal = rejection(owner.handle.put_to_sleep(&room.room_epoch(), version, Sleep::new(None, None)).await);
+        assert!(matches!(&refusal, Rejection::Invalid(problem) if problem.contains("in use")), "{refusal:?}");
+    };
+    owner.handle.save_snapshot(room.epoch, &snapshot(&room, 2)).await.unwrap();
+    assert_refused(1).await;
+    owner.join(by_id(&room)).await.unwrap();
+    assert_refused(2).await;
+    assert_eq!(cluster.present(&room).await.state, RoomState::Live);
+}
+
+pub(super) async fn only_a_due_timer_wakes_a_sleeping_room(cluster: &Cluster) {
+    let (owner, due) = saved_room(cluster).await;
+    let later = owner.room(&due.room_type).await;
+    owner.handle.save_snapshot(later.epoch, &snapshot(&later, 1)).await.unwrap();
+    for (room, wakes_at) in [(&later, u64::MAX), (&due, 1)] {
+        owner.handle.put_to_sleep(&room.room_epoch(), 1, Sleep::new(Some(wakes_at), None)).await.unwrap();
+    }
+    assert_eq!(owner.handle.claim_orphans(claim_of(&owner)).await.unwrap(), []);
+    let woken = owner.handle.claim_due_rooms(&claim_of(&owner)).await.unwrap();
+    assert_eq!(woken, [cluster.present(&due).await]);
+    assert!(cluster.present(&later).await.is_asleep());
+}
+
+pub(super) async fn a_sleeping_room_expires_with_its_snapshot(cluster: &Cluster) {
+    let (owner, room) = saved_room(cluster).await;
+    owner.handle.put_to_sleep(&room.room_epoch(), 1, Sleep::new(None, Some(50))).await.unwrap();
+    until("the room expires", async || cluster.room(&room.room_id).await.map_or(Ok(()), |room| Err(room.state))).await;
+    assert_eq!(cluster.any().load_snapshot(&room.room_id).await.unwrap(), None);
+}
+
+pub(super) async fn logins_are_saved_with_their_snapshot(cluster: &Cluster) {
+    let (owner, room) = saved_room(cluster).await;
+    let seat = owner.join(by_id(&room)).await.unwrap().seat;
+    let login = KeptLogin::user(&seat.player_id, &json!({ "role": "admin" }));
+    let players = vec![PlayerSnapshot { id: seat.player_id, seat_id: seat.seat_id, data: json!(1) }];
+    let saved = RoomSnapshot { players, ..snapshot(&room, 2) };
+    let logins = SavedLogins::new([(seat.seat_id, login.clone())]);
+    owner.handle.save_with_logins(room.epoch, &saved, &logins).await.unwrap();
+    for handle in cluster.handles() {
+        let (loaded, logins) = handle.load_with_logins(&room.room_id).await.unwrap().unwrap();
+        assert_eq!((&loaded, &logins.on_seat(seat.seat_id)), (&saved, &login));
+        assert_eq!(handle.load_snapshot(&room.room_id).await.unwrap(), Some(loaded));
+    }
+    // A rejected save must not leave its logins to the next save of that version.
+    let next = RoomSnapshot { version: 3, ..saved };
+    let too_large = RoomSnapshot { state: "x".repeat(1024 * 1024).into(), ..next.clone() };
+    owner.handle.save_with_logins(room.epoch, &too_large, &logins).await.unwrap_err();
+    owner.handle.save_snapshot(room.epoch, &next).await.unwrap();
+    assert!(cluster.any().load_with_logins(&room.room_id).await.unwrap().unwrap().1.is_empty());
+}
+
+pub(super) async fn held_seats_are_listed_without_joined_ones(cluster: &Cluster) {
+    let (owner, room) = saved_room(cluster).await;
+    let other = cluster.server(&room.room_type, 7).await;
+    owner.join(by_id(&room)).await.unwrap();
+    let held = other.join(by_id(&room)).await.unwrap().seat;
+    catch_up(&owner, &room).await;
+    assert_eq!(owner.handle.held_seats(&room.room_id).await.unwrap(), [(held.player_id, held.seat_id)]);
+}
+
+pub(super) async fn a_full_server_sees_ownerless_rooms(cluster: &Cluster) {
+    let (owner, room) = saved_room(cluster).await;
+    let full = cluster.server(&room.room_type, 0).await;
+    assert!(!full.handle.has_orphans_for(&claim_of(&full)).await.unwrap());
+    let parked = RoomUpdate { state: Some(RoomState::Parked), ..RoomUpdate::default() };
+    owner.handle.update_room(&room.room_epoch(), parked).await.unwrap();
+    catch_up(&full, &room).await;
+    assert!(full.handle.has_orphans_for(&claim_of(&full)).await.unwrap());
+}
+
+pub(super) async fn an_event_for_one_server_reaches_it(cluster: &Cluster) {
+    let (owner, room) = saved_room(cluster).await;
+    let mut events = own_events(&*owner.handle).await.unwrap();
+    for handle in cluster.handles() {
+        let sent = custom_event(&cluster.name("answer"));
+        handle.room(&room.room_id, Consistency::Linearizable).await.unwrap();
+        handle.send_to_server(owner.id(), sent.clone()).await.unwrap();
+        assert_eq!(*next_event(&mut events, |event| event.kind == sent.kind).await, sent);
+    }
+}
+
+pub(super) async fn a_pattern_matches_event_kinds_by_prefix(cluster: &Cluster) {
+    let (room_type, chat) = (cluster.room_type(), cluster.name("chat"));
+    let server = cluster.server(&room_type, 7).await;
+    let mut streams = Vec::new();
+    for handle in cluster.handles() {
+        let subscribe = async |pattern: &str| handle.subscribe(EventFilter::from_pattern(pattern), None).await.unwrap();
+        streams.push((subscribe("room:*").await, subscribe(&format!("{chat}:*")).await));
+    }
+    let room = server.room(&room_type).await;
+    server.join(by_id(&room)).await.unwrap();
+    server.handle.unregister_room(&room.room_epoch(), "over").await.unwrap();
+    let wanted = custom_event(&format!("{chat}:lobby"));
+    for event in [custom_event(&chat), wanted.clone()] {
+        server.handle.publish(event).await.unwrap();
+    }
+    for (rooms, chats) in &mut streams {
+        for kind in [EventKind::RoomCreated, EventKind::RoomDisposed] {
+            assert_eq!(next_of_room(rooms, &room.room_epoch()).await.kind, kind);
+        }
+        assert_eq!(*next_event(chats, |_| true).await, wanted);
+    }
+}
+
+/// Starts a server with an empty room whose snapshot has version 1.
+async fn saved_room(cluster: &Cluster) -> (Server, RoomRegistration) {
+    let room_type = cluster.room_type();
+    let server = cluster.server(&room_type, 7).await;
+    let room = server.room(&room_type).await;
+    server.handle.save_snapshot(room.epoch, &snapshot(&room, 1)).await.unwrap();
+    (server, room)
+}
+
+/// Brings the server's local reads up to date.
+async fn catch_up(server: &Server, room: &RoomRegistration) {
+    server.handle.room(&room.room_id, Consistency::Linearizable).await.unwrap();
+}
+
+fn claim_of(server: &Server) -> OrphanClaim {
+    let room_types = server.registered.room_types.keys().cloned().collect();
+    OrphanClaim { claimant: server.epoch.clone(), room_types, limit: 7 }
+}
+
+fn custom_event(kind: &str) -> DistributedEvent {
+    let (kind, payload) = (EventKind::from_name(kind), EventPayload::Json(json!("hello")));
+    DistributedEvent { kind, server_id: None, room_id: None, payload, timestamp: 1, revision: None }
+}

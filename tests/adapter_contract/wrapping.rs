@@ -1,0 +1,142 @@
+//! A wrapper keeps the features of its backend, and its own methods are still called.
+
+use std::{sync::Arc, time::Duration};
+
+use roomraft::{
+    adapter::{DistributedAdapter, EventFilter, EventItem, MemoryAdapter, MemoryOptions},
+    clock::Clock,
+    contract::{self, Backend},
+    model::{DistributedEvent, EventKind, EventPayload},
+    room::{DistributedRoomManager, ManagerOptions},
+};
+use tokio::time::timeout;
+
+use crate::{wait::DEADLINE, wrapper::Wrapper};
+
+const SLEEP_CASE: &str = "built_in::a_room_sleeps_until_a_join_wakes_it";
+
+fn backend(wrap: fn(MemoryAdapter) -> Wrapper) -> Backend {
+    let options =
+        MemoryOptions { server_ttl: Duration::from_secs(2), clock: Clock::runtime(), ..MemoryOptions::default() };
+    let spare = MemoryAdapter::new(options);
+    Backend::new([(); 3].map(|()| wrap(spare.sibling())), wrap(spare))
+}
+
+fn nested(inner: MemoryAdapter) -> Wrapper {
+    Wrapper::new(Wrapper::new(inner))
+}
+
+fn without_forwarding(inner: MemoryAdapter) -> Wrapper {
+    Wrapper { forwards: false, ..Wrapper::new(inner) }
+}
+
+async fn start_server(adapter: impl DistributedAdapter, name: &str) -> DistributedRoomManager {
+    let manager =
+        DistributedRoomManager::new(Arc::new(adapter), ManagerOptions::new(name, "game.example", 3000).unwrap());
+    manager.start().await.unwrap();
+    manager
+}
+
+#[tokio::test(start_paused = true)]
+async fn nested_wrappers_pass_every_case_in_memory() {
+    contract::run(async || backend(nested).without_skips()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn custom_adapter_skips_the_sleep_case() {
+    contract::run_case(SLEEP_CASE, backend(without_forwarding)).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[should_panic(expected = "rooms cannot sleep on this backend")]
+async fn missing_sleep_fails_if_skips_are_disabled() {
+    contract::run_case(SLEEP_CASE, backend(without_forwarding).without_skips()).await;
+}
+
+#[tokio::test]
+async fn server_logs_missing_features_once() {
+    async fn warnings(adapter: impl DistributedAdapter) -> usize {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let _logging =
+            tracing::subscriber::set_default(tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish());
+        let manager = start_server(adapter, "s1").await;
+        manager.start().await.unwrap();
+        manager.stop(false).await.unwrap();
+        std::fs::read_to_string(log.path()).unwrap().matches("forward_defaults_to").count()
+    }
+    assert_eq!(warnings(MemoryAdapter::default()).await, 0);
+    assert_eq!(warnings(nested(MemoryAdapter::default())).await, 0);
+    assert_eq!(warnings(without_forwarding(MemoryAdapter::default())).await, 1);
+    assert_eq!(warnings(Wrapper::new(without_forwarding(MemoryAdapter::default()))).await, 1);
+}
+
+/// Checks that a server's events pass its wrapper, and that an event for one server does not become a broadcast.
+async fn check_events(handle: impl Fn() -> Wrapper) {
+    let event = |kind| {
+        let (kind, payload) = (EventKind::from_name(kind), EventPayload::None);
+        DistributedEvent { kind, server_id: None, room_id: None, payload, timestamp: 1, revision: None }
+    };
+    let wrapper = handle();
+    let calls = Arc::clone(&wrapper.calls);
+    let (recipient, sender) = (start_server(handle(), "recipient").await, start_server(wrapper, "sender").await);
+    assert_eq!(*calls.lock(), ["subscribe"]);
+    let mut streams = Vec::new();
+    for (server, first) in [(&recipient, "test:one"), (&sender, "test:all")] {
+        streams.push((server.adapter().subscribe(EventFilter::from_pattern("test:*"), None).await.unwrap(), first));
+    }
+    calls.lock().clear();
+    sender.adapter().send_to_server(&recipient.options().server_id, event("test:one")).await.unwrap();
+    assert_eq!(*calls.lock(), ["publish"]);
+    sender.adapter().publish(event("test:all")).await.unwrap();
+    for (mut stream, first) in streams {
+        assert_eq!(timeout(DEADLINE, stream.next()).await.unwrap(), Some(EventItem::Event(Arc::new(event(first)))));
+    }
+}
+
+#[tokio::test]
+async fn events_pass_through_the_wrapper_in_memory() {
+    let root = MemoryAdapter::default();
+    check_events(|| nested(root.sibling())).await;
+}
+
+#[cfg(feature = "redis")]
+mod on_redis {
+    use roomraft::{
+        adapter::DeathReport,
+        model::{NewServer, ServerEpoch, ServerId, ServerStatus},
+        redis::{RedisAdapter, RedisOptions},
+    };
+
+    use super::*;
+    use crate::redis_server::RedisServer;
+
+    fn wrapped(redis: &RedisServer) -> Wrapper {
+        Wrapper::new(RedisAdapter::new(RedisOptions::new([redis.url()])))
+    }
+
+    #[tokio::test]
+    #[ignore = "needs redis-server"]
+    async fn events_pass_through_the_wrapper() {
+        let redis = RedisServer::start(&[]);
+        assert!(wrapped(&redis).remote_registry().is_some());
+        check_events(|| wrapped(&redis)).await;
+    }
+
+    #[tokio::test]
+    #[ignore = "needs redis-server"]
+    async fn death_reports_reach_the_backend() {
+        let redis = RedisServer::start(&[]);
+        let adapter = wrapped(&redis);
+        adapter.connect().await.unwrap();
+        let register = async |name| {
+            let server_id = ServerId::new(name).unwrap();
+            let epoch = adapter.register_server(NewServer::new(server_id.clone(), "game.example", 3000)).await.unwrap();
+            ServerEpoch { server_id, epoch }
+        };
+        let (dead, first, second) = (register("dead").await, register("first").await, register("second").await);
+        let report =
+            |witness| adapter.report_death(DeathReport { server: dead.clone(), witness, round_trip: Duration::ZERO });
+        tokio::try_join!(report(first.server_id), report(second.server_id)).unwrap();
+        assert_eq!(adapter.server(&dead.server_id).await.unwrap().unwrap().status, ServerStatus::Offline);
+    }
+}
