@@ -7,11 +7,12 @@ use roomraft::{
     clock::Clock,
     contract::{self, Backend},
     model::{DistributedEvent, EventKind, EventPayload},
-    room::{DistributedRoomManager, ManagerOptions},
+    room::{DistributedRoomManager, ManagerOptions, RoomConfig, RoomHooks},
 };
+use test_support::wait::{DEADLINE, until};
 use tokio::time::timeout;
 
-use crate::{wait::DEADLINE, wrapper::Wrapper};
+use crate::wrapper::Wrapper;
 
 const SLEEP_CASE: &str = "built_in::a_room_sleeps_until_a_join_wakes_it";
 
@@ -70,6 +71,26 @@ async fn server_logs_missing_features_once() {
     assert_eq!(warnings(Wrapper::new(without_forwarding(MemoryAdapter::default()))).await, 1);
 }
 
+#[tokio::test]
+async fn overrides_are_called_through_a_wrapper() {
+    struct Table;
+    impl RoomHooks for Table {}
+
+    for forwards in [true, false] {
+        let overriding = Wrapper::<true> { inner: Arc::new(MemoryAdapter::default()), forwards, calls: Arc::default() };
+        let calls = Arc::clone(&overriding.calls);
+        let manager = start_server(Wrapper::new(overriding), "s1").await;
+        manager.define("table", RoomConfig::default(), || Table).unwrap();
+        until("the server calls the override", async || {
+            calls.lock().contains(&"claim_due_rooms").then_some(()).ok_or(())
+        })
+        .await;
+        let adapter = manager.adapter();
+        assert_eq!((adapter.display_time_ms(1), adapter.round_trips().len()), (2, 1));
+        assert_eq!(adapter.totals(&manager.options().server_id).await.unwrap().rooms, 7);
+    }
+}
+
 /// Checks that a server's events pass its wrapper, and that an event for one server does not become a broadcast.
 async fn check_events(handle: impl Fn() -> Wrapper) {
     let event = |kind| {
@@ -106,9 +127,9 @@ mod on_redis {
         model::{NewServer, ServerEpoch, ServerId, ServerStatus},
         redis::{RedisAdapter, RedisOptions},
     };
+    use test_support::redis::RedisServer;
 
     use super::*;
-    use crate::redis_server::RedisServer;
 
     fn wrapped(redis: &RedisServer) -> Wrapper {
         Wrapper::new(RedisAdapter::new(RedisOptions::new([redis.url()])))
