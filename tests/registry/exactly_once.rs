@@ -11,7 +11,7 @@ fn propose(registry: &mut Registry, incarnation: u64, serial: u64, settled_below
 
 #[test]
 fn a_retry_gets_the_outcome_of_the_first_try() {
-    let mut registry = Registry::default();
+    let mut registry = Registry::newest();
     let first = propose(&mut registry, 1, 0, 0, "a");
     let again = propose(&mut registry, 1, 0, 0, "a");
     assert!(matches!(first.reply, Reply::Lock(_)));
@@ -21,7 +21,7 @@ fn a_retry_gets_the_outcome_of_the_first_try() {
 
 #[test]
 fn serials_may_come_in_any_order() {
-    let mut registry = Registry::default();
+    let mut registry = Registry::newest();
     let second = propose(&mut registry, 1, 1, 0, "b");
     let first = propose(&mut registry, 1, 0, 0, "a");
     assert!(matches!((&first.reply, &second.reply), (Reply::Lock(_), Reply::Lock(_))));
@@ -30,7 +30,7 @@ fn serials_may_come_in_any_order() {
 
 #[test]
 fn a_settled_command_is_not_run_again() {
-    let mut registry = Registry::default();
+    let mut registry = Registry::newest();
     propose(&mut registry, 1, 0, 0, "a");
     propose(&mut registry, 1, 1, 1, "b");
     let late = propose(&mut registry, 1, 0, 0, "c");
@@ -40,7 +40,7 @@ fn a_settled_command_is_not_run_again() {
 
 #[test]
 fn a_newer_process_of_the_node_ends_the_older() {
-    let mut registry = Registry::default();
+    let mut registry = Registry::newest();
     let older = propose(&mut registry, 1, 0, 0, "a");
     let newer = propose(&mut registry, 2, 0, 0, "b");
     assert!(matches!((&older.reply, &newer.reply), (Reply::Lock(_), Reply::Lock(_))));

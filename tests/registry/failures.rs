@@ -41,7 +41,7 @@ fn fail(world: &mut World, room: &RoomRegistration) {
 
 #[test]
 fn a_room_that_cannot_be_restored_is_parked_with_the_reason_and_never_deleted() {
-    let mut world = World::newest();
+    let mut world = World::default();
     let room = orphan(&mut world);
     let second = server(&mut world, "second", 1);
     let claimed = claim(&mut world, &second).pop().expect("it is claimed");
@@ -55,7 +55,7 @@ fn a_room_that_cannot_be_restored_is_parked_with_the_reason_and_never_deleted() 
 
 #[test]
 fn its_players_keep_their_seats_until_somebody_has_repaired_what_is_at_fault() {
-    let mut world = World::newest();
+    let mut world = World::default();
     let first = server(&mut world, "first", 1);
     let room = world.room(&first);
     world.save(&room, 1);
@@ -83,7 +83,7 @@ fn its_players_keep_their_seats_until_somebody_has_repaired_what_is_at_fault() {
 #[test]
 fn after_a_long_weekend_it_can_still_be_tried_again() {
     const DAY: u64 = 24 * 3_600_000;
-    let mut world = World::newest();
+    let mut world = World::default();
     let first = server(&mut world, "first", 1);
     let room = world.room(&first);
     world.apply(Operation::SaveSnapshot {
@@ -104,7 +104,7 @@ fn after_a_long_weekend_it_can_still_be_tried_again() {
 
 #[test]
 fn each_registration_tries_once_and_after_three_attempts_only_a_newer_release_does() {
-    let mut world = World::newest();
+    let mut world = World::default();
     let room = orphan(&mut world);
     for name in ["a", "b", "c"] {
         let server = server(&mut world, name, 1);
@@ -127,7 +127,7 @@ fn each_registration_tries_once_and_after_three_attempts_only_a_newer_release_do
 
 #[test]
 fn a_room_that_ends_its_servers_stops_after_three_of_them() {
-    let mut world = World::newest();
+    let mut world = World::default();
     let room = orphan(&mut world);
     for name in ["a", "b", "c"] {
         let server = server(&mut world, name, 1);
@@ -142,7 +142,7 @@ fn a_room_that_ends_its_servers_stops_after_three_of_them() {
 
 #[test]
 fn one_address_holds_a_limited_number_of_seats_for_players_who_do_not_come() {
-    let mut world = World::newest();
+    let mut world = World::default();
     let (near, far) = (world.server("near", 1000), world.server("far", 1000));
     let mut reserve = |address_hash: u64| {
         let room = world.room(&far);

@@ -23,10 +23,7 @@ const GOLDEN: [(Format, &str); 7] = [
 
 /// A registry with one record of each kind.
 fn one_of_each(format: Format) -> Registry {
-    let mut world = World { time_ms: 1_700_000_000_000, ..World::default() };
-    if format > Format::First {
-        world.apply(Operation::RaiseFormat(format));
-    }
+    let mut world = World { time_ms: 1_700_000_000_000, ..World::with_format(format) };
     if format >= Format::Third {
         world.apply(Operation::LimitLeases { lease_ms: 1_200 });
     }

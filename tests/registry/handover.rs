@@ -13,7 +13,7 @@ const CHANGES_MAX: usize = 1100;
 
 /// A server with many saved rooms of one player each.
 fn crowded() -> (World, roomraft::model::ServerEpoch) {
-    let mut world = World::newest();
+    let mut world = World::default();
     let server = world.server("a", 10_000);
     for _ in 0..ROOMS {
         let room = world.room(&server);

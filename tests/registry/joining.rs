@@ -128,7 +128,7 @@ fn an_away_seat_is_kept_for_its_player_alone() {
 fn the_oldest_room_is_found_however_many_attributes_the_rooms_have() {
     let counts = [0, 3, 4, 31, 32, 500];
     for first in 0..counts.len() {
-        let mut world = World::newest();
+        let mut world = World::default();
         let server = world.server("a", 10);
         let rooms = counts.iter().cycle().skip(first).take(counts.len()).map(|further| {
             let further = (0..*further).map(|number| (format!("k{number}"), json!(number)));
@@ -147,7 +147,7 @@ fn the_oldest_room_is_found_however_many_attributes_the_rooms_have() {
 #[test]
 fn a_room_stored_with_a_float_matches_an_integer_only_once_all_nodes_agree() {
     for (format, matches) in [(Format::Fifth, false), (Format::Sixth, true)] {
-        let mut world = World::default();
+        let mut world = World::with_format(Format::First);
         let server = world.server("a", 10);
         let room = world.room_with(&server, |room| room.spec.metadata = [("level", json!(3.0))].into_iter().collect());
         world.apply(Operation::RaiseFormat(format));

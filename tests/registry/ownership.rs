@@ -2,7 +2,7 @@
 
 use roomraft::{
     model::{OrphanClaim, RoomRegistration, RoomState, RoomUpdate, SeatState, ServerEpoch},
-    registry::{Operation, Reply},
+    registry::{Format, Operation, Reply},
 };
 
 use crate::support::{World, any_room, room_type};
@@ -105,7 +105,7 @@ fn a_parked_room_goes_when_its_snapshots_time_is_over() {
 #[test]
 fn joined_players_of_a_parked_room_are_away_for_its_grace_but_at_least_a_minute() {
     for (grace_ms, kept_ms) in [(0, 60_000), (90_000, 90_000)] {
-        let mut world = World::newest();
+        let mut world = World::default();
         let server = world.server("a", 10);
         let room = world.room_with(&server, |room| room.spec.reconnect_grace_ms = grace_ms);
         world.save(&room, 1);
@@ -121,7 +121,7 @@ fn joined_players_of_a_parked_room_are_away_for_its_grace_but_at_least_a_minute(
 #[test]
 fn joined_players_of_an_orphan_are_away_for_its_grace_but_at_least_15_s() {
     for (grace_ms, kept_ms) in [(0, 15_000), (60_000, 60_000)] {
-        let mut world = World::newest();
+        let mut world = World::default();
         let server = world.server("a", 10);
         let room = world.room_with(&server, |room| room.spec.reconnect_grace_ms = grace_ms);
         world.join(&server, any_room(&[]));
@@ -129,5 +129,17 @@ fn joined_players_of_an_orphan_are_away_for_its_grace_but_at_least_15_s() {
         let seats = world.registry.seats(&room.room_id);
         let kept: Vec<_> = seats.iter().map(|seat| (seat.state, seat.deadline_ms)).collect();
         assert_eq!(kept, [(SeatState::Away, kept_ms)]);
+    }
+}
+
+#[test]
+fn orphans_without_grace_keep_seats_from_format_4() {
+    for (format, seats) in [(Format::Third, 0), (Format::Fourth, 1)] {
+        let mut world = World::with_format(format);
+        let server = world.server("a", 10);
+        let room = world.room_with(&server, |room| room.spec.reconnect_grace_ms = 0);
+        world.join(&server, any_room(&[]));
+        world.expire(&server);
+        assert_eq!(world.present(&room).seat_count, seats, "{format:?}");
     }
 }

@@ -8,11 +8,11 @@ use roomraft::{
         Epoch, MigrationStage, RoomId, RoomQuery, RoomRegistration, RoomState, SeatState, SeatTarget, ServerId,
         ServerStatus,
     },
-    registry::{Applied, Command, Format, Operation, Record, RecordKind, Registry, Reply},
+    registry::{Applied, Command, Operation, Record, RecordKind, Registry, Reply},
 };
 
 use crate::{
-    steps::{Step, room_type, steps, three_servers},
+    steps::{Sequence, room_type, steps, three_servers},
     support::World,
 };
 
@@ -20,17 +20,16 @@ fn next(registry: &mut Registry, command: &Command) -> Applied {
     registry.apply(command)
 }
 
-/// The commands that these steps become, each with the registry before it. Half of the runs use the newest format.
-fn run(steps: &[Step], mut each: impl FnMut(&Registry, &Command)) -> Registry {
+/// Applies a sequence. Calls `each` with every command and the registry before that command.
+fn run(sequence: &Sequence, mut each: impl FnMut(&Registry, &Command)) -> Registry {
     let mut registry = Registry::default();
     let mut time_ms = 1000;
-    let format = if steps.len().is_multiple_of(2) { Format::NEWEST } else { Format::First };
-    for operation in std::iter::once(Operation::RaiseFormat(format)).chain(three_servers()) {
+    for operation in std::iter::once(Operation::RaiseFormat(sequence.format)).chain(three_servers()) {
         let command = Command { time_ms, id: None, operation };
         each(&registry, &command);
         next(&mut registry, &command);
     }
-    for step in steps {
+    for step in &sequence.steps {
         time_ms += step.elapsed_ms;
         let command = step.command(&registry, time_ms);
         each(&registry, &command);

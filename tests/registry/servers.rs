@@ -2,7 +2,7 @@
 
 use roomraft::{
     model::{NodeId, RoomState, ServerStatus, ServerUpdate},
-    registry::{Operation, Rejection, Reply},
+    registry::{Format, Operation, Rejection, Reply},
 };
 
 use crate::support::{World, any_room, new_server, rejected, server_id};
@@ -26,29 +26,33 @@ fn a_server_id_belongs_to_one_node_while_its_lease_runs() {
 
 #[test]
 fn registering_again_orphans_the_rooms_of_the_older_epoch() {
-    let mut world = World::default();
-    let older = world.server("a", 10);
-    let room = world.room(&older);
-    let newer = world.server("a", 10);
-    assert_eq!(world.events(), ["server:offline", "server:online"]);
-    let orphan = world.present(&room);
-    assert_eq!((orphan.state, orphan.server_id, orphan.epoch), (RoomState::Orphaned, None, room.epoch));
-    assert_eq!(world.registry.server(&newer.server_id).unwrap().room_count, 0);
-    let release = Operation::ReleaseSeats { server: older, releases: Vec::new() };
-    assert_eq!(world.apply(release), Reply::Fenced { present: newer.epoch });
+    for format in [Format::First, Format::NEWEST] {
+        let mut world = World::with_format(format);
+        let older = world.server("a", 10);
+        let room = world.room(&older);
+        let newer = world.server("a", 10);
+        assert_eq!(world.events(), ["server:offline", "server:online"]);
+        let orphan = world.present(&room);
+        assert_eq!((orphan.state, orphan.server_id, orphan.epoch), (RoomState::Orphaned, None, room.epoch));
+        assert_eq!(world.registry.server(&newer.server_id).unwrap().room_count, 0);
+        let release = Operation::ReleaseSeats { server: older, releases: Vec::new() };
+        assert_eq!(world.apply(release), Reply::Fenced { present: newer.epoch });
+    }
 }
 
 #[test]
 fn unregistering_disposes_of_rooms_and_seats() {
-    let mut world = World::default();
-    let server = world.server("a", 10);
-    let grant = world.join(&server, any_room(&[&server]));
-    assert_eq!(world.apply(Operation::UnregisterServer(server.clone())), Reply::Done);
-    assert_eq!(world.events(), ["player:left", "room:disposed", "server:offline"]);
-    assert_eq!(world.registry.room(&grant.room.room_id), None);
-    assert_eq!((world.registry.room_count(), world.registry.player_count()), (0, 0));
-    assert_eq!(world.apply(Operation::UnregisterServer(server)), Reply::Done);
-    assert!(world.events().is_empty());
+    for format in [Format::First, Format::NEWEST] {
+        let mut world = World::with_format(format);
+        let server = world.server("a", 10);
+        let grant = world.join(&server, any_room(&[&server]));
+        assert_eq!(world.apply(Operation::UnregisterServer(server.clone())), Reply::Done);
+        assert_eq!(world.events(), ["player:left", "room:disposed", "server:offline"]);
+        assert_eq!(world.registry.room(&grant.room.room_id), None);
+        assert_eq!((world.registry.room_count(), world.registry.player_count()), (0, 0));
+        assert_eq!(world.apply(Operation::UnregisterServer(server)), Reply::Done);
+        assert!(world.events().is_empty());
+    }
 }
 
 #[test]

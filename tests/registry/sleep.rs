@@ -20,7 +20,7 @@ fn put_to_sleep(world: &mut World, room: &RoomRegistration, version: u64, ttl_ms
 
 #[test]
 fn a_room_sleeps_only_without_seats_and_with_its_last_snapshot() {
-    let mut world = World::newest();
+    let mut world = World::default();
     let server = world.server("a", 2);
     let (empty, used) = (world.room(&server), world.room(&server));
     world.join(&server, SeatTarget::Room(used.room_id.clone()));
@@ -43,7 +43,7 @@ fn a_room_sleeps_only_without_seats_and_with_its_last_snapshot() {
 
 #[test]
 fn a_join_wakes_it_on_a_caller_with_capacity_and_ends_its_expiry() {
-    let mut world = World::newest();
+    let mut world = World::default();
     let (first, second) = (world.server("a", 2), world.server("b", 1));
     let (woken, forgotten) = (world.room(&first), world.room(&first));
     for room in [&woken, &forgotten] {
@@ -61,7 +61,7 @@ fn a_join_wakes_it_on_a_caller_with_capacity_and_ends_its_expiry() {
 
 #[test]
 fn a_locked_room_refuses_a_join_without_waking() {
-    let mut world = World::newest();
+    let mut world = World::default();
     let server = world.server("a", 1);
     let room = world.room(&server);
     let update = RoomUpdate { is_locked: Some(true), ..RoomUpdate::default() };
@@ -75,8 +75,7 @@ fn a_locked_room_refuses_a_join_without_waking() {
 
 #[test]
 fn an_older_format_reads_the_command_as_it_did() {
-    let mut world = World::default();
-    world.apply(Operation::RaiseFormat(Format::Sixth));
+    let mut world = World::with_format(Format::Sixth);
     let server = world.server("a", 1);
     let room = world.room(&server);
     world.save(&room, 1);

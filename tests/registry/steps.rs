@@ -26,8 +26,17 @@ pub struct Step {
     stale: bool,
 }
 
-pub fn steps(count: usize) -> impl Strategy<Value = Vec<Step>> {
-    prop::collection::vec(step(), 1..count)
+/// The steps of one run, and the format whose rules apply.
+#[derive(Debug, Clone)]
+pub struct Sequence {
+    pub format: Format,
+    pub steps: Vec<Step>,
+}
+
+/// Fewer than `count` steps. Two runs in five use the newest format; the older formats share the rest.
+pub fn steps(count: usize) -> impl Strategy<Value = Sequence> {
+    let format = prop_oneof![2 => Just(Format::NEWEST), 3 => (1..Format::NEWEST.number()).prop_map(Format::up_to)];
+    (format, prop::collection::vec(step(), 1..count)).prop_map(|(format, steps)| Sequence { format, steps })
 }
 
 fn step() -> impl Strategy<Value = Step> {

@@ -5,13 +5,13 @@ use roomraft::{
         Metadata, NewRoom, NewServer, NodeId, PlayerId, RoomId, RoomRegistration, RoomState, RoomType, RoomTypeSpec,
         SeatGrant, SeatId, SeatRequest, SeatTarget, ServerEpoch, ServerId, TokenHash,
     },
-    registry::{Applied, Command, Operation, Registry, Rejection, Reply},
+    registry::{Applied, Command, Format, Operation, Registry, Rejection, Reply},
 };
 
 pub const TYPE: &str = "arena";
 
 /// A registry and its time.
-#[derive(Debug, Default, Clone)]
+#[derive(Debug, Clone)]
 pub struct World {
     pub registry: Registry,
     pub time_ms: u64,
@@ -19,10 +19,22 @@ pub struct World {
     pub seats: u128,
 }
 
+impl Default for World {
+    /// Uses the newest format, as a new cluster does.
+    fn default() -> Self {
+        Self { registry: Registry::newest(), time_ms: 0, last: None, seats: 0 }
+    }
+}
+
 impl World {
-    /// With the newest format.
-    pub fn newest() -> Self {
-        Self { registry: Registry::newest(), ..Self::default() }
+    /// Starts at the first format, and raises it to `format` with a command.
+    pub fn with_format(format: Format) -> Self {
+        let mut world = Self { registry: Registry::default(), ..Self::default() };
+        if format > Format::First {
+            world.apply(Operation::RaiseFormat(format));
+        }
+        assert_eq!(world.registry.format(), format);
+        world
     }
 
     pub fn apply(&mut self, operation: Operation) -> Reply {
