@@ -13,7 +13,7 @@ mod steps;
 mod watched;
 
 use proptest::{
-    strategy::Strategy,
+    strategy::{Just, Strategy},
     test_runner::{Config, TestCaseError, TestRunner},
 };
 use test_support::redis::RedisServer;
@@ -21,7 +21,7 @@ use test_support::redis::RedisServer;
 use self::{
     both::Both,
     lossy::LossyWay,
-    steps::{Step, sequence, sequence_of_sleep},
+    steps::{Step, claim_of_given_up_rooms, sequence, sequence_of_failures, sequence_of_sleep},
 };
 
 fn compare(cases: u32, sequence: impl Strategy<Value = Vec<Step>>, side: impl AsyncFn() -> Both) {
@@ -53,6 +53,20 @@ fn random_sequences_on_redis_end_as_in_the_registry() {
 fn rooms_sleep_and_wake_on_redis_as_in_the_registry() {
     let server = RedisServer::start(&[]);
     compare(12, sequence_of_sleep(), async || Both::start(&server.url(), None).await);
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn failed_rooms_on_redis_match_the_registry() {
+    let server = RedisServer::start(&[]);
+    compare(20, sequence_of_failures(), async || Both::start(&server.url(), None).await);
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn newer_release_claims_all_failed_rooms_on_redis() {
+    let server = RedisServer::start(&[]);
+    compare(1, Just(claim_of_given_up_rooms()), async || Both::start(&server.url(), None).await);
 }
 
 /// A script whose reply is lost is sent again: it must give the same, and change nothing.

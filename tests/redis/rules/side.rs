@@ -13,10 +13,12 @@ use roomraft::{
 };
 use serde_json::json;
 
-use super::steps::{SEATS, SERVERS, START_MS, Step, TYPES};
+use super::steps::{MATCH_SEATS, SEATS, SERVERS, START_MS, Step, TYPES};
 
 /// How long a seat is held, in milliseconds.
 const HOLD_MS: u64 = 5000;
+/// Marks a seat of a match; see `model/match_seat.rs`.
+const MATCH_MARK: u128 = 0x7ea3_5ea7 << 96;
 
 /// What a call gave, with the names of rooms replaced by their numbers and epochs by whether they are new.
 pub type Seen = Result<String, String>;
@@ -39,7 +41,8 @@ pub fn room_type(number: usize) -> RoomType {
 }
 
 fn seat_id(room_type: usize, seat: usize) -> SeatId {
-    SeatId((room_type * SEATS + seat + 1) as u128)
+    let mark = if seat >= SEATS - MATCH_SEATS { MATCH_MARK } else { 0 };
+    SeatId(mark | (room_type * SEATS + seat + 1) as u128)
 }
 
 /// Sets that contain each other, with numbers in both forms, and of each size that the index treats in its own way.
@@ -162,10 +165,11 @@ impl Side {
 
     async fn run_on_server(&mut self, step: &Step) -> Seen {
         match *step {
-            Step::Register { server, handle, capacity, types } => {
+            Step::Register { server, handle, capacity, types, release } => {
+                let release = (release > 0).then(|| ("release".to_owned(), json!(release)));
                 let new = NewServer {
                     capacity,
-                    metadata: metadata(4),
+                    metadata: metadata(4).entries().clone().into_iter().chain(release).collect(),
                     room_types: specs(types),
                     ..NewServer::new(server_id(server), "game.example".to_owned(), 3000)
                 };
@@ -236,6 +240,16 @@ impl Side {
                 let room = self.room(room, stale);
                 let outcome = handle.save_snapshot(room.epoch, &snapshot(&room.room_id, version)).await;
                 self.said(outcome, |_, ()| "saved".to_owned())
+            }
+            Step::Fail { room, stale, is_final } => {
+                let (room, reason) = (self.room(room, stale), "missing field \"best\"");
+                let parking =
+                    if is_final { handle.give_up_room(&room, reason) } else { handle.park_failed_room(&room, reason) };
+                self.said(parking.await, |_, ()| "failed".to_owned())
+            }
+            Step::Retry { room } => {
+                let outcome = handle.retry_room(&self.room(room, false).room_id).await;
+                self.said(outcome, |_, ()| "done".to_owned())
             }
             Step::Forget { room, stale } => {
                 let outcome = handle.delete_snapshot(&self.room(room, stale)).await;

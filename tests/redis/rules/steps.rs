@@ -10,6 +10,8 @@ pub const SERVERS: usize = 3;
 pub const TYPES: usize = 2;
 /// Seat ids of each type.
 pub const SEATS: usize = 8;
+/// How many of these are seats of a match.
+pub const MATCH_SEATS: usize = 2;
 /// Sets of attributes.
 pub const ATTRIBUTES: usize = 8;
 
@@ -21,6 +23,7 @@ pub enum Step {
         handle: usize,
         capacity: u32,
         types: u8,
+        release: u64,
     },
     Unregister {
         server: usize,
@@ -123,6 +126,15 @@ pub enum Step {
         server: usize,
         types: u8,
     },
+    /// The owner parks a room as failed. `is_final` selects `give_up_room` instead of `park_failed_room`.
+    Fail {
+        room: usize,
+        stale: bool,
+        is_final: bool,
+    },
+    Retry {
+        room: usize,
+    },
     /// Redis's index of attributes is lost, or an earlier release has made it wrong.
     SpoilIndex {
         room_type: usize,
@@ -166,8 +178,10 @@ fn types() -> impl Strategy<Value = u8> {
 }
 
 fn of_servers() -> impl Strategy<Value = Step> {
-    let register = (server(), 0..2_usize, 0..5_u32, types())
-        .prop_map(|(server, handle, capacity, types)| Step::Register { server, handle, capacity, types });
+    let register =
+        (server(), 0..2_usize, 0..5_u32, types(), 0..3_u64).prop_map(|(server, handle, capacity, types, release)| {
+            Step::Register { server, handle, capacity, types, release }
+        });
     let unregister = (server(), stale()).prop_map(|(server, stale)| Step::Unregister { server, stale });
     let draining = prop_oneof![2 => Just(None), 1 => any::<bool>().prop_map(Some)];
     let update = (server(), stale(), draining, prop::option::of(0..5_u32), prop::option::of(types())).prop_map(
@@ -271,6 +285,13 @@ fn of_sleep() -> impl Strategy<Value = Step> {
     prop_oneof![2 => sleep, 1 => claim]
 }
 
+fn of_failures(room: impl Strategy<Value = usize>) -> impl Strategy<Value = Step> {
+    (room, stale(), 0..5_u8).prop_map(|(room, stale, kind)| match kind {
+        0 => Step::Retry { room },
+        _ => Step::Fail { room, stale, is_final: kind > 2 },
+    })
+}
+
 fn waiting() -> impl Strategy<Value = Step> {
     let time = prop_oneof![6 => 1..1500_u64, 3 => 1500..12_000_u64, 2 => 12_000..40_000_u64, 1 => Just(3_700_000)];
     (time, any::<u8>()).prop_map(|(ms, alive)| Step::Wait { ms, alive })
@@ -278,12 +299,13 @@ fn waiting() -> impl Strategy<Value = Step> {
 
 /// A sequence that begins with servers and rooms, so that there is something to do.
 pub fn sequence() -> impl Strategy<Value = Vec<Step>> {
-    let step = prop_oneof![2 => of_servers(), 4 => of_rooms(), 6 => of_seats(), 4 => of_owners(), 3 => of_sleep(), 3 => waiting()];
-    let begin = (0..SERVERS, 1..5_u32).prop_map(|(first, capacity)| {
-        let register = |server| Step::Register { server, handle: server % 2, capacity, types: 3 };
-        (first..SERVERS).map(register).collect::<Vec<_>>()
-    });
-    (begin, prop::collection::vec(step, 1..40)).prop_map(|(mut steps, more)| {
+    let step = prop_oneof![
+        2 => of_servers(), 4 => of_rooms(), 6 => of_seats(), 4 => of_owners(), 3 => of_sleep(),
+        2 => of_failures(room()), 3 => waiting(),
+    ];
+    let begin = (0..SERVERS, 1..5_u32)
+        .prop_map(|(first, capacity)| (first..SERVERS).map(|server| register(server, capacity, 0)).collect::<Vec<_>>());
+    (begin, prop::collection::vec(step, 1..44)).prop_map(|(mut steps, more)| {
         steps.extend(more);
         steps
     })
@@ -298,18 +320,60 @@ pub fn sequence_of_sleep() -> impl Strategy<Value = Vec<Step>> {
     let wait = (1..1_500_u64).prop_map(|ms| Step::Wait { ms, alive: u8::MAX });
     let steps =
         prop::collection::vec(prop_oneof![3 => sleep, 3 => claim, 3 => wait, 2 => of_seats(), 1 => of_owners()], 20);
-    steps.prop_map(|steps| {
-        let servers = (0..SERVERS).map(|server| Step::Register { server, handle: server % 2, capacity: 2, types: 3 });
-        let rooms = (0..2).map(|server| Step::MakeRoom {
-            server,
-            stale: false,
-            room_type: 0,
-            max: 2,
-            grace: false,
-            live: true,
-            attributes: 0,
-            name: None,
-        });
-        servers.chain(rooms).chain(steps).collect()
-    })
+    steps.prop_map(|steps| servers_with_rooms(2, 2).chain(steps).collect())
+}
+
+/// A sequence in which three saved rooms fail, sleep and are claimed by servers of different releases.
+pub fn sequence_of_failures() -> impl Strategy<Value = Vec<Step>> {
+    let restart = (server(), 0..4_u64).prop_map(|(server, release)| register(server, 4, release));
+    let claim =
+        (server(), 0..3_usize).prop_map(|(server, room)| Step::Claim { server, stale: false, room, old: false });
+    let orphans = (server(), 1..4_u32).prop_map(|(server, limit)| claim_orphans(server, limit));
+    let restored = (0..3_usize).prop_map(|room| Step::UpdateRoom {
+        room,
+        stale: false,
+        locked: None,
+        attributes: None,
+        max: None,
+        state: Some(true),
+    });
+    let wait = prop_oneof![3 => 1..1_500_u64, 1 => Just(31_000), 1 => Just(700_000), 1 => Just(3_700_000)];
+    let step = prop_oneof![
+        7 => of_failures(0..3_usize), 3 => claim, 4 => orphans, 2 => restart, 1 => restored, 4 => of_sleep(),
+        4 => of_seats(), 1 => of_owners(), 2 => wait.prop_map(|ms| Step::Wait { ms, alive: u8::MAX }),
+    ];
+    prop::collection::vec(step, 1..50).prop_map(|steps| three_saved_rooms().chain(steps).collect())
+}
+
+/// Three releases give up a room each, the newest release first. A still newer one then claims all of them at once.
+pub fn claim_of_given_up_rooms() -> Vec<Step> {
+    let failures = (0..3).map(|room| Step::Fail { room, stale: false, is_final: true });
+    three_saved_rooms().chain(failures).chain([register(0, 4, 3), claim_orphans(0, 3)]).collect()
+}
+
+fn three_saved_rooms() -> impl Iterator<Item = Step> {
+    servers_with_rooms(4, 3).chain((0..3).map(|room| Step::Save { room, stale: false, version: 1 }))
+}
+
+/// Registers all servers, each with its number as its release. The first `rooms` of them get a room.
+fn servers_with_rooms(capacity: u32, rooms: usize) -> impl Iterator<Item = Step> {
+    let rooms = (0..rooms).map(|server| Step::MakeRoom {
+        server,
+        stale: false,
+        room_type: 0,
+        max: 2,
+        grace: false,
+        live: true,
+        attributes: 0,
+        name: None,
+    });
+    (0..SERVERS).map(move |server| register(server, capacity, server as u64)).chain(rooms)
+}
+
+fn register(server: usize, capacity: u32, release: u64) -> Step {
+    Step::Register { server, handle: server % 2, capacity, types: 3, release }
+}
+
+fn claim_orphans(server: usize, limit: u32) -> Step {
+    Step::ClaimOrphans { server, stale: false, types: 3, limit }
 }
