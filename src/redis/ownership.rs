@@ -25,11 +25,23 @@ use crate::{
     util::{gather::Gather, task::join_all},
 };
 
-/// A room without an owner. The order is that in which rooms are claimed: orphaned ones first, oldest first.
+/// Why a room has no owner.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Standing {
+    Orphaned,
+    Parked,
+    /// Only a newer release may claim the room, so it is not part of any server's fair share.
+    Failed,
+}
+
+const STANDINGS: [Standing; 3] = [Standing::Orphaned, Standing::Parked, Standing::Failed];
+
+/// A room without an owner. Rooms sort in the order in which they are claimed.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct OwnerlessRoom {
-    is_parked: bool,
-    since: u64,
+    standing: Standing,
+    /// When the room lost its owner, in milliseconds. For a failed room, the newest release that has failed.
+    rank: u64,
     /// The room's number in 16 digits, then its id.
     member: String,
     shard: ShardName,
@@ -39,6 +51,7 @@ struct OwnerlessRoom {
 #[derive(Debug, Default)]
 struct Ownerless {
     now_ms: u64,
+    /// The number of orphaned and parked rooms, including those that are not listed.
     count: usize,
     waiting: BTreeSet<OwnerlessRoom>,
 }
@@ -46,10 +59,10 @@ struct Ownerless {
 impl Ownerless {
     fn read(&mut self, shard: &ShardName, answer: &mut Answer) -> AdapterResult<()> {
         self.now_ms = self.now_ms.max(answer.number()?);
-        for is_parked in [false, true] {
+        for standing in STANDINGS {
             let waiting = answer.list()?.each(|pair| {
-                let (member, since) = (pair.text()?, pair.number()?);
-                Ok(OwnerlessRoom { is_parked, since, member, shard: shard.clone() })
+                let (member, rank) = (pair.text()?, pair.number()?);
+                Ok(OwnerlessRoom { standing, rank, member, shard: shard.clone() })
             })?;
             self.waiting.extend(waiting);
         }
@@ -171,7 +184,7 @@ impl Core {
         ownerless: &Ownerless,
         claim: &OrphanClaim,
     ) -> AdapterResult<Option<Vec<RoomRegistration>>> {
-        if ownerless.count == 0 {
+        if ownerless.waiting.is_empty() {
             return Ok(Some(Vec::new()));
         }
         let servers = self.server_views(Consistency::Linearizable).await?;
@@ -263,13 +276,14 @@ fn fair_share(servers: &[ServerView], claimant: &ServerView, room_types: &[RoomT
     rooms.div_ceil(count.max(1)).saturating_sub(claimant.registration.room_count as usize)
 }
 
-/// Chooses the claimant's share, and beyond it the rooms that nobody claimed within [`SHARE_MS`].
+/// Chooses the claimant's share, and beyond it failed rooms and rooms that nobody claimed within [`SHARE_MS`].
 fn choose(ownerless: &Ownerless, limit: usize, share: usize) -> Vec<&OwnerlessRoom> {
     let mut chosen: Vec<&OwnerlessRoom> = Vec::new();
-    for is_parked in [false, true] {
-        for waiting in ownerless.waiting.iter().filter(|one| one.is_parked == is_parked) {
-            let is_overdue = waiting.since.saturating_add(SHARE_MS) <= ownerless.now_ms;
-            if chosen.len() >= limit || (chosen.len() >= share && !is_overdue) {
+    for standing in STANDINGS {
+        for waiting in ownerless.waiting.iter().filter(|one| one.standing == standing) {
+            let may_exceed_share =
+                standing == Standing::Failed || waiting.rank.saturating_add(SHARE_MS) <= ownerless.now_ms;
+            if chosen.len() >= limit || (chosen.len() >= share && !may_exceed_share) {
                 break;
             }
             chosen.push(waiting);

@@ -95,13 +95,6 @@ local function waiting(index, claimant, limit)
   return allowed
 end
 
-local function append(list, more)
-  for _, item in ipairs(more) do
-    list[#list + 1] = item
-  end
-  return list
-end
-
 -- Lists the rooms without an owner, oldest first, and disposes of those that cannot be restored. A draining server
 -- gets an empty list. The last value says whether `claim_due` has work.
 local function ownerless()
@@ -110,13 +103,17 @@ local function ownerless()
     dispose(read_room(id_of(member)), 'its server was lost and it has no snapshot')
   end
   if claimant.status ~= 'online' then
-    return { 'OK', text(now), {}, {}, '0', '0' }
+    return { 'OK', text(now), {}, {}, {}, '0', '0' }
   end
   redis.call('SADD', base .. 'claimants', call.caller)
   local count = redis.call('ZCARD', base .. 'orphaned') + redis.call('ZCARD', base .. 'parked')
   local orphaned, parked = waiting('orphaned', claimant, call.listed), waiting('parked', claimant, call.listed)
   local failed = waiting('failed', claimant, call.listed)
-  return { 'OK', text(now), orphaned, append(parked, failed), text(count + #failed / 2), has_due_rooms() and '1' or '0' }
+  for i = 1, #failed, 2 do
+    -- The registry orders these by the newest release that has failed, not by time.
+    failed[i + 1] = redis.call('HGET', room_key(id_of(failed[i])), 'f_release') or '0'
+  end
+  return { 'OK', text(now), orphaned, parked, failed, text(count), has_due_rooms() and '1' or '0' }
 end
 
 -- Claims those of the rooms that still have no owner, as far as the claimant's capacity allows.
