@@ -70,10 +70,17 @@ impl Inbox {
             return self.own.push(claim_request());
         }
         let json: Value = serde_json::from_slice(payload).unwrap_or_default();
-        let Ok(event) = DistributedEvent::from_json(&json) else {
+        let Ok(mut event) = DistributedEvent::from_json(&json) else {
             tracing::warn!(bytes = payload.len(), "ignored a message on a channel of events that is not an event");
             return;
         };
+        // The registry's event for a failed room has a typed payload on every backend.
+        if event.kind == EventKind::RoomUpdated
+            && event.revision.is_some()
+            && let Some(reason) = json["payload"]["reason"].as_str()
+        {
+            event.payload = EventPayload::Reason(reason.to_owned());
+        }
         if is_of_server(&event.kind) {
             self.server_changes.fetch_add(1, Ordering::Relaxed);
         }
