@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use futures_util::future::try_join_all;
 use roomraft::{
     adapter::{Consistency, DistributedAdapter, EventFilter, EventItem, EventStream, MemoryAdapter, MemoryOptions},
     clock::Clock,
@@ -20,12 +21,17 @@ use super::{
 const TTL: Duration = Duration::from_secs(10);
 /// The longest step of time between two heartbeats of the servers that live.
 const RENEWAL_MS: u64 = 4000;
+/// After this much of a wait, the silent servers have expired and their rooms are parked. Time then passes in leaps.
+const SETTLED_MS: u64 = 44_000;
+const LEAP_MS: u64 = 600_000;
 /// The event after which no more are read.
 const END: &str = "the end";
 
 pub struct Both {
     clock: Clock,
     memory: MemoryAdapter,
+    /// A Redis handle whose heartbeats grant a lease that outlasts a leap.
+    long_leases: RedisAdapter,
     sides: [Side; 2],
     events: [EventStream; 2],
     index: Index,
@@ -48,6 +54,12 @@ impl Both {
         let memories = siblings.into_iter().map(|handle| Arc::new(handle) as Arc<dyn DistributedAdapter>).collect();
         let prefix = format!("test-{:016x}:", rand::random::<u64>());
         let index = Index::new(url, prefix.clone());
+        let long_leases = RedisAdapter::new(RedisOptions {
+            prefix: prefix.clone(),
+            clock: clock.clone(),
+            server_ttl: Duration::from_millis(2 * LEAP_MS),
+            ..RedisOptions::new([url])
+        });
         let url = way.as_ref().map_or(url, |way| &way.url);
         let redis = || {
             let (prefix, clock) = (prefix.clone(), clock.clone());
@@ -63,13 +75,14 @@ impl Both {
             sides[0].handles[0].subscribe(EventFilter::All, None).await.unwrap(),
             sides[1].handles[0].subscribe(EventFilter::All, None).await.unwrap(),
         ];
-        Self { clock, memory, sides, events, index, way }
+        Self { clock, memory, long_leases, sides, events, index, way }
     }
 
     pub async fn stop(&self) {
         for handle in self.sides.iter().flat_map(|side| &side.handles) {
             handle.disconnect().await.unwrap();
         }
+        self.long_leases.disconnect().await.unwrap();
         self.memory.disconnect().await.unwrap();
     }
 
@@ -108,9 +121,13 @@ impl Both {
     async fn wait(&mut self, ms: u64, alive: u8) -> Result<(), String> {
         let mut left = ms;
         while left > 0 {
-            let some = left.min(RENEWAL_MS);
-            left -= some;
-            self.clock.advance(Duration::from_millis(some));
+            let elapsed = left.min(if ms - left < SETTLED_MS { RENEWAL_MS } else { LEAP_MS });
+            left -= elapsed;
+            if elapsed > RENEWAL_MS {
+                self.leap(elapsed).await;
+            } else {
+                self.clock.advance(Duration::from_millis(elapsed));
+            }
             self.memory.expire();
             // Reading the servers carries out what is due.
             self.sides[1].handles[0].servers(Consistency::Linearizable).await.unwrap();
@@ -131,6 +148,20 @@ impl Both {
             }
         }
         Ok(())
+    }
+
+    /// Advances the clock by more than a lease, without expiring any server.
+    async fn leap(&self, ms: u64) {
+        self.long_leases.connect().await.unwrap();
+        // Heartbeats of unregistered servers fail. The caller compares the results of the next heartbeats.
+        for number in 0..SERVERS {
+            let _ = self.long_leases.heartbeat(&self.sides[1].server(number, false)).await;
+        }
+        self.clock.advance(Duration::from_millis(ms));
+        // In memory, a lease can be renewed until `expire` is called.
+        for number in 0..SERVERS {
+            let _ = self.memory.heartbeat(&self.sides[0].server(number, false)).await;
+        }
     }
 
     async fn compare_events(&mut self) -> Result<(), String> {
@@ -164,41 +195,46 @@ fn difference(registry: &str, redis: &str) -> String {
     [of("registry", registry, redis), of("redis", redis, registry)].concat().join("\n")
 }
 
-/// Everything that can be read.
+/// Describes everything that callers can read. The reads run concurrently, so that they share round trips to Redis.
 async fn state(side: &mut Side) -> String {
-    let handle = Arc::clone(&side.handles[1]);
-    let mut lines = Vec::new();
-    for number in 0..SERVERS {
-        let id = server_id(number);
-        let server = handle.server(&id).await.unwrap().map(|server| ServerRegistration {
+    let (handle, fresh) = (Arc::clone(&side.handles[1]), Consistency::Linearizable);
+    let server_ids: Vec<_> = (0..SERVERS).map(server_id).collect();
+    let room_types: Vec<_> = (0..TYPES).map(room_type).collect();
+    let public = RoomQuery { is_private: Some(false), ..RoomQuery::default() };
+    let of_kind = RoomQuery { metadata: [("kind", 1)].into_iter().collect::<Metadata>(), ..RoomQuery::default() };
+    let (servers, offered, owned, open, (rooms, snapshots), public, of_kind, asleep, totals) = tokio::try_join!(
+        try_join_all(server_ids.iter().map(|id| handle.server(id))),
+        try_join_all(server_ids.iter().map(|id| handle.offered_rooms(id, fresh))),
+        try_join_all(server_ids.iter().map(|id| handle.rooms_by_server(id))),
+        try_join_all(room_types.iter().map(|room_type| handle.find_available_room(room_type))),
+        async {
+            let rooms = handle.rooms(&RoomQuery::default(), fresh).await?;
+            let snapshots = try_join_all(rooms.iter().map(|room| handle.load_snapshot(&room.room_id))).await?;
+            Ok((rooms, snapshots))
+        },
+        handle.rooms(&public, fresh),
+        handle.rooms(&of_kind, fresh),
+        handle.sleeping_room_count(),
+        handle.totals(&server_ids[0]),
+    )
+    .unwrap();
+    let mut lines = vec![format!("{} listed, {} of kind 1, {asleep} asleep, {totals:?}", public.len(), of_kind.len())];
+    for (number, server) in servers.into_iter().enumerate() {
+        let server = server.map(|server| ServerRegistration {
             last_heartbeat: 0,
             epoch: roomraft::model::Epoch((server.epoch == side.server(number, false).epoch).into()),
             node_id: roomraft::model::NodeId(0),
             ..server
         });
         lines.push(format!("{server:?}"));
-        for room in handle.offered_rooms(&id, Consistency::Linearizable).await.unwrap() {
-            lines.push(format!("offered: {}", side.note(&room)));
-        }
-        for room in handle.rooms_by_server(&id).await.unwrap() {
-            lines.push(format!("owned: {}", side.note(&room)));
-        }
+        lines.extend(offered[number].iter().map(|room| format!("offered: {}", side.note(room))));
+        lines.extend(owned[number].iter().map(|room| format!("owned: {}", side.note(room))));
     }
-    for room in handle.rooms(&RoomQuery::default(), Consistency::Linearizable).await.unwrap() {
-        lines.push(side.note(&room));
-        let snapshot = handle.load_snapshot(&room.room_id).await.unwrap();
+    for (room, snapshot) in rooms.iter().zip(snapshots) {
+        lines.push(side.note(room));
         lines.push(format!("saved: {:?}", snapshot.map(|snapshot| snapshot.state)));
     }
-    let public = RoomQuery { is_private: Some(false), ..RoomQuery::default() };
-    let listed = handle.rooms(&public, Consistency::Linearizable).await.unwrap().len();
-    lines.push(format!("{listed} listed, {} asleep", handle.sleeping_room_count().await.unwrap()));
-    let desert = RoomQuery { metadata: [("kind", 1)].into_iter().collect::<Metadata>(), ..RoomQuery::default() };
-    lines.push(format!("{}", handle.rooms(&desert, Consistency::Linearizable).await.unwrap().len()));
-    for number in 0..TYPES {
-        let open = handle.find_available_room(&room_type(number)).await.unwrap();
-        lines.push(format!("open: {:?}", open.map(|room| side.note(&room))));
-    }
-    lines.push(format!("{:?}", handle.totals(&server_id(0)).await.unwrap()));
+    lines.extend(open.into_iter().map(|room| format!("open: {:?}", room.map(|room| side.note(&room)))));
     lines.join("\n")
 }
 

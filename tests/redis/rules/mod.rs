@@ -25,7 +25,7 @@ use self::{
 };
 
 fn compare(cases: u32, sequence: impl Strategy<Value = Vec<Step>>, side: impl AsyncFn() -> Both) {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let cases = std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(cases);
     let config = Config { cases, failure_persistence: None, max_shrink_iters: 400, ..Config::default() };
     let outcome = TestRunner::new(config).run(&sequence, |steps| {
