@@ -48,7 +48,7 @@ fn the_adapter_keeps_the_contract() {
     main();
 }
 
-/// What all servers share.
+/// The state that all servers share.
 #[derive(Debug)]
 struct Store {
     clock: Clock,

@@ -28,14 +28,14 @@ use crate::{
     util::{log_limit::log_limited, task::join_all},
 };
 
-/// How long a registration waits until the rooms of the server's former one are freed.
+/// How long `register_server` waits for the rooms of the server's previous registration to be released.
 const LEAVING_MAX: Duration = Duration::from_secs(10);
-/// Time between two attempts to register meanwhile.
+/// Retry interval during that wait.
 const LEAVING_PAUSE: Duration = Duration::from_millis(20);
-/// Among how many due rooms of a type a server chooses at random, so that servers seldom claim the same one.
+/// A server picks at random among this many due rooms of each type, so that servers seldom claim the same room.
 const DUE_CHOICE: usize = 2_048;
 
-/// A backend that runs a registry and brings commands to it.
+/// A backend that applies commands to a [`Registry`], in one order for all servers.
 #[async_trait]
 pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     /// The name of the backend.
@@ -45,25 +45,26 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     fn roomraft_backend_support(&self, _: Sealed) -> Support {
         Support::CustomBackend
     }
-    /// A server's lease as this handle is set to it, and how often it is renewed.
+    /// The lease length and renewal interval configured for this handle.
     fn lease_terms(&self) -> Lease;
     /// How large snapshots may be, and how long they are kept.
     fn snapshot_terms(&self) -> SnapshotTerms;
     /// The source of time for the timestamps of messages to rooms.
     fn clock(&self) -> &Clock;
-    /// The time by which the registry's deadlines end, in milliseconds since 1970. `applied_ms` is that of its last command:
-    /// between two commands time goes on.
+    /// The current time for the registry's deadlines, in milliseconds since 1970. `applied_ms` is the time of the last
+    /// applied command; the result keeps advancing between commands.
     fn now_ms(&self, applied_ms: u64) -> u64 {
         applied_ms.max(self.clock().wall_ms())
     }
-    /// The wall-clock time of a stamp of cluster time. It may change with any release.
+    /// Converts cluster time to wall-clock time. This method may change with any release.
     #[doc(hidden)]
     fn wall_ms_of(&self, stamp_ms: u64) -> u64 {
         stamp_ms
     }
     /// The node that this handle belongs to.
     fn node_id(&self) -> NodeId;
-    /// Makes the handle ready. If it is open already, this does nothing, but fails where the backend has failed for good.
+    /// Opens the handle. On an open handle this does nothing, but returns an error if the backend has failed
+    /// permanently.
     async fn open(&self) -> AdapterResult<()>;
     /// Stops the handle's work and ends its subscriptions; does nothing if it is closed.
     async fn close(&self) -> AdapterResult<()>;
@@ -73,7 +74,7 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     fn round_trips_known(&self) -> BTreeMap<String, Duration> {
         BTreeMap::new()
     }
-    /// Has an operation applied to the registry exactly once, and returns the reply.
+    /// Applies an operation to the registry exactly once, and returns the reply.
     async fn propose(&self, operation: Operation) -> AdapterResult<Reply>;
     /// Reads from the current registry. `read` must be short: no command is applied while it runs.
     async fn look<T, F>(&self, consistency: Consistency, read: F) -> AdapterResult<T>
@@ -84,9 +85,9 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     async fn view(&self, consistency: Consistency) -> AdapterResult<Registry> {
         self.look(consistency, Registry::clone).await
     }
-    /// Renews a registered server's lease, and returns what it was granted.
+    /// Renews a registered server's lease, and returns the granted lease.
     async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease>;
-    /// For this crate's own backends: a witness says that a server's process has ended.
+    /// Accepts a witness's report that a server's process has ended.
     #[doc(hidden)]
     async fn take_death_report(&self, _report: DeathReport) -> AdapterResult<()> {
         Ok(())
@@ -94,7 +95,7 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
 
     /// The time of each server's last heartbeat in milliseconds since 1970, as far as known.
     async fn last_heartbeats(&self, consistency: Consistency) -> AdapterResult<BTreeMap<ServerId, u64>>;
-    /// Whether the cluster uses the second format of commands; it never goes back.
+    /// Whether the cluster uses data format 2 or later. The format never decreases.
     async fn reads_second_format(&self) -> AdapterResult<bool> {
         self.look(Consistency::Local, |registry| registry.format() >= Format::Second).await
     }
@@ -161,7 +162,7 @@ pub(crate) fn decode_with_logins(
     bytes.map(|bytes| Ok((decode_snapshot(room_id, bytes)?, decode_logins(bytes)))).transpose()
 }
 
-/// The logins in an encoded snapshot; none if it has none that can be read.
+/// Decodes the logins of a snapshot; empty if they are missing or unreadable.
 fn decode_logins(bytes: &[u8]) -> SavedLogins {
     #[derive(serde::Deserialize)]
     struct Encoded {
@@ -226,12 +227,12 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     async fn register_server(&self, server: NewServer) -> AdapterResult<Epoch> {
         let server = NewServer { node_id: self.node_id(), ..server };
         let server_id = server.server_id.clone();
-        // A node that is far behind could not serve what it would be given.
+        // Catch up first: a lagging node could not serve the rooms placed on it.
         self.view(Consistency::Linearizable).await?;
         let give_up = Instant::now() + LEAVING_MAX;
         let epoch = loop {
             match outcome::epoch(self.propose(Operation::RegisterServer(server.clone())).await?) {
-                // Tens of thousands of rooms of its former registration are freed in steps.
+                // The rooms of the previous registration are released in batches, and there may be tens of thousands.
                 Err(AdapterError::Rejected(Rejection::ServerLeaving(_))) if Instant::now() < give_up => {
                     sleep(LEAVING_PAUSE).await;
                 }
@@ -350,7 +351,7 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     }
 
     async fn reserve_seat(&self, mut request: SeatRequest) -> AdapterResult<SeatGrant> {
-        // The first format knows only hashes by which a player may take up a held seat.
+        // An odd hash means that the held seat must not be adopted, which format 1 cannot express.
         if !request.address_hash.is_multiple_of(2) && !self.reads_second_format().await? {
             request.address_hash = 0;
         }
@@ -421,7 +422,7 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         due.shuffle(&mut rand::rng());
         due.truncate(claim.limit as usize);
         let claims = due.into_iter().map(|room| self.claim_room(RoomClaim { claimant: claim.claimant.clone(), room }));
-        // The comparison with the registry starts a room whose claim got no answer.
+        // If a claim succeeds but its reply is lost, the next reconciliation starts the room.
         Ok(join_all(claims).await.into_iter().flatten().collect())
     }
 

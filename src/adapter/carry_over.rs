@@ -20,7 +20,7 @@ use crate::{
 /// How many rooms a carrier may own at a time.
 const CARRIER_CAPACITY: u32 = 1_000_000;
 
-/// What [`carry_over`] did.
+/// The result of [`carry_over`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CarriedOver {
     /// Rooms that were copied.
@@ -29,9 +29,9 @@ pub struct CarriedOver {
     pub present: Vec<RoomId>,
 }
 
-/// Copies every parked room with its last snapshot from one backend to another. There it stays parked
-/// until a server of its type claims it; one that sleeps goes on sleeping. Rooms keep their ids, metadata and number of seats.
-/// The old backend is not changed.
+/// Copies every parked room with its last snapshot from one backend to another. The copy stays parked until a server of
+/// its type claims it; a sleeping room stays asleep. Rooms keep their ids, metadata and number of seats. The old
+/// backend is not changed.
 ///
 /// Drain every server of the old backend first, and stop them for good afterwards: otherwise a room
 /// could run on both backends at once. A call that failed may be repeated.
@@ -39,7 +39,7 @@ pub struct CarriedOver {
 /// From Raft to Redis, `roomraft move-to-redis` does this without a program of your own.
 ///
 /// # Errors
-/// Those of the backends. Rooms that were copied before the error stay copied.
+/// Any error of either backend. Rooms that were copied before the error stay copied.
 pub async fn carry_over(from: &dyn DistributedAdapter, to: &dyn DistributedAdapter) -> AdapterResult<CarriedOver> {
     let rooms = from.rooms(&RoomQuery::default(), Consistency::Linearizable).await?;
     let parked: Vec<RoomRegistration> = rooms.into_iter().filter(|room| room.state == RoomState::Parked).collect();
@@ -62,11 +62,11 @@ pub async fn carry_over(from: &dyn DistributedAdapter, to: &dyn DistributedAdapt
     Ok(done)
 }
 
-/// A temporary server in the new backend. It runs no rooms, but owns each one while that is copied.
+/// A temporary server in the new backend. It runs no rooms, but owns each room during its copy.
 pub(crate) struct Carrier<'a> {
     to: &'a dyn DistributedAdapter,
     server: ServerEpoch,
-    /// How the servers of each room type set up its rooms.
+    /// The settings of each room type, taken from the servers' records.
     specs: BTreeMap<RoomType, RoomTypeSpec>,
 }
 
@@ -108,7 +108,7 @@ impl<'a> Carrier<'a> {
         }
         let copy = self.to.register_room(&self.server, self.new_room(room)).await?.room_epoch();
         crash_point("carry_over::registered").await;
-        // The snapshot comes last: with it the room is complete, even if it is orphaned instead of parked.
+        // Save the snapshot last: it marks the copy as complete, even if a crash then leaves the room orphaned.
         if room.is_locked {
             self.to.update_room(&copy, RoomUpdate { is_locked: Some(true), ..RoomUpdate::default() }).await?;
         }
@@ -116,7 +116,7 @@ impl<'a> Carrier<'a> {
         crash_point("carry_over::saved").await;
         if let Some(sleep) = room.sleep() {
             match self.to.put_to_sleep(&copy, snapshot.version, sleep).await {
-                // Rooms cannot sleep there.
+                // The new backend does not support sleep, so park the room instead.
                 Err(AdapterError::Rejected(_)) => {}
                 outcome => return outcome.map(|()| true),
             }

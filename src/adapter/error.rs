@@ -31,12 +31,12 @@ pub enum AdapterError {
     /// Refused by the registry's rules. Nothing was changed.
     #[error(transparent)]
     Rejected(#[from] Rejection),
-    /// What was sent is above a limit. Nothing was changed.
+    /// The payload exceeds a size limit. Nothing was changed.
     #[error("{what} has {bytes} bytes, at most {limit} are allowed: raise the limit or send less")]
     TooLarge {
-        /// What is too large.
+        /// A description of the payload.
         what: String,
-        /// Its size in bytes.
+        /// The payload's size in bytes.
         bytes: usize,
         /// The limit in bytes.
         limit: usize,

@@ -126,7 +126,7 @@ impl Ring {
     }
 }
 
-/// Takes events from a backend and gives them to its subscribers. Cheap to clone.
+/// Distributes a backend's events to its subscribers. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct EventHub {
     ring: Arc<Mutex<Ring>>,
@@ -179,7 +179,7 @@ impl EventHub {
         });
     }
 
-    /// Ends every subscription after it has read the events that are there. Later subscriptions end at once.
+    /// Ends every subscription once it has read the buffered events. Later subscriptions end at once.
     pub fn close(&self) {
         self.end.send_replace(None);
     }

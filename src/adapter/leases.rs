@@ -1,4 +1,4 @@
-//! Keeps the leases of servers, and so which servers are alive.
+//! Tracks the leases of servers, which decide whether a server is alive.
 //!
 //! Pure: the caller passes in the current time. The table only reports ended leases; the caller
 //! takes those servers offline in the registry.
@@ -17,7 +17,7 @@ pub(crate) struct LeaseTable {
 #[derive(Debug, Clone, Copy)]
 struct LeaseEntry {
     until: Duration,
-    /// When the last heartbeat came, in milliseconds since 1970, for people.
+    /// Time of the last heartbeat, in milliseconds since 1970. For display only.
     seen_ms: u64,
 }
 

@@ -113,8 +113,8 @@ impl MemoryAdapter {
         Self::handle(Arc::clone(&self.shared))
     }
 
-    /// Takes servers offline whose lease has ended, and carries out all deadlines that have passed. The background
-    /// task does this by itself; call it if that is switched off, or if a test sets the clock.
+    /// Takes servers with expired leases offline, and processes all passed deadlines. The background task does this
+    /// automatically; call it if that task is disabled, or if a test sets the clock.
     pub fn expire(&self) {
         self.shared.expire();
     }
@@ -155,7 +155,7 @@ impl Shared {
         reply
     }
 
-    /// Reads the registry after all deadlines that have passed are carried out.
+    /// Processes all passed deadlines, then reads the registry.
     fn look<T>(&self, read: impl FnOnce(&Registry) -> T) -> T {
         let time_ms = self.now_ms();
         let mut inner = self.inner.lock();
@@ -202,8 +202,8 @@ impl Shared {
         }
     }
 
-    /// After a check that comes later than `latest`, every lease begins anew: the process has stood still, and all servers
-    /// with it. Not if a test sets the clock, since that jumps.
+    /// Renews every lease if the check runs later than `latest`, because the whole process was then suspended. Skipped
+    /// with a manual clock, which jumps.
     fn forgive_pause(&self, latest: Duration) {
         let now = self.options.clock.boot();
         if now > latest && self.options.clock.manual_ms().is_none() {
@@ -400,7 +400,7 @@ mod tests {
         let epoch = adapter.register_server(registration).await.expect("a free name");
         let server = ServerEpoch { server_id, epoch };
         adapter.heartbeat(&server).await.expect("it is registered");
-        // So that the check has begun to wait.
+        // Let the background task start its sleep.
         tokio::time::sleep(Duration::from_millis(1)).await;
         tokio::time::advance(Duration::from_hours(1)).await;
         tokio::time::sleep(Duration::from_millis(1)).await;

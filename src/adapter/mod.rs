@@ -95,18 +95,18 @@ pub struct Totals {
     pub failed_rooms: u64,
     /// Players in all rooms, joined and away.
     pub players: u64,
-    /// Rooms of the server that the caller named.
+    /// Rooms owned by the server passed to [`DistributedAdapter::totals`].
     pub own_rooms: u64,
     /// Players in the rooms of that server.
     pub own_players: u64,
 }
 
-/// A lock that somebody has.
+/// A lock that is currently held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeldLock {
     /// The holder's token: with it anybody can release the lock.
     pub token: LockToken,
-    /// How much longer it is held, unless the holder extends or releases it.
+    /// The time until the lock expires, unless the holder extends or releases it.
     pub left: Duration,
 }
 
@@ -127,7 +127,8 @@ pub struct Lease {
 /// or `Unavailable` a caller may safely repeat a write whose docs say that it is idempotent.
 #[async_trait]
 pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
-    /// Connects the adapter. If it is connected already, this does nothing, but fails where it has failed for good.
+    /// Connects the adapter. On a connected adapter this does nothing, but returns an error if the backend has failed
+    /// permanently.
     async fn connect(&self) -> AdapterResult<()>;
     /// Stops the adapter's work and ends its subscriptions; does nothing if it is disconnected.
     async fn disconnect(&self) -> AdapterResult<()>;
@@ -221,11 +222,10 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     async fn register_server(&self, server: NewServer) -> AdapterResult<Epoch>;
     /// Removes a server and disposes of its rooms. Idempotent.
     async fn unregister_server(&self, server: &ServerEpoch) -> AdapterResult<()>;
-    /// Renews a server's lease. Returns how long it lasts from when the call began, and how often to renew it: the
-    /// cluster may grant another length than this handle is set to. `Rejected(ServerUnknown)` or `Fenced` if the
-    /// registration has ended: register again.
+    /// Renews a server's lease, counted from the start of the call. Returns the granted lease, which may differ from
+    /// the configured one. `Rejected(ServerUnknown)` or `Fenced` if the registration has ended: register again.
     async fn heartbeat(&self, server: &ServerEpoch) -> AdapterResult<Lease>;
-    /// The length of a server's lease that this handle is set to, and how often to renew it.
+    /// The lease length and renewal interval configured for this handle.
     fn lease(&self) -> Lease;
     /// The servers that are online, in order of their ids.
     async fn servers(&self, consistency: Consistency) -> AdapterResult<Vec<ServerRegistration>>;
@@ -236,7 +236,7 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
 
     /// Registers a room on a server.
     async fn register_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration>;
-    /// Removes a room, its seats and its snapshot. Idempotent. `reason` is text for people.
+    /// Removes a room, its seats and its snapshot. Idempotent. `reason` is human-readable text.
     async fn unregister_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()>;
     /// Changes a room. Idempotent.
     async fn update_room(&self, room: &RoomEpoch, update: RoomUpdate) -> AdapterResult<()>;
@@ -272,10 +272,10 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     async fn room(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomRegistration>>;
     /// The rooms that match a filter, oldest first.
     async fn rooms(&self, query: &RoomQuery, consistency: Consistency) -> AdapterResult<Vec<RoomRegistration>>;
-    /// The players of a room, joined and away, as this handle knows them now; none if there is no such room.
+    /// The joined and away players of a room, by a local read. Empty if there is no such room.
     async fn players(&self, room_id: &RoomId) -> AdapterResult<Vec<PlayerId>>;
-    /// Counts all rooms and players, and those of one server, as this handle knows them now. For metrics. The default
-    /// reads all rooms; a backend that keeps counts need not.
+    /// Counts all rooms and players, and those of one server, by a local read. Used for metrics. The default reads all
+    /// rooms; a backend that keeps counters should override it.
     async fn totals(&self, server_id: &ServerId) -> AdapterResult<Totals> {
         if let Some(inner) = self.forward_defaults_to() {
             return inner.totals(server_id).await;
@@ -379,7 +379,7 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
 
     /// Takes a lock for `ttl`; `None` if somebody else has it.
     async fn acquire_lock(&self, key: &str, ttl: Duration) -> AdapterResult<Option<LockToken>>;
-    /// Who has a lock; `None` if it is free.
+    /// The current holder of a lock; `None` if the lock is free.
     async fn lock_holder(&self, key: &str, consistency: Consistency) -> AdapterResult<Option<HeldLock>>;
     /// Releases a lock; `false` if this token no longer has it.
     async fn release_lock(&self, key: &str, token: LockToken) -> AdapterResult<bool>;

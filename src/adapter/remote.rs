@@ -10,13 +10,13 @@ use async_trait::async_trait;
 use super::{AdapterResult, Consistency, DistributedAdapter, EventFilter, EventStream};
 use crate::model::{EventKind, RoomId, RoomType, SeatId, ServerId, ServerRegistration};
 
-/// The kind of the event by which a remote registry asks a server to claim rooms that have no owner.
+/// Event kind: a remote registry asks a server to claim ownerless rooms.
 pub(crate) const CLAIM_REQUEST: &str = "roomraft:claim";
 
-/// The kind of the event by which it tells a large fleet that rooms of a dead server have a new owner.
+/// Event kind: a remote registry notifies a large fleet that a dead server's rooms have a new owner.
 pub(crate) const CLAIMED: &str = "roomraft:claimed";
 
-/// The kind of the event by which it asks a server that was reported dead for a heartbeat.
+/// Event kind: a remote registry requests a heartbeat from a server that was reported dead.
 pub(crate) const HEARTBEAT_REQUEST: &str = "roomraft:heartbeat";
 
 /// The servers that are online, in order of their ids. Their `last_heartbeat` may be old.
@@ -25,20 +25,20 @@ pub(crate) type ServerList = Arc<Vec<ServerRegistration>>;
 /// How old the counts in a list of servers may be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Freshness {
-    /// The larger the fleet, the older.
+    /// Served from a cache whose maximum age grows with the fleet.
     Cached,
-    /// Read after the call began. While the fleet has servers of an older release, as those of a local read.
+    /// Read after the call began. While the fleet has servers of an older release, only as fresh as a local read.
     Current,
 }
 
-/// A registry of which a server reads only what concerns it.
+/// A registry in another process. Each server reads only the parts that it needs.
 #[async_trait]
 pub trait RemoteRegistry: Send + Sync {
-    /// At least the events of servers, of the application and of this node's rooms, and requests to claim rooms.
+    /// Subscribes to at least: server events, application events, events of this node's rooms, and claim requests.
     fn own_events(&self) -> AdapterResult<EventStream>;
     /// How long a server may rely on events alone before it compares its rooms with the registry.
     fn comparison_interval(&self) -> Duration;
-    /// Grows with each failed request, after which the registry may differ from what the server believes.
+    /// The number of failed requests so far. After a failure, the registry may differ from the server's state.
     fn failed_requests(&self) -> u64;
     /// The seats of a room whose players count as connected.
     async fn joined_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<SeatId>>;
@@ -88,7 +88,7 @@ pub(crate) async fn server_record(
     }
     match adapter.servers(Consistency::Local).await?.into_iter().find(|server| server.server_id == *server_id) {
         Some(server) => Ok(Some(server)),
-        // It has only just come: a local read may not have it yet.
+        // A local read may miss a server that has just registered.
         None => adapter.server(server_id).await,
     }
 }

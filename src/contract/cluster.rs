@@ -1,4 +1,4 @@
-//! A backend as the tests use it: its handles, and servers that live or crash.
+//! Fixtures for the cases: a connected backend, and servers that can be crashed.
 
 use std::{
     sync::{
@@ -28,27 +28,27 @@ use crate::{
 /// One handle of a backend.
 pub(super) type Handle = Arc<dyn DistributedAdapter>;
 
-/// The token that a player of these tests has.
+/// The token hash of every test player.
 pub(super) const TOKEN: TokenHash = TokenHash([7; 32]);
 
 /// A running backend.
 pub(super) struct Cluster {
     backend: Backend,
     next: AtomicUsize,
-    /// Tells the names of one run from those of another.
+    /// A random number that makes names unique across runs.
     run: u32,
 }
 
 impl Cluster {
     pub(super) async fn connect(backend: Backend) -> Self {
-        // Together, since the nodes of a new cluster wait for each other.
+        // Connect concurrently, since the nodes of a new cluster wait for each other.
         for connected in join_all(backend.handles.iter().map(|handle| handle.connect())).await {
             connected.expect("every handle connects");
         }
         Self { backend, next: AtomicUsize::new(0), run: rand::random() }
     }
 
-    /// The handles in turn, so that what follows one another is seldom on one handle.
+    /// Picks handles round-robin, so that consecutive calls seldom use the same one.
     pub(super) fn any(&self) -> &Handle {
         let turn = self.next.fetch_add(1, Ordering::Relaxed);
         &self.backend.handles[turn % self.backend.handles.len()]
@@ -113,7 +113,7 @@ impl Cluster {
         self.any().room(room_id, Consistency::Linearizable).await.unwrap()
     }
 
-    /// The room, which must be there.
+    /// Reads the room's current record. Panics if the room is gone.
     pub(super) async fn present(&self, room: &RoomRegistration) -> RoomRegistration {
         self.room(&room.room_id).await.expect("the room is registered")
     }
@@ -171,7 +171,7 @@ impl Server {
         self.room_with(room_type, |_| {}).await
     }
 
-    /// A live room of two seats with the changes wanted.
+    /// Registers a live room with two seats, after `change` has adjusted it.
     pub(super) async fn room_with(&self, room_type: &RoomType, change: impl FnOnce(&mut NewRoom)) -> RoomRegistration {
         let mut room = new_room(room_type);
         change(&mut room);
@@ -230,7 +230,7 @@ pub(super) fn snapshot(room: &RoomRegistration, version: u64) -> RoomSnapshot {
     }
 }
 
-/// The rejection that a call ended in.
+/// Returns the rejection in `result`. Panics on any other result.
 #[track_caller]
 pub(super) fn rejection<T: std::fmt::Debug>(result: AdapterResult<T>) -> Rejection {
     match result {
@@ -244,7 +244,7 @@ pub(super) fn is_fenced<T>(result: &AdapterResult<T>) -> bool {
     matches!(result, Err(AdapterError::Fenced { .. }))
 }
 
-/// The next event that passes the test; others are skipped.
+/// Returns the next event that matches `wanted`, skipping the others.
 pub(super) async fn next_event(
     stream: &mut EventStream,
     wanted: impl Fn(&DistributedEvent) -> bool,
@@ -266,7 +266,6 @@ pub(super) async fn next_of_room(stream: &mut EventStream, room: &RoomEpoch) -> 
     next_event(stream, |event| event.room_id.as_ref() == Some(&room.room_id)).await
 }
 
-/// A duration in milliseconds.
 pub(super) fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }

@@ -1,4 +1,4 @@
-//! Groups and private rooms, which two servers' managers make out of the calls of their backend.
+//! Groups and private rooms, tested through two room managers on the backend.
 
 use std::collections::BTreeSet;
 
@@ -118,7 +118,7 @@ pub(super) async fn a_private_room_is_found_only_by_its_id(cluster: &Cluster) {
     let hidden = RoomType::new(format!("{room_type}$private")).unwrap();
     let guess = pair.join(&players::<1>(cluster)[0], any(hidden)).await;
     assert!(matches!(guess, Err(JoinError::NotFound(_))), "{guess:?}");
-    // A reservation that never was leads to other rooms of the same type, but not of this one.
+    // A join with an unknown reservation falls back to other rooms of the type, but never to private ones.
     let never = RoomId::new(format!("{room_type}$private-x")).unwrap();
     let request = JoinRequest::new(JoinTarget::Room(never), players::<1>(cluster).remove(0), pair.connection());
     let guess = pair.managers[0].join(JoinRequest { reservation: Some(SeatId(7)), ..request }).await;

@@ -55,7 +55,7 @@ pub(super) async fn an_extended_lock_is_held_longer(cluster: &Cluster) {
     let (key, probe) = (cluster.name("lock"), cluster.name("lock"));
     let token = take(cluster, &key, ms(2000)).await;
     assert!(cluster.any().extend_lock(&key, token, LONG).await.unwrap());
-    // A lock taken afterwards for the first time span ends, and the extended one does not.
+    // The probe has the lock's original TTL. Once the probe has expired, the extended lock must still be held.
     take(cluster, &probe, ms(2000)).await;
     until_free(cluster, &probe).await;
     assert_eq!(cluster.any().acquire_lock(&key, LONG).await.unwrap(), None);

@@ -1,4 +1,4 @@
-//! A room goes from one living server to another.
+//! Migration of a room between two running servers.
 
 use super::cluster::{Cluster, Server, TOKEN, by_id, is_fenced, next_of_room, rejection, snapshot};
 use crate::{

@@ -28,7 +28,7 @@ async fn claim(server: &Server, room_type: &RoomType) -> Vec<RoomRegistration> {
     server.handle.claim_orphans(claim).await.unwrap()
 }
 
-/// Which server was given each room; a room given twice is a failure.
+/// Maps each claimed room to its owner. Panics if a room was claimed twice.
 fn owners(claimed: impl IntoIterator<Item = RoomRegistration>) -> BTreeMap<RoomId, ServerId> {
     let mut owners = BTreeMap::new();
     for room in claimed {

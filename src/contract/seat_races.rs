@@ -25,7 +25,7 @@ async fn servers(cluster: &Cluster, room_type: &RoomType, capacity: u32, seats: 
     servers
 }
 
-/// So many joins at once, spread over the servers, each as a task of its own.
+/// Runs `count` joins concurrently, spread over the servers, each in its own task.
 async fn join_at_once(
     servers: &[Server],
     count: usize,

@@ -58,7 +58,7 @@ pub(super) async fn the_players_of_a_room_are_those_who_have_come(cluster: &Clus
     let here = owner.join(by_id(&room)).await.unwrap();
     let coming = other.join(by_id(&room)).await.unwrap();
     let players = async || {
-        // This read brings the handle up to date; the players are local.
+        // Catch up first, because `players` is a local read.
         owner.handle.room(&room.room_id, Consistency::Linearizable).await.unwrap();
         owner.handle.players(&room.room_id).await.unwrap()
     };
@@ -114,7 +114,7 @@ pub(super) async fn a_count_never_goes_below_zero(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
     let grant = owner.join(any_room(&room_type, &[&owner])).await.unwrap();
-    // Only the owner frees seats; the other's word is passed over.
+    // Only the owner can free seats; another server's release is ignored.
     other.handle.release_seats(&other.epoch, release(&grant, 0)).await.unwrap();
     assert_eq!(counts(cluster, &grant).await, (1, 1));
     for _ in 0..3 {
@@ -209,7 +209,7 @@ pub(super) async fn metadata_that_cannot_be_read_again_harms_nobody(cluster: &Cl
         candidates: vec![server.id().clone()],
         options: String::new(),
     };
-    // Where nothing is ever read again, it may succeed.
+    // The join may succeed on a backend that never parses the metadata again.
     let answer = server.join(target).await;
     assert!(matches!(answer, Ok(_) | Err(AdapterError::Rejected(Rejection::Invalid(_)))), "{answer:?}");
     let room = server.room(&room_type).await;
@@ -246,7 +246,7 @@ pub(super) async fn a_lost_reservation_is_taken_up_by_its_origin(cluster: &Clust
     let address_hash = (rand::random::<u64>() | 1) << 1;
     let redirected = a.handle.reserve_seat(from(&a, any_room(&room_type, &[&b]), address_hash)).await.unwrap();
     b.join(by_id(&redirected.room)).await.unwrap();
-    // The room is full and b has no room left: only the held seat can be meant.
+    // The room is full and b has no capacity left, so a join can succeed only by adopting the held seat.
     let stranger = b.handle.reserve_seat(from(&b, any_room(&room_type, &[&b]), address_hash ^ 2)).await;
     assert!(matches!(rejection(stranger), Rejection::NoCapacity(_)));
     let adopted = b.handle.reserve_seat(from(&b, any_room(&room_type, &[&b]), address_hash)).await.unwrap();
@@ -265,7 +265,7 @@ pub(super) async fn the_nearest_room_is_joined_or_made(cluster: &Cluster) {
         tiers: tiers.iter().map(|tier| tier.iter().map(|server| server.id().clone()).collect()).collect(),
         options: String::new(),
     };
-    // An open room far away, even the caller's own, is no reason to go there.
+    // A new room in a near tier is preferred to an open room in a far one, even the caller's own.
     let distant = far.room(&room_type).await;
     let first = far.join(nearest(&[&[&near], &[&next], &[&far]])).await.unwrap();
     assert_eq!((first.created, first.room.server_id.as_ref()), (true, Some(near.id())));
@@ -273,12 +273,12 @@ pub(super) async fn the_nearest_room_is_joined_or_made(cluster: &Cluster) {
     // In one tier an open room comes before a new one, whichever server has it.
     let second = far.join(nearest(&[&[&next, &near], &[&far]])).await.unwrap();
     assert_eq!((second.created, &second.room.room_id), (false, &first.room.room_id));
-    // Full: the next tier.
+    // The first tier is full, so the next one is used.
     let third = far.join(nearest(&[&[&near], &[&next], &[&far]])).await.unwrap();
     assert_eq!((third.created, third.room.server_id.as_ref()), (true, Some(next.id())));
     let fourth = far.join(nearest(&[&[&near, &next]])).await.unwrap();
     assert_eq!(fourth.room.room_id, third.room.room_id);
-    // No tier has any: an open room anywhere.
+    // All tiers are full, so any open room is used.
     let fifth = near.join(nearest(&[&[&near, &next]])).await.unwrap();
     assert_eq!((fifth.created, &fifth.room.room_id), (false, &distant.room_id));
 }
@@ -294,7 +294,7 @@ pub(super) async fn a_tier_prefers_the_callers_own_rooms(cluster: &Cluster) {
     };
     let c = cluster.server(&room_type, 7).await;
     assert_eq!(b.handle.reserve_seat(target(&b)).await.unwrap().room.room_id, own.room_id);
-    // Age counts within a part of the type.
+    // Rooms are ordered by age only within a shard.
     let taken = c.handle.reserve_seat(target(&c)).await.unwrap().room.room_id;
     assert!(taken == older.room_id || (cluster.shards() > 1 && taken == own.room_id), "{taken}");
     let nobody = SeatTarget::Nearest {

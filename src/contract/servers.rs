@@ -72,7 +72,7 @@ pub(super) async fn an_older_registration_is_fenced(cluster: &Cluster) {
 pub(super) async fn heartbeats_keep_a_server_online(cluster: &Cluster) {
     let room_type = cluster.room_type();
     let (living, dying) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
-    // A whole lease passes, as another server's end shows.
+    // Waiting for another server to expire ensures that a whole lease has passed.
     dying.crash().await;
     let seen = cluster.any().server(living.id()).await.unwrap().expect("it is registered");
     assert_eq!((seen.status, seen.epoch), (ServerStatus::Online, living.epoch.epoch));
@@ -89,8 +89,8 @@ pub(super) async fn a_crash_is_detected_and_announced_once(cluster: &Cluster) {
     let orphan = cluster.present(&room).await;
     assert_eq!((orphan.state, orphan.server_id), (RoomState::Orphaned, None));
     assert_eq!(cluster.any().find_available_room(&room_type).await.unwrap(), None);
-    // A later event of the same server ends the search: until then it went offline once. That it came online before
-    // the crash may be told late.
+    // Register again to mark the end of the events; exactly one offline event must precede it. The online event from
+    // before the crash may arrive late.
     let again = Server::start(server.handle.clone(), server.registered.clone()).await;
     let mut offline = 0;
     loop {
@@ -150,17 +150,17 @@ pub(super) async fn counts_follow_the_seats(cluster: &Cluster) {
     for handle in cluster.handles() {
         let seen = handle.server(owner.id()).await.unwrap().expect("it is registered");
         assert_eq!((seen.room_count, seen.player_count, seen.seat_count), (1, 1, 2));
-        // That read has brought the handle up to date; the totals are local.
+        // `totals` is a local read; the read above has brought the handle up to date.
         let totals = handle.totals(owner.id()).await.unwrap();
         assert_eq!((totals.own_rooms, totals.own_players), (1, 1));
         assert!(totals.rooms >= 1 && totals.players >= 1, "{totals:?}");
     }
 }
 
-/// Where players go is decided by a local read. Without their own server in it, the first ones would be sent away.
+/// Routing uses a local read of the servers. If that lacked the server itself, its first players would be turned away.
 pub(super) async fn a_server_that_lets_players_in_knows_itself(cluster: &Cluster) {
     for handle in cluster.handles() {
-        // A backend may keep this list for a while.
+        // Fill the backend's cache of servers, if it has one.
         handle.servers(Consistency::Local).await.unwrap();
         let options = ManagerOptions::new(&cluster.name("server"), "game.example", 3000).unwrap();
         let manager = DistributedRoomManager::new(Arc::clone(handle), options);

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 /// How long a condition may take before a test gives up; far above what is normal, for loaded machines.
 pub(super) const DEADLINE: Duration = Duration::from_secs(30);
 
-/// Asks until the answer is `Ok`, and gives its content.
+/// Polls `ask` until it returns `Ok`, and returns that value.
 ///
 /// # Panics
 /// After [`DEADLINE`], with the last answer that was not `Ok`.

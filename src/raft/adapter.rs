@@ -33,7 +33,7 @@ use crate::{
     registry::{Format, Operation, Registry, Rejection, Reply},
 };
 
-/// How long a start waits until the cluster uses the newest format; older members may keep it from that.
+/// How long startup waits for the cluster to reach the newest format, which older members may prevent.
 const FORMAT_WAIT: Duration = Duration::from_secs(1);
 
 /// Options of a [`RaftAdapter`].
@@ -106,20 +106,21 @@ impl RaftAdapter {
         self.running().map(|node| node.status())
     }
 
-    /// Takes this node out of its cluster for good, also if it leads. Its data folder cannot be used any more
+    /// Removes this node from its cluster permanently, even if it is the leader. Its data directory cannot be used
     /// afterwards; disconnect the handle.
     ///
     /// # Errors
-    /// Why it stays a member, for people. Without an answer of a quorum within ten seconds it may have left all the
-    /// same: try again.
+    /// A human-readable reason why the node is still a member. If no quorum answers within ten seconds, the outcome is
+    /// unknown: try again.
     pub async fn leave(&self) -> Result<(), String> {
         let node = self.running().ok_or("this node has not started yet: try again shortly")?;
         node.leave().await
     }
 
-    /// Copies all that the cluster knows, as of one moment: the registry and the snapshots of all rooms. Every write that
-    /// was acknowledged before the call is in it. The copy comes in pieces, and is complete if no error is among them;
-    /// [`check_backup`](super::check_backup) reads it, and [`restore_backup`](super::restore_backup) founds a new cluster.
+    /// Streams a consistent backup of the registry and all room snapshots. It includes every write that was
+    /// acknowledged before the call. The backup arrives in chunks, and is complete if no chunk is an error.
+    /// [`check_backup`](super::check_backup) verifies it, and [`restore_backup`](super::restore_backup) creates a new
+    /// cluster from it.
     ///
     /// # Errors
     /// `Unavailable` without a quorum.
@@ -129,8 +130,8 @@ impl RaftAdapter {
         Ok(recovery::stream(front.registry(), |stamp_ms| front.wall_ms_of(stamp_ms)))
     }
 
-    /// Waits until the node cannot go on, for example because its disk fails, and returns the reason. The process
-    /// should end then. Pending as long as the node works, and while the handle is not connected.
+    /// Waits for a fatal error of the node, such as a disk failure, and returns the reason. The process should then
+    /// exit. Stays pending while the node works or the handle is not connected.
     pub async fn failed(&self) -> String {
         let mut node = self.node.subscribe();
         let running = node.wait_for(Option::is_some).await.ok().and_then(|node| node.clone());
@@ -194,8 +195,7 @@ impl RaftAdapter {
     }
 }
 
-/// Waits until calls will find a leader, and where every member is of this version, only the newest rules. Fails where
-/// the node cannot go on.
+/// Waits for a leader, and briefly for the cluster to reach `format`. Fails if the node has a fatal error.
 async fn settle(front: &RaftCalls, format: Format) -> AdapterResult<()> {
     let settled = async {
         front.wait_for_leader().await;
@@ -208,12 +208,12 @@ async fn settle(front: &RaftCalls, format: Format) -> AdapterResult<()> {
     }
 }
 
-/// For a node that runs no more, although nobody has stopped it.
+/// The error for a node that has stopped after a fatal error.
 fn broken(reason: &str) -> AdapterError {
     AdapterError::Startup(format!("this node cannot go on: {reason}"))
 }
 
-/// Forgets the node of a start that fails or is cancelled. Dropping the last clone of a node stops it.
+/// Drops the node if startup fails or is cancelled. Dropping the last clone of a node stops it.
 struct StartGuard<'a> {
     adapter: &'a RaftAdapter,
 }

@@ -84,7 +84,7 @@ pub struct RedisAdapter {
     session: tokio::sync::Mutex<Option<Arc<Session>>>,
 }
 
-/// What exists only from connect to disconnect.
+/// The subscriptions and background tasks of a connected handle.
 #[derive(Debug)]
 struct Session {
     bus: Bus,
@@ -119,7 +119,7 @@ impl RedisAdapter {
         })
     }
 
-    /// Notes the types of an own server, and subscribes to this node's sharded channels for them.
+    /// Records the room types of a local server, and subscribes to this node's sharded channels for them.
     async fn listen_to(&self, room_types: &BTreeMap<RoomType, RoomTypeSpec>) -> AdapterResult<()> {
         self.core.named_types.lock().extend(room_types.keys().filter(|room_type| room_type.is_named()).cloned());
         if let Some(shard_bus) = &self.session().await?.shard_bus {

@@ -132,7 +132,7 @@ impl Core {
     pub(super) async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
         let served = claim.room_types.iter().flat_map(|room_type| ShardName::of_type(room_type, self.options.shards));
         let mut shards: Vec<ShardName> = served.filter(|shard| self.due_shards.lock().remove(shard)).collect();
-        // A crowd in one shard must not hold up the others.
+        // Shuffle, so that many due rooms in one shard do not starve the others.
         shards.shuffle(&mut rand::rng());
         let mut taken = Vec::new();
         for shard in shards {
@@ -169,7 +169,7 @@ impl Core {
         );
         match self.shard_call(&scripts::CLAIMS, shard, call, &[]).await {
             Ok(mut answer) => answer.list()?.each(|answer| records::room(&answer.fields()?)).map(Some),
-            // Its rooms wait for the next call; those of the other shards do not.
+            // Skip this shard until the next call, and continue with the others.
             Err(error) if is_of_one_shard(&error) => {
                 tracing::debug!(%shard, %error, "no room was claimed there");
                 Ok(None)
@@ -249,7 +249,7 @@ impl Core {
     }
 }
 
-/// Whether the error says nothing about other shards: this one is full, silent or damaged.
+/// Whether the error may affect only one shard, which is full, unresponsive or damaged.
 pub(super) fn is_of_one_shard(error: &AdapterError) -> bool {
     !matches!(error, AdapterError::Fenced { .. } | AdapterError::Rejected(_) | AdapterError::Disconnected)
 }

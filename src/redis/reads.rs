@@ -58,7 +58,7 @@ impl Core {
             reads.extend(shards.iter().map(|shard| self.rooms_in(shard, query, enough, true)));
         }
         let mut all: Vec<_> = oldest_first(try_join_all(reads).await?.into_iter().flatten().collect()).collect();
-        // One that falls asleep or wakes meanwhile may be read twice.
+        // A room that falls asleep or wakes during the read may appear twice.
         all.dedup_by(|one, other| one.room_id == other.room_id);
         Ok(all.into_iter().skip(skipped).take(query.limit.unwrap_or(usize::MAX)).collect())
     }
@@ -77,7 +77,7 @@ impl Core {
         Ok(self.records(&[server_id]).await?.into_iter().flat_map(|server| server.shards).collect())
     }
 
-    /// The oldest matching rooms of a shard that are asleep, or awake: at least `enough` of them if there are so many.
+    /// Reads a shard's oldest matching rooms until it has `enough`. `asleep` selects the sleeping rooms or the others.
     async fn rooms_in(
         &self,
         shard: &ShardName,

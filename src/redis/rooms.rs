@@ -44,7 +44,7 @@ impl Core {
             "single": room.room_type.is_single(),
         });
         call.extend(records::spec(&room.spec)?);
-        // Whichever server gets a single room, it is in one shard: its name need not wait to move to another.
+        // A single room's shard does not depend on its server, so its name never has to wait to move between shards.
         let mut shard = match room.room_id.as_ref().filter(|_| room.room_type.is_single()) {
             Some(name) => ShardName::of_single(&room.room_type, name, self.options.shards),
             None => ShardName::of_server(&room.room_type, &server.server_id, self.options.shards),
@@ -101,7 +101,7 @@ impl Core {
             None => {}
             Some(RoomState::Live) => drop(call.insert("state".to_owned(), "live".into())),
             Some(RoomState::Parked) => {
-                // A parked room has no owner, so a repetition would be refused if it were not recognised.
+                // Deduplicate retries: a parked room has no owner, so a retry would be fenced.
                 call.insert("state".to_owned(), "parked".into());
                 call.insert("once".to_owned(), call_name().into());
             }
@@ -113,7 +113,7 @@ impl Core {
         self.room_call(&scripts::ROOMS, &room.room_id, call, &[]).await.map(|_| ())
     }
 
-    /// `is_final`: no server of this release is to try again.
+    /// With `is_final`, only a newer release may claim the room again.
     pub(super) async fn park_failed_room(&self, room: &RoomEpoch, reason: &str, is_final: bool) -> AdapterResult<()> {
         let mut call = room_arguments("park_failed", room);
         if is_final {

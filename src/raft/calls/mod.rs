@@ -63,19 +63,19 @@ use crate::{
     },
 };
 
-/// How long a start waits for a leader.
+/// How long startup waits for a leader if the disk is slow.
 const SLOW_ELECTION_MAX: Duration = Duration::from_secs(30);
-/// The same with a fast disk.
+/// How long startup waits for a leader if the disk is fast.
 const FAST_ELECTION_MAX: Duration = Duration::from_secs(1);
-/// How many round trips are added to both: for a handshake, the election timeout and the election.
+/// Round trips added to the wait for a leader: for a handshake, the election timeout and the election.
 const ELECTION_ROUND_TRIPS: u32 = 8;
-/// Time between two looks for a leader.
+/// Interval for polling whether there is a leader.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// How long a heartbeat waits for the leader that this node knows before it asks every voter: a healthy election is
-/// over by then.
+/// How long a heartbeat waits for the known leader before it is sent to every voter. A healthy election is over by
+/// then.
 const ASK_ALL_AFTER: Duration = Duration::from_millis(250);
-/// How long each may take to answer then.
+/// Timeout of a heartbeat that is sent to every voter.
 const ASK_ALL_MAX: Duration = Duration::from_millis(500);
 
 /// The time limits of a [`RaftCalls`].
@@ -87,7 +87,7 @@ pub(in crate::raft) struct CallTimeouts {
     pub call_max: Duration,
 }
 
-/// What an adapter calls on a running node. Cheap to clone; its work ends when the last clone is dropped.
+/// The adapter's interface to a running node. Cheap to clone; its tasks stop when the last clone is dropped.
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct RaftCalls {
     shared: Arc<Shared>,
@@ -121,7 +121,7 @@ impl RaftCalls {
     /// Starts to serve calls on a node. `hub` is where the node publishes its events.
     ///
     /// # Errors
-    /// `Unavailable` where the node has stopped meanwhile.
+    /// `Unavailable` if the node has stopped.
     pub(in crate::raft) async fn start(
         node: RaftNode,
         hub: EventHub,
@@ -131,7 +131,7 @@ impl RaftCalls {
     ) -> AdapterResult<Self> {
         let (sender, started) = oneshot::channel();
         let runtime = node.runtime().clone();
-        // Its tasks must run on the Raft runtime.
+        // The background tasks must be spawned on the Raft runtime.
         runtime.spawn(boxed(async move {
             let front = Self::start_here(node, hub, &clock, times, format_max);
             let _ = sender.send(front);
@@ -159,7 +159,6 @@ impl RaftCalls {
         Self { shared: Arc::new(Shared { node, hub, times, route, proposer, reads, leases, queues, stopping }) }
     }
 
-    /// The node.
     pub(in crate::raft) fn node(&self) -> &RaftNode {
         &self.shared.node
     }
@@ -168,7 +167,7 @@ impl RaftCalls {
     pub(in crate::raft) async fn wait_for_format(&self, format: Format, limit: Duration) {
         let registry = self.registry();
         let is_reached = |_: &_| registry.read(Registry::format) >= format;
-        // An older format works as well.
+        // A timeout is harmless: the node also works with an older format.
         let _ = self.shared.node.raft().wait(Some(limit)).metrics(is_reached, "the data format").await;
     }
 
@@ -177,7 +176,7 @@ impl RaftCalls {
         self.shared.node.registry()
     }
 
-    /// The wall-clock time of a stamp of cluster time.
+    /// Converts cluster time to wall-clock time.
     pub(in crate::raft) fn wall_ms_of(&self, stamp_ms: u64) -> u64 {
         self.shared.route.leader.wall_ms_of(stamp_ms)
     }
@@ -187,8 +186,9 @@ impl RaftCalls {
         self.shared.route.leader.seen_ms(applied_ms)
     }
 
-    /// Waits until this node knows what its leader knew: after a long absence that takes longer than a call may, and so does
-    /// an election on slow disks. Gives up where no leader is heard for as long as an election may take.
+    /// Waits until this node has caught up with its leader. This can exceed the call timeout after a long absence, or
+    /// during an election on slow disks. Gives up if there is no contact with a leader for as long as an election may
+    /// take.
     pub(in crate::raft) async fn wait_for_leader(&self) {
         let node = &self.shared.node;
         let caught_up = async { while self.catch_up().await.is_err() {} };
@@ -219,10 +219,10 @@ impl RaftCalls {
         }
     }
 
-    /// Gets an operation applied exactly once, and returns its outcome.
+    /// Applies an operation exactly once, and returns its reply.
     ///
     /// # Errors
-    /// `Unavailable` where it reached no leader in time; `Timeout` where it may have reached one.
+    /// `Unavailable` if the operation reached no leader in time; `Timeout` if it may have reached one.
     pub(in crate::raft) async fn propose(&self, operation: Operation) -> AdapterResult<Reply> {
         self.shared.proposer.propose(operation, self.shared.times.call_max).await
     }
@@ -238,7 +238,7 @@ impl RaftCalls {
     /// The bytes of a room's last snapshot.
     ///
     /// # Errors
-    /// `Unavailable` without a quorum or a file descriptor; `Damaged` where they cannot be read.
+    /// `Unavailable` without a quorum or a file descriptor; `Damaged` if the snapshot cannot be read.
     pub(in crate::raft) async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
         self.catch_up().await?;
         let loaded = self.registry().load_snapshot(room_id).await;
@@ -248,12 +248,12 @@ impl RaftCalls {
         })
     }
 
-    /// Renews a server's lease at the leader. Where the leader that this node knows does not answer soon, the other
-    /// voters are asked as well: on a slow disk a node learns of a new leader only after seconds, when its vote is
-    /// written, and its server would be taken for dead meanwhile.
+    /// Renews a server's lease at the leader. If the known leader does not respond soon, the other voters are tried
+    /// too. On a slow disk a node takes seconds to persist its vote and learn of a new leader, and its lease would
+    /// expire meanwhile.
     ///
     /// # Errors
-    /// `Unavailable` where no leader confirms it in time.
+    /// `Unavailable` if no leader confirms the lease in time.
     pub(in crate::raft) async fn heartbeat(&self, server: &ServerEpoch) -> AdapterResult<Renewal> {
         let (front, asked) = (self.clone(), server.clone());
         let known_leader = self.retry(move || {
@@ -284,7 +284,7 @@ impl RaftCalls {
     /// Tells the voters that this node has witnessed the end of a server's process.
     ///
     /// # Errors
-    /// `Unavailable` where no voter takes the report.
+    /// `Unavailable` if no voter accepts the report.
     pub(in crate::raft) async fn report_death(&self, server: ServerEpoch) -> AdapterResult<()> {
         let (node, leases) = (self.node().clone(), Arc::clone(&self.shared.leases));
         let sent =
@@ -295,7 +295,7 @@ impl RaftCalls {
     /// When each server's last heartbeat came, in milliseconds since 1970, as the leader knows it.
     ///
     /// # Errors
-    /// `Unavailable` where no leader answers in time.
+    /// `Unavailable` if no leader responds in time.
     pub(in crate::raft) async fn last_heartbeats(&self) -> AdapterResult<BTreeMap<ServerId, u64>> {
         let front = self.clone();
         self.retry(move || {
@@ -332,7 +332,7 @@ impl RaftCalls {
     /// Hands an event to the subscribers of one node, at most once.
     ///
     /// # Errors
-    /// `TooLarge` above 1 MiB; `Unavailable` where that node does not keep up.
+    /// `TooLarge` above 1 MiB; `Unavailable` if that node does not keep up.
     pub(in crate::raft) fn deliver(&self, node: NodeId, event: DistributedEvent) -> AdapterResult<()> {
         if node.0 == *self.shared.node.raft().node_id() {
             self.shared.hub.publish([event]);
@@ -341,7 +341,7 @@ impl RaftCalls {
         self.shared.queues.post(node.0, encode_limited(&event)?)
     }
 
-    /// Repeats `attempt` on the Raft runtime until it succeeds or the time for a call is over.
+    /// Retries `attempt` on the Raft runtime until it succeeds or the call times out.
     async fn retry<T, F>(&self, attempt: impl Fn() -> F + Send + Sync + 'static) -> AdapterResult<T>
     where
         T: Send + 'static,
@@ -374,7 +374,7 @@ impl RaftCalls {
     }
 }
 
-/// What a leader's response says about a lease, or the response where it says nothing about one.
+/// Extracts the lease renewal from a leader's response. Returns any other response as the error.
 fn renewal_of(response: ApplicationResponse) -> Result<Renewal, ApplicationResponse> {
     match response {
         ApplicationResponse::Lease(length_ms) => Ok(Renewal::Granted(Some(Duration::from_millis(length_ms)))),
@@ -394,7 +394,7 @@ fn encode_limited(event: &DistributedEvent) -> AdapterResult<Vec<u8>> {
     Ok(encoded)
 }
 
-/// Handles requests of other nodes. It holds no [`RaftNode`]: the node holds it, and neither would be dropped.
+/// Handles requests of other nodes. Holding a [`RaftNode`] here would create a reference cycle.
 #[derive(Debug)]
 struct RequestHandler {
     raft: RaftHandle,
@@ -408,7 +408,7 @@ impl PeerHandler for RequestHandler {
     async fn handle(&self, from: NodeNumber, request: ApplicationRequest) -> ApplicationResponse {
         match request {
             ApplicationRequest::Forward(batch) => {
-                // The node that asked waits no longer than this.
+                // The forwarding node stops waiting after this timeout too.
                 let proposed = timeout(COMMIT_MAX, self.leader.propose_for_another(batch)).await;
                 let silence = || Err(ApplicationRefusal::Unknown("no quorum answered".to_owned()));
                 proposed

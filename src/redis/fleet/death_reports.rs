@@ -14,7 +14,7 @@ use crate::{
     redis::{core::Core, scripts::arguments::arguments},
 };
 
-/// How long a live server may take to send the heartbeat, beside the time on the network.
+/// How long a live server may take to send the heartbeat, excluding network latency.
 const ANSWER_MIN: Duration = Duration::from_millis(50);
 
 impl Core {
@@ -24,7 +24,7 @@ impl Core {
         if asked_ms.is_empty() {
             return Ok(());
         }
-        // The suspect is no farther from Redis than by way of this witness.
+        // The suspect's latency to Redis is at most its latency to this witness plus the witness's latency to Redis.
         sleep(ANSWER_MIN + (began.elapsed() + report.round_trip) * 2).await;
         let mut call = server_arguments("witness", &report.server);
         call.extend(arguments!({
@@ -34,7 +34,7 @@ impl Core {
         if self.servers_call(&call).await?.text()? != "ended" {
             return Ok(());
         }
-        // Rooms in the shards that answer do not wait for the others.
+        // Request claims even if some shards failed, so that rooms in the other shards do not wait.
         let freed = self.finish_of(&report.server.server_id).await;
         let (_, shards) = self.record_of(&report.server.server_id).await?;
         freed.and(self.in_shards(&shards, arguments!({ "op": "claim_round" })).await)
