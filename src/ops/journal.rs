@@ -1,6 +1,6 @@
-//! What happened last in the cluster, for the operators' page: servers that came and went, rooms that moved or could not be
-//! restored, new leaders. Kept in memory; what happened before this process started is in the logs. On Redis with more than
-//! 16 servers, it has only the rooms that concern this server.
+//! Recent cluster events for the operators' page: server status changes, moved and failed rooms, and new leaders. The
+//! journal is kept in memory; events from before this process started are in the logs. On Redis with more than 16
+//! servers, it covers only the rooms that concern this server.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -16,26 +16,25 @@ use crate::{
 
 /// How many entries are kept.
 const ENTRIES_MAX: usize = 200;
-/// Within this time, in milliseconds, the same thing again is counted instead of noted: a server may lose thousands of rooms
-/// at once.
+/// Equal events within this many milliseconds are merged into one entry: a server may lose thousands of rooms at once.
 const TOGETHER_MS: u64 = 5_000;
-/// Time between two attempts to subscribe, and between two looks at who leads.
+/// Interval for retrying the subscription, and for polling the leader.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Something that has happened.
+/// One event, or several equal events that were merged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Entry {
-    /// When, in milliseconds since 1970.
+    /// Time of the first event, in milliseconds since 1970.
     at: u64,
-    /// What, as the name of an event, or `leader`.
+    /// The event's name, or `leader`.
     kind: &'static str,
     server_id: Option<ServerId>,
-    /// The last room that it concerned.
+    /// The room of the last merged event.
     room_id: Option<RoomId>,
     /// The reason, or where a room went.
     detail: String,
-    /// How many times it happened.
+    /// The number of merged events.
     count: u64,
 }
 
@@ -66,7 +65,7 @@ impl Journal {
         entries.push_back(entry);
     }
 
-    /// Notes what the backend tells its subscribers. Never ends.
+    /// Records the backend's events. Never returns.
     pub(super) async fn follow_events(self: Arc<Self>, adapter: Arc<dyn DistributedAdapter>) {
         loop {
             if let Ok(mut events) = own_events(adapter.as_ref()).await {
@@ -84,7 +83,7 @@ impl Journal {
         }
     }
 
-    /// Notes each new leader. Ends at once without a Raft cluster.
+    /// Records each new leader. Returns at once if the backend is not Raft.
     pub(super) async fn follow_leader(self: Arc<Self>, node: Arc<dyn NodeView>) {
         let mut known: Option<ServerId> = None;
         loop {
@@ -101,7 +100,7 @@ impl Journal {
     }
 }
 
-/// What operators want to know of an event; `None` for the daily business of rooms and players.
+/// Converts an event to an entry; `None` for routine events of rooms and players.
 fn entry(event: &DistributedEvent) -> Option<Entry> {
     let (kind, detail) = match (&event.kind, &event.payload) {
         (EventKind::ServerOnline, _) => ("server:online", String::new()),

@@ -14,12 +14,12 @@ use crate::adapter::{Freshness, Totals, server_list};
 /// The timeout for reading the registry. A scrape must succeed while Redis is down, or no alert can report that.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The upper ends of the buckets of histograms, which count seconds.
+/// Upper bounds of the histogram buckets, in seconds.
 const SECONDS: [f64; 13] = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0];
-/// Those for waiting in a queue.
+/// Bucket bounds for the time spent in a queue.
 const WAIT_SECONDS: [f64; 10] = [0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 60.0, 120.0, 300.0];
 
-/// The counters without labels. They are there from the start with 0: otherwise Prometheus would not see the first event.
+/// Counters without labels. They are initialised to 0, or Prometheus would miss the first increment.
 const COUNTERS: [(&str, &str); 19] = [
     ("roomraft_gateway_joins_total", "Players that got a seat, or came back to theirs"),
     ("roomraft_gateway_redirects_total", "Players that were sent to another server"),
@@ -146,7 +146,7 @@ async fn refresh_node(state: &OpsState) {
     if cluster.role != Role::None {
         set("roomraft_raft_leader", u64::from(cluster.role == Role::Leader));
         if cluster.cluster_id.is_some() {
-            // Before it joins, a node has the term 0: that would look like many elections.
+            // A node's term is 0 until it joins; the jump from 0 would look like many elections.
             set("roomraft_raft_term", cluster.term);
         }
         set("roomraft_raft_last_applied", cluster.last_applied);

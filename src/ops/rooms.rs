@@ -47,7 +47,7 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
     let mut query = RoomQuery { room_type, server_id: server, limit, offset, ..RoomQuery::default() };
     let is_filtered = search.is_some() || asleep.is_some();
     if is_filtered {
-        // The registry has no such filters: all rooms are read, and cut to the page here.
+        // The registry lacks these filters, so read all rooms and paginate here.
         (query.limit, query.offset) = (None, None);
     }
     match state.manager.adapter().rooms(&query, Consistency::Local).await {
@@ -67,7 +67,7 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
     }
 }
 
-/// Named rooms are registered under another type than the one that the game has given.
+/// Maps a game's type name to the registered type, which differs for named rooms.
 async fn registered_type(state: &OpsState, name: RoomType) -> RoomType {
     let Ok(named) = RoomType::of_named(name.as_str()) else { return name };
     let is_named = is_served(state.manager.adapter().as_ref(), &named, Freshness::Cached).await;
@@ -103,7 +103,7 @@ pub(super) async fn room(State(state): State<OpsState>, Path(name): Path<String>
         Ok((room, players)) => {
             let figures = stats_of(&state, &room_id);
             let mut body = json!({ "room": room, "players": players, "runsHere": figures.is_some(), "stats": figures });
-            // Reads need no token, so no other node may show what players must not see.
+            // Reads need no token, so only a development server may expose state that is hidden from players.
             if state.manager.is_dev() && figures.is_some() {
                 body["live"] = live_state(&state, &room_id).await;
             }
@@ -127,7 +127,7 @@ fn stats_of(state: &OpsState, room_id: &RoomId) -> Option<Value> {
     state.manager.room(room_id).map(|room| json!(*room.core().stats.lock()))
 }
 
-/// A record with times of the wall clock, and with what it encodes.
+/// A room's record for display, with wall-clock times and its decoded sleep state and key.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ShownRoom {

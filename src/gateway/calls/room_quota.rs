@@ -2,9 +2,9 @@
 //!
 //! A new match counts for the address of each of its players. A waiting ticket counts as its part of the smallest match.
 //!
-//! A room counts until it ends or is parked, also after its creator has gone. One that sleeps takes disk space for good, so it
-//! counts for another day. Not every backend tells a gateway when a room
-//! ends elsewhere, so rooms are looked up: when their address is at its limit, and once a minute to free memory.
+//! A room counts until it ends or is parked, even after its creator has left. A sleeping room keeps using disk space,
+//! so it counts for another day. Not every backend notifies a gateway when a room ends elsewhere, so rooms are looked
+//! up: when their address is at its limit, and once a minute to free memory.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -33,16 +33,16 @@ const CLEANUP_INTERVAL: Duration = Duration::from_mins(1);
 const ASLEEP_COUNTS: Duration = Duration::from_hours(24);
 /// How many rooms are looked up concurrently.
 const LOOKUP_BATCH: usize = 32;
-/// The pause before the next refresh, for each room that still exists: bounds the lookups that refused joins cause.
+/// Delay of the next refresh, per remaining room. Limits the rate of lookups that rejected joins cause.
 const PAUSE_PER_ROOM: Duration = Duration::from_millis(1);
-/// Usage is counted in parts of a room, this many for a whole one.
+/// Usage is counted in fractions of a room; one room is this many parts.
 const ROOM: usize = 10_000;
 
 /// The rooms of all addresses.
 pub(in crate::gateway) struct RoomQuota {
     limit: usize,
     manager: DistributedRoomManager,
-    /// By a hash of the address, since a queue's server gets the number with a ticket.
+    /// Keyed by a hash of the address, because the key is sent to a queue's server with each ticket.
     accounts: Mutex<HashMap<u64, Arc<Account>>>,
     hasher: RandomState,
 }
@@ -59,15 +59,15 @@ struct Account {
 #[derive(Default)]
 struct Usage {
     rooms: HashSet<RoomId>,
-    /// When each of its other rooms was found asleep. They are not looked up again.
+    /// The time at which each sleeping room was found asleep. These rooms are not looked up again.
     asleep: Vec<Instant>,
     /// Joins in progress, each of which may create a room.
     joins: usize,
-    /// The parts of rooms that its waiting tickets stand for.
+    /// The usage of the address's waiting tickets, in parts of a room.
     tickets: usize,
 }
 
-/// What an address wants to begin.
+/// An operation that needs quota.
 #[derive(Clone, Copy)]
 enum Claim {
     Join,
@@ -102,11 +102,11 @@ impl RoomQuota {
         Admission { budget, granted }
     }
 
-    /// Decides whether an address may enter a queue whose smallest match has this many players. No deposit if it is not
-    /// limited.
+    /// Decides whether an address may enter a queue whose smallest match has `players_min` players. Returns no deposit
+    /// if the address is not limited.
     ///
     /// # Errors
-    /// For the player, if the address is at its limit.
+    /// A message for the player, if the address is at its limit.
     pub(super) async fn admit_ticket(&self, address: IpAddr, players_min: usize) -> Result<Option<Deposit>, String> {
         let Some(number) = self.account_number(address) else { return Ok(None) };
         match self.grant(address, number, Claim::Ticket { parts: ROOM / players_min }).await {
@@ -145,7 +145,8 @@ impl RoomQuota {
         (self.limit > 0 && !address.is_loopback()).then(|| self.hasher.hash_one(address))
     }
 
-    /// `None` at the limit. If that depends on joins of the address that are in progress, it waits for them.
+    /// Returns `None` if the address is at its limit. Waits for the address's joins in progress if they decide the
+    /// result.
     async fn grant(&self, address: IpAddr, number: u64, claim: Claim) -> Option<Granted> {
         let account = Arc::clone(self.accounts.lock().entry(number).or_default());
         let limit = self.limit.saturating_mul(ROOM);
@@ -188,7 +189,7 @@ impl RoomQuota {
     async fn record(&self, room_id: &RoomId) -> AdapterResult<Option<RoomRegistration>> {
         let adapter = self.manager.adapter();
         match adapter.room(room_id, Consistency::Local).await? {
-            // The news of a match may be here before its record.
+            // The notification of a match may arrive before its record is replicated here.
             None if adapter.remote_registry().is_none() => adapter.room(room_id, Consistency::Linearizable).await,
             record => Ok(record),
         }
@@ -196,7 +197,7 @@ impl RoomQuota {
 }
 
 impl Account {
-    /// Counts a claim; `false` if the limit has no place for it even without the joins in progress.
+    /// Counts a claim. Returns `false` if it exceeds the limit even without the joins in progress.
     async fn begin(&self, claim: Claim, limit: usize) -> bool {
         loop {
             {

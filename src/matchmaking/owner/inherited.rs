@@ -1,6 +1,6 @@
 //! Finds the seats that a queue's earlier owner has handed out, and whose players have not come yet.
 //!
-//! No server can report those: only the registry knows them.
+//! Only the registry knows these seats, so no server can report them.
 
 use super::matches::Seat;
 use crate::{
@@ -25,7 +25,7 @@ pub(super) async fn held_seats(queue: &DefinedQueue) -> AdapterResult<Vec<(Playe
 }
 
 async fn held_in(queue: &DefinedQueue, room: &RoomRegistration) -> AdapterResult<Vec<(PlayerId, Seat)>> {
-    // For a room without an owner, any name will do until its next server reports it.
+    // An ownerless room gets this server's id as a placeholder, until its next owner reports it.
     let server_id = room.server_id.as_ref().unwrap_or(&queue.manager.options().server_id);
     let seat = |seat_id| Seat { server_id: server_id.clone(), room_id: room.room_id.clone(), seat_id };
     let held = queue.manager.adapter().held_seats(&room.room_id).await?.into_iter();

@@ -39,7 +39,7 @@ use crate::{
 
 /// Time between two runs of the matcher.
 const TICK: Duration = Duration::from_millis(100);
-/// How many players get their seats at the same time. Further matches are found again in the next tick.
+/// Limit of players being seated concurrently. Further matches are found again in the next tick.
 const SEATING_MAX: usize = 4096;
 
 type Inbox = mpsc::Receiver<(OwnerRun, Batch)>;
@@ -52,14 +52,14 @@ struct Owner {
     seatings: JoinSet<(Seating, Result<RoomRegistration, JoinError>)>,
 }
 
-/// Owns the queue whenever its room runs here and gets batches.
+/// Runs the queue whenever the queue's room is on this server and receives batches.
 pub(super) async fn run(queue: Arc<DefinedQueue>, mut inbox: Inbox) {
     while let Some((run, batch)) = inbox.recv().await {
         let Some(room) = queue.manager.room(&queue.room_id) else { continue };
         let held = if run.is_restored { inherited::held_seats(&queue).await } else { Ok(Vec::new()) };
         let Ok(held) = held.inspect_err(|error| log_limited!(warn, queue = queue.name, %error, "a queue cannot start"))
         else {
-            // The next batch makes it try again.
+            // Retry on the next batch.
             continue;
         };
         let mut state = State::new(&queue.options, run.key, run.is_restored, Instant::now());
@@ -67,7 +67,8 @@ pub(super) async fn run(queue: Arc<DefinedQueue>, mut inbox: Inbox) {
         state.on_batch(batch, Instant::now());
         let mut owner = Owner { queue: Arc::clone(&queue), run, room, state, seatings: JoinSet::new() };
         owner.serve(&mut inbox).await;
-        // Their players are not told, and their seats expire. Stopped halfway, they could leave a room without seats.
+        // Let pending seatings finish: aborting one could leave a room without seats. Their players are not notified,
+        // and the seats expire.
         owner.seatings.detach_all();
         gauge!("roomraft_queue_players", "queue" => queue.name.clone()).set(0);
     }
@@ -85,7 +86,7 @@ impl Owner {
                 Some(Ok((seating, outcome))) = self.seatings.join_next() => self.on_seated(&seating, outcome),
                 () = sleep_until(tick_at), if !self.state.is_idle() => {}
             }
-            // Everything that has arrived counts before a tick, or a slow matcher would make all servers look silent.
+            // Drain the inbox before a tick, or a slow matcher would make all servers appear to have timed out.
             received.extend(std::iter::from_fn(|| inbox.try_recv().ok()));
             for (run, batch) in received {
                 if run != self.run {
@@ -189,7 +190,7 @@ async fn send(queue: &DefinedQueue, server_id: ServerId, replies: Vec<Reply>) {
             timestamp: queue.manager.options().clock.wall_ms(),
             revision: None,
         };
-        // The server notices the gap.
+        // No retry: the gateway detects a missing reply.
         if let Err(error) = queue.manager.adapter().send_to_server(&server_id, event).await {
             return tracing::debug!(queue = queue.name, server = %server_id, %error, "a queue's reply was not sent");
         }

@@ -1,4 +1,4 @@
-//! A witness's side of one watch.
+//! The witness's side of watching one server.
 
 use std::{
     io::{self, ErrorKind},
@@ -25,7 +25,8 @@ use crate::{
     quic::{Hello, QuicError},
 };
 
-/// How often a port is asked that takes the connection and closes it: a process that ends closes its sockets one by one.
+/// Limit of probes while a port accepts connections and then closes them. An exiting process closes its sockets one by
+/// one.
 const PROBES_MAX: usize = 4;
 
 impl Partners {
@@ -57,7 +58,7 @@ impl Partners {
         }
         let _suspicion = self.inner.manager.suspect(&server.server_id);
         let round_trip = Duration::from_micros(round_trip_us.into());
-        // A stream that is lost gives no answer either.
+        // A failed write is treated like a missing answer.
         let _ = stream::write(send, &FromWitness::Question).await;
         let verdict = check_liveness(round_trip, said, self.probe(connection.0.peer().to_string(), &nonce)).await;
         self.conclude(verdict, server, round_trip).await;
@@ -80,7 +81,8 @@ impl Partners {
         Ok((socket.receive().await?, socket))
     }
 
-    /// Asks who has the port. The kernel of a paused process takes the connection, and then this waits.
+    /// Checks which process listens on the port. Blocks if that process is paused, since its kernel still accepts
+    /// connections.
     async fn probe(&self, address: String, nonce: &Nonce) -> Evidence {
         for _ in 0..PROBES_MAX {
             match self.present(&address, nonce).await.map_err(|error| error.kind()) {
@@ -105,12 +107,13 @@ impl Partners {
         if let Err(error) = manager.adapter().report_death(report).await {
             warn!(server = %name, %error, "the report was not taken: the server's lease decides");
         }
-        // The suspicion lasts while the other witness may agree. The server's expiry ends it sooner.
+        // Keep the server marked as suspect while the second witness can still report. The server's expiry clears the
+        // mark sooner.
         sleep(REPORT_LIFETIME).await;
     }
 }
 
-/// What the watched server says, until its stream ends or is lost. Reading it is cancel safe.
+/// The watched server's messages, until its stream ends or fails. Reading is cancel-safe.
 fn messages(receive: &mut RecvStream) -> impl Stream<Item = ToWitness> {
     unfold(receive, |receive| async { Some((stream::read(receive).await.ok()??, receive)) }).fuse()
 }

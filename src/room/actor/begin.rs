@@ -21,23 +21,27 @@ const RETRY: Duration = Duration::from_millis(250);
 pub(super) const MOVE_GRACE: Duration = Duration::from_millis(MOVE_GRACE_MS);
 /// How long a restored room, or a private one, waits for a player before it counts as empty.
 const RESTORED_WAIT: Duration = Duration::from_mins(1);
-/// The same for a room that could not be restored at first, and for how long its players may reconnect.
+/// Replaces both [`MOVE_GRACE`] and [`RESTORED_WAIT`] for a room whose earlier restore failed.
 const REPAIRED_WAIT: Duration = Duration::from_millis(REPAIRED_GRACE_MS);
 
 /// How a room starts.
 #[derive(Debug)]
 pub(crate) enum Start {
-    /// With `on_create`. `keeps_empty`: nobody has a seat, so it waits for its first player.
+    /// Creates the room with `on_create`. `keeps_empty`: no seat is taken, so the room waits for its first player.
     Create { options: Value, keeps_empty: bool },
-    /// From its last snapshot, which may be read already. `former_owner`: set if a running server is handing it over.
-    /// `has_failed`: servers have tried before and said why they could not. `keeps_empty`: as for a new one.
-    /// `is_first_attempt`: no other server has claimed it since it last ran. `is_waking`: and it has slept since then.
+    /// Restores the room from its last snapshot.
     Restore {
+        /// Set if the snapshot is already loaded.
         snapshot: Option<Box<(RoomSnapshot, SavedLogins)>>,
+        /// Set if a running server is handing the room over.
         former_owner: Option<FormerOwner>,
+        /// Whether an earlier attempt failed with a recorded reason.
         has_failed: bool,
+        /// Whether this is the first claim since the room last ran.
         is_first_attempt: bool,
+        /// Whether this claim woke the room from sleep.
         is_waking: bool,
+        /// Whether no seat is taken, so that the room may wait for its first player.
         keeps_empty: bool,
     },
 }
@@ -56,7 +60,7 @@ impl RoomActor {
         };
         made?;
         self.apply_effects().await?;
-        // The other output passes the gate once the room is live.
+        // The gate releases the remaining output once the room is live.
         let mut update = self.gate.take_update();
         self.record.is_locked = update.is_locked.unwrap_or(self.record.is_locked);
         update.state = Some(RoomState::Live);
@@ -64,7 +68,7 @@ impl RoomActor {
             crash_point("migration::restored").await;
         }
         if is_waking {
-            // A player may be waiting, and no former owner is.
+            // Update the record in the background: a player may be waiting, and no former owner needs the confirmation.
             self.record.change(update);
         } else {
             tokio::try_join!(self.mark_live(update), self.save_first())?;
@@ -102,7 +106,7 @@ impl RoomActor {
                 }
                 self.context.saves.restored(&snapshot);
                 if self.services.standby.get().is_some() && !is_waking {
-                    // A standby that was not asked, or did not answer, may still have one.
+                    // A standby that was not queried, or did not respond, may still hold a copy.
                     self.context.saves.copied();
                 }
                 let may_have_lost_changes = self.transfer.former_owner.is_none() && !is_waking;
@@ -114,7 +118,7 @@ impl RoomActor {
                 if was_joined {
                     self.core().set_joined();
                 }
-                // Nobody could join a locked one.
+                // A locked room does not wait, since nobody could join it.
                 self.keep_while_empty(keeps_empty && !was_joined && !self.core().is_locked());
                 self.expect_players(&snapshot, &logins, has_failed);
                 if may_have_lost_changes {
@@ -151,12 +155,12 @@ impl RoomActor {
         }
     }
 
-    /// Adds the players of the snapshot; they may reconnect for their grace period, or for 15 s. If the room could not be
-    /// restored for a while, they no longer ask for it all the time, and get longer.
+    /// Adds the snapshot's players as away. They may reconnect for their grace period, but at least 15 s. After a
+    /// failed restore they get longer, because their clients no longer retry continuously.
     fn expect_players(&mut self, snapshot: &RoomSnapshot, logins: &SavedLogins, has_failed: bool) {
         let core = self.handle.core();
         let (grace, wait) = if has_failed { (REPAIRED_WAIT, REPAIRED_WAIT) } else { (MOVE_GRACE, RESTORED_WAIT) };
-        // They did not leave: their server did.
+        // The minimum applies even without a grace period, since the server caused the disconnect.
         let due = Instant::now() + core.config.reconnect_grace.max(grace);
         for kept in &snapshot.players {
             let player = core.new_player(kept.id.clone(), kept.seat_id, kept.data.clone());
@@ -168,7 +172,8 @@ impl RoomActor {
         self.keep_empty.until = Some(Instant::now() + wait);
     }
 
-    /// Has the room wait for its first player. Nobody finds a private one by chance, so that waits for some time only.
+    /// Keeps the empty room alive until its first player joins. A private room cannot be found by a search, so its wait
+    /// has a timeout.
     fn keep_while_empty(&mut self, waits: bool) {
         self.keep_empty.for_first_player = waits && !self.core().is_private;
         if waits && self.core().is_private {
@@ -183,7 +188,7 @@ impl RoomActor {
         }
         match self.save_now().await {
             Err(error) if error.is_fatal() => self.check_started(Err(error)).await,
-            // After a failure, the periodic save tries again within a second, and reports.
+            // After a failure, the periodic save retries within a second and reports the error.
             _ => Ok(()),
         }
     }
@@ -198,7 +203,7 @@ impl RoomActor {
             };
             match declared {
                 Ok(()) => Ok(()),
-                // If the cluster cannot be reached for long, that says nothing about the room.
+                // An unreachable cluster does not count as a failure of the room.
                 Err(error) if is_loss(&error) || error.is_temporary() => Err(Ended::Lost(error.to_string())),
                 Err(error) => Err(Ended::Failed(error.to_string())),
             }

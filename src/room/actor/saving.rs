@@ -1,4 +1,4 @@
-//! Performs what [`Saves`](crate::room::saves::Saves) decides: takes and writes snapshots, and tells the gate.
+//! Executes the steps from [`Saves`](crate::room::saves::Saves): takes and writes snapshots, and controls the gate.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -40,7 +40,8 @@ impl RoomActor {
                     let snapshot = self.state().and_then(|state| snapshot(self.core(), state));
                     let next = self.context.saves.taken(reason, snapshot, Instant::now());
                     if matches!(next[..], [Step::Report(Ok(()))]) {
-                        // The registry has this very state, so an idle room takes no memory for copies.
+                        // The registry already has this state. Drop the standby's copy, so that an idle room uses no
+                        // memory there.
                         self.withdraw_copy();
                     }
                     steps.extend(next);
@@ -53,7 +54,7 @@ impl RoomActor {
                     if error.is_fatal() {
                         self.check(Err(error)).await;
                     } else {
-                        // In a turn of its own, since `on_error` may ask for a save too.
+                        // Report in a later iteration of the loop, since `on_error` may request a save too.
                         self.core().ask(Effect::Report(Problem::Snapshot, error));
                     }
                 }
@@ -67,7 +68,7 @@ impl RoomActor {
         }
     }
 
-    /// The room's present state, as its `save` gives it.
+    /// Calls the room's `save` hook and returns the state.
     pub(super) fn state(&self) -> Result<Option<Value>, RoomError> {
         guard_call(HookOf(self.handle.room_type(), "save"), || self.room.try_save(&self.context))?
             .inspect_err(|error| report_unsavable(self.core(), error))
@@ -78,7 +79,7 @@ impl RoomActor {
         let logins = Player::logins(&core.players());
         core.stats.lock().state_bytes = Some(unsaved.content.len());
         let task = async move {
-            // Players wait for a requested one, so it does not queue behind other rooms' periodic saves.
+            // Players wait for a requested save, so it does not queue behind other rooms' periodic saves.
             let _turn = match reason {
                 Reason::Periodic => Some(services.turns.snapshot(unsaved.content.len()).await),
                 Reason::Requested => None,
@@ -101,7 +102,7 @@ impl RoomActor {
         self.context.save_state(state).await
     }
 
-    /// Replaces a snapshot that the backend has lost. If that fails, the next comparison with the registry asks again.
+    /// Replaces a snapshot that the backend has lost. After a failure, the next reconciliation triggers a retry.
     pub(super) async fn save_again(&mut self) {
         if !self.context.saves.is_writing() && self.core().begun.is_cancelled() {
             log_limited!(warn, room = %self.core().room_id, "the backend has lost a room's snapshot: saving it again");
@@ -110,8 +111,8 @@ impl RoomActor {
         }
     }
 
-    /// Stores the last snapshot again, so that no copy of what was rolled back counts any more. The standby may not hear
-    /// that its copy is withdrawn.
+    /// Stores the last snapshot again, which invalidates all copies of the rolled-back state. Withdrawing the copy is
+    /// not enough, since the standby may miss that message.
     pub(super) async fn void_copies(&mut self) -> Result<(), Ended> {
         let (room_id, room_type) = (self.core().room_id.clone(), self.core().saved_type.clone());
         let timestamp = self.core().clock.wall_ms();
@@ -142,7 +143,7 @@ impl RoomActor {
 }
 
 impl RoomContext {
-    /// Performs an awaited save. It needs no more than the context, since a hook may be the one who waits.
+    /// Saves `state` and waits for the result. Uses only the context, since the caller may be a hook.
     pub(in crate::room) async fn save_state(&mut self, state: Option<Value>) -> Result<u64, RoomError> {
         let Self { core, adapter, saves, .. } = self;
         let save = async {
@@ -172,7 +173,7 @@ impl RoomContext {
     }
 }
 
-/// The room as it is now, without a version.
+/// Builds a snapshot of the room. The version is assigned later.
 fn snapshot(core: &RoomCore, state: Option<Value>) -> Result<RoomSnapshot, RoomError> {
     Ok(RoomSnapshot {
         room_id: core.room_id.clone(),

@@ -1,7 +1,7 @@
 //! Puts an empty room to sleep.
 //!
-//! The registry refuses that while a seat is taken, so no join is lost. Messages that come too late are sent again, which wakes
-//! the room.
+//! The registry rejects sleep while a seat is taken, so no join is lost. Messages that arrive too late are resent,
+//! which wakes the room.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,13 +15,13 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// How long a room stays awake for whatever has woken it, and the time between two looks whether it has come to rest.
+/// The minimum time that a woken room stays awake, and the interval for checking whether it is idle.
 const LINGER: Duration = Duration::from_millis(500);
-/// How long it stays awake after it could not be saved, or the registry has refused.
+/// Delay before the next attempt to sleep, after a failed save or a rejection by the registry.
 const PAUSE: Duration = Duration::from_secs(5);
 
 impl RoomActor {
-    /// Call before each item.
+    /// Starts or cancels the sleep timer. Call before each iteration of the room's loop.
     pub(super) fn plan_sleep(&mut self) {
         let Some(empty_for) = self.saving.sleep_after else { return };
         self.timers.vacancy = None;
@@ -39,9 +39,9 @@ impl RoomActor {
         }
     }
 
-    /// The room has been empty for long enough.
+    /// Saves the room and puts it to sleep if it is idle. Called when the sleep timer fires.
     pub(super) async fn try_to_sleep(&mut self) {
-        // A spectator may leave without this task being told.
+        // Restart the timer: this task is not notified when a spectator leaves.
         if !self.core().watchers().is_empty() {
             return self.timers.sleep_at = None;
         }
@@ -66,7 +66,8 @@ impl RoomActor {
     }
 
     fn is_at_rest(&mut self) -> bool {
-        // Their time starts again with each restore: a room that slept with them would never forget them.
+        // A restore restarts the expiry of remembered requests, so a room that slept with them would keep them for
+        // ever.
         self.context.expire_requests();
         let has_requests = self.context.has_open_requests() || self.context.keeps_remote_requests();
         let is_due_soon = self.context.next_timer_in().is_some_and(|wait| Some(wait) <= self.saving.sleep_after);
@@ -75,7 +76,7 @@ impl RoomActor {
         self.is_idle() && self.absent.returning.is_empty() && !(has_requests || is_due_soon || has_input || has_output)
     }
 
-    /// The room does nothing until the registry has answered: it may be awake on another server already.
+    /// Blocks the room until the registry responds, since another server may already have woken it.
     async fn fall_asleep(&mut self, version: u64) {
         self.send_receipts();
         let (services, room) = (Arc::clone(&self.services), self.core().room_epoch());
@@ -84,7 +85,7 @@ impl RoomActor {
         let is_refused = loop {
             match services.adapter.put_to_sleep(&room, version, terms).await {
                 Err(error) if error.is_temporary() => {}
-                // A repetition is fenced by its own success.
+                // A retry is fenced if the first attempt succeeded.
                 answer => break answer.is_err_and(|error| !is_loss(&error)),
             }
             tokio::select! {

@@ -32,7 +32,7 @@ pub(super) struct Events {
     hosting: Arc<Hosting>,
     handovers: Arc<Handovers>,
     messages: Arc<RoomMessages>,
-    /// [`EventItem::Lagged`] comes at the start, and when some may have been missed.
+    /// Server events. [`EventItem::Lagged`] is sent at the start, and whenever events may have been missed.
     pub(super) about_servers: broadcast::Sender<EventItem>,
 }
 
@@ -47,7 +47,7 @@ impl Events {
         loop {
             match subscription {
                 Ok(mut events) => {
-                    // The comparison finds what happened before the subscription.
+                    // Reconcile to catch changes from before the subscription.
                     self.hosting.compare_now.notify_one();
                     self.pass_on(&EventItem::Lagged);
                     loop {
@@ -79,13 +79,13 @@ impl Events {
         }
     }
 
-    /// Passes on what may concern the list of servers.
+    /// Forwards server events and `Lagged` to `about_servers`.
     fn pass_on(&self, item: &EventItem) {
         let is_about_server = |kind: &EventKind| {
             matches!(kind, EventKind::ServerOnline | EventKind::ServerOffline | EventKind::ServerDraining)
         };
         if !matches!(item, EventItem::Event(event) if !is_about_server(&event.kind)) {
-            // A server without partners has no reader.
+            // Sending fails on a server without partners, which has no receiver.
             let _ = self.about_servers.send(item.clone());
         }
     }
@@ -99,7 +99,8 @@ impl Events {
         }
         self.on_server_event(event);
         match (&event.kind, &event.room_id) {
-            // The join or message that has created it starts it. In a crowd of them, a read here would hold up those messages.
+            // A named room is started by the join or message that created it. During a burst, a read here would delay
+            // those messages.
             (EventKind::RoomCreated, Some(room_id))
                 if self.local.types.type_by_name(room_id).is_some_and(|room_type| room_type.is_named()) => {}
             (EventKind::RoomCreated, Some(room_id))
@@ -117,7 +118,7 @@ impl Events {
             (EventKind::RoomUpdated, Some(room_id))
                 if offered_to(event) == Some(self.local.options.server_id.as_str()) =>
             {
-                // In a task of its own: events of other rooms must not wait for this one.
+                // Spawn a task, so that the claim does not delay events of other rooms.
                 let (events, room_id) = (Arc::clone(self), room_id.clone());
                 spawn(async move {
                     if let Err(error) = events.answer_offer(&room_id).await {
@@ -129,14 +130,14 @@ impl Events {
                 let server = self.local.registration();
                 let running = self.hosting.table.room(room_id).filter(|room| room.core().ended.get().is_none());
                 if let (Some(server), Some(room)) = (server, running) {
-                    // The event came after its change: a local read knows of it.
+                    // Events follow their change, so a local read is fresh enough.
                     let room = room.core().room_epoch();
                     if let Err(error) = self.hosting.check_ownership(&server, &room, Consistency::Local).await {
                         tracing::debug!(room = %room_id, %error, "a lost room is left to the next comparison");
                     }
                 }
             }
-            // A remote registry asks only as many servers as it needs.
+            // A remote registry sends claim requests to selected servers instead.
             (EventKind::ServerOffline, _) if self.local.adapter.remote_registry().is_none() => {
                 self.hosting.compare_now.notify_one();
             }
@@ -162,7 +163,7 @@ impl Events {
         }
     }
 
-    /// From now on the registry says what has become of that server.
+    /// Clears the suspicion of a server that went online or offline. Pauses this server if witnesses reported it dead.
     fn on_server_event(&self, event: &DistributedEvent) {
         let (EventKind::ServerOffline | EventKind::ServerOnline, Some(server_id)) = (&event.kind, &event.server_id)
         else {
@@ -170,7 +171,7 @@ impl Events {
         };
         self.handovers.end_suspicion(server_id);
         if witnessed_end(event) == Some(&self.local.options.server_id) {
-            // The event may be about an earlier registration: the heartbeat tells.
+            // The event may concern an earlier registration; the next heartbeat decides.
             self.local.pause_until_confirmed();
         }
     }

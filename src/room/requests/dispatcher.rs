@@ -1,7 +1,8 @@
-//! Carries the requests of this server's rooms and program to other rooms, and repeats them until they are answered.
+//! Sends requests from this server's rooms and application code to other rooms, and retries them until they are
+//! answered.
 //!
-//! A request travels as a message to its room. The answer goes to the server that has asked, so it also reaches a program,
-//! or a room that has ended. Either may be lost.
+//! A request is sent as a room message. The answer is addressed to the requesting server, so it also reaches
+//! application code or a room that has ended. Both may be lost.
 
 use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
@@ -31,42 +32,41 @@ use crate::{
 pub(crate) const ORDER: &str = "$order";
 /// The type of the room message that carries a request. Games cannot send it themselves.
 pub(crate) const REMOTE_REQUEST: &str = "$remoteRequest";
-/// The only field of such a message if it is a [`Receipt`].
+/// The only field of a [`REMOTE_REQUEST`] message that carries a [`Receipt`].
 pub(super) const RECEIPT: &str = "receipt";
 /// The kind of the event that carries an answer.
 pub(in crate::room) const ANSWER: &str = "roomraft:answer";
 
-/// The pause before a request is repeated.
+/// Backoff between the attempts of a request.
 const REPEAT: Backoff = Backoff { first: Duration::from_millis(250), max: Duration::from_secs(1) };
-/// Pauses are multiplied by this server's unanswered requests, in units of this size, so that repetitions do not add to an
-/// overload.
+/// The backoff factor grows by one for every this many unanswered requests, so that retries do not worsen an overload.
 const UNANSWERED_STEP: usize = 128;
 const SLOWDOWN_MAX: u32 = 8;
-/// Fits into an event of every backend, also if each byte is escaped.
+/// Size limit of an answer. It fits into an event on every backend, even if each byte is escaped.
 const ANSWER_BYTES_MAX: usize = 256 * 1024;
-/// The most unanswered requests of the program.
+/// Limit of unanswered requests from application code outside rooms.
 const PROGRAM_REQUESTS_MAX: usize = 1_024;
 
-/// One sending of a request.
+/// One attempt of a request, as sent to the target room.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RemoteRequest {
     pub(crate) request: Request,
-    /// `None` for a program.
+    /// The requesting room; `None` for application code outside rooms.
     pub(crate) sender: Option<RoomId>,
     pub(crate) address: ReturnAddress,
-    /// For how long it may be repeated.
+    /// How much longer the sender may retry the request.
     pub(crate) remaining_ms: u64,
 }
 
-/// Who waits for an answer.
+/// Identifies the caller that waits for an answer.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct ReturnAddress {
     pub(crate) server: ServerId,
     pub(crate) ticket: u64,
 }
 
-/// An answer to a room or program.
+/// An answer with its destination.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct RemoteAnswer {
     pub(crate) address: ReturnAddress,
@@ -75,11 +75,11 @@ pub(crate) struct RemoteAnswer {
     pub(crate) wants_receipt: bool,
 }
 
-/// How a request has ended.
+/// The final result of a request.
 #[derive(Debug)]
 pub(in crate::room) struct Asked {
     pub(in crate::room) outcome: Outcome,
-    /// Whether a sending may still be on its way.
+    /// Whether an attempt may still be in flight.
     pub(super) may_arrive_again: bool,
     pub(super) wants_receipt: bool,
 }
@@ -96,10 +96,10 @@ pub(crate) struct Dispatcher {
     adapter: Arc<dyn DistributedAdapter>,
     server_id: ServerId,
     clock: Clock,
-    /// By ticket.
+    /// The answer channels of pending requests, by ticket.
     waiting: Mutex<HashMap<u64, mpsc::UnboundedSender<RemoteAnswer>>>,
-    /// The program's clients that have no request now, with their last ids. Each makes one request at a time, so a room
-    /// keeps one answer for each, however many requests the program makes.
+    /// Pool of idle client names for application requests, each with its last request id. A client makes one request at
+    /// a time, so a room caches only one answer per client.
     idle_clients: Mutex<Vec<(String, u64)>>,
     program_requests: Semaphore,
 }
@@ -110,7 +110,7 @@ impl Dispatcher {
         Self { adapter, server_id, clock, waiting: Mutex::default(), idle_clients: Mutex::default(), program_requests }
     }
 
-    /// Makes a request of the program.
+    /// Sends a request from application code outside rooms.
     pub(in crate::room) async fn ask_for_program(&self, request: Request, timeout: Duration) -> Outcome {
         let _permit = self.program_requests.try_acquire().map_err(|_| {
             RequestError::NotHandled(format!("this server has {PROGRAM_REQUESTS_MAX} unanswered requests already"))
@@ -147,7 +147,7 @@ impl Dispatcher {
                     () = &mut repeating => return None,
                 };
                 match answer.outcome {
-                    // That says nothing about the other sendings, so only an answer to a later one settles it.
+                    // Another attempt may still have been handled, so keep waiting for a later answer.
                     Err(RequestError::NotHandled(refusal)) if progress.lock().sendings > 1 => cause = refusal,
                     _ => return Some(answer),
                 }
@@ -163,7 +163,7 @@ impl Dispatcher {
         }
     }
 
-    /// Sends receipts in the background. They create no single room.
+    /// Sends receipts in the background. A receipt never creates a single room.
     pub(in crate::room) fn send_receipts(&self, receipts: Vec<(RoomId, Receipt)>) {
         for (target, receipt) in receipts {
             let adapter = Arc::clone(&self.adapter);
@@ -219,7 +219,7 @@ impl Dispatcher {
         }
     }
 
-    /// Returns only when another sending would be useless.
+    /// Resends the request until the deadline or a permanent error.
     async fn repeat(&self, message: &mut RemoteRequest, deadline: Instant, progress: &Mutex<Progress>) {
         let mut repetitions = 0;
         // After the deadline the room may have forgotten the id.
@@ -240,9 +240,9 @@ impl Dispatcher {
     }
 }
 
-/// What is known about the sendings of a request.
+/// The state of a request's attempts.
 struct Progress {
-    /// How many may have reached the room.
+    /// The number of attempts that may have reached the room.
     sendings: u32,
     last_error: Option<AdapterError>,
 }
@@ -275,7 +275,7 @@ fn is_final(error: &AdapterError) -> bool {
     )
 }
 
-/// Cleans up also when the caller drops the future.
+/// Runs a closure on drop, so that cleanup also happens if the future is cancelled.
 struct OnDrop<F: FnOnce()>(Option<F>);
 
 impl<F: FnOnce()> Drop for OnDrop<F> {

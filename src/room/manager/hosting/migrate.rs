@@ -74,7 +74,8 @@ impl Hosting {
         let offer = record.migration.as_ref().filter(|migration| migration.is_offered_to(&server.server_id));
         let Some(offer) = offer else { return Ok(()) };
         if offer.stage == MigrationStage::Returned {
-            // The target gives the room back: only the frozen task can continue it. Without it, the target parks it.
+            // The target is returning the room. Only the room's frozen task can resume it; if that is gone, the target
+            // parks the room.
             self.notify_room(&record.room_id);
             return Ok(());
         }
@@ -82,7 +83,7 @@ impl Hosting {
             return Ok(());
         }
         let claim = RoomClaim { claimant: server.clone(), room: record.room_epoch() };
-        // The players wait for both. The snapshot cannot change any more: its room is frozen.
+        // Claim and load concurrently, since players are waiting. The room is frozen, so its snapshot cannot change.
         let (claimed, snapshot) =
             tokio::join!(self.local.adapter.claim_room(claim), self.local.adapter.load_with_logins(&record.room_id));
         match claimed {

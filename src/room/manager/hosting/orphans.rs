@@ -1,8 +1,8 @@
-//! Takes over rooms that have no owner, before new rooms take the free places.
+//! Takes over ownerless rooms, before new rooms use up the free capacity.
 //!
-//! A full server for which such rooms wait *reserves* its places: it sets an attribute in its record, and no server places
-//! a new room there until it has removed it. Each server decides for itself, so a room that it cannot or may not restore
-//! reserves nothing.
+//! A full server *reserves* its capacity while such rooms wait for it. It sets an attribute in its record, and no new
+//! room is placed there until the attribute is removed. Each server decides for itself, and ignores rooms that it
+//! cannot or may not restore.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -17,19 +17,19 @@ use crate::{
     util::task::spawn,
 };
 
-/// The attribute of a server that reserves its places.
+/// The attribute of a server that reserves its capacity.
 const RESERVED: &str = "$reserved";
-/// The most rooms that a server wakes for their timers at once, and the pause before the next ones.
+/// Batch size for waking rooms whose timer is due. Batches are [`WAKING_PAUSE`] apart.
 const WOKEN_MAX: u32 = 128;
 const WAKING_PAUSE: Duration = Duration::from_millis(100);
 
-/// Whether a server keeps its free places for rooms that have no owner.
+/// Whether a server reserves its free capacity for ownerless rooms.
 pub(crate) fn is_reserved(server: &ServerRegistration) -> bool {
     server.metadata.value(RESERVED).is_some()
 }
 
 impl Hosting {
-    /// Claims the rooms that there is a place for, and reserves the next free places for the rest.
+    /// Claims ownerless rooms up to this server's capacity, and reserves future capacity for the rest.
     pub(crate) async fn take_orphans(self: &Arc<Self>, server: &ServerEpoch) -> AdapterResult<()> {
         let room_types: Vec<RoomType> = self.local.types.specs().into_keys().collect();
         let takes_rooms =
@@ -37,19 +37,19 @@ impl Hosting {
         if !takes_rooms || self.local.phase() != Phase::Running {
             return Ok(());
         }
-        // Many players depend on a single room, such as a queue.
+        // Claim single rooms first: many players depend on one, such as a queue.
         let singles = self.claim_singles(server, &room_types).await;
         let others = self.claim_all(server, &room_types).await;
         let due = self.wake_due_rooms(server, &room_types).await;
         singles.and(others).and(due).and(self.update_reservation(server, &room_types).await)
     }
 
-    /// Whether this server's record may say that its places are reserved.
+    /// Whether this server's record may have the [`RESERVED`] attribute.
     pub(crate) fn is_reserving(&self) -> bool {
         self.reserving.load(Ordering::Acquire)
     }
 
-    /// Whether a reserved place is free.
+    /// Whether this server is reserving and has free capacity.
     pub(crate) fn has_reserved_place(&self) -> bool {
         self.is_reserving() && self.free_places() > 0
     }
@@ -100,7 +100,7 @@ impl Hosting {
         Ok(())
     }
 
-    /// Wakes some of the sleeping rooms with a timer that is due. Half of the free places stay free for players.
+    /// Wakes one batch of rooms whose timer is due. Leaves half of the free capacity for players.
     async fn wake_due_rooms(self: &Arc<Self>, server: &ServerEpoch, room_types: &[RoomType]) -> AdapterResult<()> {
         let limit = self.free_places().div_ceil(2).min(WOKEN_MAX);
         let woken =
@@ -120,7 +120,7 @@ impl Hosting {
 
     async fn update_reservation(&self, server: &ServerEpoch, room_types: &[RoomType]) -> AdapterResult<()> {
         let claim = self.claim_of(server, room_types);
-        // With places to spare, the rooms that still wait are the shares of other servers.
+        // If this server still has capacity, the remaining rooms belong to other servers' shares.
         if claim.limit > 0 && !self.is_reserving() {
             return Ok(());
         }
@@ -139,7 +139,8 @@ impl Hosting {
         Ok(())
     }
 
-    /// Reads the record first: a new registration or a lost reply may have changed it.
+    /// Sets or clears [`RESERVED`]. Reads the record first, since a new registration or a lost reply may have changed
+    /// it.
     async fn write_reservation(&self, server: &ServerEpoch, reserves: bool) -> AdapterResult<()> {
         let record = self.local.adapter.server(&server.server_id).await?;
         let Some(record) = record.filter(|record| is_reserved(record) != reserves) else { return Ok(()) };

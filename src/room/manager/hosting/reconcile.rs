@@ -20,11 +20,11 @@ use crate::{
 /// Time between comparisons, unless the backend asks for more.
 pub(crate) const PERIOD: Duration = Duration::from_secs(1);
 
-/// What is due.
+/// The reconciler's next job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Work {
     Comparison,
-    /// Only its step of claiming rooms that have no owner.
+    /// Only claim ownerless rooms.
     Claim,
 }
 
@@ -34,7 +34,7 @@ struct Schedule {
     /// When something first suggested that the rooms differ from the registry.
     doubted_at: Option<Instant>,
     check_at: Instant,
-    /// From 0 to 1, so that servers do not all compare at once.
+    /// From 0 to 1, so that servers do not all reconcile at once.
     jitter: f64,
 }
 
@@ -44,7 +44,8 @@ impl Schedule {
         Self { compared_at: now, doubted_at: None, check_at: now + PERIOD, jitter: rand::random() }
     }
 
-    /// A doubt shortens the backend's interval, but not to nothing: when Redis is overloaded, all servers have one.
+    /// Reconciles sooner after a suspected mismatch, with jitter, so that servers do not all hit an overloaded Redis at
+    /// once.
     fn is_due(&self, interval: Duration) -> bool {
         let after_doubt = interval.mul_f64(self.jitter / 3.0).saturating_sub(PERIOD);
         self.compared_at.elapsed() >= interval.mul_f64(1.0 - self.jitter / 3.0)
@@ -57,7 +58,7 @@ impl Schedule {
 struct Differences {
     /// Rooms that this server owns and does not run.
     start: Vec<RoomRegistration>,
-    /// Rooms that run and are not in the list, which may be out of date: the registry is asked about each.
+    /// Running rooms that are not listed. The list may be stale, so each is checked with the registry.
     doubtful: Vec<RoomEpoch>,
 }
 
@@ -75,12 +76,12 @@ fn compare(listed: Vec<RoomRegistration>, running: Vec<RoomEpoch>) -> Difference
     Differences { start, doubtful }
 }
 
-/// The task that compares.
+/// The background task that reconciles the running rooms with the registry.
 pub(crate) struct Reconciler {
     local: Arc<LocalServer>,
     hosting: Arc<Hosting>,
     schedule: Schedule,
-    /// How many requests to a remote registry had failed at the last look.
+    /// The remote registry's count of failed requests at the last check.
     failures: u64,
     stale_seats: StaleSeats,
 }
@@ -146,14 +147,14 @@ impl Reconciler {
                 return Err(error);
             }
         }
-        // A part of Redis that is silent must hold up no room of another part: each step is tried.
+        // Run every step even if one fails: an unresponsive Redis shard must not block the rooms of other shards.
         let offered =
             if self.local.phase() == Phase::Running { self.hosting.take_offers(server).await } else { Ok(()) };
         let orphans = self.hosting.take_orphans(server).await;
         offered.and(orphans).and(self.compare_rooms(server).await)
     }
 
-    /// Starts the rooms that the registry says are here and that do not run, and looks into those of which it does not know.
+    /// Starts owned rooms that are not running, and checks the ownership of running rooms that are not listed.
     async fn compare_rooms(&mut self, server: &ServerEpoch) -> AdapterResult<()> {
         let query = RoomQuery { server_id: Some(server.server_id.clone()), ..RoomQuery::default() };
         let saved = self.hosting.saved_versions();

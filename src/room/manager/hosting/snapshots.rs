@@ -1,4 +1,4 @@
-//! Creates, saves and restores single rooms on request, and replaces snapshots that the backend has lost.
+//! Creates, saves and restores individual rooms on request, and replaces snapshots that the backend has lost.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -39,7 +39,7 @@ impl DistributedRoomManager {
     /// Saves the current state of a room of this server. Returns the snapshot's version once the backend has it.
     ///
     /// # Errors
-    /// [`RoomError::Ended`] if it does not run here, [`RoomError::NothingToSave`], [`RoomError::Save`].
+    /// [`RoomError::Ended`] if the room does not run here, [`RoomError::NothingToSave`], [`RoomError::Save`].
     pub async fn save_snapshot(&self, room_id: &RoomId) -> Result<u64, RoomError> {
         self.room(room_id).ok_or(RoomError::Ended)?.save().await
     }
@@ -86,7 +86,7 @@ impl Hosting {
         }
     }
 
-    /// Empty unless the registry is remote: the others lose no acknowledged write.
+    /// Returns an empty set unless the registry is remote, since other backends never lose an acknowledged write.
     pub(super) fn saved_versions(&self) -> SavedVersions {
         let rooms = self.local.adapter.remote_registry().into_iter().flat_map(|_| self.table.rooms());
         SavedVersions(rooms.map(|room| (room.id().clone(), (room.core().saved_version(), room))).collect())
@@ -94,7 +94,7 @@ impl Hosting {
 }
 
 impl SavedVersions {
-    /// Has each room save again whose record names an older snapshot. The records must be read after the versions.
+    /// Triggers a save in each room whose record has an older snapshot version. Read `records` after creating `self`.
     pub(super) fn replace_lost(self, records: &[RoomRegistration]) {
         for record in records {
             if let Some((version, room)) = self.0.get(&record.room_id)

@@ -1,4 +1,5 @@
-//! Frees the seats of players who have left, after Redis has forgotten that: by a failover, or a restart from an older dump.
+//! Frees the seats of departed players after Redis has lost their release, in a failover or a restart from an older
+//! dump.
 //!
 //! Such a seat has no deadline. It would stay taken, and keep its room from ending.
 
@@ -13,7 +14,7 @@ use crate::{
     room::RoomHandle,
 };
 
-/// The last search for such seats.
+/// The result of the last scan for stale seats.
 #[derive(Debug, Default)]
 pub(super) struct StaleSeats {
     at: Option<Instant>,
@@ -22,8 +23,8 @@ pub(super) struct StaleSeats {
 }
 
 impl StaleSeats {
-    /// Frees the seats that have no player in two searches. These are `seat_hold` apart, since a player takes its seat a moment
-    /// before it enters the room.
+    /// Frees the seats that have no player in two consecutive scans. Scans are `seat_hold` apart, since a player takes
+    /// its seat shortly before it enters the room.
     pub(super) async fn free(&mut self, hosting: &Hosting, records: &[RoomRegistration]) -> AdapterResult<()> {
         let Some(remote) = hosting.local.adapter.remote_registry() else { return Ok(()) };
         if self.at.is_some_and(|at| at.elapsed() < hosting.local.options.seat_hold) {
@@ -45,7 +46,7 @@ impl StaleSeats {
     }
 }
 
-/// The running room of a record that counts more players than it has, unless some are about to enter it.
+/// Returns the running room if it has fewer players than its record, and no joins are pending.
 fn room_with_fewer_players(table: &RoomTable, record: &RoomRegistration) -> Option<RoomHandle> {
     let room = table.room(&record.room_id)?;
     let has_fewer = room.core().player_count() < record.player_count as usize;

@@ -48,9 +48,9 @@ impl DistributedRoomManager {
         self.reconnect_avoiding(token, None, connection, respond).await
     }
 
-    /// The same for a player that was redirected to the address `unreachable` and could not connect.
-    /// If the room is still registered there, this waits up to three seconds for another server to
-    /// take it over.
+    /// Like [`reconnect`](Self::reconnect), for a player that was redirected to the address `unreachable` and could not
+    /// connect. If the room is still registered there, this waits up to three seconds for another server to take it
+    /// over.
     ///
     /// # Errors
     /// As [`reconnect`](Self::reconnect).
@@ -90,7 +90,7 @@ impl Joins {
         round: &Round,
     ) -> Attempt {
         let (room_id, token) = SessionToken::parse(text).ok_or_else(session_over)?;
-        // It waits while no server runs the room, or only the unreachable one.
+        // Keep waiting while the room has no owner, or is owned by the unreachable server.
         let is_final = |found: &Result<RoomLocation, JoinError>| match found {
             Ok(RoomLocation::Elsewhere(redirect)) => Some(redirect.address.as_str()) != unreachable,
             found => !matches!(found, Err(JoinError::Unavailable(_))),
@@ -107,7 +107,7 @@ impl Joins {
                 let session_token = Some(text.to_owned());
                 Ok(Entered::Redirected(Redirect { session_token, ..redirect }))
             }
-            // It has ended here after its record was read. If it has moved, the next record says where.
+            // The room ended here after its record was read. If it has moved, the next attempt finds the new owner.
             RoomLocation::Here(None) => Err(Setback::RoomEnded(session_over())),
             RoomLocation::Here(Some(room)) => {
                 let command = |entry| RoomCommand::Reconnect(Box::new(entry));
@@ -116,8 +116,8 @@ impl Joins {
         }
     }
 
-    /// The way to a room that has moved from `former` to a third server, if the local registry knows of that already. This
-    /// saves a request to the leader; the new owner checks for itself that it has the room.
+    /// Returns a redirect if the local registry shows that the room has moved from `former` to a third server. This
+    /// saves a request to the leader; the new owner verifies its ownership itself.
     pub(super) async fn redirect_after_move(&self, token: &str, former: &ServerId) -> Option<Redirect> {
         if self.local.adapter.remote_registry().is_some() || !self.local.services.lease.may_act() {
             return None;

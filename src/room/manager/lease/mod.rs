@@ -1,8 +1,8 @@
 //! Registers this server, and renews its lease on a thread of its own.
 //!
-//! The rooms' threads belong to the game: two hooks that compute for a second on two cores would otherwise end the lease
-//! of a healthy server, and then that of the server that takes its rooms over. Heartbeats stop only once these threads
-//! have done nothing at all for [`STUCK_AFTER`]: then other servers should have the rooms.
+//! Game code can block the rooms' threads. If heartbeats ran there, two slow hooks on two cores would expire a healthy
+//! server, and then the server that takes over its rooms. Heartbeats stop only after the rooms' threads have made no
+//! progress for [`STUCK_AFTER`], so that other servers take over.
 
 mod pulse;
 
@@ -27,9 +27,9 @@ use crate::{
     util::{log_limit::log_limited, task::spawn, threads::OwnThread},
 };
 
-/// How long a start waits at most for the end of another node's lease, if that has the same server id.
+/// How long startup waits for the lease of another node with the same server id to expire.
 const FORMER_LEASE_MAX: Duration = Duration::from_secs(30);
-/// Time between two attempts to register meanwhile.
+/// Retry interval for registering during that wait.
 const FORMER_LEASE_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct LeaseKeeper {
@@ -44,7 +44,7 @@ impl LeaseKeeper {
         let mut waits = false;
         loop {
             match self.register().await {
-                // A node that has lost its disk, or was replaced, comes before the lease of its former self has ended.
+                // A node that was replaced or lost its disk may start before its predecessor's lease has expired.
                 Err(AdapterError::Rejected(Rejection::ServerIdTaken(server_id))) if Instant::now() < give_up => {
                     if !std::mem::replace(&mut waits, true) {
                         tracing::info!(server = %server_id, "waiting until the lease of another node of this name has ended");
@@ -128,7 +128,7 @@ impl LeaseKeeper {
         }
     }
 
-    /// When heartbeats are due for a lease, the first after one period.
+    /// Creates the heartbeat timer for a lease. The first tick comes after one period.
     fn beat(&self, lease: Lease) -> Interval {
         let period = self.local.options.heartbeat_interval.min(lease.renewal).max(Duration::from_millis(1));
         let mut beat = tokio::time::interval_at(Instant::now() + period, period);
@@ -136,7 +136,7 @@ impl LeaseKeeper {
         beat
     }
 
-    /// Renews the lease of this server; it counts from before the call.
+    /// Renews this server's lease, counted from the start of the call.
     async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
         let sent = self.local.options.clock.boot();
         let lease = self.local.adapter.heartbeat(server).await?;
@@ -144,7 +144,7 @@ impl LeaseKeeper {
         Ok(lease)
     }
 
-    /// The lease that was granted, if any was.
+    /// Returns the granted lease, if any. Registers again if the registration has ended.
     async fn send_heartbeat(&self, server: &ServerEpoch) -> Option<Lease> {
         match self.renew(server).await {
             Ok(lease) => Some(lease),
@@ -175,8 +175,8 @@ impl LeaseKeeper {
         Some(lease)
     }
 
-    /// Whether another process is registered with this server id. A remote registry takes a process with a copied node id for
-    /// a restart, so the two would displace each other at every heartbeat.
+    /// Whether another process is registered with this server id. A remote registry mistakes a process with a copied
+    /// node id for a restart, so the two would displace each other at every heartbeat.
     async fn is_displaced(&self) -> bool {
         if self.local.adapter.remote_registry().is_none() {
             return false;

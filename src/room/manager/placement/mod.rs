@@ -83,8 +83,8 @@ impl Placement {
         Self { local: Arc::clone(&hosting.local), hosting, handovers, forecast: Mutex::default() }
     }
 
-    /// Calls `attempt` with the router's plan and the servers behind it. Where reading servers costs requests, it begins
-    /// with the cheapest list, and takes the next one after `NoCapacity`: this server alone, cached counts, current counts.
+    /// Calls `attempt` with the router's plan and the server list that it was made from. With a remote registry, starts
+    /// with the cheapest list and tries the next after `NoCapacity`: this server alone, cached counts, current counts.
     pub(super) async fn place<T: Placed, F: Future<Output = AdapterResult<T>>>(
         &self,
         request: &RoutingRequest,
@@ -132,7 +132,7 @@ impl Placement {
         })
     }
 
-    /// This server's record, from what it knows itself; `None` while it takes no new rooms.
+    /// Builds this server's record from local state; `None` while it accepts no new rooms.
     fn own_record(&self) -> Option<ServerRegistration> {
         let epoch = self.local.registration().filter(|_| !self.hosting.is_reserving())?.epoch;
         let room_count = u32::try_from(self.hosting.table.len()).unwrap_or(u32::MAX);
@@ -179,14 +179,14 @@ impl Placement {
         router.plan(&request, &fit, own, draw)
     }
 
-    /// For players that sent no round trips: they are assumed to be near this server.
+    /// This server's round-trip times, used for players that sent none and are assumed to be nearby.
     fn own_round_trips(&self) -> RoundTrips {
         let own = (self.local.options.server_id.as_str().to_owned(), Duration::ZERO);
         self.local.adapter.round_trips().into_iter().chain([own]).collect()
     }
 }
 
-/// Why no server takes a new room: all are full, or none serves the type.
+/// The error for a failed placement: all servers are full, or none serves the type.
 fn no_server(request: &RoutingRequest, room_type: RoomType, servers: &[ServerRegistration]) -> JoinError {
     let registered = request.room_type.as_ref().unwrap_or(&room_type);
     if servers.iter().any(|server| server.room_types.contains_key(registered)) {
