@@ -1,4 +1,4 @@
-//! Who gets the places that become free in a full cluster: the same on each of this crate's backends.
+//! In a full cluster, ownerless rooms get freed capacity before new rooms, on every built-in backend.
 
 use std::{sync::Arc, time::Duration};
 
@@ -41,7 +41,7 @@ async fn server(handle: Handle, name: &str, capacity: u32) -> DistributedRoomMan
     manager
 }
 
-/// Leaves a saved room behind whose server is gone.
+/// Creates a saved room whose server is gone.
 async fn orphan(handle: &Handle, name: &str, room_type: RoomType, state: &str) -> RoomId {
     let server = NewServer::new("lost".parse().unwrap(), "game.example", 3000);
     let epoch = handle.register_server(server.clone()).await.unwrap();

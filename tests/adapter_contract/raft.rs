@@ -11,7 +11,7 @@ use roomraft::{
 use tempfile::TempDir;
 use test_support::ports::free_address;
 
-/// Stretching it takes more CPU time than most cases.
+/// Shared, because key stretching takes more CPU time than most cases.
 static SECRET: LazyLock<ClusterSecret> =
     LazyLock::new(|| ClusterSecret::parse("the secret of the contract's clusters").unwrap());
 

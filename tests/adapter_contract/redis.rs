@@ -20,7 +20,7 @@ pub async fn start_one() -> Backend {
     handles(&[server.url()], 1, identity).keep(server)
 }
 
-/// The same with three shards for each room type, over which the servers of a test are spread.
+/// Like `start_one`, with three shards per room type. A case's servers are spread over the shards.
 pub async fn start_three_shards() -> Backend {
     let server = RedisServer::start(&[]);
     handles(&[server.url()], 3, identity).keep(server)

@@ -1,4 +1,4 @@
-//! A room that cannot be restored is kept, and takes no server after another with it.
+//! A room that cannot be restored is kept, and cannot crash one server after another.
 
 use roomraft::{
     model::{OrphanClaim, RoomClaim, RoomRegistration, RoomState, RoomUpdate, SeatTarget, ServerEpoch},
@@ -69,7 +69,7 @@ fn its_players_keep_their_seats_until_somebody_has_repaired_what_is_at_fault() {
     world.wait(59 * 60_000);
     assert_eq!(world.present(&room).player_count, 1);
 
-    // Once it runs again, they have ten minutes.
+    // Once the room runs again, its players have ten minutes to reconnect.
     let third = server(&mut world, "third", 1);
     let claimed = claim(&mut world, &third).pop().expect("it is claimed");
     let live = RoomUpdate { state: Some(RoomState::Live), ..RoomUpdate::default() };

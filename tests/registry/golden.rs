@@ -1,5 +1,5 @@
-//! The bytes of each kind of record. They lie on disks and travel in snapshots, so they must not
-//! change by accident: whoever changes them on purpose raises the version in `codec` and keeps reading the old.
+//! Golden bytes of each kind of record. They are stored on disk and sent in snapshots, so they must not change by
+//! accident. A deliberate change must raise the version in `codec` and keep reading the old bytes.
 
 use std::fmt::Write;
 

@@ -1,4 +1,4 @@
-//! Servers with many rooms go in steps: no command holds up consensus.
+//! A server's rooms are released in batches, so that no command blocks consensus.
 
 use roomraft::{
     model::{RoomQuery, RoomState, SeatTarget, ServerStatus},
@@ -8,7 +8,7 @@ use roomraft::{
 use crate::support::{World, new_server, room_type};
 
 const ROOMS: usize = 3000;
-/// A command's own work, and the records that it may touch besides.
+/// Limit of changes per command: its own, plus one batch of pending work.
 const CHANGES_MAX: usize = 1100;
 
 /// A server with many saved rooms of one player each.
@@ -23,7 +23,7 @@ fn crowded() -> (World, roomraft::model::ServerEpoch) {
     (world, server)
 }
 
-/// Ticks as a leader does, until nothing is left over; gives how often.
+/// Applies ticks, as a leader does, until no work is pending. Returns the number of ticks.
 fn finish(world: &mut World) -> usize {
     let mut ticks = 0;
     while world.registry.next_deadline() == Some(0) {
@@ -44,7 +44,7 @@ fn a_server_that_expires_loses_its_rooms_in_steps() {
     world.expire(&server);
     assert!(changes(&world) <= CHANGES_MAX, "{}", changes(&world));
     assert!(world.events().iter().all(|event| event != "server:offline"), "its rooms are not free yet");
-    // It has lost them all the same, and nobody is sent there.
+    // Rooms that are not released yet are already fenced, and reject joins.
     let owned = RoomQuery { server_id: Some(server.server_id.clone()), ..RoomQuery::default() };
     let left = world.registry.rooms(&owned).pop().expect("some rooms wait for their turn");
     assert!(matches!(world.save(&left, 2), Reply::Fenced { .. }));
@@ -98,7 +98,7 @@ fn thousands_of_seats_and_locks_that_end_at_once_are_freed_in_steps() {
     world.time_ms += 20_000;
     world.apply(Operation::Tick);
     assert!(changes(&world) <= CHANGES_MAX);
-    // What is not freed yet has ended all the same.
+    // Locks and seats that are not freed yet already count as expired.
     let last = format!("lock {}", ROOMS - 1);
     assert!(matches!(world.apply(Operation::AcquireLock { key: last, ttl_ms: 1000 }), Reply::Lock(_)));
     let late = roomraft::model::SeatConfirmation {

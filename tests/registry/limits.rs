@@ -1,4 +1,4 @@
-//! Every limit, at its edge.
+//! Boundary tests of the registry's limits.
 
 use roomraft::{
     model::{Metadata, SeatRelease, SeatTarget},
@@ -18,7 +18,7 @@ fn invalid(reply: Reply, named: &str) {
     }
 }
 
-/// Metadata of so many bytes as JSON: `{"k":"xx…"}`.
+/// Metadata whose JSON has exactly `bytes` bytes: `{"k":"xx…"}`.
 fn metadata(bytes: usize) -> Metadata {
     [("k", "x".repeat(bytes - 8))].into_iter().collect()
 }

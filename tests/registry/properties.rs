@@ -1,4 +1,4 @@
-//! What holds after any sequence of commands.
+//! Invariants that hold after any sequence of commands.
 
 use std::collections::BTreeMap;
 
@@ -238,7 +238,7 @@ fn indexes_agree_with_a_scan(registry: &Registry) {
     }
 }
 
-/// Asks the servers in turn for the first and for the last attribute of each room, and for all of them.
+/// Joins with each room's first attribute, its last one, and all of them, and compares the result with a full scan.
 fn joins_agree_with_a_scan(registry: &Registry) {
     let rooms = all_rooms(registry);
     let online: Vec<_> = registry.servers().filter(|server| server.status == ServerStatus::Online).collect();

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::support::{World, rejected, room_type};
 
-/// The update as it lies in logs.
+/// The sleep command as it is stored in logs.
 pub fn to_sleep(version: u64, ttl_ms: u64) -> RoomUpdate {
     let metadata = [("$asleep", json!([format!("$asleep 0 {ttl_ms}"), version]))].into_iter().collect();
     RoomUpdate { state: Some(RoomState::Parked), metadata: Some(metadata), ..RoomUpdate::default() }

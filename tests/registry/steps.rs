@@ -1,4 +1,4 @@
-//! Commands by chance, from a world so small that they meet.
+//! Generates random commands. There are few ids, so that commands often hit the same records.
 
 use proptest::prelude::*;
 use roomraft::{
@@ -12,17 +12,17 @@ use roomraft::{
 
 use crate::sleep::to_sleep;
 
-/// A command in the making: what it names is looked up when its turn comes.
+/// A template for a command. Its ids and epochs are looked up in the registry when it runs.
 #[derive(Debug, Clone)]
 pub struct Step {
     /// Time since the command before.
     pub elapsed_ms: u64,
     id: Option<PickedId>,
-    /// Which operation.
+    /// Selects the operation.
     kind: u8,
-    /// Which server, room, seat, lock; how many, and so on.
+    /// Random values that select the server, room, seat, lock and amounts.
     picks: [u8; 6],
-    /// Whether an epoch that is over is named.
+    /// Whether the command uses an outdated epoch.
     stale: bool,
 }
 
@@ -68,7 +68,7 @@ fn step() -> impl Strategy<Value = Step> {
         .prop_map(|(elapsed_ms, id, kind, picks, stale)| Step { elapsed_ms, id, kind, picks, stale })
 }
 
-/// An author and how far its number is behind the newest.
+/// A proposer, and how far the command's serial is behind the newest.
 #[derive(Debug, Clone, Copy)]
 struct PickedId {
     proposer: ProposerId,
@@ -83,7 +83,7 @@ impl PickedId {
     }
 }
 
-/// Where every world begins.
+/// The registrations that start every sequence.
 pub fn three_servers() -> [Operation; 3] {
     [0, 1, 2].map(|pick| Operation::RegisterServer(new_server(pick, 5, 0)))
 }
@@ -244,7 +244,7 @@ fn server_update(status: u8, capacity: u8) -> ServerUpdate {
 
 fn new_room(pick: u8, seats: u8, named: u8) -> NewRoom {
     NewRoom {
-        // Names that look like the registry's own are the ones to be wary of.
+        // Use ids that may collide with those that the registry generates.
         room_id: (named.is_multiple_of(3)).then(|| RoomId::new(format!("arena-{}", named % 36)).unwrap()),
         room_type: room_type(pick),
         spec: RoomTypeSpec {

@@ -1,4 +1,4 @@
-//! What the passing of cluster time does.
+//! Deadlines and cluster time.
 
 use roomraft::{
     model::LockToken,

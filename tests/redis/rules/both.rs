@@ -19,12 +19,12 @@ use super::{
 
 /// A server's lease.
 const TTL: Duration = Duration::from_secs(10);
-/// The longest step of time between two heartbeats of the servers that live.
+/// The longest clock step between two heartbeats, outside a leap.
 const RENEWAL_MS: u64 = 4000;
 /// After this much of a wait, the silent servers have expired and their rooms are parked. Time then passes in leaps.
 const SETTLED_MS: u64 = 44_000;
 const LEAP_MS: u64 = 600_000;
-/// The event after which no more are read.
+/// The kind of the event that marks the end of a sequence.
 const END: &str = "the end";
 
 pub struct Both {
@@ -35,12 +35,12 @@ pub struct Both {
     sides: [Side; 2],
     events: [EventStream; 2],
     index: Index,
-    /// Where replies are lost an event may come twice: what happened is not compared then.
+    /// If set, events are not compared, because a lost reply may duplicate them.
     way: Option<LossyWay>,
 }
 
 impl Both {
-    /// The handles reach Redis over `way`, if there is one.
+    /// The handles connect to Redis through `proxy`, if it is set.
     pub async fn start(url: &str, way: Option<LossyWay>) -> Self {
         let clock = Clock::manual(START_MS);
         let options = MemoryOptions {
@@ -86,11 +86,11 @@ impl Both {
         self.memory.disconnect().await.unwrap();
     }
 
-    /// Runs the steps on both; says where they differ.
+    /// Runs the steps on both backends. Returns the first difference as the error.
     pub async fn run(&mut self, steps: &[Step]) -> Result<(), String> {
         for (number, step) in steps.iter().enumerate() {
             let mut seen = Vec::new();
-            // Rooms of different shards are ordered by time, so some passes between two of them.
+            // Rooms of different shards are ordered by time, so advance the clock at every step.
             let (ms, alive) = if let Step::Wait { ms, alive } = step { (*ms, *alive) } else { (1, 0) };
             self.wait(ms, alive).await?;
             if let Step::SpoilIndex { room_type, by_earlier_release } = *step {
@@ -129,7 +129,7 @@ impl Both {
                 self.clock.advance(Duration::from_millis(elapsed));
             }
             self.memory.expire();
-            // Reading the servers carries out what is due.
+            // Reading the servers makes Redis process passed deadlines.
             self.sides[1].handles[0].servers(Consistency::Linearizable).await.unwrap();
             for number in (0..SERVERS).filter(|number| alive & (1 << number) != 0) {
                 let mut seen = Vec::new();
@@ -140,7 +140,7 @@ impl Both {
                     return Err(format!("a heartbeat of server {number}: {:?} {:?}", seen[0], seen[1]));
                 }
             }
-            // Hours pass at once where nobody lives.
+            // If no server sends heartbeats, skip the rest of the wait in one step.
             if alive.is_multiple_of(8) {
                 self.clock.advance(Duration::from_millis(std::mem::take(&mut left)));
                 self.memory.expire();
@@ -238,7 +238,7 @@ async fn state(side: &mut Side) -> String {
     lines.join("\n")
 }
 
-/// What happened to each room and server, in order.
+/// Collects the events of each room and server, in order.
 async fn stories_of(side: &Side, events: &mut EventStream) -> BTreeMap<String, Vec<String>> {
     let mut stories: BTreeMap<String, Vec<String>> = BTreeMap::new();
     loop {

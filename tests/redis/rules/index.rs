@@ -1,4 +1,4 @@
-//! Redis's index of attributes, read and spoiled behind the back of the handles.
+//! Reads and corrupts Redis's attribute index directly, bypassing the adapters.
 
 use roomraft::{
     adapter::{Consistency, DistributedAdapter},
@@ -11,7 +11,7 @@ use super::{side::room_type, steps::TYPES};
 pub struct Index {
     connection: redis::Connection,
     prefix: String,
-    /// Whether it has been spoiled in this sequence, and may still wait to be rebuilt.
+    /// Whether each index was corrupted in this sequence, and may not be rebuilt yet.
     is_spoiled: [bool; TYPES],
 }
 
@@ -26,7 +26,8 @@ impl Index {
         redis::Script::new(code).key(base).invoke(&mut self.connection).unwrap()
     }
 
-    /// An earlier release leaves the number of rooms right if it only changes their attributes, but drops the clock's mark.
+    /// Deletes the index, or imitates an earlier release that changes attributes: the room count stays correct, but the
+    /// clock key loses its mark.
     pub fn spoil(&mut self, number: usize, by_earlier_release: bool) {
         let outdate = "redis.call('ZREMRANGEBYLEX', KEYS[1] .. 'attributes', '-', '(r') \
                        local clock = tonumber(redis.call('GET', KEYS[1] .. 'clock') or 0) \
@@ -38,7 +39,7 @@ impl Index {
         self.is_spoiled[number] = true;
     }
 
-    /// Joins use the index unless it was spoiled, and it has the entries of the open rooms and no others.
+    /// Checks that the index is in use unless it was corrupted, and has exactly the entries of the open rooms.
     pub async fn check(&mut self, handle: &dyn DistributedAdapter) -> Result<(), String> {
         let online = handle.servers(Consistency::Linearizable).await.unwrap();
         let open = RoomQuery { has_space: Some(true), not_locked: Some(true), ..RoomQuery::default() };

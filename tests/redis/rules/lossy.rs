@@ -1,4 +1,4 @@
-//! A way to Redis on which replies are lost: the script has run, and its caller does not know.
+//! A Redis proxy that drops replies, so that a caller cannot know whether its script has run.
 
 use std::net::Ipv4Addr;
 
@@ -11,7 +11,7 @@ use tokio::{
     task::JoinHandle,
 };
 
-/// Of so many replies to scripts one is lost, on average.
+/// On average, one in this many script replies is dropped.
 const LOST_ONE_IN: u32 = 10;
 
 /// Listens on a port of its own until it is dropped.
@@ -40,7 +40,7 @@ impl LossyWay {
     }
 }
 
-/// Carries one connection until either side ends it, or a reply is to be lost.
+/// Proxies one connection until either side closes it, or a reply is dropped.
 async fn pass_on(client: TcpStream, redis_port: u16) {
     let Ok(redis) = TcpStream::connect((Ipv4Addr::LOCALHOST, redis_port)).await else { return };
     client.set_nodelay(true).unwrap();
@@ -65,7 +65,7 @@ async fn pass_on(client: TcpStream, redis_port: u16) {
     }
 }
 
-/// What has come; nothing where the side has ended. Cancel-safe.
+/// Reads the available bytes; empty if the peer has closed the connection. Cancel-safe.
 async fn read(side: &mut OwnedReadHalf) -> Vec<u8> {
     let mut buffer = vec![0; 64 * 1024];
     let length = side.read(&mut buffer).await.unwrap_or(0);
@@ -73,7 +73,7 @@ async fn read(side: &mut OwnedReadHalf) -> Vec<u8> {
     buffer
 }
 
-/// Whether there was something, and it could be written.
+/// Returns `false` if `bytes` is empty or the write fails.
 async fn write(side: &mut OwnedWriteHalf, bytes: Vec<u8>) -> bool {
     !bytes.is_empty() && side.write_all(&bytes).await.is_ok()
 }

@@ -1,8 +1,8 @@
-//! The scripts of the Redis backend keep the registry's rules.
+//! Checks that the Redis scripts follow the registry's rules.
 //!
-//! The same random sequences of operations run on the backend in memory, which is the registry, and on Redis, by one
-//! clock that the test moves. After each operation what the callers got and everything that can be read must be the
-//! same, but for names and epochs; at the end the events of each room and server must be too.
+//! The same random sequences of operations run on the memory backend and on Redis, with one manual clock. After each
+//! operation, the results and all readable state must be equal, except for room ids and epochs. At the end, the events
+//! of each room and server must be equal too.
 
 mod both;
 mod index;
@@ -69,7 +69,7 @@ fn newer_release_claims_all_failed_rooms_on_redis() {
     compare(1, Just(claim_of_given_up_rooms()), async || Both::start(&server.url(), None).await);
 }
 
-/// A script whose reply is lost is sent again: it must give the same, and change nothing.
+/// A script is resent after a lost reply. The retry must return the same result and change nothing.
 #[test]
 #[ignore = "needs redis-server"]
 fn a_lost_reply_of_redis_makes_no_difference() {

@@ -1,4 +1,4 @@
-//! The shortcuts for named rooms change no result: the shard that follows from an id, and a recent count of rooms.
+//! Two optimisations for named rooms must not change results: deriving the shard from the id, and a cached room count.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ fn guilds() -> RoomType {
 
 impl Host {
     async fn start(redis: &RedisServer) -> Self {
-        // It sends no heartbeats.
+        // This server sends no heartbeats.
         let server_ttl = Duration::from_mins(5);
         let adapter = RedisAdapter::new(RedisOptions { server_ttl, ..RedisOptions::new([redis.url()]) });
         adapter.connect().await.unwrap();

@@ -1,4 +1,4 @@
-//! One backend under test, with what its callers remember.
+//! Runs steps on one backend, and tracks the ids and epochs that it returns.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -20,15 +20,15 @@ const HOLD_MS: u64 = 5000;
 /// Marks a seat of a match; see `model/match_seat.rs`.
 const MATCH_MARK: u128 = 0x7ea3_5ea7 << 96;
 
-/// What a call gave, with the names of rooms replaced by their numbers and epochs by whether they are new.
+/// A call's result as text, with room ids and epochs normalised.
 pub type Seen = Result<String, String>;
 
 /// The rooms and epochs that the callers of one backend know.
 pub struct Side {
     pub handles: Vec<Arc<dyn DistributedAdapter>>,
-    /// Where each server is registered, and all its epochs so far.
+    /// For each server, the index of its handle and all its epochs so far.
     servers: Vec<(usize, Vec<Epoch>)>,
-    /// In order of their making, with all their epochs so far.
+    /// The rooms in order of creation, each with all its epochs so far.
     pub rooms: Vec<(RoomId, Vec<Epoch>)>,
 }
 
@@ -45,7 +45,7 @@ fn seat_id(room_type: usize, seat: usize) -> SeatId {
     SeatId(mark | (room_type * SEATS + seat + 1) as u128)
 }
 
-/// Sets that contain each other, with numbers in both forms, and of each size that the index treats in its own way.
+/// Overlapping attribute sets. They cover integers and floats, and each size class of the index.
 fn metadata(number: usize) -> Metadata {
     let map = "desert/\u{e9}";
     let (named, further) = match number {
@@ -95,13 +95,13 @@ impl Side {
         }
     }
 
-    /// The number of a room's type, as its callers know it from the room. A repeated request has the same target, so
-    /// each type has seats of its own, and so has the room that is not there.
+    /// Derives the type's number from a room id. A repeated seat request must have the same target, so each type has
+    /// its own seat ids, as does the nonexistent room.
     fn type_of(room_id: &RoomId) -> usize {
         ["x", "y"].iter().position(|kind| room_id.as_str().starts_with(kind)).unwrap_or(TYPES)
     }
 
-    /// Notes what a reply says of a room, and writes it without names and epochs of the backend's own.
+    /// Records a room's id and epoch, and formats the room with both normalised.
     pub fn note(&mut self, room: &RoomRegistration) -> String {
         let number = self.number(&room.room_id);
         let epochs = &mut self.rooms[number].1;
@@ -127,7 +127,7 @@ impl Side {
         })
     }
 
-    /// Text without the names of rooms.
+    /// Replaces the room ids in `text` with their numbers.
     pub fn plain(&self, text: &str) -> String {
         let mut numbered: Vec<_> = self.rooms.iter().enumerate().collect();
         numbered.sort_by_key(|(_, (room_id, _))| std::cmp::Reverse(room_id.as_str().len()));
@@ -149,7 +149,6 @@ impl Side {
         }
     }
 
-    /// Carries out one step.
     pub async fn run(&mut self, step: &Step) -> Seen {
         match step {
             Step::Register { .. } | Step::Unregister { .. } | Step::UpdateServer { .. } | Step::Heartbeat { .. } => {
@@ -342,7 +341,7 @@ impl Side {
             Step::ClaimDue { server, types } => {
                 let rooms = handle.rooms(&RoomQuery::default(), Consistency::Linearizable).await.unwrap();
                 let has_timer = |room: &&RoomRegistration| room.is_asleep() && !room.options.starts_with("$asleep 0");
-                // Among several, the registry's servers choose at random.
+                // Skip the step if several rooms have timers: the memory backend picks among them at random.
                 if rooms.iter().filter(has_timer).count() > 1 {
                     return Ok(String::new());
                 }

@@ -1,21 +1,21 @@
-//! What the random sequences are made of. Servers, rooms and seats are named by small numbers, so that they meet.
+//! Generates random sequences of steps. Servers, rooms and seats have few ids, so that steps often hit the same ones.
 
 use proptest::prelude::*;
 
-/// What the clock shows at first.
+/// The clock's initial time.
 pub const START_MS: u64 = 1_700_000_000_000;
-/// Servers that there may be.
+/// The number of server ids.
 pub const SERVERS: usize = 3;
-/// Room types.
+/// The number of room types.
 pub const TYPES: usize = 2;
-/// Seat ids of each type.
+/// The number of seat ids per type.
 pub const SEATS: usize = 8;
-/// How many of these are seats of a match.
+/// How many seat ids per type are match seats.
 pub const MATCH_SEATS: usize = 2;
-/// Sets of attributes.
+/// The number of attribute sets.
 pub const ATTRIBUTES: usize = 8;
 
-/// One operation. `stale` names an older epoch, where there was one.
+/// One operation. With `stale`, it uses the previous epoch, if there is one.
 #[derive(Debug, Clone)]
 pub enum Step {
     Register {
@@ -115,7 +115,8 @@ pub enum Step {
         room: usize,
         stale: bool,
     },
-    /// A room is saved, and put to sleep with that version or the one before. Its timer is due this long after the start.
+    /// Saves a room and puts it to sleep, with the previous version if `is_outdated`. `wakes_at_ms` counts from
+    /// `START_MS`.
     Sleep {
         room: usize,
         is_outdated: bool,
@@ -140,7 +141,7 @@ pub enum Step {
         room_type: usize,
         by_earlier_release: bool,
     },
-    /// Time passes; the servers of the mask go on renewing their leases.
+    /// Advances the clock. The servers in the bit mask `alive` keep sending heartbeats.
     Wait {
         ms: u64,
         alive: u8,
@@ -151,7 +152,7 @@ fn server() -> impl Strategy<Value = usize> {
     0..SERVERS
 }
 
-/// Rooms by their age; those of long ago are met seldom.
+/// A room's index, counted from the newest. Older rooms are picked less often.
 fn room() -> impl Strategy<Value = usize> {
     prop_oneof![4 => 0..3_usize, 1 => 0..8_usize]
 }
@@ -164,7 +165,7 @@ fn attributes() -> impl Strategy<Value = usize> {
     0..ATTRIBUTES
 }
 
-/// Mostly few attributes, which many rooms have.
+/// The attributes that a join requires; biased towards small sets, which many rooms match.
 fn wanted() -> impl Strategy<Value = usize> {
     prop_oneof![2 => 0..4_usize, 1 => attributes()]
 }

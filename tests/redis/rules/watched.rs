@@ -1,5 +1,5 @@
-//! What Redis is asked to do, as its MONITOR shows it: no script leaves its slot, and a join costs the same however many
-//! rooms there are.
+//! Checks with Redis's MONITOR that no script leaves its slot, and that a join's cost does not grow with the number of
+//! rooms.
 
 use std::{
     io::{BufRead, BufReader},
@@ -56,7 +56,7 @@ impl Monitor {
         Self { process, lines, port }
     }
 
-    /// Everything that was asked since the last time.
+    /// Returns the commands that Redis has run since the last call.
     fn so_far(&mut self) -> Vec<Seen> {
         let mark = format!("mark-{:016x}", rand::random::<u64>());
         let port = self.port.to_string();
@@ -80,7 +80,7 @@ fn tag(key: &str) -> Option<&str> {
     key.split_once('{')?.1.split_once('}').map(|(tag, _)| tag)
 }
 
-/// Every key that a script touches has the hash tag of the one key that it names.
+/// Asserts that every key a script touches has the hash tag of its declared key. Returns the number of keys checked.
 fn check_slots(seen: &[Seen], prefix: &str) -> usize {
     let (mut script, mut checked) = (None, 0);
     for one in seen {
@@ -115,7 +115,7 @@ async fn joins(adapter: &RedisAdapter, caller: &ServerEpoch, metadata: &Metadata
         hold_ms: 300_000,
         address_hash: 5,
     };
-    // As a gateway does: it routes by the servers, then takes the seat.
+    // Like a gateway, read the servers for routing, then reserve the seat.
     adapter.servers(Consistency::Local).await.unwrap();
     adapter.reserve_seat(request).await.unwrap().seat.seat_id.0
 }
@@ -166,7 +166,7 @@ async fn no_redis_script_leaves_its_slot_and_no_join_reads_all_rooms() {
         let seen = monitor.so_far();
         let base = format!("{prefix}{{{}#0}}:", room_type(0));
         let of_join = |one: &&Seen| one.by_script && one.words.get(1).is_some_and(|key| key.starts_with(&base));
-        // The handle's own look for what is due, each second, may fall into it.
+        // Ignore the handle's periodic tick, which may run during the join.
         let is_tick = |call: &Seen| call.words.iter().any(|word| word.contains(r#"\"op\":\"tick\""#));
         let scripts = seen.chunk_by(|_, next| next.by_script);
         let asked: Vec<&Seen> = scripts.filter(|script| !is_tick(&script[0])).flatten().filter(of_join).collect();
@@ -176,7 +176,7 @@ async fn no_redis_script_leaves_its_slot_and_no_join_reads_all_rooms() {
         costs.push(asked.len());
     }
     assert_eq!(costs[0], costs[1], "a join asks for as much among 2,000 rooms as among 10");
-    // What concerns several slots: the end of a server, and what it leaves.
+    // Operations that span several slots: removing a server and claiming its rooms.
     adapter.unregister_server(&epochs[0]).await.unwrap();
     make_rooms(&adapter, &epochs[1], 3).await;
     let again = adapter.register_server(server(1)).await.unwrap();
