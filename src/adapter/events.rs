@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_subscription_goes_on_after_a_revision() {
+    async fn subscription_resumes_after_a_revision() {
         let hub = EventHub::default();
         hub.publish([event(1), event(2), event(3)]);
         let mut stream = hub.subscribe(EventFilter::All, Some(Revision { index: 1, ordinal: 0 }));
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn large_events_are_kept_by_their_size() {
+    async fn buffer_is_limited_by_event_bytes() {
         let hub = EventHub::default();
         let mut slow = hub.subscribe(EventFilter::All, None);
         for index in 0..200 {

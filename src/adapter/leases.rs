@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_watcher_gives_every_server_one_full_lease() {
+    fn unknown_servers_get_one_full_lease() {
         let mut table = LeaseTable::new(LENGTH);
         table.watch([server("a", 1), server("b", 2)], at(5000));
         assert!(table.ended(at(6199)).is_empty());
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn watching_again_neither_renews_nor_keeps_what_is_gone() {
+    fn watch_drops_old_servers_without_renewing() {
         let mut table = LeaseTable::new(LENGTH);
         table.watch([server("a", 1), server("b", 2)], at(0));
         table.watch([server("b", 2), server("a", 3)], at(600));

@@ -392,7 +392,7 @@ mod tests {
     use crate::{adapter::DistributedAdapter, model::NewServer};
 
     #[tokio::test(start_paused = true)]
-    async fn a_server_stays_registered_when_its_process_has_slept_but_not_without_heartbeats() {
+    async fn lease_survives_suspend_but_not_silence() {
         let adapter = MemoryAdapter::new(MemoryOptions { clock: Clock::runtime(), ..MemoryOptions::default() });
         adapter.connect().await.expect("memory");
         let registration = NewServer::new(ServerId::new("s1").expect("a name"), "game.example", 3000);

@@ -17,7 +17,7 @@ use crate::{
 /// How many entries are kept.
 const ENTRIES_MAX: usize = 200;
 /// Equal events within this many milliseconds are merged into one entry: a server may lose thousands of rooms at once.
-const TOGETHER_MS: u64 = 5_000;
+const MERGE_WINDOW_MS: u64 = 5_000;
 /// Interval for retrying the subscription, and for polling the leader.
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -52,7 +52,7 @@ impl Journal {
         let mut entries = self.0.lock();
         let same = |last: &&mut Entry| {
             let names = |entry: &Entry| (entry.kind, entry.server_id.clone(), entry.detail.clone());
-            names(last) == names(&entry) && entry.at.saturating_sub(last.at) < TOGETHER_MS
+            names(last) == names(&entry) && entry.at.saturating_sub(last.at) < MERGE_WINDOW_MS
         };
         if let Some(last) = entries.back_mut().filter(same) {
             last.count += 1;
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn rooms_that_move_together_are_one_entry_and_the_oldest_make_place() {
+    fn journal_merges_moves_and_evicts_old_entries() {
         let journal = Journal::default();
         for (room, at) in [("a", 1_000), ("b", 1_100), ("c", 9_000)] {
             journal.note(moved(room, at));

@@ -64,7 +64,7 @@ pub struct RaftAdapter {
     fixed: FixedTimeouts,
     format_max: Format,
     hub: EventHub,
-    front: RwLock<Option<RaftCalls>>,
+    calls: RwLock<Option<RaftCalls>>,
     /// The node, from its start to its stop.
     node: watch::Sender<Option<RaftNode>>,
     /// Held while the node is started or stopped.
@@ -76,10 +76,10 @@ pub struct RaftAdapter {
 impl RaftAdapter {
     /// A handle that is not connected yet.
     pub fn new(options: RaftOptions) -> Self {
-        let (front, starting) = (RwLock::new(None), RwLock::new(None));
+        let (calls, starting) = (RwLock::new(None), RwLock::new(None));
         let (node, changing) = (watch::Sender::new(None), Mutex::new(()));
         let (fixed, format_max) = (FixedTimeouts::default(), Format::NEWEST);
-        Self { options, fixed, format_max, hub: EventHub::default(), front, node, changing, starting }
+        Self { options, fixed, format_max, hub: EventHub::default(), calls, node, changing, starting }
     }
 
     /// Keeps this node from raising the cluster's data format above `format_max`. Set on every node, it allows a rollback
@@ -125,9 +125,9 @@ impl RaftAdapter {
     /// # Errors
     /// `Unavailable` without a quorum.
     pub async fn backup(&self) -> AdapterResult<mpsc::Receiver<io::Result<Bytes>>> {
-        let front = self.front()?;
-        front.catch_up().await?;
-        Ok(recovery::stream(front.registry(), |stamp_ms| front.wall_ms_of(stamp_ms)))
+        let calls = self.calls()?;
+        calls.catch_up().await?;
+        Ok(recovery::stream(calls.registry(), |stamp_ms| calls.wall_ms_of(stamp_ms)))
     }
 
     /// Waits for a fatal error of the node, such as a disk failure, and returns the reason. The process should then
@@ -152,8 +152,8 @@ impl RaftAdapter {
         self.node.borrow().clone()
     }
 
-    fn front(&self) -> AdapterResult<RaftCalls> {
-        self.front.read().clone().ok_or(AdapterError::Disconnected)
+    fn calls(&self) -> AdapterResult<RaftCalls> {
+        self.calls.read().clone().ok_or(AdapterError::Disconnected)
     }
 
     /// Starts the node. If its data directory proves to be outdated, a second start makes it a new member.
@@ -173,19 +173,19 @@ impl RaftAdapter {
         let node = RaftNode::start_with(config, self.fixed, self.hub.clone()).await;
         let node = node.map_err(|error| start_error(&error))?;
         self.node.send_replace(Some(node.clone()));
-        let front = RaftCalls::start(node.clone(), self.hub.clone(), clock, times, self.format_max).await;
+        let calls = RaftCalls::start(node.clone(), self.hub.clone(), clock, times, self.format_max).await;
         let joined = cancel.run_until_cancelled(node.joined()).await;
         let Some(joined) = joined else {
-            drop(front);
+            drop(calls);
             node.stop().await;
             return Err(AdapterError::Disconnected);
         };
-        let ready = match (front, joined) {
+        let ready = match (calls, joined) {
             (_, Err(reason)) => Err(AdapterError::Startup(format!("this node cannot join its cluster: {reason}"))),
             (Err(error), Ok(_)) => Err(error),
-            (Ok(front), Ok(_)) => match cancel.run_until_cancelled(settle(&front, self.format_max)).await {
+            (Ok(calls), Ok(_)) => match cancel.run_until_cancelled(settle(&calls, self.format_max)).await {
                 Some(Err(error)) => Err(error),
-                _ => Ok(front),
+                _ => Ok(calls),
             },
         };
         if ready.is_err() {
@@ -196,14 +196,14 @@ impl RaftAdapter {
 }
 
 /// Waits for a leader, and briefly for the cluster to reach `format`. Fails if the node has a fatal error.
-async fn settle(front: &RaftCalls, format: Format) -> AdapterResult<()> {
+async fn settle(calls: &RaftCalls, format: Format) -> AdapterResult<()> {
     let settled = async {
-        front.wait_for_leader().await;
-        front.wait_for_format(format, FORMAT_WAIT).await;
+        calls.wait_for_leader().await;
+        calls.wait_for_format(format, FORMAT_WAIT).await;
     };
     tokio::select! {
         biased;
-        reason = front.node().fatal() => Err(broken(&reason)),
+        reason = calls.node().fatal() => Err(broken(&reason)),
         () = settled => Ok(()),
     }
 }
@@ -260,11 +260,11 @@ impl RegistryBackend for RaftAdapter {
     }
 
     fn now_ms(&self, applied_ms: u64) -> u64 {
-        self.front().map_or(applied_ms, |front| front.now_ms(applied_ms))
+        self.calls().map_or(applied_ms, |calls| calls.now_ms(applied_ms))
     }
 
     fn wall_ms_of(&self, stamp_ms: u64) -> u64 {
-        self.front().map_or(stamp_ms, |front| front.wall_ms_of(stamp_ms))
+        self.calls().map_or(stamp_ms, |calls| calls.wall_ms_of(stamp_ms))
     }
 
     fn node_id(&self) -> NodeId {
@@ -281,9 +281,9 @@ impl RegistryBackend for RaftAdapter {
         let cancel = CancellationToken::new();
         *self.starting.write() = Some(cancel.clone());
         let _guard = StartGuard { adapter: self };
-        let front = self.start(&cancel).await;
+        let calls = self.start(&cancel).await;
         *self.starting.write() = None;
-        *self.front.write() = Some(front?);
+        *self.calls.write() = Some(calls?);
         Ok(())
     }
 
@@ -292,12 +292,12 @@ impl RegistryBackend for RaftAdapter {
             starting.cancel();
         }
         let _changing = self.changing.lock().await;
-        let front = self.front.write().take();
-        if let Some(front) = front {
+        let calls = self.calls.write().take();
+        if let Some(calls) = calls {
             self.node.send_replace(None);
             self.hub.close();
-            let node = front.node().clone();
-            drop(front);
+            let node = calls.node().clone();
+            drop(calls);
             if !node.stop().await {
                 return Err(AdapterError::Startup("consensus did not stop, and was given up".to_owned()));
             }
@@ -310,17 +310,17 @@ impl RegistryBackend for RaftAdapter {
     }
 
     fn is_open(&self) -> bool {
-        self.front.read().is_some()
+        self.calls.read().is_some()
     }
 
     async fn propose(&self, operation: Operation) -> AdapterResult<Reply> {
         let began = Instant::now();
-        let front = self.front()?;
-        let outcome = front.propose(operation).await;
+        let calls = self.calls()?;
+        let outcome = calls.propose(operation).await;
         if let Ok(reply) = &outcome
-            && let Err(cause) = front.node().gate().check_reply(reply)
+            && let Err(cause) = calls.node().gate().check_reply(reply)
         {
-            let reason = timeout(self.options.call_max, front.node().fatal()).await;
+            let reason = timeout(self.options.call_max, calls.node().fatal()).await;
             return Err(broken(&reason.unwrap_or_else(|_| cause.to_string())));
         }
         if outcome.is_ok() {
@@ -334,15 +334,15 @@ impl RegistryBackend for RaftAdapter {
         T: Send,
         F: FnOnce(&Registry) -> T + Send,
     {
-        let front = self.front()?;
+        let calls = self.calls()?;
         if consistency == Consistency::Linearizable {
-            front.catch_up().await?;
+            calls.catch_up().await?;
         }
-        Ok(front.registry().read(read))
+        Ok(calls.registry().read(read))
     }
 
     async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
-        match self.front()?.heartbeat(server).await? {
+        match self.calls()?.heartbeat(server).await? {
             Renewal::Granted(length) => Ok(lease_of(length.unwrap_or(self.options.node.lease))),
             Renewal::Over(Reply::Fenced { present }) => Err(AdapterError::Fenced { present }),
             Renewal::Over(Reply::Rejected(rejection)) => Err(rejection.into()),
@@ -353,19 +353,19 @@ impl RegistryBackend for RaftAdapter {
     }
 
     async fn take_death_report(&self, report: DeathReport) -> AdapterResult<()> {
-        self.front()?.report_death(report.server).await
+        self.calls()?.report_death(report.server).await
     }
 
     async fn last_heartbeats(&self, consistency: Consistency) -> AdapterResult<BTreeMap<ServerId, u64>> {
-        let front = self.front()?;
+        let calls = self.calls()?;
         match consistency {
-            Consistency::Linearizable => front.last_heartbeats().await,
+            Consistency::Linearizable => calls.last_heartbeats().await,
             Consistency::Local => Ok(BTreeMap::new()),
         }
     }
 
     async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
-        self.front()?.snapshot_bytes(room_id).await
+        self.calls()?.snapshot_bytes(room_id).await
     }
 
     fn hub(&self) -> &EventHub {
@@ -373,10 +373,10 @@ impl RegistryBackend for RaftAdapter {
     }
 
     async fn broadcast(&self, event: DistributedEvent) -> AdapterResult<()> {
-        self.front()?.broadcast(event)
+        self.calls()?.broadcast(event)
     }
 
     async fn deliver(&self, node: NodeId, event: DistributedEvent) -> AdapterResult<()> {
-        self.front()?.deliver(node, event)
+        self.calls()?.deliver(node, event)
     }
 }

@@ -112,14 +112,14 @@ async fn waiting_rooms_get_the_free_places(handle: impl Fn() -> Handle) {
 }
 
 #[tokio::test]
-async fn in_memory_waiting_rooms_get_the_free_places_single_rooms_first() {
+async fn orphans_get_freed_capacity_first_in_memory() {
     let root = MemoryAdapter::new(MemoryOptions { server_ttl: LEASE, ..MemoryOptions::default() });
     waiting_rooms_get_the_free_places(|| Arc::new(root.sibling())).await;
 }
 
 #[cfg(feature = "raft")]
 #[tokio::test]
-async fn on_raft_waiting_rooms_get_the_free_places_single_rooms_first() {
+async fn orphans_get_freed_capacity_first_on_raft() {
     let folder = tempfile::tempdir().unwrap();
     let node: Handle =
         Arc::new(crate::raft::node_with_lease(&folder, "only", test_support::ports::free_address(), &[], LEASE));
@@ -130,7 +130,7 @@ async fn on_raft_waiting_rooms_get_the_free_places_single_rooms_first() {
 #[cfg(feature = "redis")]
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn on_redis_waiting_rooms_get_the_free_places_single_rooms_first() {
+async fn orphans_get_freed_capacity_first_on_redis() {
     use roomraft::redis::{RedisAdapter, RedisOptions};
 
     let redis = test_support::redis::RedisServer::start(&[]);

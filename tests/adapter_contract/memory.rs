@@ -20,7 +20,7 @@ fn backend(options: MemoryOptions) -> Backend {
 
 #[tokio::test(start_paused = true)]
 #[should_panic(expected = "failed:\nsnapshots::a_snapshot_above_the_limit_is_refused")]
-async fn the_suite_names_the_case_that_an_adapter_fails() {
+async fn suite_reports_the_failed_case_by_name() {
     let mut options = MemoryOptions { clock: Clock::runtime(), ..MemoryOptions::default() };
     options.snapshots.bytes_max = usize::MAX;
     contract::run(async || backend(options.clone())).await;

@@ -39,7 +39,7 @@ fn a_settled_command_is_not_run_again() {
 }
 
 #[test]
-fn a_newer_process_of_the_node_ends_the_older() {
+fn new_incarnation_supersedes_the_old_one() {
     let mut registry = Registry::newest();
     let older = propose(&mut registry, 1, 0, 0, "a");
     let newer = propose(&mut registry, 2, 0, 0, "b");

@@ -40,7 +40,7 @@ fn fail(world: &mut World, room: &RoomRegistration) {
 }
 
 #[test]
-fn a_room_that_cannot_be_restored_is_parked_with_the_reason_and_never_deleted() {
+fn failed_room_keeps_its_reason_and_never_expires() {
     let mut world = World::default();
     let room = orphan(&mut world);
     let second = server(&mut world, "second", 1);
@@ -54,7 +54,7 @@ fn a_room_that_cannot_be_restored_is_parked_with_the_reason_and_never_deleted() 
 }
 
 #[test]
-fn its_players_keep_their_seats_until_somebody_has_repaired_what_is_at_fault() {
+fn failed_room_keeps_seats_for_an_hour() {
     let mut world = World::default();
     let first = server(&mut world, "first", 1);
     let room = world.room(&first);
@@ -81,7 +81,7 @@ fn its_players_keep_their_seats_until_somebody_has_repaired_what_is_at_fault() {
 }
 
 #[test]
-fn after_a_long_weekend_it_can_still_be_tried_again() {
+fn retried_room_outlives_its_snapshot_ttl() {
     const DAY: u64 = 24 * 3_600_000;
     let mut world = World::default();
     let first = server(&mut world, "first", 1);
@@ -103,7 +103,7 @@ fn after_a_long_weekend_it_can_still_be_tried_again() {
 }
 
 #[test]
-fn each_registration_tries_once_and_after_three_attempts_only_a_newer_release_does() {
+fn three_failed_restores_require_a_newer_release() {
     let mut world = World::default();
     let room = orphan(&mut world);
     for name in ["a", "b", "c"] {
@@ -126,7 +126,7 @@ fn each_registration_tries_once_and_after_three_attempts_only_a_newer_release_do
 }
 
 #[test]
-fn a_room_that_ends_its_servers_stops_after_three_of_them() {
+fn room_is_not_claimed_after_three_owner_crashes() {
     let mut world = World::default();
     let room = orphan(&mut world);
     for name in ["a", "b", "c"] {
@@ -141,7 +141,7 @@ fn a_room_that_ends_its_servers_stops_after_three_of_them() {
 }
 
 #[test]
-fn one_address_holds_a_limited_number_of_seats_for_players_who_do_not_come() {
+fn held_seats_are_limited_per_address() {
     let mut world = World::default();
     let (near, far) = (world.server("near", 1000), world.server("far", 1000));
     let mut reserve = |address_hash: u64| {

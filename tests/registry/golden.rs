@@ -60,7 +60,7 @@ fn lines(records: impl Iterator<Item = Record>) -> String {
 }
 
 #[test]
-fn every_kind_of_record_has_the_bytes_it_had() {
+fn records_match_the_golden_bytes() {
     for (format, golden) in GOLDEN {
         let found = lines(one_of_each(format).records());
         assert_eq!(found, golden, "{format:?}\n{found}");
@@ -68,7 +68,7 @@ fn every_kind_of_record_has_the_bytes_it_had() {
 }
 
 #[test]
-fn the_bytes_of_old_are_read() {
+fn golden_bytes_of_every_format_are_restored() {
     let byte = |digits: &str| u8::from_str_radix(digits, 16).expect("two digits");
     let bytes = |text: &str| (0..text.len() / 2).map(|at| byte(&text[2 * at..2 * at + 2])).collect::<Vec<u8>>();
     for (format, golden) in GOLDEN {

@@ -39,7 +39,7 @@ fn changes(world: &World) -> usize {
 }
 
 #[test]
-fn a_server_that_expires_loses_its_rooms_in_steps() {
+fn expired_server_loses_its_rooms_in_batches() {
     let (mut world, server) = crowded();
     world.expire(&server);
     assert!(changes(&world) <= CHANGES_MAX, "{}", changes(&world));
@@ -59,7 +59,7 @@ fn a_server_that_expires_loses_its_rooms_in_steps() {
 }
 
 #[test]
-fn a_server_that_unregisters_takes_its_rooms_along_in_steps() {
+fn unregistering_removes_rooms_in_batches() {
     let (mut world, server) = crowded();
     assert_eq!(world.apply(Operation::UnregisterServer(server.clone())), Reply::Done);
     assert!(changes(&world) <= CHANGES_MAX);
@@ -69,7 +69,7 @@ fn a_server_that_unregisters_takes_its_rooms_along_in_steps() {
 }
 
 #[test]
-fn a_server_registers_again_once_its_former_rooms_are_free() {
+fn reregistration_waits_for_old_rooms_to_be_freed() {
     let (mut world, server) = crowded();
     let again = || Operation::RegisterServer(new_server("a", 10_000, 2));
     assert_eq!(world.apply(again()), Reply::Rejected(Rejection::ServerLeaving(server.server_id.clone())));
@@ -80,7 +80,7 @@ fn a_server_registers_again_once_its_former_rooms_are_free() {
 }
 
 #[test]
-fn thousands_of_seats_and_locks_that_end_at_once_are_freed_in_steps() {
+fn expired_seats_and_locks_are_freed_in_batches() {
     let (mut world, server) = crowded();
     let other = world.server("b", 1);
     for number in 0..ROOMS {

@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::support::{World, any_room, rejected};
 
 #[test]
-fn a_join_makes_one_room_and_fills_it_before_it_makes_another() {
+fn joins_fill_a_room_before_creating_another() {
     let mut world = World::default();
     let server = world.server("a", 10);
     let first = world.join(&server, any_room(&[&server]));
@@ -24,7 +24,7 @@ fn a_join_makes_one_room_and_fills_it_before_it_makes_another() {
 }
 
 #[test]
-fn a_room_of_the_callers_own_server_comes_before_an_older_one_elsewhere() {
+fn join_prefers_a_local_room_to_an_older_one() {
     let mut world = World::default();
     let (a, b) = (world.server("a", 10), world.server("b", 10));
     world.room(&a);
@@ -52,7 +52,7 @@ fn a_seat_on_another_server_is_held_until_its_owner_confirms_it() {
 }
 
 #[test]
-fn a_held_seat_falls_free_after_its_time() {
+fn held_seat_expires_after_its_hold_time() {
     let mut world = World::default();
     let (a, b) = (world.server("a", 10), world.server("b", 10));
     let room = world.room(&a);
@@ -76,7 +76,7 @@ fn a_repeated_request_gets_the_same_seat() {
 }
 
 #[test]
-fn a_player_who_lost_the_reservation_on_the_way_takes_it_up() {
+fn join_from_same_address_adopts_the_held_seat() {
     let mut world = World::default();
     let (a, b) = (world.server("a", 0), world.server("b", 10));
     let mut request = world.seat_request(&a, any_room(&[&b]));
@@ -92,7 +92,7 @@ fn a_player_who_lost_the_reservation_on_the_way_takes_it_up() {
 }
 
 #[test]
-fn full_locked_and_unknown_rooms_say_so() {
+fn join_reports_full_room_and_no_capacity() {
     let mut world = World::default();
     let server = world.server("a", 10);
     let room = world.room(&server);
@@ -105,7 +105,7 @@ fn full_locked_and_unknown_rooms_say_so() {
 }
 
 #[test]
-fn an_away_seat_is_kept_for_its_player_alone() {
+fn away_seat_requires_its_token_and_expires() {
     let mut world = World::default();
     let server = world.server("a", 10);
     let grant = world.join(&server, any_room(&[&server]));
@@ -125,7 +125,7 @@ fn an_away_seat_is_kept_for_its_player_alone() {
 }
 
 #[test]
-fn the_oldest_room_is_found_however_many_attributes_the_rooms_have() {
+fn oldest_room_is_found_at_any_attribute_count() {
     let counts = [0, 3, 4, 31, 32, 500];
     for first in 0..counts.len() {
         let mut world = World::default();
@@ -145,7 +145,7 @@ fn the_oldest_room_is_found_however_many_attributes_the_rooms_have() {
 }
 
 #[test]
-fn a_room_stored_with_a_float_matches_an_integer_only_once_all_nodes_agree() {
+fn float_matches_integer_from_format_6() {
     for (format, matches) in [(Format::Fifth, false), (Format::Sixth, true)] {
         let mut world = World::with_format(Format::First);
         let server = world.server("a", 10);

@@ -24,7 +24,7 @@ fn metadata(bytes: usize) -> Metadata {
 }
 
 #[test]
-fn rooms_are_taken_up_to_each_limit() {
+fn rooms_are_accepted_up_to_each_limit() {
     let mut world = World::default();
     let server = world.server("a", 10);
     world.room_with(&server, |room| {
@@ -44,7 +44,7 @@ fn rooms_are_taken_up_to_each_limit() {
 }
 
 #[test]
-fn servers_are_checked() {
+fn invalid_servers_are_rejected() {
     let mut world = World::default();
     let mut nowhere = new_server("a", 10, 2);
     nowhere.address.clear();
@@ -57,7 +57,7 @@ fn servers_are_checked() {
 }
 
 #[test]
-fn locks_are_checked() {
+fn invalid_lock_keys_and_ttls_are_rejected() {
     let mut world = World::default();
     let acquire = |key: String, ttl_ms| Operation::AcquireLock { key, ttl_ms };
     invalid(world.apply(acquire(String::new(), 1)), "lock key");
@@ -67,7 +67,7 @@ fn locks_are_checked() {
 }
 
 #[test]
-fn seat_requests_are_checked() {
+fn invalid_seat_requests_are_rejected() {
     let mut world = World::default();
     let server = world.server("a", 10);
     let target = |candidates: usize, options: usize| SeatTarget::Type {
@@ -85,7 +85,7 @@ fn seat_requests_are_checked() {
 }
 
 #[test]
-fn releases_and_snapshots_are_checked() {
+fn oversized_releases_and_snapshots_are_rejected() {
     let mut world = World::default();
     let server = world.server("a", 10);
     let room = world.room(&server);

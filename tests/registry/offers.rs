@@ -43,7 +43,7 @@ fn live() -> RoomUpdate {
 }
 
 #[test]
-fn an_offered_room_is_its_owners_until_the_target_claims_it_and_its_arrival_ends_the_migration() {
+fn offered_room_changes_owner_only_when_claimed() {
     let mut world = World::default();
     let (source, target, room) = two_servers(&mut world);
     assert_eq!(offer(&mut world, &room.room_epoch(), &target), Reply::Done);
@@ -63,7 +63,7 @@ fn an_offered_room_is_its_owners_until_the_target_claims_it_and_its_arrival_ends
 }
 
 #[test]
-fn of_source_and_target_one_wins_the_claim() {
+fn first_claim_of_an_offered_room_wins() {
     for source_first in [true, false] {
         let mut world = World::default();
         let (source, target, room) = two_servers(&mut world);
@@ -88,7 +88,7 @@ fn nobody_but_the_target_can_claim_an_offered_room() {
 }
 
 #[test]
-fn an_offer_keeps_its_place_on_the_target() {
+fn offer_reserves_capacity_on_the_target() {
     let mut world = World::default();
     let (source, target, room) = two_servers(&mut world);
     let second = world.room(&source);
@@ -103,7 +103,7 @@ fn an_offer_keeps_its_place_on_the_target() {
 }
 
 #[test]
-fn what_cannot_be_taken_is_not_offered() {
+fn invalid_offers_are_rejected() {
     let mut world = World::default();
     let (source, target, room) = two_servers(&mut world);
     let unsaved = world.room(&source);
@@ -131,7 +131,7 @@ fn what_cannot_be_taken_is_not_offered() {
 }
 
 #[test]
-fn an_offer_ends_by_its_time_and_with_its_target() {
+fn offer_ends_on_timeout_target_crash_or_drain() {
     let ends: [fn(&mut World, &ServerEpoch); 3] = [
         |world, _| world.wait(10_000),
         |world, target| world.expire(target),
@@ -153,7 +153,7 @@ fn an_offer_ends_by_its_time_and_with_its_target() {
 }
 
 #[test]
-fn the_source_that_dies_leaves_an_orphan() {
+fn source_crash_orphans_the_offered_room() {
     let mut world = World::default();
     let (source, target, room) = two_servers(&mut world);
     offer(&mut world, &room.room_epoch(), &target);
@@ -164,7 +164,7 @@ fn the_source_that_dies_leaves_an_orphan() {
 }
 
 #[test]
-fn a_target_that_cannot_restore_gives_the_room_back_even_to_one_that_drains() {
+fn room_can_be_returned_to_a_draining_source() {
     let mut world = World::default();
     let (source, target, room) = two_servers(&mut world);
     offer(&mut world, &room.room_epoch(), &target);
@@ -179,7 +179,7 @@ fn a_target_that_cannot_restore_gives_the_room_back_even_to_one_that_drains() {
 }
 
 #[test]
-fn players_of_a_room_that_moves_keep_their_seats_also_without_a_grace_period() {
+fn migration_keeps_seats_without_a_grace_period() {
     for (grace_ms, kept_ms) in [(0, 15_000), (60_000, 60_000)] {
         let mut world = World::default();
         let (source, target) = (world.server("source", 10), world.server("target", 10));
@@ -195,7 +195,7 @@ fn players_of_a_room_that_moves_keep_their_seats_also_without_a_grace_period() {
 }
 
 #[test]
-fn a_seat_that_its_room_had_not_let_in_when_it_moved_is_held_for_its_player() {
+fn join_retried_after_migration_gets_a_held_seat() {
     let mut world = World::default();
     let (source, target, room) = two_servers(&mut world);
     let request = world.seat_request(&source, SeatTarget::Room(room.room_id.clone()));

@@ -27,7 +27,7 @@ fn orphans(world: &mut World, count: u32) -> Vec<RoomRegistration> {
 }
 
 #[test]
-fn a_claim_gives_the_share_that_levels_the_servers() {
+fn claims_balance_room_counts_across_servers() {
     let mut world = World::default();
     let (busy, idle) = (world.server("busy", 100), world.server("idle", 100));
     for _ in 0..4 {
@@ -39,7 +39,7 @@ fn a_claim_gives_the_share_that_levels_the_servers() {
 }
 
 #[test]
-fn orphans_older_than_a_second_are_anybodys() {
+fn fair_share_stops_applying_after_a_second() {
     let mut world = World::default();
     let (a, _b) = (world.server("a", 100), world.server("b", 100));
     orphans(&mut world, 6);
@@ -50,7 +50,7 @@ fn orphans_older_than_a_second_are_anybodys() {
 }
 
 #[test]
-fn a_full_or_draining_server_gets_none_and_lowers_nobodys_share() {
+fn full_server_is_excluded_from_fair_shares() {
     let mut world = World::default();
     let (full, fit) = (world.server("full", 0), world.server("fit", 100));
     orphans(&mut world, 6);
@@ -59,7 +59,7 @@ fn a_full_or_draining_server_gets_none_and_lowers_nobodys_share() {
 }
 
 #[test]
-fn an_orphan_that_lived_without_a_snapshot_is_disposed_of() {
+fn unsaved_orphan_is_disposed_of_if_it_was_live() {
     let mut world = World::default();
     let (lost, other) = (world.server("lost", 10), world.server("other", 10));
     let lived = world.room(&lost);
@@ -73,7 +73,7 @@ fn an_orphan_that_lived_without_a_snapshot_is_disposed_of() {
 }
 
 #[test]
-fn orphans_that_nobody_takes_are_parked_or_disposed_of() {
+fn unclaimed_orphans_are_parked_or_disposed_of() {
     let mut world = World::default();
     let rooms = orphans(&mut world, 1);
     let lost = world.server("lost", 10);
@@ -88,7 +88,7 @@ fn orphans_that_nobody_takes_are_parked_or_disposed_of() {
 }
 
 #[test]
-fn a_parked_room_goes_when_its_snapshots_time_is_over() {
+fn parked_room_expires_with_its_snapshot_ttl() {
     let mut world = World::default();
     let server = world.server("a", 10);
     let room = world.room(&server);
@@ -103,7 +103,7 @@ fn a_parked_room_goes_when_its_snapshots_time_is_over() {
 }
 
 #[test]
-fn joined_players_of_a_parked_room_are_away_for_its_grace_but_at_least_a_minute() {
+fn parked_room_keeps_seats_for_at_least_a_minute() {
     for (grace_ms, kept_ms) in [(0, 60_000), (90_000, 90_000)] {
         let mut world = World::default();
         let server = world.server("a", 10);
@@ -119,7 +119,7 @@ fn joined_players_of_a_parked_room_are_away_for_its_grace_but_at_least_a_minute(
 }
 
 #[test]
-fn joined_players_of_an_orphan_are_away_for_its_grace_but_at_least_15_s() {
+fn orphan_keeps_seats_for_at_least_15_seconds() {
     for (grace_ms, kept_ms) in [(0, 15_000), (60_000, 60_000)] {
         let mut world = World::default();
         let server = world.server("a", 10);

@@ -65,7 +65,7 @@ proptest! {
     }
 
     #[test]
-    fn seats_never_exceed_and_every_count_is_that_of_the_rows(steps in steps(80)) {
+    fn counts_match_the_records_and_respect_limits(steps in steps(80)) {
         let registry = run(&steps, |registry, _| counts_are_those_of_the_rows(registry));
         counts_are_those_of_the_rows(&registry);
     }
@@ -77,12 +77,12 @@ proptest! {
     }
 
     #[test]
-    fn a_join_by_attributes_gets_the_room_that_a_scan_finds(steps in steps(60)) {
+    fn join_by_attributes_agrees_with_a_scan(steps in steps(60)) {
         joins_agree_with_a_scan(&run(&steps, |_, _| {}));
     }
 
     #[test]
-    fn epochs_only_grow_and_each_owner_has_its_own(steps in steps(80)) {
+    fn epochs_grow_with_every_change_of_owner(steps in steps(80)) {
         let mut servers: BTreeMap<ServerId, Epoch> = BTreeMap::new();
         let mut rooms: BTreeMap<RoomId, (Epoch, Option<ServerId>)> = BTreeMap::new();
         run(&steps, |registry, _| {
@@ -100,7 +100,7 @@ proptest! {
     }
 
     #[test]
-    fn a_command_that_comes_twice_changes_nothing_the_second_time(steps in steps(60)) {
+    fn duplicate_command_changes_nothing(steps in steps(60)) {
         run(&steps, |registry, command| {
             let mut registry = registry.clone();
             let first = next(&mut registry, command);
@@ -116,7 +116,7 @@ proptest! {
     }
 
     #[test]
-    fn a_refusal_changes_nothing_but_what_was_due_anyway(steps in steps(60)) {
+    fn rejected_command_has_the_effect_of_a_tick(steps in steps(60)) {
         run(&steps, |registry, command| {
             let operation = command.operation.clone();
             let command = Command { id: None, operation, ..*command };
@@ -131,7 +131,7 @@ proptest! {
     }
 
     #[test]
-    fn a_restored_registry_has_the_same_bytes_and_goes_on_the_same(steps in steps(60), at in 0..60_usize) {
+    fn restored_registry_behaves_like_the_original(steps in steps(60), at in 0..60_usize) {
         let mut turn = 0;
         let mut restored: Option<Registry> = None;
         run(&steps, |registry, command| {
@@ -150,7 +150,7 @@ proptest! {
     }
 
     #[test]
-    fn the_changes_make_the_same_records_in_a_store(steps in steps(60)) {
+    fn replaying_changes_reproduces_the_records(steps in steps(60)) {
         let mut store: BTreeMap<(RecordKind, Vec<u8>), Vec<u8>> = BTreeMap::new();
         run(&steps, |registry, command| {
             let mut registry = registry.clone();

@@ -97,7 +97,7 @@ fn an_offline_server_may_do_nothing_until_it_registers_again() {
 }
 
 #[test]
-fn the_first_candidate_that_can_take_the_room_gets_it() {
+fn new_room_goes_to_the_first_eligible_candidate() {
     let mut world = World::default();
     let (full, draining, fit) = (world.server("full", 0), world.server("draining", 9), world.server("fit", 9));
     let update = ServerUpdate { status: Some(ServerStatus::Draining), ..ServerUpdate::default() };

@@ -19,7 +19,7 @@ fn put_to_sleep(world: &mut World, room: &RoomRegistration, version: u64, ttl_ms
 }
 
 #[test]
-fn a_room_sleeps_only_without_seats_and_with_its_last_snapshot() {
+fn sleep_requires_no_seats_and_the_latest_snapshot() {
     let mut world = World::default();
     let server = world.server("a", 2);
     let (empty, used) = (world.room(&server), world.room(&server));
@@ -42,7 +42,7 @@ fn a_room_sleeps_only_without_seats_and_with_its_last_snapshot() {
 }
 
 #[test]
-fn a_join_wakes_it_on_a_caller_with_capacity_and_ends_its_expiry() {
+fn join_wakes_a_room_and_cancels_its_expiry() {
     let mut world = World::default();
     let (first, second) = (world.server("a", 2), world.server("b", 1));
     let (woken, forgotten) = (world.room(&first), world.room(&first));
@@ -74,7 +74,7 @@ fn a_locked_room_refuses_a_join_without_waking() {
 }
 
 #[test]
-fn an_older_format_reads_the_command_as_it_did() {
+fn sleep_command_only_parks_in_format_6() {
     let mut world = World::with_format(Format::Sixth);
     let server = world.server("a", 1);
     let room = world.room(&server);

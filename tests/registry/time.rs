@@ -23,7 +23,7 @@ fn time_never_goes_back() {
 }
 
 #[test]
-fn a_lock_past_its_time_is_free_for_the_very_next_command() {
+fn expired_lock_is_free_without_a_tick() {
     let mut world = World::default();
     let Reply::Lock(first) = world.apply(acquire(100)) else { panic!("refused") };
     world.time_ms = 99;
@@ -36,7 +36,7 @@ fn a_lock_past_its_time_is_free_for_the_very_next_command() {
 }
 
 #[test]
-fn a_registry_from_a_backup_gives_out_no_token_again() {
+fn restored_backup_never_reuses_lock_tokens() {
     let mut world = World::default();
     let mut backup = world.clone();
     for _ in 0..9 {
@@ -49,7 +49,7 @@ fn a_registry_from_a_backup_gives_out_no_token_again() {
 }
 
 #[test]
-fn tokens_grow_when_one_backup_is_restored_twice_and_when_the_clock_is_behind() {
+fn tokens_grow_across_restores_and_clock_skew() {
     const NOW_MS: u64 = 1_800_000_000_000;
     let first_token = |backup: &World, now_ms| {
         let mut restored = backup.clone();

@@ -45,12 +45,12 @@ impl Partners {
             Ok(connection) => connection,
             Err(reason) => return stream::write(send, &FromWitness::Unreachable(reason)).await,
         };
-        let mut said = pin!(messages(receive));
+        let mut incoming = pin!(messages(receive));
         loop {
             tokio::select! {
                 biased;
                 end = connection.ended() => if end == ConnectionEnd::Closed { break } else { return Ok(()) },
-                message = said.next() => match message {
+                message = incoming.next() => match message {
                     Some(ToWitness::RoundTrip(measured)) => round_trip_us = measured,
                     Some(ToWitness::Alive) | None => return Ok(()),
                 },
@@ -60,7 +60,7 @@ impl Partners {
         let round_trip = Duration::from_micros(round_trip_us.into());
         // A failed write is treated like a missing answer.
         let _ = stream::write(send, &FromWitness::Question).await;
-        let verdict = check_liveness(round_trip, said, self.probe(connection.0.peer().to_string(), &nonce)).await;
+        let verdict = check_liveness(round_trip, incoming, self.probe(connection.0.peer().to_string(), &nonce)).await;
         self.conclude(verdict, server, round_trip).await;
         Ok(())
     }
@@ -121,11 +121,11 @@ fn messages(receive: &mut RecvStream) -> impl Stream<Item = ToWitness> {
 /// Gathers evidence until there is a verdict.
 async fn check_liveness(
     round_trip: Duration,
-    said: impl Stream<Item = ToWitness> + Unpin,
+    incoming: impl Stream<Item = ToWitness> + Unpin,
     probe: impl Future<Output = Evidence>,
 ) -> Verdict {
     let (asked, mut check) = (Instant::now(), LivenessCheck::new(round_trip));
-    let answers = said.filter(|message| std::future::ready(*message == ToWitness::Alive));
+    let answers = incoming.filter(|message| std::future::ready(*message == ToWitness::Alive));
     let mut evidence = pin!(futures_util::stream::select(answers.map(|_| Evidence::Answered), probe.into_stream()));
     loop {
         let until = match check.verdict(asked.elapsed()) {

@@ -70,7 +70,7 @@ const FAST_ELECTION_MAX: Duration = Duration::from_secs(1);
 /// Round trips added to the wait for a leader: for a handshake, the election timeout and the election.
 const ELECTION_ROUND_TRIPS: u32 = 8;
 /// Interval for polling whether there is a leader.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long a heartbeat waits for the known leader before it is sent to every voter. A healthy election is over by
 /// then.
@@ -133,8 +133,8 @@ impl RaftCalls {
         let runtime = node.runtime().clone();
         // The background tasks must be spawned on the Raft runtime.
         runtime.spawn(boxed(async move {
-            let front = Self::start_here(node, hub, &clock, times, format_max);
-            let _ = sender.send(front);
+            let calls = Self::start_here(node, hub, &clock, times, format_max);
+            let _ = sender.send(calls);
         }));
         started.await.map_err(|_| AdapterError::Unavailable("the node has stopped".to_owned()))
     }
@@ -192,10 +192,10 @@ impl RaftCalls {
     pub(in crate::raft) async fn wait_for_leader(&self) {
         let node = &self.shared.node;
         let caught_up = async { while self.catch_up().await.is_err() {} };
-        let pointless = async {
+        let leaderless = async {
             let mut heard = Instant::now();
             loop {
-                sleep(LOOK_EVERY).await;
+                sleep(LEADER_POLL_INTERVAL).await;
                 if node.hears_leader().await {
                     heard = Instant::now();
                 }
@@ -205,7 +205,7 @@ impl RaftCalls {
                 }
             }
         };
-        let told = async {
+        let log_delay = async {
             sleep(self.shared.times.call_max).await;
             info!(
                 "this node is far behind its leader, or has none: it serves players once it knows what the others know"
@@ -214,8 +214,8 @@ impl RaftCalls {
         };
         tokio::select! {
             () = caught_up => {}
-            () = pointless => {}
-            () = told => {}
+            () = leaderless => {}
+            () = log_delay => {}
         }
     }
 
@@ -255,11 +255,11 @@ impl RaftCalls {
     /// # Errors
     /// `Unavailable` if no leader confirms the lease in time.
     pub(in crate::raft) async fn heartbeat(&self, server: &ServerEpoch) -> AdapterResult<Renewal> {
-        let (front, asked) = (self.clone(), server.clone());
+        let (calls, asked) = (self.clone(), server.clone());
         let known_leader = self.retry(move || {
-            let (front, server) = (front.clone(), asked.clone());
+            let (calls, server) = (calls.clone(), asked.clone());
             async move {
-                let Shared { route, leases, times, .. } = &*front.shared;
+                let Shared { route, leases, times, .. } = &*calls.shared;
                 let request = || ApplicationRequest::Heartbeat(server.clone());
                 route.at_leader(leases.heartbeat(&server), request, times.answer_max, renewal_of).await
             }
@@ -297,11 +297,11 @@ impl RaftCalls {
     /// # Errors
     /// `Unavailable` if no leader responds in time.
     pub(in crate::raft) async fn last_heartbeats(&self) -> AdapterResult<BTreeMap<ServerId, u64>> {
-        let front = self.clone();
+        let calls = self.clone();
         self.retry(move || {
-            let front = front.clone();
+            let calls = calls.clone();
             async move {
-                let Shared { route, leases, times, .. } = &*front.shared;
+                let Shared { route, leases, times, .. } = &*calls.shared;
                 let here = async { Ok(leases.last_heartbeats()) };
                 let asked = route.at_leader(
                     here,

@@ -49,14 +49,14 @@ impl Events {
                 Ok(mut events) => {
                     // Reconcile to catch changes from before the subscription.
                     self.hosting.compare_now.notify_one();
-                    self.pass_on(&EventItem::Lagged);
+                    self.forward_server_event(&EventItem::Lagged);
                     loop {
                         let item = tokio::select! {
                             () = self.local.cancel.cancelled() => return,
                             item = events.next() => item,
                         };
                         if let Some(item) = &item {
-                            self.pass_on(item);
+                            self.forward_server_event(item);
                         }
                         match item {
                             Some(EventItem::Event(event)) => self.on_event(&event).await,
@@ -80,7 +80,7 @@ impl Events {
     }
 
     /// Forwards server events and `Lagged` to `about_servers`.
-    fn pass_on(&self, item: &EventItem) {
+    fn forward_server_event(&self, item: &EventItem) {
         let is_about_server = |kind: &EventKind| {
             matches!(kind, EventKind::ServerOnline | EventKind::ServerOffline | EventKind::ServerDraining)
         };

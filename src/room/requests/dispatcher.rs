@@ -137,7 +137,7 @@ impl Dispatcher {
         let mut cause = format!("room {} did not answer within {timeout:?}", request.target);
         let address = ReturnAddress { server: self.server_id.clone(), ticket };
         let mut message = RemoteRequest { request, sender, address, remaining_ms: 0 };
-        let progress = Mutex::new(Progress { sendings: was_sent.into(), last_error: None });
+        let progress = Mutex::new(Progress { attempts: was_sent.into(), last_error: None });
         let asking = async {
             let mut repeating = pin!(self.repeat(&mut message, deadline, &progress));
             loop {
@@ -148,18 +148,18 @@ impl Dispatcher {
                 };
                 match answer.outcome {
                     // Another attempt may still have been handled, so keep waiting for a later answer.
-                    Err(RequestError::NotHandled(refusal)) if progress.lock().sendings > 1 => cause = refusal,
+                    Err(RequestError::NotHandled(refusal)) if progress.lock().attempts > 1 => cause = refusal,
                     _ => return Some(answer),
                 }
             }
         };
         let answer = timeout_at(deadline, asking).await.ok().flatten();
-        let Progress { sendings, last_error } = progress.into_inner();
+        let Progress { attempts, last_error } = progress.into_inner();
         match answer {
             Some(RemoteAnswer { outcome, wants_receipt, .. }) => {
-                Asked { outcome, may_arrive_again: sendings > 1, wants_receipt }
+                Asked { outcome, may_arrive_again: attempts > 1, wants_receipt }
             }
-            None => Asked::unanswered(sendings > 0, last_error.map_or(cause, |error| error.to_string())),
+            None => Asked::unanswered(attempts > 0, last_error.map_or(cause, |error| error.to_string())),
         }
     }
 
@@ -226,7 +226,7 @@ impl Dispatcher {
         while Instant::now() < deadline {
             message.remaining_ms = millis(deadline.saturating_duration_since(Instant::now()));
             let data: Value = json!(message);
-            progress.lock().sendings += 1;
+            progress.lock().attempts += 1;
             let sent = single::send_to_room(&*self.adapter, &message.request.target, REMOTE_REQUEST, data, None).await;
             let is_over = sent.as_ref().is_err_and(is_final);
             progress.lock().sent(sent);
@@ -243,7 +243,7 @@ impl Dispatcher {
 /// The state of a request's attempts.
 struct Progress {
     /// The number of attempts that may have reached the room.
-    sendings: u32,
+    attempts: u32,
     last_error: Option<AdapterError>,
 }
 
@@ -251,7 +251,7 @@ impl Progress {
     fn sent(&mut self, outcome: AdapterResult<()>) {
         self.last_error = outcome.err();
         if !matches!(self.last_error, None | Some(AdapterError::Timeout(_))) {
-            self.sendings -= 1;
+            self.attempts -= 1;
         }
     }
 }

@@ -12,7 +12,7 @@ use roomraft::{
 
 use super::{
     index::Index,
-    lossy::LossyWay,
+    lossy::LossyProxy,
     side::{Side, room_type, server_id},
     steps::{SERVERS, START_MS, Step, TYPES},
 };
@@ -36,12 +36,12 @@ pub struct Both {
     events: [EventStream; 2],
     index: Index,
     /// If set, events are not compared, because a lost reply may duplicate them.
-    way: Option<LossyWay>,
+    proxy: Option<LossyProxy>,
 }
 
 impl Both {
     /// The handles connect to Redis through `proxy`, if it is set.
-    pub async fn start(url: &str, way: Option<LossyWay>) -> Self {
+    pub async fn start(url: &str, proxy: Option<LossyProxy>) -> Self {
         let clock = Clock::manual(START_MS);
         let options = MemoryOptions {
             server_ttl: TTL,
@@ -60,7 +60,7 @@ impl Both {
             server_ttl: Duration::from_millis(2 * LEAP_MS),
             ..RedisOptions::new([url])
         });
-        let url = way.as_ref().map_or(url, |way| &way.url);
+        let url = proxy.as_ref().map_or(url, |proxy| &proxy.url);
         let redis = || {
             let (prefix, clock) = (prefix.clone(), clock.clone());
             let options = RedisOptions { prefix, clock, server_ttl: TTL, ..RedisOptions::new([url]) };
@@ -75,7 +75,7 @@ impl Both {
             sides[0].handles[0].subscribe(EventFilter::All, None).await.unwrap(),
             sides[1].handles[0].subscribe(EventFilter::All, None).await.unwrap(),
         ];
-        Self { clock, memory, long_leases, sides, events, index, way }
+        Self { clock, memory, long_leases, sides, events, index, proxy }
     }
 
     pub async fn stop(&self) {
@@ -115,7 +115,7 @@ impl Both {
             let checked = self.index.check(self.sides[1].handles[1].as_ref()).await;
             checked.map_err(|problem| format!("after step {number}, {step:?}, the index has {problem}"))?;
         }
-        if self.way.is_none() { self.compare_events().await } else { Ok(()) }
+        if self.proxy.is_none() { self.compare_events().await } else { Ok(()) }
     }
 
     async fn wait(&mut self, ms: u64, alive: u8) -> Result<(), String> {
@@ -165,7 +165,7 @@ impl Both {
     }
 
     async fn compare_events(&mut self) -> Result<(), String> {
-        let mut stories = Vec::new();
+        let mut histories = Vec::new();
         for (side, events) in self.sides.iter().zip(&mut self.events) {
             let end = DistributedEvent {
                 kind: EventKind::Custom(END.to_owned()),
@@ -176,12 +176,12 @@ impl Both {
                 revision: None,
             };
             side.handles[0].publish(end).await.unwrap();
-            stories.push(stories_of(side, events).await);
+            histories.push(histories_of(side, events).await);
         }
-        if stories[0] == stories[1] {
+        if histories[0] == histories[1] {
             return Ok(());
         }
-        Err(format!("events in the registry:\n{:#?}\nand in Redis:\n{:#?}", stories[0], stories[1]))
+        Err(format!("events in the registry:\n{:#?}\nand in Redis:\n{:#?}", histories[0], histories[1]))
     }
 }
 
@@ -239,16 +239,16 @@ async fn state(side: &mut Side) -> String {
 }
 
 /// Collects the events of each room and server, in order.
-async fn stories_of(side: &Side, events: &mut EventStream) -> BTreeMap<String, Vec<String>> {
-    let mut stories: BTreeMap<String, Vec<String>> = BTreeMap::new();
+async fn histories_of(side: &Side, events: &mut EventStream) -> BTreeMap<String, Vec<String>> {
+    let mut histories: BTreeMap<String, Vec<String>> = BTreeMap::new();
     loop {
         let next = tokio::time::timeout(Duration::from_secs(20), events.next()).await.unwrap();
         let Some(EventItem::Event(event)) = next else { panic!("the subscription gave {next:?}") };
         if event.kind.name() == END {
-            return stories;
+            return histories;
         }
         let about = event.room_id.as_ref().map_or_else(|| format!("{:?}", event.server_id), ToString::to_string);
         let told = format!("{} by {:?}: {:?}", event.kind.name(), event.server_id, event.payload);
-        stories.entry(side.plain(&about)).or_default().push(side.plain(&told));
+        histories.entry(side.plain(&about)).or_default().push(side.plain(&told));
     }
 }

@@ -15,18 +15,18 @@ use tokio::{
 const LOST_ONE_IN: u32 = 10;
 
 /// Listens on a port of its own until it is dropped.
-pub struct LossyWay {
+pub struct LossyProxy {
     pub url: String,
     listening: JoinHandle<()>,
 }
 
-impl Drop for LossyWay {
+impl Drop for LossyProxy {
     fn drop(&mut self) {
         self.listening.abort();
     }
 }
 
-impl LossyWay {
+impl LossyProxy {
     pub async fn to(redis_port: u16) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let url = format!("redis://{}", listener.local_addr().unwrap());

@@ -20,7 +20,7 @@ use test_support::redis::RedisServer;
 
 use self::{
     both::Both,
-    lossy::LossyWay,
+    lossy::LossyProxy,
     steps::{Step, claim_of_given_up_rooms, sequence, sequence_of_failures, sequence_of_sleep},
 };
 
@@ -43,7 +43,7 @@ fn compare(cases: u32, sequence: impl Strategy<Value = Vec<Step>>, side: impl As
 
 #[test]
 #[ignore = "needs redis-server"]
-fn random_sequences_on_redis_end_as_in_the_registry() {
+fn random_sequences_on_redis_match_the_registry() {
     let server = RedisServer::start(&[]);
     compare(100, sequence(), async || Both::start(&server.url(), None).await);
 }
@@ -72,7 +72,7 @@ fn newer_release_claims_all_failed_rooms_on_redis() {
 /// A script is resent after a lost reply. The retry must return the same result and change nothing.
 #[test]
 #[ignore = "needs redis-server"]
-fn a_lost_reply_of_redis_makes_no_difference() {
+fn lost_redis_replies_do_not_change_results() {
     let server = RedisServer::start(&[]);
-    compare(4, sequence(), async || Both::start(&server.url(), Some(LossyWay::to(server.port).await)).await);
+    compare(4, sequence(), async || Both::start(&server.url(), Some(LossyProxy::to(server.port).await)).await);
 }

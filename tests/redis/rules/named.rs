@@ -73,7 +73,7 @@ impl Host {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn redis_finds_another_room_whose_id_looks_like_that_of_a_named_one() {
+async fn redis_finds_plain_room_with_a_named_style_id() {
     let redis = RedisServer::start(&[]);
     let host = Host::start(&redis).await;
     let room_id = host.register_asleep(room_type(0), 1).await;

@@ -141,7 +141,7 @@ impl Side {
         format!("{:?} created {} in {}", grant.seat, grant.created, self.note(&grant.room))
     }
 
-    fn said<T>(&mut self, outcome: AdapterResult<T>, show: impl FnOnce(&mut Self, T) -> String) -> Seen {
+    fn describe<T>(&mut self, outcome: AdapterResult<T>, show: impl FnOnce(&mut Self, T) -> String) -> Seen {
         match outcome {
             Ok(value) => Ok(show(self, value)),
             Err(AdapterError::Fenced { present }) => Err(format!("fenced, nobody owns it: {}", present == Epoch(0))),
@@ -179,22 +179,22 @@ impl Side {
                     known.0 = handle;
                     known.1.push(epoch);
                 }
-                self.said(outcome, |_, _| "registered".to_owned())
+                self.describe(outcome, |_, _| "registered".to_owned())
             }
             Step::Unregister { server, stale } => {
                 let outcome = self.handle_of(server).unregister_server(&self.server(server, stale)).await;
-                self.said(outcome, |_, ()| "done".to_owned())
+                self.describe(outcome, |_, ()| "done".to_owned())
             }
             Step::UpdateServer { server, stale, draining, capacity, types } => {
                 let status = |draining| if draining { ServerStatus::Draining } else { ServerStatus::Online };
                 let room_types = types.map(specs);
                 let update = ServerUpdate { status: draining.map(status), capacity, metadata: None, room_types };
                 let outcome = self.handle_of(server).update_server(&self.server(server, stale), update).await;
-                self.said(outcome, |_, ()| "done".to_owned())
+                self.describe(outcome, |_, ()| "done".to_owned())
             }
             Step::Heartbeat { server, stale } => {
                 let outcome = self.handle_of(server).heartbeat(&self.server(server, stale)).await;
-                self.said(outcome, |_, _| "done".to_owned())
+                self.describe(outcome, |_, _| "done".to_owned())
             }
             _ => unreachable!("another kind of step"),
         }
@@ -219,11 +219,11 @@ impl Side {
                     )
                 };
                 let outcome = self.handle_of(server).register_room(&self.server(server, stale), room).await;
-                self.said(outcome, |side, room| side.note(&room))
+                self.describe(outcome, |side, room| side.note(&room))
             }
             Step::RemoveRoom { room, stale } => {
                 let outcome = handle.unregister_room(&self.room(room, stale), "over").await;
-                self.said(outcome, |_, ()| "done".to_owned())
+                self.describe(outcome, |_, ()| "done".to_owned())
             }
             Step::UpdateRoom { room, stale, locked, attributes, max, state } => {
                 let update = RoomUpdate {
@@ -233,26 +233,26 @@ impl Side {
                     state: state.map(|live| if live { RoomState::Live } else { RoomState::Parked }),
                 };
                 let outcome = handle.update_room(&self.room(room, stale), update).await;
-                self.said(outcome, |_, ()| "done".to_owned())
+                self.describe(outcome, |_, ()| "done".to_owned())
             }
             Step::Save { room, stale, version } => {
                 let room = self.room(room, stale);
                 let outcome = handle.save_snapshot(room.epoch, &snapshot(&room.room_id, version)).await;
-                self.said(outcome, |_, ()| "saved".to_owned())
+                self.describe(outcome, |_, ()| "saved".to_owned())
             }
             Step::Fail { room, stale, is_final } => {
                 let (room, reason) = (self.room(room, stale), "missing field \"best\"");
                 let parking =
                     if is_final { handle.give_up_room(&room, reason) } else { handle.park_failed_room(&room, reason) };
-                self.said(parking.await, |_, ()| "failed".to_owned())
+                self.describe(parking.await, |_, ()| "failed".to_owned())
             }
             Step::Retry { room } => {
                 let outcome = handle.retry_room(&self.room(room, false).room_id).await;
-                self.said(outcome, |_, ()| "done".to_owned())
+                self.describe(outcome, |_, ()| "done".to_owned())
             }
             Step::Forget { room, stale } => {
                 let outcome = handle.delete_snapshot(&self.room(room, stale)).await;
-                self.said(outcome, |_, ()| "done".to_owned())
+                self.describe(outcome, |_, ()| "done".to_owned())
             }
             _ => unreachable!("another kind of step"),
         }
@@ -299,14 +299,14 @@ impl Side {
                     address_hash: *address_hash * (u64::MAX / 3),
                 };
                 let outcome = self.handle_of(*server).reserve_seat(request).await;
-                self.said(outcome, |side, grant| side.grant(&grant))
+                self.describe(outcome, |side, grant| side.grant(&grant))
             }
             Step::Confirm { room, stale, seat, stranger } => {
                 let room = self.room(*room, *stale);
                 let seat_id = seat_id(Self::type_of(&room.room_id), *seat);
                 let confirmation = SeatConfirmation { room, seat_id, token: token(*stranger) };
                 let outcome = self.handles[1].confirm_seat(confirmation).await;
-                self.said(outcome, |side, grant| side.grant(&grant))
+                self.describe(outcome, |side, grant| side.grant(&grant))
             }
             Step::Release { server, stale, room, seats, away } => {
                 let room_id = self.room(*room, false).room_id;
@@ -317,7 +317,7 @@ impl Side {
                 };
                 let releases = seats.iter().map(release).collect();
                 let outcome = self.handle_of(*server).release_seats(&self.server(*server, *stale), releases).await;
-                self.said(outcome, |_, ()| "done".to_owned())
+                self.describe(outcome, |_, ()| "done".to_owned())
             }
             _ => unreachable!("another kind of step"),
         }
@@ -336,7 +336,7 @@ impl Side {
                     handle.put_to_sleep(&room, version - u64::from(is_outdated), sleep).await
                 };
                 let outcome = outcome.await;
-                self.said(outcome, |_, ()| "asleep".to_owned())
+                self.describe(outcome, |_, ()| "asleep".to_owned())
             }
             Step::ClaimDue { server, types } => {
                 let rooms = handle.rooms(&RoomQuery::default(), Consistency::Linearizable).await.unwrap();
@@ -349,7 +349,7 @@ impl Side {
                 let room_types = specs(types).into_keys().collect();
                 let claim = OrphanClaim { claimant: self.server(server, false), room_types, limit: 5 };
                 let outcome = self.handle_of(server).claim_due_rooms(&claim).await;
-                self.said(outcome, |side, rooms| rooms.iter().map(|room| side.note(room)).collect())
+                self.describe(outcome, |side, rooms| rooms.iter().map(|room| side.note(room)).collect())
             }
             _ => unreachable!("another kind of step"),
         }
@@ -360,19 +360,19 @@ impl Side {
             Step::Claim { server, stale, room, old } => {
                 let claim = RoomClaim { claimant: self.server(server, stale), room: self.room(room, old) };
                 let outcome = self.handle_of(server).claim_room(claim).await;
-                self.said(outcome, |side, room| side.note(&room))
+                self.describe(outcome, |side, room| side.note(&room))
             }
             Step::Offer { room, stale, target, version } => {
                 let offer =
                     RoomOffer { room: self.room(room, stale), target: server_id(target), version, ttl_ms: 20_000 };
                 let outcome = self.handles[0].offer_room(offer).await;
-                self.said(outcome, |_, ()| "done".to_owned())
+                self.describe(outcome, |_, ()| "done".to_owned())
             }
             Step::ClaimOrphans { server, stale, types, limit } => {
                 let room_types = specs(types).into_keys().collect();
                 let claim = OrphanClaim { claimant: self.server(server, stale), room_types, limit };
                 let outcome = self.handle_of(server).claim_orphans(claim).await;
-                self.said(outcome, |side, rooms| {
+                self.describe(outcome, |side, rooms| {
                     rooms.iter().map(|room| side.note(room)).collect::<Vec<_>>().join("\n")
                 })
             }

@@ -133,7 +133,7 @@ async fn make_rooms(adapter: &RedisAdapter, owner: &ServerEpoch, count: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn no_redis_script_leaves_its_slot_and_no_join_reads_all_rooms() {
+async fn redis_scripts_keep_one_slot_and_joins_never_scan() {
     let redis = RedisServer::start(&[]);
     let mut monitor = Monitor::start(redis.port);
     // Redis is slow under MONITOR, and these servers send no heartbeats.

@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_listed_room_that_does_not_run_starts_and_a_running_room_that_is_not_listed_is_doubtful() {
+    fn compare_finds_missing_and_unlisted_rooms() {
         let running = [("both", 3), ("newer", 9), ("older", 1), ("unlisted", 4)];
         let running = running.map(|(name, epoch)| RoomRegistration::sample(name, epoch).room_epoch());
         let listed = vec![
