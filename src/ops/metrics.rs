@@ -65,7 +65,7 @@ const GAUGES: [(&str, &str); 20] = [
     ("roomraft_tasks", "Asynchronous tasks that are alive, by runtime"),
     ("roomraft_ready", "Whether players can be sent here (1) or not (0)"),
     ("roomraft_certificate_expiry_timestamp_seconds", "When a certificate in use expires"),
-    ("roomraft_certificate_expiring", "Whether it expires soon or has expired (1) or not (0)"),
+    ("roomraft_certificate_expiring", "Whether the certificate expires soon or has expired (1) or not (0)"),
     ("roomraft_raft_leader", "Whether this node is the leader (1) or not (0)"),
     ("roomraft_raft_term", "The term of this node"),
     ("roomraft_raft_last_applied", "The last log index that this node applied"),

@@ -167,7 +167,7 @@ impl Owner {
             }
             Err(error) => {
                 if seating.room_id.is_none() {
-                    log_limited!(warn, queue, %error, "a match has got no room");
+                    log_limited!(warn, queue, %error, "cannot create a room for a match");
                 }
                 self.state.on_seats_refused(seating, &error, Instant::now());
             }

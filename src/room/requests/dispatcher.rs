@@ -198,7 +198,7 @@ impl Dispatcher {
         let adapter = Arc::clone(&self.adapter);
         spawn(async move {
             if let Err(error) = adapter.send_to_server(&answer.address.server, event).await {
-                tracing::debug!(%error, "an answer was not sent: it is left to the request's repetition");
+                tracing::debug!(%error, "cannot send an answer: the requester will retry");
             }
         });
     }
