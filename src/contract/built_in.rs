@@ -27,7 +27,7 @@ pub(super) async fn a_room_sleeps_until_a_join_wakes_it(cluster: &Cluster) {
     assert_eq!(other.handle.claim_orphans(claim_of(&other)).await.unwrap(), []);
     let grant = other.join(by_id(&room)).await.unwrap();
     assert_eq!((grant.room.server_id.as_ref(), grant.seat.state), (Some(other.id()), SeatState::Joined));
-    assert!(grant.room.is_waking() && grant.room.epoch > room.epoch);
+    assert!(cluster.present(&room).await.is_waking() && grant.room.epoch > room.epoch);
     assert_eq!(other.handle.load_snapshot(&room.room_id).await.unwrap(), Some(snapshot(&room, 1)));
 }
 
@@ -53,7 +53,8 @@ pub(super) async fn only_a_due_timer_wakes_a_sleeping_room(cluster: &Cluster) {
     }
     assert_eq!(owner.handle.claim_orphans(claim_of(&owner)).await.unwrap(), []);
     let woken = owner.handle.claim_due_rooms(&claim_of(&owner)).await.unwrap();
-    assert_eq!(woken, [cluster.present(&due).await]);
+    let woken: Vec<_> = woken.iter().map(RoomRegistration::room_epoch).collect();
+    assert_eq!(woken, [cluster.present(&due).await.room_epoch()]);
     assert!(cluster.present(&later).await.is_asleep());
 }
 
