@@ -6,7 +6,10 @@ use futures_util::future::try_join_all;
 use roomraft::{
     adapter::{Consistency, DistributedAdapter, EventFilter, EventItem, EventStream, MemoryAdapter, MemoryOptions},
     clock::Clock,
-    model::{DistributedEvent, EventKind, EventPayload, Metadata, RoomQuery, ServerRegistration},
+    model::{
+        DistributedEvent, EventKind, EventPayload, Metadata, RoomQuery, RoomRegistration, ServerRegistration,
+        ServerStatus,
+    },
     redis::{RedisAdapter, RedisOptions},
 };
 
@@ -105,14 +108,12 @@ impl Both {
                     seen[0], seen[1]
                 ));
             }
-            let mut states = Vec::new();
-            for side in &mut self.sides {
-                states.push(state(side).await);
+            let (expected, _) = state(&mut self.sides[0]).await;
+            let (found, open_rooms) = state(&mut self.sides[1]).await;
+            if expected != found {
+                return Err(format!("after step {number}, {step:?}:\n{}", difference(&expected, &found)));
             }
-            if states[0] != states[1] {
-                return Err(format!("after step {number}, {step:?}:\n{}", difference(&states[0], &states[1])));
-            }
-            let checked = self.index.check(self.sides[1].handles[1].as_ref()).await;
+            let checked = self.index.check(&open_rooms);
             checked.map_err(|problem| format!("after step {number}, {step:?}, the index has {problem}"))?;
         }
         if self.proxy.is_none() { self.compare_events().await } else { Ok(()) }
@@ -195,8 +196,9 @@ fn difference(registry: &str, redis: &str) -> String {
     [of("registry", registry, redis), of("redis", redis, registry)].concat().join("\n")
 }
 
-/// Describes everything that callers can read. The reads run concurrently, so that they share round trips to Redis.
-async fn state(side: &mut Side) -> String {
+/// Describes everything that callers can read, and returns the open rooms. The reads run concurrently, so that they
+/// share round trips to Redis.
+async fn state(side: &mut Side) -> (String, Vec<RoomRegistration>) {
     let (handle, fresh) = (Arc::clone(&side.handles[1]), Consistency::Linearizable);
     let server_ids: Vec<_> = (0..SERVERS).map(server_id).collect();
     let room_types: Vec<_> = (0..TYPES).map(room_type).collect();
@@ -218,6 +220,11 @@ async fn state(side: &mut Side) -> String {
         handle.totals(&server_ids[0]),
     )
     .unwrap();
+    let online = || servers.iter().flatten().filter(|server| server.status == ServerStatus::Online);
+    let is_open = |room: &&RoomRegistration| {
+        room.has_space() && !room.is_locked && online().any(|server| Some(&server.server_id) == room.server_id.as_ref())
+    };
+    let open_rooms = rooms.iter().filter(is_open).cloned().collect();
     let mut lines = vec![format!("{} listed, {} of kind 1, {asleep} asleep, {totals:?}", public.len(), of_kind.len())];
     for (number, server) in servers.into_iter().enumerate() {
         let server = server.map(|server| ServerRegistration {
@@ -235,7 +242,7 @@ async fn state(side: &mut Side) -> String {
         lines.push(format!("saved: {:?}", snapshot.map(|snapshot| snapshot.state)));
     }
     lines.extend(open.into_iter().map(|room| format!("open: {:?}", room.map(|room| side.note(&room)))));
-    lines.join("\n")
+    (lines.join("\n"), open_rooms)
 }
 
 /// Collects the events of each room and server, in order.

@@ -1,9 +1,6 @@
 //! Reads and corrupts Redis's attribute index directly, bypassing the adapters.
 
-use roomraft::{
-    adapter::{Consistency, DistributedAdapter},
-    model::{RoomQuery, RoomRegistration},
-};
+use roomraft::model::RoomRegistration;
 
 use super::{side::room_type, steps::TYPES};
 
@@ -40,15 +37,11 @@ impl Index {
     }
 
     /// Checks that the index is in use unless it was corrupted, and has exactly the entries of the open rooms.
-    pub async fn check(&mut self, handle: &dyn DistributedAdapter) -> Result<(), String> {
-        let online = handle.servers(Consistency::Linearizable).await.unwrap();
-        let open = RoomQuery { has_space: Some(true), not_locked: Some(true), ..RoomQuery::default() };
-        let mut rooms = handle.rooms(&open, Consistency::Linearizable).await.unwrap();
-        rooms.retain(|room| online.iter().any(|server| Some(&server.server_id) == room.server_id.as_ref()));
+    pub fn check(&mut self, open_rooms: &[RoomRegistration]) -> Result<(), String> {
         let read = "return { redis.call('GET', KEYS[1] .. 'clock') or '', redis.call('ZCARD', KEYS[1] .. 'attributes'), \
                     redis.call('ZLEXCOUNT', KEYS[1] .. 'attributes', '[r', '(s') }";
         for number in 0..TYPES {
-            let of_type: Vec<_> = rooms.iter().filter(|room| room.room_type == room_type(number)).collect();
+            let of_type: Vec<_> = open_rooms.iter().filter(|room| room.room_type == room_type(number)).collect();
             let (clock, entries, listed): (String, usize, usize) = self.script(number, read);
             let is_used = (clock.is_empty() || clock.starts_with('0')) && listed == of_type.len();
             let expected: usize = of_type.iter().copied().map(entries_of).sum();
