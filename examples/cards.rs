@@ -30,7 +30,7 @@ enum Input {
     Play(u8),
 }
 
-/// All fields are saved. `view` and `view_for` select the parts that players see.
+/// The room's state. All fields are saved; `view` and `view_for` select the parts that players see.
 #[derive(Default, Serialize, Deserialize)]
 struct Cards {
     deck: Vec<u8>,
@@ -83,7 +83,7 @@ impl Room for Cards {
         Ok(())
     }
 
-    /// Players who have not played in time miss the trick.
+    /// Ends the trick when its time limit expires, even if some players have not played a card.
     fn on_timer(&mut self, ctx: &mut RoomContext, _: &str, _: Value) {
         self.end_trick(ctx);
     }

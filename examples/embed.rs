@@ -1,4 +1,4 @@
-//! The room manager inside a program that has its own connections: no gateway, no node, no flags.
+//! Embeds the room manager in a program that handles player connections itself, without the gateway or CLI.
 //!
 //! The servers run in this one process, and a send queue stands in for each player's socket.
 //!
@@ -54,11 +54,11 @@ async fn main() -> Result<(), String> {
     run(std::env::args().nth(1).as_deref()).await.map(drop).map_err(|error| error.to_string())
 }
 
-/// Returns the room's state after both servers have been replaced.
+/// Runs the example. Returns the room's state as restored by a third server after the first two have stopped.
 pub(crate) async fn run(redis_url: Option<&str>) -> Result<Value> {
     // A unique prefix separates this run from earlier runs and from a real game.
     let (memory, prefix) = (MemoryAdapter::default(), format!("embed-{}:", std::process::id()));
-    // One line chooses the backend. For Raft, see three_nodes.rs.
+    // Only the adapter depends on the backend. For Raft, see three_nodes.rs.
     let adapter = || -> Adapter {
         match redis_url {
             Some(url) => {
@@ -87,7 +87,7 @@ pub(crate) async fn run(redis_url: Option<&str>) -> Result<Value> {
     s1.save_snapshot(&room_id).await?;
     look_around(s2, &room_id).await?;
 
-    // A graceful stop hands rooms to other servers. The last server parks them.
+    // A graceful stop hands rooms to other servers. The last server to stop parks its rooms.
     stop(s2).await?;
     stop(s1).await?;
     let s3 = start(adapter(), "s3", 3003).await?;
@@ -140,7 +140,7 @@ async fn join(
     Ok((joined.room_id, queue))
 }
 
-/// Queries, routes and locks are cluster-wide and work from any server.
+/// Demonstrates room queries, routing and locks. All are cluster-wide and work from any server.
 async fn look_around(manager: &DistributedRoomManager, room_id: &RoomId) -> Result<()> {
     let open = RoomQuery { has_space: Some(true), not_locked: Some(true), ..RoomQuery::default() };
     let (servers, rooms) = (manager.servers().await?, manager.query_distributed_rooms(&open).await?);

@@ -81,7 +81,7 @@ async fn play_line(
     if is_like(&expected, &got, known) { Ok(()) } else { Err(format!("but there came\n{got}").into()) }
 }
 
-/// The name of a placeholder such as `"<room>"`.
+/// Returns the string in `value` if it is a placeholder such as `"<room>"`.
 fn placeholder(value: &Value) -> Option<&str> {
     value.as_str().filter(|text| text.starts_with('<') && text.ends_with('>'))
 }

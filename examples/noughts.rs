@@ -31,7 +31,7 @@ struct Noughts {
 }
 
 impl Noughts {
-    /// 0 if X is to move, else 1.
+    /// Returns whose turn it is: 0 for X, 1 for O.
     fn side(&self) -> usize {
         self.board.iter().flatten().count() % 2
     }

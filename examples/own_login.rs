@@ -27,7 +27,7 @@ use roomraft::{
     prelude::*,
 };
 
-/// A real game would query its account service or verify a signed token.
+/// An authenticator with two fixed accounts. A real game would query its account service or verify a signed token.
 #[derive(Debug)]
 struct Accounts;
 
@@ -44,7 +44,7 @@ impl Authenticator for Accounts {
     }
 }
 
-/// Lists the players in the room.
+/// A room whose state is the list of its players.
 #[derive(Default, Serialize, Deserialize)]
 struct Hall {
     guests: BTreeSet<PlayerId>,

@@ -40,7 +40,7 @@ impl Room for Counter {
     }
 }
 
-/// Starts one server with its Raft node. In production, each is a process on its own machine.
+/// Starts one server with its Raft node. In production, each server is a process on its own machine.
 async fn server(raft: RaftConfig) -> Outcome<Server> {
     let server = Server::builder()
         .bind_address([127, 0, 0, 1].into())
@@ -57,7 +57,7 @@ async fn server(raft: RaftConfig) -> Outcome<Server> {
     Ok(server)
 }
 
-/// The settings of three Raft nodes on free ports.
+/// Returns the settings of three Raft nodes on free ports.
 fn configs(data: &Path) -> Outcome<[RaftConfig; 3]> {
     let security = ClusterSecurity::Secret(ClusterSecret::parse(&ClusterSecret::generate())?);
     let sockets = [UdpSocket::bind("127.0.0.1:0")?, UdpSocket::bind("127.0.0.1:0")?, UdpSocket::bind("127.0.0.1:0")?];
@@ -70,7 +70,7 @@ fn configs(data: &Path) -> Outcome<[RaftConfig; 3]> {
     Ok([config("north", 0)?, config("south", 1)?, config("west", 2)?])
 }
 
-/// The count in the next state that the room sends.
+/// Waits for the room's next state update and returns the counter's value.
 async fn next_count(events: &mut Events) -> Outcome<u64> {
     loop {
         if let Event::Message { data, .. } = events.next().await.ok_or("the client has closed")?
@@ -81,13 +81,13 @@ async fn next_count(events: &mut Events) -> Outcome<u64> {
     }
 }
 
-/// Returns the count after the crash.
+/// Runs the example and returns the counter's value after the crash.
 pub(crate) async fn run() -> Outcome<u64> {
     let data = tempfile::tempdir()?;
     let [north, south, west] = configs(data.path())?;
-    // North gets a runtime of its own, so that all of its tasks can be ended at once.
+    // Run the server `north` on its own runtime, so that a crash can be simulated by ending all its tasks.
     let north_runtime = Runtime::new()?;
-    // A new cluster forms once all of its nodes run, so they start together.
+    // Start the nodes concurrently, because a new cluster forms only when all of them are running.
     let north = north_runtime.spawn(server(north));
     let (north, south, west) = tokio::try_join!(async { north.await? }, server(south), server(west))?;
 

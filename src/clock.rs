@@ -1,4 +1,4 @@
-//! The only source of time.
+//! The clock through which the crate reads the time.
 //!
 //! Code that makes decisions gets the time as a value; the code around it reads the clock here. There
 //! are two readings, never mixed: [`Clock::wall_ms`] for timestamps that people read, and
@@ -30,7 +30,7 @@ enum Source {
 const RUNTIME_START: Duration = Duration::from_hours(1);
 
 impl Clock {
-    /// The system's clocks.
+    /// Returns a clock that reads the system time.
     pub fn system() -> Self {
         Self::default()
     }
@@ -40,8 +40,8 @@ impl Clock {
         Self { source: Source::Manual(Arc::new(AtomicU64::new(start_ms))) }
     }
 
-    /// A clock that follows the current Tokio runtime's time, even when a test pauses it. The first reading is one
-    /// hour.
+    /// Returns a clock that follows the current Tokio runtime's time, including paused time in tests. The clock starts
+    /// at one hour rather than zero.
     pub fn runtime() -> Self {
         Self { source: Source::Runtime(tokio::time::Instant::now()) }
     }
@@ -88,7 +88,7 @@ impl Clock {
     }
 }
 
-/// A duration in whole milliseconds, at most `u64::MAX`.
+/// Converts a duration to whole milliseconds, saturating at `u64::MAX`.
 pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -1,8 +1,7 @@
 //! Encodes records and frames as bytes, and decodes them.
 //!
-//! No other module knows the encoding: a version byte, then bincode, with a size limit on every
-//! decode. It is meant to be replaceable, since bincode 2 is no longer developed.
-//! Nothing here panics on untrusted input.
+//! No other module knows the encoding: a version byte, then bincode, with a size limit on every decode. The encoding is
+//! meant to be replaceable, since bincode 2 is no longer developed. Nothing here panics on untrusted input.
 
 use std::io::{self, Write};
 
@@ -29,16 +28,16 @@ const EXPANSION_MAX: usize = 16;
 /// Why bytes cannot be decoded, or a value cannot be encoded.
 #[derive(Debug, thiserror::Error)]
 pub enum CodecError {
-    /// No bytes at all, not even a version byte.
+    /// The input is empty and lacks even the version byte.
     #[error("the encoding is empty")]
     Empty,
-    /// Another version of the encoding.
+    /// The version byte differs from the expected version.
     #[error("the encoding has version {found}, this program reads version {VERSION}")]
     Version {
         /// The version byte found.
         found: u8,
     },
-    /// Bytes beyond the end of the value.
+    /// Extra bytes follow the encoded value.
     #[error("further bytes follow the encoded value")]
     Trailing,
     /// The bytes are not a valid encoding of the type.
@@ -49,7 +48,7 @@ pub enum CodecError {
     Unencodable(#[from] EncodeError),
 }
 
-/// Decodes untrusted bytes and re-encodes the result. Returns `None` if they are rejected. For tests.
+/// A function for tests that decodes untrusted bytes and re-encodes the result. Returns `None` if decoding fails.
 #[cfg(feature = "internals")]
 #[doc(hidden)]
 pub type Decoder = fn(&[u8]) -> Option<Vec<u8>>;
@@ -67,7 +66,7 @@ fn config() -> impl bincode::config::Config {
 /// Encodes a value.
 ///
 /// # Errors
-/// [`CodecError::Unencodable`] if its `Serialize` fails.
+/// [`CodecError::Unencodable`] if serializing `value` fails.
 pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
     encode_version(VERSION, value)
 }
@@ -76,7 +75,7 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
 /// the value instead of misreading it.
 ///
 /// # Errors
-/// [`CodecError::Unencodable`] if its `Serialize` fails.
+/// [`CodecError::Unencodable`] if serializing `value` fails.
 pub fn encode_version<T: Serialize>(version: u8, value: &T) -> Result<Vec<u8>, CodecError> {
     // Counting the size first is cheaper than growing the vector, and leaves no unused capacity in it.
     let mut bytes = Vec::with_capacity(encoded_size(value)?);
@@ -87,7 +86,7 @@ pub fn encode_version<T: Serialize>(version: u8, value: &T) -> Result<Vec<u8>, C
 /// Like [`encode`], but writes directly to `writer`, without a buffer of its own.
 ///
 /// # Errors
-/// The writer's error, or `InvalidData` if the `Serialize` fails. Part of the value may have been written.
+/// The writer's error, or `InvalidData` if serializing `value` fails. Part of the value may have been written.
 pub fn encode_into<T: Serialize, W: Write>(value: &T, writer: &mut W) -> io::Result<()> {
     write(VERSION, value, writer).map_err(|error| match error {
         EncodeError::Io { inner, .. } => inner,
@@ -100,10 +99,10 @@ fn write<T: Serialize, W: Write>(version: u8, value: &T, writer: &mut W) -> Resu
     bincode::serde::encode_into_std_write(value, writer, config()).map(drop)
 }
 
-/// The number of bytes that [`encode`] would return, without storing them.
+/// Returns the length that the output of [`encode`] would have, without allocating the output.
 ///
 /// # Errors
-/// [`CodecError::Unencodable`] if its `Serialize` fails.
+/// [`CodecError::Unencodable`] if serializing `value` fails.
 pub fn encoded_size<T: Serialize>(value: &T) -> Result<usize, CodecError> {
     let mut counter = bincode::enc::write::SizeWriter::default();
     bincode::serde::encode_into_writer(value, &mut counter, config())?;
@@ -137,7 +136,7 @@ pub fn decode_version<'a, T: Deserialize<'a>>(version: u8, bytes: &'a [u8]) -> R
 
 fn decode_value<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, CodecError> {
     let mut decoder = DecoderImpl::new(SliceReader::new(bytes), config(), ());
-    // Bincode allocates a string from its length prefix before reading it. Limit allocations by the input's size.
+    // Limit allocations according to the input size, because bincode trusts a string's length prefix when allocating.
     let most = bytes.len().saturating_mul(EXPANSION_MAX).min(DECODE_BYTES_MAX);
     decoder.claim_bytes_read(DECODE_BYTES_MAX - most)?;
     let BorrowCompat(value) = BorrowCompat::borrow_decode(&mut decoder)?;
@@ -167,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_may_be_much_larger_than_its_encoding() {
+    fn decodes_values_that_are_much_larger_than_their_encoding() {
         fn survives<T: Serialize + serde::de::DeserializeOwned + PartialEq + std::fmt::Debug>(value: &T) {
             let bytes = encode(value).expect("plain data");
             assert_eq!(decode::<T>(&bytes).expect("whole"), *value);

@@ -14,12 +14,12 @@ use tokio::{
     time::{MissedTickBehavior, interval},
 };
 
-/// The crowd's phases. The last entry covers all three.
+/// Names of the phases of a round. The last entry labels the summary of all three phases.
 pub const PHASES: [&str; 4] = ["come", "stay", "leave", "come, stay or leave"];
 /// Time between two joins.
 const EVERY: Duration = Duration::from_millis(100);
 
-/// The joins of one phase.
+/// Statistics of the probe player's joins during one phase.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Joins {
     pub count: usize,
@@ -38,7 +38,7 @@ pub struct Lone {
 }
 
 impl Lone {
-    /// Starts in the first phase.
+    /// Starts the probe player. Joins count towards the first phase until the phase is advanced.
     pub fn start(gateways: Vec<String>) -> Self {
         let seen: Seen = Arc::new(Mutex::new(vec![Vec::new()]));
         let task = tokio::spawn(join_again_and_again(gateways, Arc::clone(&seen)));

@@ -29,7 +29,7 @@ use test_support::process::Cluster;
 
 use round::{Plan, Round};
 
-/// Raises the capacity limits. All other settings are defaults.
+/// Node arguments that raise the capacity limits. All other settings are defaults.
 const ARGUMENTS: [&str; 4] = ["--capacity", "1000000", "--connections-max", "200000"];
 
 fn main() -> ExitCode {

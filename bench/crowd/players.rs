@@ -18,7 +18,7 @@ use tokio::runtime::Runtime;
 /// Players per process, chosen to fit the usual limit on open files.
 const EACH: usize = 10_000;
 
-/// The processes of a crowd.
+/// The child processes that run the players.
 pub struct Crowd(Vec<Child>);
 
 /// The result of the join phase.
@@ -58,8 +58,8 @@ fn number(value: &Value) -> Option<usize> {
     usize::try_from(value.as_u64()?).ok()
 }
 
-/// Child process entry point. `["gateway", …] NUMBER AT_ONCE PLAYERS` joins players and returns the counts. `look`
-/// returns how many were later disconnected or redirected.
+/// Child process entry point. The command `["gateway", …] NUMBER AT_ONCE PLAYERS` makes players join and returns the
+/// join counts. The command `look` returns how many players were later disconnected or redirected.
 pub fn serve() {
     let runtime = bench_support::runtime();
     let disturbed = Arc::new(AtomicUsize::new(0));

@@ -1,4 +1,4 @@
-//! One round: the crowd comes, stays and leaves.
+//! Runs one benchmark round, in which many players join, stay and then disconnect together.
 
 use std::{
     fmt,
@@ -36,7 +36,7 @@ pub struct Round {
     pub arrival: Arrival,
     /// Players who lost their connection, or were sent to another server, before they left.
     pub disturbed: usize,
-    /// Increase of the Raft term.
+    /// Number of elections, measured as the increase of the Raft term.
     pub elections: usize,
     pub registrations_lost: usize,
     /// Time from the mass disconnect until all rooms ended.
@@ -72,7 +72,7 @@ impl Round {
         }
     }
 
-    /// Number of events that fail the benchmark.
+    /// Counts interrupted players and lost server registrations. Either makes the benchmark fail.
     pub fn faults(&self) -> usize {
         self.disturbed + self.registrations_lost
     }
@@ -96,7 +96,7 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
     tokio::task::spawn_blocking(work).await.expect("no panic")
 }
 
-/// Waits until only the idle rooms and the probe player's room remain. Returns the time of that observation.
+/// Waits until only the idle rooms and the probe player's room remain. Returns the time at which the wait ended.
 async fn rooms_end(cluster: &Cluster, idle_rooms: usize) -> Instant {
     let began = Instant::now();
     loop {

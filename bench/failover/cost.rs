@@ -25,13 +25,14 @@ use crate::{
 
 const ARENAS: usize = 20;
 const PLAYERS: usize = 20;
-/// Message intervals of a player in the arena and fleet measurements.
+/// How often each player sends a message in the arena measurement.
 const STEER_EVERY: Duration = Duration::from_millis(500);
 const WRITE_EVERY: Duration = Duration::from_millis(100);
-/// Time for the first snapshots, and for servers to connect to each other.
+/// Delay before measuring, so that rooms save their first snapshots and servers connect to each other.
 const SETTLE: Duration = Duration::from_secs(2);
 
-/// Three Raft nodes of the example `arena` with default settings; the players steer twice a second.
+/// Measures the CPU use of three Raft nodes that run the `arena` example with default settings. Each player steers
+/// twice a second.
 pub async fn of_arenas(builds: &[Build], turns: usize, window: Duration) -> Vec<Figure> {
     let mut usage = Compared::new();
     for _ in 0..turns {
@@ -47,7 +48,8 @@ pub async fn of_arenas(builds: &[Build], turns: usize, window: Duration) -> Vec<
     vec![usage.figure(format!("{ARENAS} arenas of {PLAYERS}: CPU of all servers"), "% of a core", median)]
 }
 
-/// Servers on Redis with fast failover. Each has one room, whose state changes ten times a second.
+/// Measures CPU use per server on Redis with fast failover. Each server has one room, whose state changes ten times a
+/// second.
 pub async fn of_fleets(builds: &[Build], large: usize, window: Duration) -> Vec<Figure> {
     let mut figures = Vec::new();
     for size in [3, large] {
@@ -90,7 +92,7 @@ async fn fill_arenas(cluster: &Cluster) -> JoinSet<Option<()>> {
     players
 }
 
-/// Sends a message in each period and discards what arrives, until the connection ends.
+/// Sends one message every `period` and discards incoming messages, until the connection ends.
 async fn play(mut socket: Socket, period: Duration, message: impl Fn() -> serde_json::Value) -> Option<()> {
     let mut ticks = interval_at(Instant::now() + period.mul_f64(rand::random()), period);
     loop {
@@ -101,7 +103,7 @@ async fn play(mut socket: Socket, period: Duration, message: impl Fn() -> serde_
     }
 }
 
-/// The share of a core that each server uses.
+/// Measures each server's CPU use over `window`, in percent of one core.
 async fn percent_of_each(cluster: &Cluster, window: Duration) -> Vec<f64> {
     sleep(SETTLE).await;
     let meter = Meter::start(&cluster.nodes.iter().filter_map(Node::process).collect::<Vec<_>>());

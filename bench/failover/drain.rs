@@ -1,7 +1,8 @@
 //! Measures the gap in state updates during a graceful shutdown, with default settings.
 //!
-//! Eight rooms of four are on the server that gets SIGTERM. In each, one relayed player changes the state every 10 ms;
-//! the three others follow redirects. A player's silence is its longest time between two states, those 10 ms included.
+//! The server that receives SIGTERM runs eight rooms of four players. In each room, one relayed player changes the
+//! state every 10 ms, and the other three follow redirects. The reported "silence" is a player's longest gap between
+//! two state updates, including the normal 10 ms interval.
 
 use std::{
     sync::Arc,
@@ -23,11 +24,12 @@ use crate::{
     servers::{Backend, Build, Failover, open_room},
 };
 
-/// With no reconnect grace, rooms end after each round. The fifth seat is for the player who creates the room.
+/// Node arguments. The reconnect grace period is zero, so that rooms end after each round. The fifth seat is for the
+/// player who creates the room.
 const ARGUMENTS: [&str; 2] = ["--room", "arena=relay,max_players=5,reconnect_grace_ms=0"];
 const ROOMS: usize = 8;
 const TICK: Duration = Duration::from_millis(10);
-/// How long the rooms play before the signal.
+/// How long the rooms run before their server receives SIGTERM.
 const WARM: Duration = Duration::from_millis(400);
 
 pub async fn measure(builds: &[Build], stops: usize, broken: &mut Vec<String>) -> Vec<Figure> {
@@ -100,7 +102,7 @@ async fn stop(cluster: &mut Cluster, place: usize) -> Result<(Vec<Duration>, Vec
     Ok((relayed, redirected))
 }
 
-/// Changes the state and listens until the connection ends.
+/// Keeps changing the room's state and records the gaps between updates, until the connection ends.
 async fn write(mut player: Player, silence: Arc<Mutex<Silence>>) -> Option<()> {
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);

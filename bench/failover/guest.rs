@@ -14,25 +14,25 @@ use serde_json::{Map, Value, json};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::task::AbortOnDropHandle;
 
-/// The key of the state under which a player writes the time, in milliseconds.
+/// Key in the room state at which a player writes a timestamp in milliseconds.
 const TIME: &str = "time";
 
-/// A player's observations.
+/// The room state and connection events that a player has seen.
 #[derive(Debug, Default)]
 struct Known {
     /// The room state received since the last join or reconnect.
     state: Map<String, Value>,
-    /// Times of the last disconnect and reconnect.
+    /// When the player was last disconnected.
     lost: Option<Instant>,
     back: Option<Instant>,
     closed: Option<String>,
-    /// The timestamps in the last state before the disconnect and the first state after it.
+    /// The timestamp in the last state received before the disconnect.
     time_before: u64,
     time_after: Option<u64>,
     silence: Silence,
 }
 
-/// The longest time between two states.
+/// Tracks the longest gap between two state updates.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Silence {
     pub last: Option<Instant>,
@@ -46,7 +46,7 @@ impl Silence {
     }
 }
 
-/// One player in its room.
+/// A player that has joined a room and records the events it receives.
 pub struct Guest {
     client: Client,
     pub room_id: RoomId,
@@ -55,7 +55,7 @@ pub struct Guest {
 }
 
 impl Guest {
-    /// Takes a seat in a room of the type `arena`, through the first of the gateways.
+    /// Connects to the first gateway and joins an `arena` room.
     pub async fn join(gateways: Vec<String>) -> Self {
         Self::enter(gateways, JoinOptions::room_type(RoomType::new("arena").expect("a room type"))).await
     }
@@ -77,7 +77,7 @@ impl Guest {
         self.client.send("$set", json!({ "key": key, "value": value })).await.expect("a connection");
     }
 
-    /// Writes the time into the room's state again and again, until the handle is dropped.
+    /// Writes a timestamp into the room's state every `period`, until the returned handle is dropped.
     pub fn write_time(&self, period: Duration) -> AbortOnDropHandle<()> {
         let (client, began, mut ticks) = (self.client.clone(), Instant::now(), interval(period));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -126,7 +126,7 @@ impl Guest {
     }
 
     pub async fn leave(self) {
-        // The seat may already be lost.
+        // Ignore errors: the player may already have lost its seat.
         let _ = self.client.leave().await;
     }
 }

@@ -1,4 +1,4 @@
-//! How much play a `kill -9` undoes, with default settings.
+//! Measures how much play time is lost when a server with default settings is killed with `kill -9`.
 //!
 //! Each server has a room whose player writes a timestamp into the state 20 times a second. The loss is the last
 //! timestamp seen before the kill minus the first one seen after reconnecting. Runs are slow: a room must outlive one
@@ -21,7 +21,7 @@ use crate::{
 const ARGUMENTS: [&str; 2] = ["--room", "arena=relay"];
 const SERVERS: usize = 3;
 const TICK: Duration = Duration::from_millis(50);
-/// Quiet period before a kill. No process may start during it, because startup uses a whole core.
+/// Quiet period before a kill, in which no process may start: startup uses a whole core.
 const CALM: Duration = Duration::from_millis(200);
 /// How long a restarted server runs before the next one is killed.
 const SETTLE: Duration = Duration::from_secs(2);
@@ -68,7 +68,8 @@ pub async fn measure(
     losses
 }
 
-/// One cluster. `machine` is held for each start and each kill.
+/// Starts one cluster, kills `kills` of its servers in turn and returns the loss from each kill. The `machine` lock
+/// prevents concurrent clusters from starting or killing servers at the same time.
 async fn run(
     build: &Build,
     backend: Backend,

@@ -44,7 +44,7 @@ use bench_support::{
 
 use servers::{Backend, Build};
 
-/// Samples from this build and from the optional peer build.
+/// Samples from this build and from the optional baseline build (`peer`).
 pub struct Compared<T> {
     pub ours: Vec<T>,
     pub peer: Vec<T>,
@@ -63,7 +63,7 @@ impl<T> Compared<T> {
         Figure { case, ours: value(&self.ours), peer: (!self.peer.is_empty()).then(|| value(&self.peer)), unit }
     }
 
-    /// The median and maximum of a duration.
+    /// Returns the median and maximum of the duration that `time` extracts from each sample.
     fn times(&self, case: &str, time: impl Fn(&T) -> Duration) -> [Figure; 2] {
         let all = |samples: &[T]| samples.iter().map(|sample| millis(time(sample))).collect::<Vec<_>>();
         [
@@ -100,7 +100,7 @@ fn main() -> ExitCode {
 async fn measure(part: &str, options: &Options, broken: &mut Vec<String>) -> Vec<Figure> {
     let builds = Build::nodes();
     let (kills, rooms) = (options.number("--kills", 2, 20), options.number("--rooms", 30, 30));
-    // Longer than the default time between two snapshots.
+    // In a full run, the warm-up is longer than the default snapshot interval.
     let warm = Duration::from_secs(options.number("--warm-seconds", 2, 31) as u64);
     let window = Duration::from_secs(options.number("--seconds", 2, 6) as u64);
     match part {
@@ -109,7 +109,7 @@ async fn measure(part: &str, options: &Options, broken: &mut Vec<String>) -> Vec
         "redis" => {
             let losses = loss::measure(&builds, Backend::Redis, kills, warm, broken).await;
             let mut figures = loss::figures("Redis", &losses);
-            // The peer always waits for lease expiry, so reuse its slow measurements from above.
+            // The baseline runs without fast failover, so reuse its reconnect times from `losses`.
             let peer = losses.peer.iter().map(|loss| loss.back).collect();
             let back = Compared { ours: players::on_redis(&builds[0], kills, rooms, broken).await, peer };
             figures.extend(back.times("Redis, fast failover: last player back", |time| *time));

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::watch::{self, Survivor};
 
-/// A long reconnect grace keeps the rooms alive. Apart from that and the capacity limits, all settings are defaults.
+/// Node arguments: higher capacity limits, and a long reconnect grace period that keeps the rooms alive.
 const ARGUMENTS: [&str; 8] = [
     "--capacity",
     "1000000",
@@ -29,10 +29,10 @@ const ARGUMENTS: [&str; 8] = [
 const AT_ONCE: usize = 512;
 /// Poll interval for the room list.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Timeout for each wait.
+/// Timeout for each stage of the measurement.
 const DEADLINE: Duration = Duration::from_mins(3);
 
-/// Creates `rooms` rooms on the leader, then kills and restarts it.
+/// Creates `rooms` rooms on the leader, then kills and restarts the leader.
 pub async fn measure(rooms: usize) -> Vec<Figure> {
     let mut cluster = Cluster::started(3, &ARGUMENTS).await;
     let place = cluster.leader().await;

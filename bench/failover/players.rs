@@ -13,7 +13,7 @@ use crate::{
     servers::{Backend, Build, Failover},
 };
 
-/// Snapshots are taken often, so that a round need not wait for them.
+/// Node arguments. The snapshot interval is short, so that rounds spend little time waiting for saves.
 const ARGUMENTS: [&str; 6] = [
     "--snapshot-interval-ms",
     "100",
@@ -23,7 +23,7 @@ const ARGUMENTS: [&str; 6] = [
     "lobby=relay,max_players=1000,reconnect_grace_ms=0",
 ];
 
-/// The label and accessor of a timed milestone.
+/// The name of a recovery stage, and a function that reads the stage's duration from a [`Round`].
 type Moment = (&'static str, fn(&Round) -> Duration);
 
 const MOMENTS: [Moment; 6] = [

@@ -20,7 +20,7 @@ use crate::{
 
 /// Players in each room.
 const PARTY: usize = 2;
-/// Longer than a room needs to save a change.
+/// If no snapshot is saved for this long, all changes are assumed to be saved.
 const QUIET: Duration = Duration::from_millis(400);
 
 /// Which node is killed.
@@ -28,7 +28,7 @@ const QUIET: Duration = Duration::from_millis(400);
 pub enum Victim {
     Leader,
     Follower,
-    /// Each server in turn, for a backend without a leader.
+    /// Kill each server in turn. Used for backends without a leader.
     Any,
 }
 
@@ -42,7 +42,8 @@ impl fmt::Display for Victim {
     }
 }
 
-/// The results of one kill. `whole` is measured from the restart, and all other times from the kill.
+/// Recovery times after one node is killed. All are measured from the kill, except `whole` (the time until the cluster
+/// is complete again), which is measured from the node's restart.
 #[derive(Debug)]
 pub struct Round {
     pub victim: Victim,
@@ -52,7 +53,7 @@ pub struct Round {
     pub last_room: Duration,
     pub last_player: Duration,
     pub whole: Duration,
-    /// Rooms that changed their server.
+    /// Number of rooms that moved to another server.
     pub moved: usize,
     /// Difference between the survivors' room counts.
     pub uneven: usize,
@@ -170,7 +171,7 @@ async fn write_and_save(cluster: &Cluster, guests: &[Guest], turn: usize) -> BTr
     let mut expected = BTreeMap::new();
     for guest in guests {
         if let Entry::Vacant(vacant) = expected.entry(guest.room_id.to_string()) {
-            // One write is one change, so the next snapshot has it.
+            // Write the state with a single message, so that the next snapshot contains all of it.
             let value = json!({ "turn": turn, "room": vacant.key(), "ballast": "x".repeat(1024) });
             guest.set("played", value.clone()).await;
             vacant.insert(json!({ "played": value }));
@@ -209,7 +210,7 @@ async fn until_back(guests: &[Guest], expected: &BTreeMap<String, Value>, killed
     (last, broken)
 }
 
-/// Difference between the survivors' `arena` room counts.
+/// Returns the difference between the numbers of `arena` rooms on the surviving servers.
 async fn difference(survivors: &[Survivor]) -> usize {
     let rooms = watch::rooms(&survivors[0].ops).await;
     let count = |survivor: &Survivor| {
@@ -219,7 +220,7 @@ async fn difference(survivors: &[Survivor]) -> usize {
     counts.iter().max().unwrap_or(&0) - counts.iter().min().unwrap_or(&0)
 }
 
-/// Waits until every node has every server online and no room of the round is left.
+/// Waits until every node lists all servers as online and all rooms of this round have ended.
 async fn until_whole(cluster: &Cluster) {
     until("a whole cluster", || async {
         let mut leaving = JoinSet::new();

@@ -1,4 +1,4 @@
-//! The builds that are compared, and clusters of their processes.
+//! Starts clusters from the server binaries under comparison.
 
 use std::path::{Path, PathBuf};
 
@@ -27,7 +27,7 @@ pub enum Backend {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Failover {
     ByLease,
-    /// Fast failover. The peer build still uses leases.
+    /// Enables fast failover, except on the baseline build, which still waits for leases to expire.
     Fast,
 }
 
@@ -49,12 +49,12 @@ impl Servers {
 }
 
 impl Build {
-    /// This `roomraft` binary, then the peer's if there is one.
+    /// Returns this build's `roomraft` binary, followed by the baseline binary if one is configured.
     pub fn nodes() -> Vec<Self> {
         Self::both(env!("CARGO_BIN_EXE_roomraft").into(), "ROOMRAFT_PEER", false)
     }
 
-    /// This build's `arena` example, then the peer's if there is one.
+    /// Returns this build's `arena` example, followed by the baseline's example if one is configured.
     pub fn arenas() -> Vec<Self> {
         let ours = Path::new(env!("CARGO_BIN_EXE_roomraft")).with_file_name("examples").join("arena");
         assert!(ours.exists(), "{} is missing: build the example with the same profile", ours.display());
@@ -70,7 +70,7 @@ impl Build {
         if self.is_peer { "peer" } else { "ours" }
     }
 
-    /// Starts three processes at a time: each needs 64 MiB and some CPU time to derive its keys.
+    /// Starts `count` servers, three at a time, because each needs 64 MiB and some CPU time to derive its keys.
     pub async fn start(&self, count: usize, backend: Backend, failover: Failover, arguments: &[&str]) -> Servers {
         let redis = (backend == Backend::Redis).then(|| RedisServer::start(&[]));
         let is_fast = failover == Failover::Fast && !self.is_peer;
@@ -99,7 +99,7 @@ impl Build {
 
 /// Opens a new room of the type `arena` on a node, with a player who is connected to that node.
 pub async fn open_room(node: &Node) -> (Player, String) {
-    // The node may not yet be in its own list of servers.
+    // Retry, because the node may not see its own registration yet.
     until(&format!("a room on {}", node.server_id), async || {
         let query = json!({ "metadata": { "match": rand::random::<u32>() } });
         let join = json!({ "roomType": "arena", "query": query, "preferredServerId": node.server_id });

@@ -11,7 +11,7 @@ use tokio::{task::JoinSet, time::sleep};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A survivor's addresses.
+/// The addresses of a server that was not killed.
 #[derive(Debug, Clone)]
 pub struct Survivor {
     pub server_id: String,
@@ -26,14 +26,14 @@ impl Survivor {
     }
 }
 
-/// One GET as JSON.
+/// Sends a GET request to an ops listener and parses the response as JSON.
 pub async fn get(ops: &str, path: &str) -> Option<Value> {
     let url = format!("http://{ops}{path}");
     let text = tokio::task::spawn_blocking(move || ureq::get(&url).call().ok()?.body_mut().read_to_string().ok());
     serde_json::from_str(&text.await.ok()??).ok()
 }
 
-/// The owner and the snapshot's version of every room of the type `arena`.
+/// Returns the owner and snapshot version of each `arena` room, by room id.
 pub async fn rooms(ops: &str) -> BTreeMap<String, (Option<String>, u64)> {
     let rooms = get(ops, "/rooms?type=arena&limit=100000").await.unwrap_or_default();
     let row = |room: &Value| {
@@ -43,7 +43,7 @@ pub async fn rooms(ops: &str) -> BTreeMap<String, (Option<String>, u64)> {
     rooms["rooms"].as_array().into_iter().flatten().filter_map(row).collect()
 }
 
-/// The time until the first survivor knows that a server is offline.
+/// Returns the time from the kill until any surviving server reports `dead` as offline.
 pub async fn until_offline(survivors: Vec<Survivor>, dead: String, killed: Instant) -> Option<Duration> {
     while killed.elapsed() < DEADLINE {
         for survivor in &survivors {
@@ -58,7 +58,7 @@ pub async fn until_offline(survivors: Vec<Survivor>, dead: String, killed: Insta
     None
 }
 
-/// The time until a join was accepted through each survivor.
+/// Returns the time from the kill until every surviving server has accepted a join.
 pub async fn until_joins(survivors: Vec<Survivor>, killed: Instant) -> Option<Duration> {
     let mut probes = JoinSet::new();
     for survivor in survivors {
@@ -75,7 +75,7 @@ pub async fn until_joins(survivors: Vec<Survivor>, killed: Instant) -> Option<Du
     probes.join_all().await.into_iter().collect::<Option<Vec<_>>>()?.into_iter().max()
 }
 
-/// The time until each of these rooms ran again, with its players known, on one of the survivors.
+/// Returns, for each lost room, the time until a surviving server has restored the room and its players.
 pub async fn until_restored(survivors: Vec<Survivor>, rooms_lost: Vec<String>, killed: Instant) -> Vec<Duration> {
     let (mut watched, mut waiting) = (JoinSet::new(), rooms_lost);
     while !waiting.is_empty() && killed.elapsed() < DEADLINE {
@@ -98,8 +98,8 @@ pub async fn until_restored(survivors: Vec<Survivor>, rooms_lost: Vec<String>, k
 async fn until_it_runs(owner: Survivor, room_id: String, killed: Instant) -> Option<Duration> {
     let mut watcher = Player::connect(&owner.gateway).await.ok()?;
     while killed.elapsed() < DEADLINE {
-        // Until the room has started, its players are listed from the registry. Older releases list none then, and have
-        // no `runsHere`.
+        // Check `runsHere`, because the registry lists a room's players even before the room has started. Older
+        // releases lack `runsHere`, but list no players until the room has started.
         let has_started = get(&owner.ops, &format!("/rooms/{room_id}")).await?["runsHere"] != false;
         let info = watcher.call("GetRoomInfo", json!({ "roomId": room_id })).await.ok()?;
         if has_started && info["players"].as_array().is_some_and(|players| !players.is_empty()) {

@@ -79,7 +79,7 @@ fn measure(options: &Options) -> Vec<Figure> {
     figures
 }
 
-/// The median of each row. Failures are summed instead: a median would hide them.
+/// Returns the median of each row. Failures are summed instead: a median would hide them.
 fn medians(case: &str, ours: &[Rows], theirs: &[Rows]) -> Vec<Figure> {
     let rows = ours.first().into_iter().flatten().enumerate();
     rows.map(|(row, (name, _, unit))| {

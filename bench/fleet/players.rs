@@ -12,7 +12,8 @@ use crate::Rows;
 
 /// The arguments of every node.
 pub const ARENA: [&str; 4] = ["--capacity", "1000", "--room", "arena=relay,max_players=4"];
-/// Wait for the save that follows within a second of a join, which counts towards the join's cost.
+/// How long to keep measuring after the last join. A room saves within a second of a join, and the save is part of the
+/// join's cost.
 const SAVED: Duration = Duration::from_millis(1_500);
 
 /// Players who have joined.
@@ -40,7 +41,7 @@ impl Crowd {
         Self { refused: count(rate * seconds - seated.len()), seated, median_ms: median(&times) }
     }
 
-    /// Kills a server, and waits until its rooms' relayed players can write again.
+    /// Kills a server, and waits until the players who were relayed to it can write to their rooms again.
     pub async fn survive(&mut self, cluster: &mut Cluster, victim: usize) -> Rows {
         let victim = &mut cluster.nodes[victim];
         let mut rooms = victim.rooms().await.expect("the rooms");

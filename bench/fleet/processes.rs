@@ -1,4 +1,5 @@
-//! Many `roomraft node` processes on one machine. The *registry's* CPU time is that of Redis, or of the Raft leader.
+//! Measures many `roomraft node` processes on one machine. The CPU time reported for the registry is the CPU time of
+//! Redis or of the Raft leader.
 
 use std::{path::Path, time::Duration};
 
@@ -20,7 +21,7 @@ const RATES: [usize; 2] = [25, 100];
 /// Time for the servers to become idle after startup.
 const SETTLE: Duration = Duration::from_secs(4);
 
-/// The arguments of a node on Redis.
+/// Returns the command-line arguments for a node that uses the Redis at `url`.
 pub fn on_redis(url: &str) -> Vec<&str> {
     [&ARENA[..], &["--redis-url", url, "--server-ttl-ms", "2000"]].concat()
 }
@@ -67,7 +68,7 @@ pub async fn run(backend: &str, servers: usize, program: Option<&Path>, seconds:
     if redis.is_some() {
         rows.extend(counts_per_join(redis.as_slice(), joins));
     }
-    // The first server has the first room.
+    // Kill server 0, because it owns the first room.
     rows.extend(crowd.survive(&mut cluster, 0).await);
     cluster.start().await;
     let redirected = Crowd::join(&cluster, RATES[1], seconds / 2, true).await;

@@ -1,4 +1,5 @@
-//! Many room managers in a few processes, each with its own Redis connections. Kills a third of the processes at once.
+//! Runs many room managers in a few processes, then kills a third of the processes at once. Each manager has its own
+//! Redis connections.
 
 use std::{
     collections::BTreeMap,
@@ -28,7 +29,7 @@ use crate::{
 const PROCESSES: usize = 6;
 /// These room types hash to different masters of a three-master Redis Cluster.
 const TYPES: [&str; 3] = ["arena", "lobby", "race"];
-/// Rooms that each server creates before the kill, besides those of the players.
+/// Number of extra rooms that each server creates before the kill, in addition to the rooms created by joins.
 const ROOMS: usize = 9;
 /// Joins per second.
 const RATE: usize = 100;
@@ -102,7 +103,7 @@ pub fn run(servers: usize, is_cluster: bool, lease_ms: usize, seconds: usize) ->
     rows
 }
 
-/// Returns the time of each join in milliseconds.
+/// Performs `joins` joins and returns the latency of each in milliseconds.
 fn join_players(children: &mut [Child], servers: usize, joins: usize) -> Vec<f64> {
     let start = Instant::now();
     let mut ask = |server: usize, room_type: &str, held| -> Option<Held> {
@@ -129,7 +130,7 @@ fn kill_a_third(mut children: Vec<Child>, lease: Duration) -> Rows {
     for child in &mut children {
         child.ask(json!(Order::Fill));
     }
-    // The rooms of the last joins are saved within a second.
+    // Wait for the last snapshots: a room is saved within a second of a join.
     sleep(Duration::from_secs(2));
     let mut dying = children.split_off(PROCESSES * 2 / 3);
     let ((epochs, kept), orphans) = (report(&mut children), report(&mut dying).1.iter().sum::<f64>());
@@ -141,7 +142,7 @@ fn kill_a_third(mut children: Vec<Child>, lease: Duration) -> Rows {
         let missing = kept.iter().sum::<f64>() + orphans - running.iter().sum::<f64>();
         if missing < 1.0 || killed.elapsed() > TAKEOVER_MAX {
             let seconds = killed.elapsed().as_secs_f64();
-            // A server detects its own expiry at its next heartbeat.
+            // Wait one lease period, because a server notices that its lease expired only at its next heartbeat.
             sleep(lease);
             let expired = epochs.iter().zip(&report(&mut children).0).filter(|(before, now)| before != now).count();
             return vec![

@@ -1,4 +1,4 @@
-//! Compares the resource usage of an idle node with etcd.
+//! Compares the resource usage of an idle node and an idle etcd server.
 //!
 //! Three `roomraft node` processes without players or rooms run alongside three empty etcd servers, all with default
 //! settings. Measurement starts after a few seconds of settling. CPU time comes from the kernel's per-process

@@ -1,9 +1,9 @@
 //! Measures join throughput against the number of registered rooms.
 //!
 //! A join is timed from `JoinRoom` on an open WebSocket to the final response, including redirects. Each caller joins
-//! one player at a time, who stays until three more have joined. Leaves are not timed, but they and the room turnover
-//! use CPU. Callers are spread evenly over three server processes with rooms of four. Two clusters are measured
-//! alternately: one has only the callers' rooms, and the other also has many full rooms.
+//! one player at a time, who stays until three more have joined. Leaving and closing rooms is not timed, but uses CPU.
+//! Callers are spread evenly over three server processes with rooms of four. Two clusters are measured alternately: one
+//! has only the callers' rooms, and the other also has many full rooms.
 //!
 //! ```sh
 //! cargo bench --bench join_room                      # 64 callers; Redis where redis-server is installed
@@ -80,7 +80,7 @@ fn measure(backend: Backend, options: &Options) -> Vec<Figure> {
     figures
 }
 
-/// Medians over the slices.
+/// Appends the medians over all measurement intervals to `figures`.
 fn report(figures: &mut Vec<Figure>, case: &str, ours: &[Slice], peer: Option<&[Slice]>) {
     let of = |slices: &[Slice], value: fn(&Slice) -> f64| median(&slices.iter().map(value).collect::<Vec<_>>());
     let mut add = |case: String, value: fn(&Slice) -> f64, unit| {

@@ -1,4 +1,4 @@
-//! Compares write downtime after a leader kill with etcd.
+//! Compares how long roomraft and etcd cannot accept writes after their leader is killed.
 //!
 //! Three Raft node processes and three etcd servers run with default settings. Their leaders are killed alternately
 //! with `kill -9`. Each survivor then gets a new write every 10 ms until it acknowledges one. Times count from the
@@ -30,18 +30,18 @@ use bench_support::{
 /// How long both clusters are left alone before a kill.
 const REST: Duration = Duration::from_secs(1);
 
-/// Times from a kill, in milliseconds.
+/// How long writes were unavailable after the leader was killed, in milliseconds.
 #[derive(Debug, Clone, Copy)]
 pub struct Outage {
-    /// Until the first survivor acknowledged a write.
+    /// Time from the kill until any surviving node acknowledged a write.
     first: f64,
-    /// Until every survivor acknowledged a write.
+    /// Time from the kill until every surviving node acknowledged a write.
     all: f64,
 }
 
 impl Outage {
-    /// `begun` is the delay from the kill to the first attempt. `times` holds each survivor's further wait in
-    /// milliseconds.
+    /// Computes the outage. `begun` is the delay from the kill to the first write attempt. `times` holds each surviving
+    /// node's time from the first attempt to success, in milliseconds.
     pub fn new(begun: Duration, times: &[f64]) -> Self {
         let begun = begun.as_secs_f64() * 1000.0;
         Self { first: begun + times.iter().copied().fold(f64::INFINITY, f64::min), all: begun + maximum(times) }

@@ -15,7 +15,7 @@ use tokio::{
 
 /// Interval between overlapping write attempts.
 const EVERY: Duration = Duration::from_millis(10);
-/// Overall timeout.
+/// How long to wait for a successful write before giving up.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Handles commands until the parent exits.

@@ -13,7 +13,7 @@ use super::Outage;
 const AGREEMENT_TIMEOUT: Duration = Duration::from_mins(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Waits for `rest`, kills the leader, times writes on the survivors, and restarts the killed node.
+/// Sleeps for `rest`, kills the leader, measures how long writes fail, and restarts the killed node.
 pub fn lose_leader(cluster: &mut RaftCluster, rest: Duration) -> Outage {
     leader(cluster);
     sleep(rest);
@@ -30,7 +30,7 @@ pub fn lose_leader(cluster: &mut RaftCluster, rest: Duration) -> Outage {
     Outage::new(begun, &times)
 }
 
-/// The leader's index, once all nodes agree on the leader and on the applied log index.
+/// Returns the leader's index, once all nodes agree on the leader and on the applied log index.
 fn leader(cluster: &mut RaftCluster) -> usize {
     let deadline = Instant::now() + AGREEMENT_TIMEOUT;
     loop {

@@ -11,7 +11,7 @@ use bench_support::etcd::Etcd;
 
 use super::Outage;
 
-/// Waits for `rest`, kills the leader, times puts on the survivors, and restarts the killed server.
+/// Sleeps for `rest`, kills the leader, measures how long puts fail, and restarts the killed server.
 pub fn lose_leader(etcd: &mut Etcd, rest: Duration) -> Outage {
     let leader = etcd.leader();
     let others = etcd.driver_beside(leader, "first-put").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();

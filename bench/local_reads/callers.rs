@@ -20,7 +20,8 @@ pub struct Slice {
     pub p99_us: f64,
 }
 
-/// Runs `callers` read loops for `seconds`. `read` receives the caller's index plus its read count.
+/// Calls `read` repeatedly from `callers` concurrent tasks for `seconds`. The argument of `read` is the sum of the
+/// task's index and its number of reads so far.
 pub async fn run<F, R>(callers: usize, seconds: u64, read: F) -> Slice
 where
     F: Fn(usize) -> R + Clone + Send + 'static,

@@ -36,7 +36,7 @@ use callers::Slice;
 use redis_reads::RedisReads;
 use serde_json::{Value, json};
 
-/// Each registry read and the Redis command that it is compared with.
+/// Pairs each kind of registry read with the Redis command that serves as its baseline.
 const READS: [(&str, &str); 5] = [
     ("room, local", "GET"),
     ("room, linearizable", "GET"),
@@ -86,7 +86,7 @@ fn slice(answer: Value) -> Slice {
     serde_json::from_value(answer).expect("a child gives figures")
 }
 
-/// Reports the medians over all slices. `peer` may be empty.
+/// Appends the medians over all measurement intervals to `figures`. The baseline, `peer`, may be empty.
 fn report(figures: &mut Vec<Figure>, case: &str, ours: &[Slice], peer: &[Slice]) {
     let of = |slices: &[Slice], value: fn(&Slice) -> f64| {
         (!slices.is_empty()).then(|| median(&slices.iter().map(value).collect::<Vec<_>>()))

@@ -1,4 +1,4 @@
-//! Child process with one Raft node, its rooms and its callers.
+//! Child process that runs one Raft node, registers rooms and measures reads.
 
 use std::{hint::black_box, sync::Arc, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Reads from a real `redis-server`, by callers in a process of their own.
+//! Measures reads from a real `redis-server`. The clients run in a separate process.
 
 use std::{
     hint::black_box,
@@ -11,7 +11,7 @@ use test_support::redis::{RedisServer, is_installed};
 
 use super::callers::{self, Slice};
 
-/// The server, and the process of its callers.
+/// A Redis server and the child process that reads from it.
 pub struct RedisReads {
     callers: Child,
     _server: RedisServer,
@@ -34,7 +34,7 @@ impl RedisReads {
         Some(Self { callers, _server: server })
     }
 
-    /// Runs `command` from `callers` callers for `seconds`.
+    /// Sends `command` repeatedly for `seconds`, with `callers` requests in flight.
     pub fn run(&mut self, command: &str, callers: usize, seconds: usize) -> Value {
         self.callers.ask(json!({ "command": command, "callers": callers, "seconds": seconds }))
     }

@@ -13,7 +13,7 @@ impl Chance {
         self.0.random_range(0..end)
     }
 
-    /// Close to a normal distribution with a mean of 1,500 and a standard deviation of 300.
+    /// Returns a random skill rating, roughly normally distributed with mean 1,500 and standard deviation 300.
     pub fn skill(&mut self) -> f64 {
         1500.0 + 300.0 * ((0..12).map(|_| self.0.random::<f64>()).sum::<f64>() - 6.0)
     }

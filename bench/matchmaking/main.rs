@@ -63,7 +63,7 @@ fn measure_all(options: &Options) -> Vec<Figure> {
 
 /// Measures joins through a queue, with plain joins as the baseline.
 fn end_to_end(backend: Backend, options: &Options) -> Vec<Figure> {
-    // Each caller has four players, and each of these a connection to every server.
+    // Raise the open file limit: each caller has four players, and each player connects to every server.
     let open_files = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: open_files.maximum, ..open_files }).expect("the hard limit");
     let seconds = Duration::from_secs(options.number("--seconds", 3, 5) as u64);

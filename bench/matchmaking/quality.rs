@@ -1,4 +1,4 @@
-//! The quality of matches of four against four, and the waiting time that it costs.
+//! Measures the trade-off between match quality and waiting time for two teams of four.
 
 use std::time::Duration;
 
@@ -21,13 +21,13 @@ pub fn measure() -> Vec<Figure> {
     play("first come, first served", &first_come).into_iter().chain(by_skill).collect()
 }
 
-/// The pool has its tickets in the order of arrival.
+/// Matches players first come, first served. The pool's tickets are already in arrival order.
 fn first_come(pool: &Pool) -> Vec<Match> {
     let team = |first: usize| (first..first + 4).collect();
     (0..pool.tickets.len() / 8).map(|number| Match::new(vec![team(number * 8), team(number * 8 + 4)])).collect()
 }
 
-/// Players keep arriving until [`PLAYERS`] are matched.
+/// Simulates arrivals until [`PLAYERS`] players are matched, and returns the waiting times and match quality.
 fn play(name: &str, matcher: &dyn Matcher) -> Vec<Figure> {
     let (mut chance, player) = (Chance::new(), "player".parse().expect("an id"));
     let (mut now, mut next_arrival) = (0.0, 0.0);

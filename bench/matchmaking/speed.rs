@@ -1,4 +1,4 @@
-//! How long one call of the default matcher takes.
+//! Measures how long one call of the default matcher takes.
 
 use std::time::{Duration, Instant};
 
@@ -47,7 +47,8 @@ fn single(chance: &mut Chance, number: usize) -> Ticket {
     of_size(chance, number, 1)
 }
 
-/// A quarter are parties; four modes; round trips to five servers.
+/// Creates a random ticket with one of four game modes and round-trip times to five servers. A quarter of the tickets
+/// are parties.
 fn mixed(chance: &mut Chance, number: usize) -> Ticket {
     let size = [1, 1, 1, 1, 1, 1, 2, 3][chance.below(8)];
     let ticket = of_size(chance, number, size).with_attributes([("mode", chance.below(4))].into_iter().collect());
@@ -55,7 +56,7 @@ fn mixed(chance: &mut Chance, number: usize) -> Ticket {
     ticket.with_round_trips((0..5).map(round_trip).collect())
 }
 
-/// A ticket in a unique region, so that every search reaches its limit without a match.
+/// Creates a ticket in a unique region, so that every search reaches its limit without a match.
 fn isolated(chance: &mut Chance, number: usize) -> Ticket {
     single(chance, number).with_region(Some(format!("region-{number}")))
 }

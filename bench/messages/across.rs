@@ -1,4 +1,4 @@
-//! Messages from a room on one server to a room on another, and back.
+//! Measures message round trips between rooms on different servers.
 
 use std::{
     collections::BTreeMap,
@@ -26,7 +26,7 @@ use tokio::sync::oneshot;
 use super::Slice;
 
 const ROOM_TYPE: &str = "island";
-/// Payload size, equal to that of the player messages.
+/// Payload size in bytes. Matches the size used when measuring messages within a room.
 const TEXT_BYTES: usize = 256;
 /// Timeout after which a message counts as lost. Delivery is at most once.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -47,7 +47,7 @@ impl Servers {
         Self { rooms: rooms.collect(), processes, _folder: folder }
     }
 
-    /// Each server's room sends to the next server's room, with `pairs` exchanges in flight in total.
+    /// Measures round trips from each server's room to the next server's room, with `pairs` in flight in total.
     pub fn run(&mut self, pairs: usize, seconds: usize) -> Slice {
         let before: f64 = self.processes.iter().map(Child::processor_time).sum();
         let began = Instant::now();
@@ -170,7 +170,8 @@ struct Talk<'a> {
 }
 
 impl Talk<'_> {
-    /// Runs until `until`. Returns the round-trip times in milliseconds and the number of lost exchanges.
+    /// Exchanges messages up to the deadline `until`. Returns the round-trip times in milliseconds and the number of
+    /// lost exchanges.
     async fn run(&self, first: u64, until: Instant) -> (Vec<f64>, u64) {
         let text = "x".repeat(TEXT_BYTES);
         let (mut times, mut lost) = (Vec::new(), 0);

@@ -40,7 +40,7 @@ pub struct Slice {
     pub per_second: f64,
     pub p50_ms: f64,
     pub p99_ms: f64,
-    /// CPU use in cores of the servers, and of the callers if they run in a separate process.
+    /// CPU use of the servers, in cores.
     pub servers_cores: f64,
     pub callers_cores: Option<f64>,
 }
@@ -58,7 +58,7 @@ fn measure(options: &Options) -> Vec<Figure> {
     let connections = options.number("--connections", 1_000, 1_000);
     let runtime = bench_support::runtime();
     let mut figures = Vec::new();
-    // One cluster after the other, so that each has the machine for itself.
+    // Run the clusters one at a time, so that they do not compete for the machine.
     let mut local: [Vec<Slice>; 2] = Default::default();
     runtime.block_on(async {
         let cluster = rooms::start().await;
@@ -93,7 +93,7 @@ fn measure(options: &Options) -> Vec<Figure> {
     figures
 }
 
-/// Medians over the slices.
+/// Appends the medians over all measurement intervals to `figures`.
 fn report(figures: &mut Vec<Figure>, case: &str, slices: &[Slice], unit: &'static str) {
     let of = |value: fn(&Slice) -> f64| median(&slices.iter().map(value).collect::<Vec<_>>());
     figures.push(Figure::alone(case.to_owned(), of(|slice| slice.per_second), unit));

@@ -16,7 +16,7 @@ const AT_ONCE: usize = 16;
 /// Time for a node to free temporary memory after a burst of connections.
 const REST: Duration = Duration::from_secs(2);
 
-/// Measures one node with idle connections, and then with their players in rooms of four.
+/// Measures one node's memory twice: with idle connections, and after the players have joined rooms of four.
 pub async fn measure(connections: usize) -> Vec<Figure> {
     let cluster = Cluster::started(1, &["--capacity", "100000", "--bootstrap-expect", "1"]).await;
     let node = &cluster.nodes[0];

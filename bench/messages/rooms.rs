@@ -8,16 +8,16 @@ use test_support::process::Cluster;
 
 use super::Slice;
 
-/// Raises the packet rate limit so that it does not affect the result.
+/// Node arguments. The packet rate limit is raised so that it does not affect the result.
 const ARGUMENTS: [&str; 6] =
     ["--packets-per-second", "1000000", "--packets-burst", "1000000", "--room", "relay=relay,max_players=2"];
 
-/// Three nodes on raft that serve players.
+/// Starts a Raft cluster of three nodes.
 pub async fn start() -> Cluster {
     Cluster::started(3, &ARGUMENTS).await
 }
 
-/// Runs `pairs` pairs of players for `seconds`.
+/// Runs the load test for `seconds` with the given number of player pairs.
 pub async fn run(cluster: &Cluster, pairs: usize, seconds: usize) -> Slice {
     let before = servers_time(cluster);
     let mut command = Command::new(env!("CARGO_BIN_EXE_roomraft"));

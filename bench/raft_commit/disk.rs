@@ -12,12 +12,12 @@ use bench_support::figures;
 
 use super::{PAYLOAD_BYTES, Slice};
 
-/// Interval between the background probe's appends.
+/// Interval between appends while disk latency is sampled in the background.
 const LOOK: Duration = Duration::from_millis(20);
-/// Round trips that are timed.
+/// Number of loopback round trips to measure.
 const ROUND_TRIPS: usize = 2000;
 
-/// Appends one after the other, each with its fdatasync.
+/// Measures sequential file appends, each followed by fdatasync.
 pub fn run(seconds: usize) -> Slice {
     let until = Instant::now() + Duration::from_secs(seconds as u64);
     let times = appends(|| Instant::now() >= until, Duration::ZERO);
@@ -50,7 +50,7 @@ fn appends(has_ended: impl Fn() -> bool, pause: Duration) -> Vec<Duration> {
     times
 }
 
-/// The median time of a datagram to another thread and back, in milliseconds.
+/// Measures the median UDP round-trip time between two threads, in milliseconds.
 pub fn round_trip_ms() -> f64 {
     let (near, far) = (bound(), bound());
     let (here, there) = (near.local_addr().expect("an address"), far.local_addr().expect("an address"));

@@ -93,14 +93,14 @@ fn measure(options: &Options) -> Vec<Figure> {
     figures
 }
 
-/// Runs etcd puts from `callers` callers for `seconds`.
+/// Measures etcd for `seconds`, with `callers` put requests in flight.
 fn put(etcd: &Etcd, callers: usize, seconds: usize) -> Slice {
     let mut puts = etcd.driver("puts", &[callers, seconds, PAYLOAD_BYTES].map(|number| number.to_string()));
     let slice = etcd::answer(&mut puts).expect("etcd takes puts");
     serde_json::from_value(slice).expect("a slice")
 }
 
-/// Reports the medians over all slices. `peer` may be empty.
+/// Appends the medians over all measurement intervals to `figures`. The baseline, `peer`, may be empty.
 fn report(figures: &mut Vec<Figure>, case: &str, ours: &[Slice], peer: &[Slice]) {
     let of = |slices: &[Slice], value: fn(&Slice) -> f64| {
         (!slices.is_empty()).then(|| median(&slices.iter().map(value).collect::<Vec<_>>()))

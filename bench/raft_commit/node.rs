@@ -1,4 +1,4 @@
-//! Child process with one Raft node and its callers.
+//! Child process that runs one Raft node and generates writes on it.
 
 use std::{
     sync::Arc,
@@ -48,7 +48,7 @@ impl Node {
         Self { adapter, server, room_type, number: role["number"].as_u64().expect("a number") }
     }
 
-    /// The times of all commits, in microseconds.
+    /// Runs the workload for `length` and returns the latency of each commit, in microseconds.
     async fn run(&self, work: &str, callers: usize, length: Duration) -> Vec<u64> {
         let until = Instant::now() + length;
         let callers = (0..callers).map(|number| {

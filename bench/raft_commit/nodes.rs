@@ -1,4 +1,4 @@
-//! Raft nodes, each in its own process, and the callers in them.
+//! Runs a write workload on Raft nodes in child processes, and combines their results.
 
 use std::{fmt, time::Duration};
 
@@ -36,7 +36,7 @@ pub fn run(cluster: &mut RaftCluster, work: Work, callers: usize, seconds: usize
     Slice { processor_us, ..slice(times, seconds) }
 }
 
-/// Rates and percentiles of times in microseconds.
+/// Computes throughput and latency percentiles from `times`, which are in microseconds.
 fn slice(mut times: Vec<u64>, seconds: usize) -> Slice {
     times.sort_unstable();
     let at = |thousandth| {

@@ -16,7 +16,7 @@ pub const AT_ONCE: usize = 20_000;
 /// Servers among which the rooms are spread.
 const SERVERS: usize = 10;
 
-/// One registry; its servers, and the ids of the rooms that it was filled with.
+/// A registry under test, with the servers and rooms that were registered in it.
 pub struct World {
     registry: Registry,
     servers: Vec<ServerEpoch>,
@@ -74,7 +74,7 @@ impl World {
         })
     }
 
-    /// Measures ten-room page queries per second.
+    /// Measures room list queries per second, with ten rooms per page.
     pub fn pages(&mut self, count: usize) -> f64 {
         let query = RoomQuery { room_type: Some(room_type()), limit: Some(10), ..RoomQuery::default() };
         rate(count / 10, |_| {
@@ -131,7 +131,7 @@ impl World {
         }
     }
 
-    /// Removes the rooms that joins made, and frees the seats that they took in others.
+    /// Undoes the measured joins: removes newly created rooms and frees the seats taken in existing rooms.
     fn undo(&mut self, replies: Vec<Reply>) {
         for reply in replies {
             let Reply::Seat(grant) = reply else { panic!("a join was refused: {reply:?}") };

@@ -1,4 +1,4 @@
-//! Compares the server cost of a game with state sync with Colyseus.
+//! Compares the server cost of roomraft and Colyseus for a game that synchronizes its state.
 //!
 //! One server on the memory backend runs a hundred rooms of eight moving players, at 20 ticks and 20 state updates per
 //! second. A Colyseus server runs the same game in alternate turns. The players are Node processes that use each
@@ -110,7 +110,7 @@ fn serve() {
 struct Cost {
     /// CPU use in cores.
     cores: f64,
-    /// Rates per player.
+    /// State updates that each player receives per second.
     states_per_second: f64,
     kib_per_second: f64,
 }
@@ -164,7 +164,7 @@ fn play(side: &str, address: &str, players: usize, time: Duration, processor_tim
     }
 }
 
-/// A script in a process of its own.
+/// A Node.js child process that runs a script.
 struct Node {
     process: Process,
     answers: BufReader<ChildStdout>,

@@ -1,4 +1,4 @@
-//! Child process with the `join_room` server and named rooms that sleep.
+//! Child process that runs the server of the `join_room` benchmark, extended with named rooms that can sleep.
 
 use std::{sync::Arc, time::Duration};
 
@@ -6,14 +6,14 @@ use bench_support::{child, joins::server};
 use futures_util::{StreamExt, future::join_all, stream};
 use roomraft::{clock::Clock, prelude::*};
 
-/// Rooms per batch, and the limit on awake rooms above which the next batch waits.
+/// Number of rooms handled in one batch.
 const AT_ONCE: usize = 64;
 const AWAKE_MAX: usize = 1_000;
 
 #[derive(Default, Serialize, Deserialize)]
 struct Den {
     ballast: String,
-    /// Delay of each timer firing, in milliseconds.
+    /// How late each timer fired, in milliseconds.
     late_ms: Vec<u64>,
 }
 
@@ -40,7 +40,8 @@ pub fn den(number: usize) -> RoomId {
     RoomId::named("den", &number.to_string()).expect("a valid key")
 }
 
-/// Handles commands until the parent exits. A command is a word, or `[what, first room, end, data]`.
+/// Handles commands until the parent exits. A command is either a single word, or a JSON array
+/// `[action, start, end, data]` that applies to the rooms numbered `start..end`.
 pub fn serve(role: &Value) {
     let runtime = bench_support::runtime();
     let (adapter, raft) = server::backend(role);
@@ -64,8 +65,8 @@ pub fn serve(role: &Value) {
     });
 }
 
-/// `tell` sends `data` to the rooms. `read` returns each room's `late_ms`, and `empty` returns the states without
-/// `ballast`. Only `tell` wakes the rooms.
+/// Applies the action `what` to `rooms`. `"tell"` wakes the rooms and sends them `data`. The other actions only load
+/// snapshots: `"read"` returns each room's `late_ms`, and `"empty"` returns the states whose `ballast` is empty.
 async fn visit(manager: &DistributedRoomManager, rooms: Vec<RoomId>, what: &str, data: &Value) -> Vec<Value> {
     let adapter = manager.adapter();
     if what != "tell" {

@@ -102,8 +102,8 @@ fn measure(backend: Backend, options: &Options) -> Vec<Figure> {
     figures
 }
 
-/// Returns the latencies of a waking join and a normal join. Averages over all gateways, because the leader's is
-/// faster.
+/// Returns the latencies of joining a sleeping room and of a normal join. Averages over all gateways, because joins
+/// through the leader are faster.
 fn join_times(
     full: &mut Fleet,
     empty: &mut Fleet,
@@ -123,7 +123,7 @@ fn join_times(
     (waking_ms / count(gateways), usual_ms / count(gateways))
 }
 
-/// The medians of two groups of callers. The first turn warms up and is not counted.
+/// Runs two groups of callers alternately and returns each group's median `value`, excluding one warm-up turn.
 fn in_turns(
     turns: usize,
     (ours, our_fleet): (&mut Callers, &mut Fleet),
@@ -136,7 +136,7 @@ fn in_turns(
     (median(&ours), median(&peer))
 }
 
-/// Sends data to some rooms, and waits until all sleep. Returns how long that took.
+/// Sends `data` to `rooms` and waits until every room is asleep. Returns the elapsed time.
 fn tell(fleet: &mut Fleet, rooms: Range<usize>, data: &Value, all: usize) -> Duration {
     let (began, servers) = (Instant::now(), fleet.servers());
     let parts = servers.len();
@@ -162,7 +162,8 @@ fn wait_for_sleep(server: &mut child::Child, all: usize) {
     }
 }
 
-/// Returns each room's timer delays, and the number of survivors whose epoch, term or leader changed.
+/// Sets timers and kills a server while they fire. Returns each room's timer delays, and the number of surviving
+/// servers whose epoch, term or leader changed.
 fn fire_timers(fleet: &mut Fleet, timers: usize, all: usize, lead: Duration) -> (Vec<Vec<f64>>, usize) {
     wait_for_sleep(&mut fleet.servers()[0], all);
     let due = Instant::now() + lead;

@@ -27,11 +27,11 @@ use bench_support::{
 use folder::Sizes;
 use serde_json::{Value, json};
 
-/// Rooms, spread over the nodes.
+/// Total number of rooms on all nodes.
 const ROOMS: usize = 1000;
-/// The state of a room, in bytes.
+/// Size of each room's state, in bytes.
 const STATE_BYTES: usize = 16 * 1024;
-/// How long joins are timed while nothing is saved.
+/// How long to measure baseline join latency, with no snapshots being saved.
 const QUIET_MS: u64 = 500;
 const MEBIBYTE: f64 = 1024.0 * 1024.0;
 

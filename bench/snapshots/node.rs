@@ -1,4 +1,4 @@
-//! Child process with one Raft node, its rooms and its callers.
+//! Child process that runs one Raft node, saves room snapshots and measures joins.
 
 use std::{
     sync::{
@@ -67,7 +67,7 @@ async fn has(adapter: &dyn DistributedAdapter, version: u64) {
     }
 }
 
-/// A server with rooms.
+/// A registered server that owns rooms and saves their snapshots.
 struct Owner {
     adapter: Arc<dyn DistributedAdapter>,
     server: ServerEpoch,
@@ -93,7 +93,7 @@ impl Owner {
         Self { adapter, server, rooms, lobby }
     }
 
-    /// Runs the requested callers while saving all rooms, or for a fixed time if no save is requested.
+    /// Measures joins while saving all rooms. If `order` requests no save, measures joins for a fixed time.
     async fn work(&self, order: &Value) -> Value {
         let callers = order["join"].as_u64().unwrap_or_default();
         let over = AtomicBool::new(false);

@@ -1,4 +1,4 @@
-//! Do disk, memory, descriptors, tasks and Redis keys return to their bounds whenever the players have gone?
+//! Checks that the use of disk, memory, file descriptors, tasks and Redis keys falls back after players leave.
 //!
 //! ```sh
 //! cargo bench --profile release --bench soak -- --minutes 60
@@ -53,7 +53,7 @@ const PLAY: Duration = Duration::from_secs(8);
 
 type Setup = (Backend, Setting);
 
-/// One round, and when it ended.
+/// The results of one round, with its setup and end time.
 struct Sample {
     setup: Setup,
     time: Duration,
@@ -83,7 +83,7 @@ async fn main() -> ExitCode {
     assert!(lanes.iter().any(|lane| !lane.is_empty()), "no setup has {filter:?} in its name");
     let record = Record { began: Instant::now(), folder: output, samples: RefCell::default() };
     let all = join_all(lanes.iter().map(|lane| in_turn(lane, Duration::from_mins(minutes), &program, &record)));
-    // Dropping the runs ends their servers and removes their folders.
+    // On a signal, the futures are dropped, which stops their servers and removes their directories.
     let mut terminate = signal(SignalKind::terminate()).expect("a signal handler");
     let passed = tokio::select! {
         passed = all => passed,
@@ -94,7 +94,7 @@ async fn main() -> ExitCode {
     if passed.contains(&false) { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
-/// Runs one backend's setups and returns whether all passed. The first gets as much time as all others together.
+/// Runs one backend's setups and returns whether all passed. The first setup gets as much time as all others together.
 async fn in_turn(lane: &[Setup], time: Duration, program: &Path, record: &Record) -> bool {
     let others = u32::try_from(lane.len().saturating_sub(1)).expect("a few setups");
     let mut have_passed = true;

@@ -4,13 +4,13 @@ use test_support::soak::{Backend, Resource, Setting};
 
 use crate::Sample;
 
-/// The size of a panel's chart, and the space to its left and above it.
+/// Width of each panel's chart, in pixels.
 const WIDTH: u64 = 300;
 const HEIGHT: u64 = 100;
 const MARGIN: u64 = 50;
-/// Round line caps make a single sample visible as a dot.
+/// SVG attributes of a plotted line. Rounded ends make a single sample visible as a dot.
 const LINE: &str = r#"fill="none" stroke-width="2" stroke-linecap="round""#;
-/// In the order of [`Setting::ALL`].
+/// The line colour of each setting, in the order of [`Setting::ALL`].
 const COLOURS: [&str; 8] = ["#000000", "#e69f00", "#56b4e9", "#009e73", "#0072b2", "#d55e00", "#cc79a7", "#999999"];
 
 pub fn draw(samples: &[Sample]) -> String {

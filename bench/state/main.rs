@@ -28,7 +28,7 @@ use roomraft::{
 };
 use serde::Serialize;
 
-/// How many patches a turn measures.
+/// Number of patches in each measurement.
 const PATCHES: usize = 3_001;
 const PEER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/bench/state/peer.mjs");
 
@@ -49,7 +49,7 @@ struct Rounded {
     angle: f32,
 }
 
-/// The size and time of one patch.
+/// The size of one patch and the time taken to compute it.
 #[derive(Clone, Copy)]
 struct Cost {
     bytes: f64,
@@ -109,7 +109,7 @@ fn things<T>(make: impl Fn(f32) -> T) -> BTreeMap<String, T> {
     (0..100_u8).map(|n| (format!("p-{n:032x}"), make(f32::from(n)))).collect()
 }
 
-/// The median of many patches.
+/// Applies `change` repeatedly and returns the median cost of the resulting patches.
 fn patches<S: Serialize>(state: &mut S, change: impl Fn(&mut S)) -> Cost {
     let (mut last, mut next) = (Tape::default(), Tape::default());
     last.write(state).expect("it is JSON");

@@ -22,7 +22,7 @@ enum Input {
     Ask,
 }
 
-/// `OWN`: whether each player sees the others in a view of its own, or all share one.
+/// The room under test. If `OWN` is true, each player has a private view; otherwise all players share one view.
 #[derive(Default, Serialize, Deserialize)]
 struct Field<const OWN: bool> {
     places: BTreeMap<PlayerId, (f32, f32)>,
@@ -50,7 +50,7 @@ impl<const OWN: bool> Room for Field<OWN> {
     }
 }
 
-/// The baseline is a room with one shared view.
+/// Measures reply latency with per-player views. The baseline is a room with one shared view.
 pub fn measure(turns: usize) -> Figure {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let (own, shared): (Vec<f64>, Vec<f64>) =

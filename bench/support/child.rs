@@ -107,7 +107,7 @@ impl Drop for Child {
 /// CPU time in seconds, with 10 ms resolution. `process` is a PID or `self`.
 pub fn processor_time(process: &str) -> f64 {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
-    // The name in the second field may hold spaces; after it the fields are numbers.
+    // Skip past the process name (the second field), because it may contain spaces.
     let fields = stat.rsplit_once(')').map(|(_, rest)| rest).unwrap_or_default();
     fields.split_whitespace().skip(11).take(2).filter_map(|field| field.parse::<f64>().ok()).sum::<f64>() / TICKS
 }

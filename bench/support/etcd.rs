@@ -128,7 +128,7 @@ pub fn answer(command: &mut Command) -> Result<Value, String> {
     serde_json::from_slice(&output.stdout).map_err(|_| String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
-/// Builds the driver, a package of its own.
+/// Builds the separate `etcd_driver` package and returns the path of its binary.
 fn driver() -> Result<PathBuf, String> {
     let package = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("etcd_driver");
     let built = Command::new(env!("CARGO"))

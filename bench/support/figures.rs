@@ -16,7 +16,7 @@ pub struct Figure {
 }
 
 impl Figure {
-    /// A figure without a peer.
+    /// Creates a result that has no baseline.
     pub fn alone(case: String, ours: f64, unit: &'static str) -> Self {
         Self { case, ours, peer: None, unit }
     }

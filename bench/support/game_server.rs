@@ -16,7 +16,7 @@ const AT_ONCE: usize = 256;
 /// Upper limit on the heartbeat interval.
 const RENEWAL_MAX: Duration = Duration::from_secs(5);
 
-/// Registers a server for rooms of a type, and renews its lease as long as this process runs.
+/// Registers a server that hosts `room_type`, and renews the server's lease as long as this process runs.
 pub async fn online(
     adapter: Arc<dyn DistributedAdapter>,
     name: String,
@@ -40,7 +40,7 @@ pub async fn online(
     server
 }
 
-/// A live room of a type.
+/// Builds the registration request for a live room of `room_type`.
 pub fn live_room(room_type: RoomType, max_players: u32, metadata: Metadata) -> NewRoom {
     NewRoom {
         state: RoomState::Live,
@@ -48,7 +48,7 @@ pub fn live_room(room_type: RoomType, max_players: u32, metadata: Metadata) -> N
     }
 }
 
-/// A server without a gateway, whose rooms are all full.
+/// A stub server that fills the registry with full rooms. It has no gateway.
 #[derive(Debug)]
 pub struct Stock {
     adapter: Arc<dyn DistributedAdapter>,

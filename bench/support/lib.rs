@@ -41,7 +41,7 @@ pub fn run(name: &str, pairs: &[&str], measure: impl FnOnce(&Options) -> Vec<Fig
     ExitCode::SUCCESS
 }
 
-/// A runtime with two workers, matching the cores of the machine used for the published figures.
+/// Builds a runtime with two workers, matching the cores of the machine used for the published figures.
 pub fn runtime() -> Runtime {
     Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("a runtime")
 }
@@ -51,12 +51,13 @@ pub fn share(whole: usize, parts: usize, number: usize) -> usize {
     whole / parts + usize::from(number < whole % parts)
 }
 
-/// The command line: `[PART] [--quick] [--json]` and pairs such as `--kills 20`; cargo's own `--bench` is taken too.
+/// A benchmark's command line: `[PART] [--quick] [--json]` and numeric options such as `--kills 20`. The `--bench` flag
+/// that cargo passes is ignored.
 #[derive(Debug)]
 pub struct Options {
-    /// A run of two minutes at most, for a first look.
+    /// Whether to shorten the run to at most two minutes.
     pub quick: bool,
-    /// One JSON object a line instead of a table.
+    /// Whether to print one JSON object per line instead of a table.
     pub json: bool,
     part: Option<String>,
     pairs: Vec<(String, usize)>,

@@ -1,17 +1,18 @@
-//! The CPU time of processes over a stretch of time.
+//! Measures the CPU time that processes use during an interval.
 
 use std::time::Instant;
 
 use super::figures::count;
 
-/// The CPU time of a process's threads in seconds. `stat` counts in steps of 10 ms, too coarse for a server at rest.
+/// Returns the total CPU time of a process's threads, in seconds. Avoids `/proc/PID/stat`, whose 10 ms resolution is
+/// too coarse for an idle server.
 fn cpu_time(process: u32) -> f64 {
     let threads = std::fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
     let times = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("schedstat")).ok());
     times.filter_map(|line| line.split(' ').next()?.parse::<f64>().ok()).sum::<f64>() / 1e9
 }
 
-/// A measurement under way.
+/// A CPU usage measurement in progress.
 pub struct Meter {
     began: Instant,
     before: Vec<(u32, f64)>,
@@ -20,7 +21,7 @@ pub struct Meter {
 /// The CPU usage of a set of processes.
 pub struct Usage {
     seconds: f64,
-    /// CPU time of each, in seconds.
+    /// CPU time of each process, in seconds.
     pub cpu: Vec<f64>,
 }
 

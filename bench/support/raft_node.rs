@@ -1,4 +1,4 @@
-//! Raft nodes in child processes, configured by JSON roles.
+//! Runs Raft nodes in child processes. Each child receives its configuration (its "role") as JSON.
 
 use std::{
     net::UdpSocket,
@@ -25,7 +25,7 @@ pub struct RaftCluster {
 }
 
 impl RaftCluster {
-    /// Returns once all nodes have joined.
+    /// Starts `count` nodes and waits until all have joined the cluster.
     pub fn start(count: usize) -> Self {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let roles = roles(count, folder.path());
@@ -34,7 +34,8 @@ impl RaftCluster {
         cluster
     }
 
-    /// Sends each node its command, so that they work concurrently, and returns the answers.
+    /// Sends a command to every node before reading any reply, so that the nodes work concurrently. Returns the
+    /// replies.
     pub fn ask_all(&mut self, command: impl Fn(usize) -> Value) -> Vec<Value> {
         for (number, node) in self.nodes.iter_mut().enumerate() {
             node.order(command(number));
@@ -42,7 +43,7 @@ impl RaftCluster {
         self.nodes.iter_mut().map(Child::answer).collect()
     }
 
-    /// Each node's `leader`, `applied` index and `quorum` flag.
+    /// Returns each node's `leader`, `applied` index and `quorum` flag.
     pub fn statuses(&mut self) -> Vec<Value> {
         self.ask_all(|_| json!("status"))
     }
@@ -75,7 +76,7 @@ pub fn serve(role: &Value, mut answer: impl AsyncFnMut(Arc<RaftAdapter>, Value) 
     });
 }
 
-/// Builds the roles of a `count`-node cluster, with free ports and data under `folder`.
+/// Builds the JSON configurations of `count` nodes, with free ports and data directories under `folder`.
 pub fn roles(count: usize, folder: &Path) -> Vec<Value> {
     let sockets: Vec<UdpSocket> = (0..count).map(|_| UdpSocket::bind("127.0.0.1:0").expect("a free port")).collect();
     let peers: Vec<String> =
@@ -85,7 +86,7 @@ pub fn roles(count: usize, folder: &Path) -> Vec<Value> {
     (0..count).map(role).collect()
 }
 
-/// Joins `stem` and the role's number, as in `server-0`.
+/// Returns `stem` followed by the node's number, as in `server-0`.
 pub fn name(stem: &str, role: &Value) -> String {
     format!("{stem}-{}", role["number"])
 }
@@ -96,7 +97,7 @@ pub fn security(role: &Value) -> ClusterSecurity {
     )
 }
 
-/// Creates the adapter for a role without connecting it.
+/// Creates an unconnected Raft adapter from the node configuration `role`.
 pub fn adapter(role: &Value) -> Arc<RaftAdapter> {
     let text = |key: &str| role[key].as_str().expect("the parent says it").to_owned();
     let name = name("server", role);

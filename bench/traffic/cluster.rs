@@ -10,7 +10,7 @@ use super::{
     side::{Side, Turn, take_turns},
 };
 
-/// Raises the capacity and per-address limits. All other settings are defaults.
+/// Node arguments that raise the capacity and per-address limits. All other settings are defaults.
 const ARGUMENTS: [&str; 4] = ["--capacity", "100000", "--connections-per-address", "100000"];
 const SERVERS: usize = 3;
 const FLUSH_MS: u64 = 20;

@@ -39,7 +39,7 @@ pub struct Least {
 }
 
 impl Least {
-    /// `flush_ms` is the batching delay, or 0 to write immediately.
+    /// Starts the relay process. `flush_ms` is the batching delay, or 0 to write immediately.
     pub fn start(seats: usize, flush_ms: u64) -> Self {
         let mut process = Child::start(&json!({ "seats": seats, "flush_ms": flush_ms }));
         let port = process.ask("port");
@@ -108,7 +108,7 @@ async fn play(stream: tokio::net::TcpStream, open: Rc<RefCell<Rc<Room>>>, seats:
     }
 }
 
-/// Takes a seat in the room that is not full yet.
+/// Adds the player to the room that is currently being filled, and returns the room.
 fn enter(open: &RefCell<Rc<Room>>, own: &Rc<Member>, seats: u64) -> Rc<Room> {
     let room = Rc::clone(&open.borrow());
     room.members.borrow_mut().push(Rc::clone(own));
@@ -138,7 +138,7 @@ fn tell_others(room: &Rc<Room>, own: &Rc<Member>, frame: &[u8], flush: Duration)
     }
 }
 
-/// Assumes that the send buffer never fills, because the players read continuously.
+/// Writes `frames` to a player's socket. Assumes that the send buffer never fills, because players read continuously.
 fn write(member: &Member, frames: &[u8]) {
     (&member.socket).write_all(frames).expect("a connection with space");
 }

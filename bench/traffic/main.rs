@@ -1,4 +1,4 @@
-//! Compares the cost per message with plain relay servers.
+//! Compares the cost per message of roomraft and of plain relay servers.
 //!
 //! Each room forwards every player's messages to the other players. Players and servers share the machine.
 //!

@@ -1,4 +1,4 @@
-//! Compares one node on the memory backend with Bun, each with one thread on a dedicated core.
+//! Compares a node on the memory backend against a Bun server. Each runs one thread on a dedicated core.
 
 use std::{
     path::PathBuf,
@@ -45,7 +45,7 @@ const ROWS: [Row; 6] = [
 #[derive(Clone)]
 enum Server {
     Bun,
-    /// The binary of this crate, unless another one is named.
+    /// A roomraft node, run from the given binary or by default from this crate's binary.
     Roomraft(Option<PathBuf>),
 }
 
@@ -105,7 +105,8 @@ pub fn overload(options: &Options) -> Vec<Figure> {
     figures
 }
 
-/// Raises the rate in steps of 20 % until two turns in a row are too slow. One slow turn may be noise.
+/// Finds the highest sustainable message rate. Raises the rate in steps of 20 % until p99 exceeds [`OVERLOAD_MS`] twice
+/// in a row, since one slow measurement may be noise.
 fn saturate(side: &mut Side, seconds: usize) -> [f64; 6] {
     let mut talk = |per_second| {
         let turn = side.talk(Load { keeps_rate: true, ..Load::steady(per_second, seconds) });

@@ -24,7 +24,7 @@ use test_support::{
 use tokio::{runtime::Builder, task::JoinSet, time::sleep_until};
 use tokio_tungstenite::tungstenite::Message;
 
-/// A turn ends after this long without a message.
+/// A measurement ends when no message has arrived for this long.
 const REST: Duration = Duration::from_millis(150);
 
 /// How players reach their room's server.
@@ -49,15 +49,16 @@ pub struct Seating {
     pub threads: usize,
 }
 
-/// The message load of one turn.
+/// The message rate and pattern of one measurement.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct Load {
     /// Messages per second per player.
     pub per_second: usize,
     pub seconds: usize,
-    /// The window in which all players of a room send. `None` spreads the sends evenly.
+    /// If set, all players of a room send within a window of this length. `None` spreads the messages evenly.
     pub burst: Option<Duration>,
-    /// Whether a late player sends all missed messages, stamped with their due times, instead of skipping them.
+    /// Whether a player that falls behind schedule sends the missed messages instead of skipping them. Each message
+    /// then carries its scheduled send time.
     pub keeps_rate: bool,
 }
 
@@ -244,7 +245,7 @@ fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).expect("not that long")
 }
 
-/// Extracts the timestamp, which is the first string that starts with a zero.
+/// Extracts a message's send time. The timestamp is zero-padded, so it is the first JSON string starting with `0`.
 fn sent_at(text: &str) -> Option<u64> {
     text.split('"').find(|part| part.starts_with('0'))?.parse().ok()
 }

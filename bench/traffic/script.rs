@@ -20,7 +20,7 @@ impl Script {
         Self::start("node".as_ref(), "node_relay.mjs", seats, &[])
     }
 
-    /// `tls` holds the certificate and key paths, or is empty.
+    /// Starts the server on Bun. `tls` holds the certificate and key paths, or is empty to disable TLS.
     pub fn on_bun(seats: usize, tls: &[String]) -> Self {
         let bun = Path::new(PACKAGES).join("node_modules/.bin/bun");
         if !bun.exists() {

@@ -1,4 +1,4 @@
-//! Servers with their players, measured in turns.
+//! Measures competing server setups alternately, each with its own players.
 
 use std::any::Any;
 
@@ -17,7 +17,7 @@ pub struct Side {
 }
 
 pub struct Turn {
-    /// The servers' processor time for each message that a player got, in µs.
+    /// Server CPU time per delivered message, in µs.
     pub cost_us: f64,
     pub servers_cores: f64,
     pub heard: Heard,
@@ -46,7 +46,7 @@ impl Side {
     }
 }
 
-/// The first turn of each side warms it up and is not counted.
+/// Measures each setup in turn, `turns` times, after one warm-up turn that is not counted.
 pub fn take_turns(case: &str, sides: &mut [Side], load: Load, turns: usize) {
     for number in 0..=turns {
         for side in &mut *sides {

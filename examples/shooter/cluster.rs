@@ -15,9 +15,9 @@ use tokio::{
     process::Command,
 };
 
-/// Environment variable with the server's name. If it is set, the page may kill the server.
+/// Environment variable that holds the server's name. Setting the variable lets the web page kill the server.
 const NODE: &str = "SHOOTER_NODE";
-/// The first server's port for players. The others take the next two.
+/// The gateway port of the first server. The other two servers use the next two ports.
 const PORT: usize = 3000;
 
 pub(super) fn is_wanted() -> bool {
@@ -52,7 +52,7 @@ pub(super) async fn run() -> io::Result<()> {
     }
 }
 
-/// Returns only if the server does not start.
+/// Runs one server process and restarts it whenever it exits. Returns only if the server fails to start.
 async fn keep_running(index: usize, peers: &[SocketAddr], folder: &Path) -> io::Result<()> {
     let (name, gateway) = (format!("s{}", index + 1), format!("127.0.0.1:{}", PORT + index));
     let (log, all) = (folder.join(format!("{name}.log")), peers.iter().map(ToString::to_string).collect::<Vec<_>>());
@@ -69,7 +69,7 @@ async fn keep_running(index: usize, peers: &[SocketAddr], folder: &Path) -> io::
             .stderr(std::fs::File::create(&log)?)
             .kill_on_drop(true)
             .spawn()?;
-        // `wait` would close the pipe.
+        // Keep the child's stdin open: `wait` would close it, which makes the server exit.
         let _pipe = server.stdin.take();
         let mut output = BufReader::new(server.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?).lines();
         if output.next_line().await?.is_none() {

@@ -1,4 +1,4 @@
-//! A shooter for fifty players, with bots, that hides a round-trip time of 120 ms.
+//! A shooter for fifty players, with bots. The game compensates for a round-trip time of 120 ms.
 //!
 //! ```text
 //! $ cargo run --example shooter
@@ -30,7 +30,7 @@ use self::{
 };
 
 const HEALTH: u8 = 3;
-/// Half a second: enough for a round trip of 300 ms.
+/// How far lag compensation can rewind: half a second, which is enough for a round trip of 300 ms.
 const REWIND_TICKS: u64 = 15;
 const SIGHT: f64 = 800.0;
 const SIGHT_MARGIN: f64 = 80.0;
@@ -93,7 +93,7 @@ impl Room for Shooter {
 
     fn on_step(&mut self, ctx: &mut RoomContext, player: &Player, step: Step) -> Result<(), RoomError> {
         let fighter = self.fighters.get_mut(player.id()).ok_or("you do not play")?;
-        // After a failover, the movement is repeated, and the shots are dropped: their targets have moved on.
+        // Steps that are replayed after a failover move the player but fire no shots, because the targets have moved.
         if let Some(aim) = fighter.body.step(&step.read()?).filter(|_| !step.is_repeated()) {
             self.shoot(ctx, player.id(), aim, step.seen());
         }
@@ -149,7 +149,7 @@ impl Shooter {
         }
     }
 
-    /// Returns whether the victim has died.
+    /// Applies a hit to fighter `id`. Returns whether the fighter died.
     fn hurt(&mut self, id: &PlayerId, by: &PlayerId) -> bool {
         let Some(victim) = self.fighters.get_mut(id) else { return false };
         victim.health -= 1;

@@ -8,7 +8,7 @@ pub(super) const RATE: u32 = 30;
 pub(super) const RANGE: f64 = 600.0;
 const SIZE: [f64; 2] = [2400.0, 1600.0];
 const RADIUS: f64 = 22.0;
-/// 300 pixels a second.
+/// Distance that a fighter moves per step, in pixels (300 pixels a second).
 const STRIDE: f64 = 10.0;
 const RELOAD_STEPS: u8 = 10;
 const PILLAR_RADIUS: f64 = 80.0;
@@ -50,7 +50,7 @@ impl Body {
         [self.x, self.y]
     }
 
-    /// Returns the angle of a shot, if it fires one.
+    /// Applies one step of input. Returns the aim angle if a shot is fired.
     pub(super) fn step(&mut self, keys: &Keys) -> Option<f64> {
         let (dx, dy) = (f64::from(keys.dx.signum()), f64::from(keys.dy.signum()));
         // Unlike `hypot`, `sqrt` gives the same bits in every language.

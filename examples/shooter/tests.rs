@@ -17,7 +17,7 @@ fn room_with(players: &[(&str, f64, f64)]) -> (TestRoom<Shooter>, Vec<PlayerId>)
     (room, ids)
 }
 
-/// Ben runs past Ada, who fires at his position of `ticks` ticks ago. Returns whether she hits.
+/// Ben runs past Ada, who fires at where he was the given number of ticks ago. Returns whether she hits.
 fn hits_after(ticks: u32) -> bool {
     let (mut room, ids) = room_with(&[("ada", 100.0, 50.0), ("ben", 100.0, 200.0)]);
     for _ in 1..ticks {
@@ -58,7 +58,8 @@ fn generated_typescript_types_are_up_to_date() {
     check_generated("types.d.ts", &format!("// @generated from the Rust types by tests.rs.\n{}", lines.concat()));
 }
 
-/// `agree.mjs` checks `rules.js` against this trace: into a wall, around a pillar, and with shots.
+/// The trace records a fighter who runs into a wall, passes a pillar and fires. `agree.mjs` checks `rules.js` against
+/// the trace.
 #[test]
 fn generated_movement_trace_is_up_to_date() {
     let (mut room, ids) = room_with(&[("ada", 430.0, 50.0)]);

@@ -62,7 +62,7 @@ impl<'a> Board<'a> {
 }
 
 impl<'a> View<'a> {
-    /// A spectator has no body, and sees everybody.
+    /// Builds the view for the player or spectator `id`. A spectator has no body and sees all fighters.
     pub(super) fn of(room: &'a Shooter, id: &PlayerId) -> Self {
         let me = room.fighters.get(id).map(|fighter| fighter.body);
         let fighters = if me.is_some() {

@@ -25,10 +25,11 @@ const ROUND: Duration = Duration::from_secs(45);
 const BREAK: Duration = Duration::from_secs(5);
 /// How long a tagged player is frozen, which prevents an immediate tag back.
 const FROZEN_SECONDS: f32 = 1.0;
-/// A snapshot has a size limit, so the leaderboard has one too.
+/// Maximum number of leaderboard entries, which keeps the snapshot within its size limit.
 const LEADERBOARD_MAX: usize = 1000;
 
-/// The `playerData` of a join. Anybody can take any name here: a real game has a login, and uses the player's id.
+/// The `playerData` that a client sends when joining. Names are not verified here; a real game would require a login
+/// and use the player's id.
 #[derive(Deserialize)]
 struct Profile {
     name: String,
@@ -44,7 +45,7 @@ fn checked(text: &str, what: &str, chars_max: usize) -> Result<String, RoomError
     fits.then(|| text.to_owned()).ok_or_else(|| format!("{what} has 1 to {chars_max} characters").into())
 }
 
-/// The last lines of a chat. They are state, so a player who joins or reconnects sees them too.
+/// The most recent chat lines. They are part of the room state, so players who join or reconnect see them too.
 #[derive(Default, Serialize, Deserialize)]
 struct Chat(VecDeque<(String, String)>);
 
@@ -59,7 +60,7 @@ impl Chat {
 /// The lobby and the leaderboard: one room for the whole cluster.
 #[derive(Default, Serialize, Deserialize)]
 struct Hall {
-    /// Names and wins, the best first.
+    /// The leaderboard: each player's name and number of wins, highest first.
     wins: Vec<(String, u32)>,
     chat: Chat,
 }
@@ -69,7 +70,7 @@ enum HallInput {
     Chat(String),
 }
 
-/// Requests from matches to the hall. Players cannot send them.
+/// Requests that match rooms send to the [`Hall`]. Players cannot send these requests.
 #[derive(Deserialize)]
 enum Report {
     Won(String),
@@ -109,7 +110,7 @@ impl Room for Hall {
 #[derive(Default, Serialize, Deserialize)]
 struct Tag {
     runners: BTreeMap<PlayerId, Runner>,
-    /// `None` between rounds.
+    /// The player who is "it"; `None` between rounds.
     it: Option<PlayerId>,
     round: u32,
     chat: Chat,
@@ -138,11 +139,11 @@ enum Input {
 impl Room for Tag {
     type Input = Input;
     const CONFIG: RoomConfig = RoomConfig::new().max_players(8).tick_rate(20);
-    /// The `phase` timer ends the current round or break.
+    /// Shows players the `phase` timer, which counts down to the end of the current round or break.
     const SHOWN_TIMERS: &[&str] = &["phase"];
 
     fn on_join(&mut self, ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
-        // Joining late must not be a way to win.
+        // Start a new player with the worst score so far, so that joining late gives no advantage.
         let seconds_it = self.runners.values().map(|runner| runner.seconds_it).fold(0.0, f32::max);
         let (name, x, y) = (name_of(player)?, random_range(0.0..SIDE), random_range(0.0..SIDE));
         self.runners.insert(player.id().clone(), Runner { name, x, y, seconds_it, ..Runner::default() });
@@ -221,7 +222,7 @@ impl Tag {
         ctx.set_timer("phase", BREAK, &());
         let winner = self.runners.values().min_by(|one, other| one.seconds_it.total_cmp(&other.seconds_it));
         let Some(name) = winner.map(|winner| winner.name.clone()) else { return };
-        // With `save` here and in the hall, the win counts exactly once, whichever server dies.
+        // Both this room and the hall call `save`, so the win counts exactly once even if a server dies.
         ctx.request("hall", "won", &name.clone(), move |_: &mut Self, ctx, place: Result<u32, RequestError>| {
             ctx.broadcast("won", &json!({ "name": name, "place": place.ok() }), None);
         });
@@ -269,7 +270,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn wins_count_once_across_a_hall_failover() {
+    async fn each_win_is_counted_once_when_the_leaderboard_room_fails_over() {
         let mut cluster = TestGame::new().room::<Tag>("tag").single::<Hall>("hall").start(3).await;
         let mut ada = cluster.join_type("ada", "tag", json!({ "name": "Ada" })).await;
         let _ben = cluster.join_room("ben", ada.room_id(), json!({ "name": "Ben" })).await;

@@ -1,4 +1,4 @@
-//! Reports in the log and in metrics when a certificate in use expires.
+//! Reports certificate expiry dates through logs and metrics.
 
 use std::time::Duration;
 
@@ -39,7 +39,8 @@ enum Stage {
 }
 
 impl ExpiryMonitor {
-    /// Reports at once, since a node with an expired certificate may exit soon.
+    /// Starts monitoring `file`. The first check runs immediately, since a node with an expired certificate may exit
+    /// soon.
     pub(crate) fn start(file: &CertificateFile) -> Self {
         let task = file.validity.clone().map(|validity| {
             let report = reporter(file.flag, file.to_string(), validity);
@@ -55,7 +56,8 @@ impl ExpiryMonitor {
     }
 }
 
-/// Returns a closure that updates the metrics and logs each stage at most once a day.
+/// Returns a closure that updates the expiry metrics. The closure also warns, at most once a day, if the certificate is
+/// not yet valid, expires soon or has expired.
 fn reporter(flag: &'static str, file: String, validity: Validity) -> impl Fn() {
     move || {
         let now = Clock::system().wall_ms() / 1000;
@@ -74,8 +76,8 @@ fn reporter(flag: &'static str, file: String, validity: Validity) -> impl Fn() {
     }
 }
 
-/// Logs `warning`, unless this process has already done so today: the Raft and relay endpoints each
-/// read the same files.
+/// Logs `warning` at most once a day per process. This avoids duplicates when the Raft and relay endpoints load the
+/// same certificate files.
 pub(crate) fn warn_once_a_day(warning: &str) {
     static LOGGED: Mutex<Vec<(u64, String)>> = Mutex::new(Vec::new());
     let today = Clock::system().wall_ms() / 1000 / DAY_SECONDS;
@@ -88,13 +90,13 @@ pub(crate) fn warn_once_a_day(warning: &str) {
 }
 
 impl Validity {
-    /// webpki checks these times, but does not expose them.
+    /// Parses the validity period of a DER certificate. webpki checks the period, but does not expose it.
     pub(super) fn parse(certificate: &[u8], position: usize) -> Option<Self> {
         let fields = |der: &[u8]| {
             #[expect(clippy::redundant_closure_for_method_calls, reason = "the method is not generic over lifetimes")]
             yasna::parse_der(der, |reader| reader.collect_sequence_of(|field| field.read_der())).ok()
         };
-        // RFC 5280, 4.1: no other field of `TBSCertificate` is a sequence of two times.
+        // Find the validity field by its shape: only it is a sequence of two timestamps (RFC 5280, 4.1).
         let times = |field: &Vec<u8>| {
             let both = |reader: BERReader| reader.read_sequence(|pair| Ok((time(pair.next())?, time(pair.next())?)));
             yasna::parse_der(field, both).ok()
@@ -104,7 +106,7 @@ impl Validity {
     }
 
     fn stage(&self, now: u64) -> Stage {
-        // Automatic renewal usually happens with a third of the lifetime left, and must cause no warning.
+        // Warn no earlier than the last fifth of the lifetime: automatic renewal usually happens with a third left.
         let notice = NOTICE_SECONDS_MAX.min(self.not_after.saturating_sub(self.not_before) / 5);
         match self.not_after.checked_sub(now) {
             None => Stage::Expired,
@@ -130,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn expiry_warning_scales_with_lifetime_up_to_21_days() {
+    fn warning_period_grows_with_certificate_lifetime_up_to_21_days() {
         for (lifetime, notice) in [(DAY_SECONDS, DAY_SECONDS / 5), (365 * DAY_SECONDS, 21 * DAY_SECONDS)] {
             let end = 10 + lifetime;
             let validity = Validity { not_before: 10, not_after: end, text: String::new(), position: 1 };

@@ -20,7 +20,7 @@ use crate::util::{
     },
 };
 
-/// A PEM file with at least one certificate. Displayed as its flag and path.
+/// A PEM file with at least one certificate. `Display` prints the command-line flag and the file's path.
 #[derive(Clone)]
 pub(crate) struct CertificateFile {
     flag: &'static str,
@@ -29,7 +29,7 @@ pub(crate) struct CertificateFile {
     validity: Option<Validity>,
 }
 
-/// Why a file cannot be used. Never quotes its content.
+/// An error in a certificate or key file. The message never includes the file's content.
 #[derive(Debug, thiserror::Error)]
 #[error("{path}: {reason}")]
 pub(crate) struct FileError {
@@ -92,7 +92,7 @@ impl CertificateFile {
         &self.content.pem
     }
 
-    /// A warning if the file has certificates that could not be read.
+    /// Returns a warning if the file has certificates that could not be read.
     pub(crate) fn skipped(&self) -> Option<String> {
         let (read, present) = (self.certificates().len(), pem::certificate_count(self.pem()));
         (read < present).then(|| {
@@ -108,12 +108,12 @@ impl CertificateFile {
             Usage::Server => "serverAuth",
             Usage::Client => "clientAuth",
         };
-        // webpki checks the usage before it looks for an issuer.
+        // No CA is needed here, because webpki checks the key usage before it looks for an issuer.
         matches!(self.verify(&[], usage), Err(webpki::Error::RequiredEkuNotFoundContext(_)))
             .then(|| format!("{self} lacks the extended key usage {name}"))
     }
 
-    /// Checks a host name or IP address as a TLS client does.
+    /// Returns an error message if a TLS client would reject the certificate for `name`, a host name or IP address.
     pub(crate) fn missing_name(&self, name: &str) -> Option<String> {
         let checked = self.leaf().ok()?.verify_is_valid_for_subject_name(&ServerName::try_from(name).ok()?);
         checked.is_err().then(|| format!("{self} lacks the name {name} in its subjectAltName"))

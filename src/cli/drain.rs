@@ -32,7 +32,7 @@ fn count(report: &Value, fate: &str) -> usize {
     report["rooms"].as_array().map_or(0, |rooms| rooms.iter().filter(|room| room["fate"] == fate).count())
 }
 
-/// The report in one line.
+/// Formats a one-line summary of a drain report.
 fn summary(report: &Value) -> String {
     let rooms = report["rooms"].as_array().map(Vec::as_slice).unwrap_or_default();
     let mut targets: BTreeMap<String, usize> = BTreeMap::new();
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn summary_counts_rooms_by_outcome_and_target() {
+    fn summary_counts_rooms_by_outcome_and_target_server() {
         let report = json!({ "tookMs": 41, "rooms": [
             { "roomId": "a", "players": 2, "fate": "moved", "to": "s3", "frozenMs": 5 },
             { "roomId": "b", "players": 3, "fate": "moved", "to": "s2", "frozenMs": 6 },

@@ -63,7 +63,7 @@ impl Game {
                 log_json_error(&clap_line(&error));
                 process::exit(error.exit_code())
             }
-            // clap's own text may quote a password.
+            // Do not print clap's original message, which may contain a password.
             Err(error) if is_mistake(&error) => clap::Error::raw(error.kind(), clap_line(&error) + "\n").exit(),
             Err(help) => help.exit(),
         }

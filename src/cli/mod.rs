@@ -69,7 +69,7 @@ pub(crate) enum Failure {
     Configuration(String),
     /// The command could not be carried out.
     Fault(String),
-    /// The cluster works, but a part of it does not.
+    /// The cluster is available but degraded, for example because a node is unreachable.
     Degraded(String),
     /// Wraps a failure that must be logged as JSON.
     Json(Box<Self>),
@@ -133,7 +133,7 @@ fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
 }
 
 fn act(action: Action) -> Result<(), Failure> {
-    // Nodes log these warnings themselves.
+    // Warn about environment variables, except in node commands, which log the warnings themselves.
     if !matches!(action, Action::Node(_) | Action::Dev(_) | Action::ReleaseNode(_)) {
         output::warnings(&variable_warnings());
     }

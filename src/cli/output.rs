@@ -78,7 +78,7 @@ pub(crate) fn age(time_ms: u64) -> String {
     if age < Duration::from_secs(1) { "just now".to_owned() } else { format!("{} ago", indicatif::HumanDuration(age)) }
 }
 
-/// A row for each object, with these fields in order.
+/// Converts a JSON array of objects to table rows, with one cell for each of `fields`.
 pub(crate) fn rows<'a>(objects: &'a Value, fields: &'a [&str]) -> impl Iterator<Item = Vec<String>> + 'a {
     let objects = objects.as_array().into_iter().flatten();
     objects.map(|object| fields.iter().map(|field| cell(&object[*field])).collect())

@@ -16,9 +16,9 @@ use crate::{
 
 /// The timeout of a query.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(15);
-/// The timeout of a change: a server with many rooms takes a while to drain.
+/// Timeout of a request that changes the cluster. It is long, because draining many rooms takes a while.
 const CHANGE_TIMEOUT: Duration = Duration::from_hours(1);
-/// The largest answer: a list of all rooms can be long.
+/// Size limit of a response, in bytes. It is high, because a list of all rooms can be long.
 const ANSWER_BYTES_MAX: u64 = 1 << 30;
 
 /// Which node is asked, and how the answer is shown.
@@ -43,12 +43,13 @@ impl Query {
         })
     }
 
-    /// The node's status.
+    /// Fetches the node's `/status`.
     pub(super) fn status(&self) -> Result<Value, Failure> {
         self.with_list(self.ask("/status")?, "servers")
     }
 
-    /// Refuses the answer of another service, which would look like an empty list.
+    /// Returns `answer` if its `field` is an array, and fails otherwise. Without this check, a response from an
+    /// unrelated service would look like an empty list.
     pub(super) fn with_list(&self, answer: Value, field: &str) -> Result<Value, Failure> {
         if answer[field].is_array() {
             return Ok(answer);
@@ -64,7 +65,7 @@ impl Query {
     }
 }
 
-/// What a node has answered, if it has.
+/// The result of an HTTP request to a node.
 type Response = Result<ureq::http::Response<ureq::Body>, ureq::Error>;
 
 /// A request to a node for a change, with the operators' token.
@@ -84,9 +85,9 @@ impl ChangeRequest {
         self.post(path, read)
     }
 
-    /// Sends an action for a room or a player, and checks that the answer names that one.
+    /// Sends the admin command `verb` for the room or player `id`, and checks that the response contains the same id.
     pub(super) fn order(&self, verb: &str, id: &str, details: &[(&str, &str)]) -> Result<Value, Failure> {
-        // Proxies normalise paths, but nodes of older releases take the id only there.
+        // Send the id in the query string, because proxies normalise paths. Fall back to the path for older releases.
         let answer = match self.send(&format!("/admin/{verb}?{}", query_string(&[&[("id", id)], details].concat()))) {
             Err(Failure::Fault(problem)) if problem.contains("unknown field `id`") => {
                 self.send(&format!("/admin/{verb}/{}?{}", encoded(id), query_string(details)))
@@ -123,8 +124,8 @@ impl ChangeRequest {
     }
 }
 
-/// The operators' token: derived from a secret that the command line names, else from the environment, else derived from
-/// the secret that the environment names.
+/// Returns the operator token. Tries, in order: deriving it from `--secret-file`, reading `ROOMRAFT_OPS_TOKEN`, and
+/// deriving it from the secret configured in the environment.
 pub(super) fn operators_token(secret_file: Option<&Path>) -> Result<String, Failure> {
     if !is_from_command_line(secret_file)
         && let Some(token) = ops_token()
@@ -141,12 +142,12 @@ pub(super) fn operators_token(secret_file: Option<&Path>) -> Result<String, Fail
     })
 }
 
-/// Sends a GET request to an ops listener. The error is the reason that the node gives, or why it did not answer.
+/// Sends a GET request to an ops listener. On failure, returns the node's error message or the connection error.
 pub(crate) fn ask(address: &str, path: &str) -> Result<Value, String> {
     read(agent(QUERY_TIMEOUT).get(format!("http://{address}{path}")).call())
 }
 
-/// The value of a node's metric without labels.
+/// Fetches the value of the unlabelled metric `name` from a node.
 pub(super) fn metric(address: &str, name: &str) -> Option<f64> {
     let mut response = agent(QUERY_TIMEOUT).get(format!("http://{address}/metrics")).call().ok()?;
     let page = response.body_mut().read_to_string().ok()?;
@@ -155,7 +156,7 @@ pub(super) fn metric(address: &str, name: &str) -> Option<f64> {
 
 fn agent(timeout: Duration) -> ureq::Agent {
     let config = ureq::Agent::config_builder().timeout_global(Some(timeout)).http_status_as_error(false);
-    // A proxy that the environment names would ask for 127.0.0.1 on its own machine, and see the operators' token.
+    // Ignore proxy environment variables: a proxy would connect to its own 127.0.0.1, and would see the operator token.
     config.proxy(None).build().into()
 }
 
@@ -185,7 +186,7 @@ pub(crate) fn encoded(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_name_with_signs_survives_the_url() {
+    fn special_characters_are_percent_encoded() {
         assert_eq!(super::encoded("a&b c/ü"), "a%26b%20c%2F%C3%BC");
     }
 }

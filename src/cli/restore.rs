@@ -1,4 +1,4 @@
-//! `roomraft restore`: a new cluster from a backup.
+//! `roomraft restore`: creates the first data directory of a new cluster from a backup.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `roomraft rooms`: the rooms of the cluster, oldest first.
+//! `roomraft rooms`: lists the rooms of the cluster, oldest first.
 
 use clap::Args;
 use serde_json::Value;
@@ -56,7 +56,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Why a room could not be restored, and what to do.
+/// Formats a message that explains why a room could not be restored and how to fix the problem.
 fn failure(room: &Value) -> String {
     let (room_id, failure) = (output::cell(&room["roomId"]), &room["failure"]);
     let reason = failure["reason"].as_str().filter(|reason| !reason.is_empty());

@@ -1,4 +1,4 @@
-//! `roomraft servers`: the servers that are online.
+//! `roomraft servers`: lists the servers that are online.
 
 use serde_json::{Value, json};
 

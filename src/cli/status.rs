@@ -1,4 +1,4 @@
-//! `roomraft status`: a node, its cluster and its servers.
+//! `roomraft status`: shows the status of a node, its cluster and the registered servers.
 
 use clap::Args;
 use serde_json::Value;

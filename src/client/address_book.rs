@@ -1,4 +1,4 @@
-//! The addresses that a client knows, and the order in which it tries them. Pure: the caller passes the time.
+//! The addresses that a client knows, and the order in which it tries them. This module does no I/O and reads no clock.
 
 use std::time::Duration;
 
@@ -9,15 +9,15 @@ use super::{
 
 /// How many addresses from redirects the client remembers.
 const REDIRECT_ADDRESSES_MAX: usize = 64;
-/// How many announced addresses are kept. Leaves room for a few older ones, because the latest announcement may omit a
-/// server that was restarting.
+/// Maximum number of addresses kept from server announcements. The limit exceeds the size of one announcement, because
+/// the latest announcement may omit a server that was restarting.
 const LEARNED_MAX: usize = 5;
 /// How long a failed address stays at the end of the connection order.
 const FAILURE_KEPT: Duration = Duration::from_mins(1);
 
 #[derive(Debug)]
 pub(super) struct AddressBook {
-    /// Whether addresses without a scheme are encrypted.
+    /// Whether addresses without a scheme use TLS.
     is_secure: bool,
     given: Vec<String>,
     /// The most recently used URL, then the configured URLs, then URLs from redirects.
@@ -44,7 +44,7 @@ impl AddressBook {
         address::url(address, self.is_secure)
     }
 
-    /// The configured addresses, and those that the client has connected to.
+    /// Returns the configured addresses, and those that the client has connected to.
     pub(super) fn used(&self) -> &[String] {
         &self.used
     }
@@ -62,8 +62,8 @@ impl AddressBook {
         self.failure_rank(url, now).is_some() || self.learned.iter().any(|learned| learned == url)
     }
 
-    /// Adds the addresses that the current server announces. Appends the client's query string, which may hold the
-    /// login.
+    /// Adds the addresses that the current server announces. Appends the client's query string, which may hold a login
+    /// token, to each address.
     pub(super) fn learn<'a>(&mut self, addresses: impl IntoIterator<Item = &'a str>) {
         let Some(from) = self.used.first() else { return };
         let is_secure = address::is_secure(from);
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_that_have_failed_come_last_for_a_minute() {
+    fn failed_servers_are_tried_last_for_one_minute() {
         let mut book = book(&["a", "b"]);
         book.learn(["c", "b"]);
         assert_eq!(book.ordered(NOW), ["ws://a/", "ws://b/", "ws://c/"]);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn learned_addresses_inherit_tls_and_login_token() {
+    fn addresses_announced_by_servers_inherit_tls_and_login_token() {
         let mut book = book(&["wss://a/game?token=secret"]);
         book.learn(["ws://plain:1", "not valid", "b:3000"]);
         // A redirect URL has no login token.

@@ -9,7 +9,7 @@ use crate::{
     protocol::{JoinQuery, JoinRoomInput, MESSAGE_BYTES_MAX},
 };
 
-/// The limits of one client.
+/// The timeouts, retry settings and size limits of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientConfig {
     /// Timeout of one connection attempt. Default 3 s. If all addresses are slower than this, the timeout grows to at
@@ -35,8 +35,8 @@ pub struct ClientConfig {
     /// Size limit of outgoing messages, in bytes. Incoming messages may be twice as large, because rooms wrap the
     /// messages that they forward. Default 1 MiB.
     pub message_bytes_max: usize,
-    /// Time limit for measuring round trips to all known servers before each join by room type. Servers use the results
-    /// for latency routing. Default `None`: nothing is measured.
+    /// If set, the client measures round-trip times to all known servers before each join by room type, for at most
+    /// this long. Servers use the results for latency routing. Default `None`: nothing is measured.
     pub measure_limit: Option<Duration>,
 }
 
@@ -58,19 +58,19 @@ impl Default for ClientConfig {
     }
 }
 
-/// Which room to join, and the options.
+/// Selects the room to join and holds the data sent with the join.
 #[derive(Debug, Clone, PartialEq)]
 pub struct JoinOptions {
     pub(super) input: JoinRoomInput,
 }
 
 impl JoinOptions {
-    /// Any open room of this type, or a new one.
+    /// Joins any open room of this type, or creates a new one.
     pub fn room_type(room_type: RoomType) -> Self {
         Self { input: JoinRoomInput { room_type: Some(room_type), reservations: true, ..JoinRoomInput::default() } }
     }
 
-    /// The room with this id. A named room (see [`RoomId::named`]) is created if it does not exist.
+    /// Joins the room with this id. A named room (see [`RoomId::named`]) is created if it does not exist.
     pub fn room_id(room_id: RoomId) -> Self {
         Self { input: JoinRoomInput { room_id: Some(room_id), reservations: true, ..JoinRoomInput::default() } }
     }
@@ -82,14 +82,14 @@ impl JoinOptions {
         self
     }
 
-    /// The player's data in the room. Default null.
+    /// Sets the player data that is passed to the room. Default null.
     #[must_use]
     pub fn player_data(mut self, player_data: Value) -> Self {
         self.input.player_data = player_data;
         self
     }
 
-    /// Only rooms with these attributes; a new room gets them. Default: any room.
+    /// Restricts the join to rooms with this metadata. A newly created room gets the same metadata. Default: any room.
     #[must_use]
     pub fn metadata(mut self, metadata: Metadata) -> Self {
         self.input.query = Some(JoinQuery { metadata });

@@ -1,12 +1,12 @@
-//! Adapts the connect timeout to a slow network. One dead server among others does not lengthen it.
+//! Adapts the connect timeout to a slow network. The timeout does not grow just because one of several servers is down.
 
 use std::time::Duration;
 
-/// The timeout grows to at most four times the configured one.
+/// How many times the configured connect timeout may be doubled.
 const DOUBLINGS_MAX: usize = 2;
 
-/// The base timeout for a server that may be down; twice the last handshake time is added. Some networks silently drop
-/// connections to a dead server instead of refusing them.
+/// Short connect timeout for a server that may be down. Some networks silently drop connections to a dead server
+/// instead of refusing them. The client adds twice the duration of its last handshake to this value.
 const SHORT: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Default)]
@@ -20,14 +20,14 @@ pub(super) struct ConnectTimeout {
 }
 
 impl ConnectTimeout {
-    /// The timeout of the next attempt. It doubles whenever all `addresses` have timed out.
+    /// Returns the timeout for the next attempt. The timeout doubles each time all addresses have timed out.
     pub(super) fn next(&self, configured: Duration, addresses: usize) -> Duration {
         let doubled = |times: usize| configured.saturating_mul(1 << times.min(DOUBLINGS_MAX));
         (self.last_success * 2).clamp(doubled(self.timeouts / addresses.max(1)), doubled(DOUBLINGS_MAX))
     }
 
-    /// Returns a short timeout, so that the client soon tries other addresses. Returns `None` the second time for a
-    /// URL, since its network may just be slow.
+    /// Returns a short timeout for the first attempt on `url`, so that the client soon tries other addresses. Returns
+    /// `None` for later attempts, since the network may just be slow.
     pub(super) fn short(&mut self, url: &str) -> Option<Duration> {
         if self.tried_short.iter().any(|tried_short| tried_short == url) {
             return None;

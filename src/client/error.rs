@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use crate::protocol::{ErrorCode, RefusalReason, WANTS_ADDRESSES, WANTS_REASONS};
 
-/// Message suffixes that encode the reason, because the public `Refused` variant cannot gain a field.
+/// The suffix appended to the error message for each refusal reason. The reason is stored in the message because adding
+/// a field to `ClientError::Refused` would be a breaking change.
 const REASONS: [(RefusalReason, &str); 3] = [
     (RefusalReason::Full, " (reason: full)"),
     (RefusalReason::Locked, " (reason: locked)"),
@@ -34,7 +35,7 @@ pub enum ClientError {
         /// The server's message.
         message: String,
     },
-    /// More redirects in a row than allowed.
+    /// The client was redirected too many times in a row.
     #[error(
         "redirected more than {hops_max} times in a row: the servers disagree about where the room is, so try again in a few seconds"
     )]
@@ -73,17 +74,17 @@ pub enum ClientError {
     /// A room message was sent while the player is not in a room.
     #[error("the player is in no room: call `join` first")]
     NotInRoom,
-    /// A message over the size limit, in either direction.
+    /// An incoming or outgoing message exceeded the size limit.
     #[error(
         "the message has {bytes} bytes, at most {limit} are allowed: send less, split it, or raise `message_bytes_max`"
     )]
     TooLarge {
         /// The message size, in bytes.
         bytes: usize,
-        /// The limit of `ClientConfig::message_bytes_max`, or the server's if that is lower.
+        /// The size limit in bytes: the lower of `ClientConfig::message_bytes_max` and the server's limit.
         limit: usize,
     },
-    /// An answer that does not follow the protocol.
+    /// The server's response does not follow the protocol.
     #[error("the answer to `{call}` is not understood ({problem}): the server speaks another version of the protocol")]
     BadAnswer {
         /// The name of the call.
@@ -97,16 +98,17 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// Why a join or a reconnect was refused with `NOT_FOUND`; `None` for other errors, and from older servers.
+    /// Returns why a join or reconnect was refused with `NOT_FOUND`. Returns `None` for other errors, or if the server
+    /// is too old to send a reason.
     pub fn reason(&self) -> Option<RefusalReason> {
         let Self::Refused { code: ErrorCode::NotFound, message } = self else { return None };
         REASONS.iter().find(|(_, ending)| message.ends_with(ending)).map(|(reason, _)| *reason)
     }
 }
 
-/// The message of [`ClientError::Refused`].
+/// Builds the message of [`ClientError::Refused`] from the server's message and the refusal reason.
 pub(crate) fn refusal_text(message: &str, reason: Option<RefusalReason>) -> String {
-    // Older servers report the client's own opt-in fields as unknown. Hide that, since the game did not set them.
+    // Strip older servers' complaints about unknown fields that this library added, since the game did not set them.
     let message = message.trim_end_matches(&format!("; unknown fields: {WANTS_ADDRESSES}, {WANTS_REASONS}"));
     let ending = REASONS.iter().find(|(known, _)| Some(*known) == reason).map_or("", |(_, ending)| ending);
     format!("{message}{ending}")

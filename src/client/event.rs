@@ -34,11 +34,11 @@ pub enum Event {
     },
     /// The connection was lost; the client tries to reconnect.
     Disconnected,
-    /// The client is connected again, and has its seat again if it had one.
+    /// The client has reconnected. A player who was in a room is back in the same seat.
     Reconnected,
-    /// The room lost its server and was restored from a copy or snapshot. Later changes are lost, so the next `$state`
-    /// may be older than the previous one. Not emitted after a plain reconnect, a migration or a graceful stop. A
-    /// relayed player receives this event without [`Disconnected`](Self::Disconnected).
+    /// The room lost its server and was restored from a copy or snapshot. Changes made after the copy or snapshot are
+    /// lost, so the next `$state` may be older than the previous one. Not emitted after a plain reconnect, a migration
+    /// or a graceful stop. A relayed player receives this event without [`Disconnected`](Self::Disconnected).
     RolledBack,
     /// The client has ended; no event follows.
     Closed {
@@ -55,7 +55,7 @@ pub(crate) struct Queued {
     pub(super) own: Option<Value>,
 }
 
-/// The events of one client, in order; a [`Stream`] that ends with the client.
+/// An ordered [`Stream`] of a client's events. The stream ends when the client closes.
 #[derive(Debug)]
 pub struct Events {
     receiver: mpsc::Receiver<Queued>,
@@ -67,14 +67,14 @@ impl Events {
         Self { receiver, own: Value::Null }
     }
 
-    /// The next event; `None` after the client has ended.
+    /// Waits for the next event. Returns `None` after the client has closed.
     pub async fn next(&mut self) -> Option<Event> {
         let queued = self.receiver.recv().await?;
         Some(self.hand_out(queued))
     }
 
-    /// Returns the player's private state, or null if there is none. After a `$state` event, this already matches that
-    /// state, even though the `$own` event has not been read yet.
+    /// Returns the player's private state, or null if there is none. The value is consistent with the latest `$state`
+    /// event, even before the accompanying `$own` event is read.
     pub fn own(&self) -> &Value {
         &self.own
     }

@@ -19,7 +19,7 @@ pub(super) enum Exceeded {
 }
 
 impl Exceeded {
-    /// The error for pending requests, if a retry might hit the same limit.
+    /// Returns the error with which to fail pending calls if a retry might exceed the limit again, otherwise `None`.
     pub(super) fn final_error(self) -> Option<ClientError> {
         match self {
             Self::Incoming { bytes, limit } => Some(ClientError::TooLarge { bytes, limit }),

@@ -48,8 +48,8 @@ struct Page {
 pub struct Client {
     requests: mpsc::Sender<Request>,
     config: Arc<ClientConfig>,
-    /// Pending room requests hold the read lock, and `leave` takes the write lock. The wrapper keeps `Client`
-    /// `UnwindSafe`.
+    /// Makes `leave` wait for pending room requests: each request holds a read lock, and `leave` takes the write lock.
+    /// `AssertUnwindSafe` keeps `Client` unwind safe.
     seat: Arc<AssertUnwindSafe<RwLock<()>>>,
     timers: Arc<AssertUnwindSafe<watch::Receiver<Deadlines>>>,
     _alive: Arc<DropGuard>,
@@ -121,7 +121,7 @@ impl Client {
     }
 
     /// Leaves the room, if any, and keeps the connection open. First waits until pending [requests](Self::request) are
-    /// answered or time out. New requests fail during that wait.
+    /// answered or time out. New requests fail while `leave` is waiting.
     ///
     /// # Errors
     /// [`ClientError::ConnectionLost`] or [`ClientError::TimedOut`]: the client does not take the
@@ -161,7 +161,7 @@ impl Client {
         self.request_with_timeout(request_type, data, self.config.call_timeout).await
     }
 
-    /// Like [`request`](Self::request), with another timeout.
+    /// Like [`request`](Self::request), but with an explicit timeout.
     pub async fn request_with_timeout<T: DeserializeOwned>(
         &self,
         request_type: impl Into<String>,
@@ -200,7 +200,7 @@ impl Client {
         let (limit, mut rooms, mut seen) = (query.limit, Vec::new(), HashSet::new());
         loop {
             let page: Page = self.call(call::LIST_ROOMS, json!(query), true).await?;
-            // Rooms can shift between two pages.
+            // Skip duplicates: a room can appear on two pages if the list changes between calls.
             rooms.extend(page.rooms.into_iter().filter(|room| seen.insert(room.room_id.clone())));
             if page.next_offset <= query.offset {
                 return Ok(rooms);

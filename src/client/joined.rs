@@ -7,9 +7,9 @@ use crate::model::{PlayerId, RoomId};
 /// A seat that the client has taken.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Joined {
-    /// The room.
+    /// The id of the joined room.
     pub room_id: RoomId,
-    /// The player; stays the same across reconnects.
+    /// The player's id, which stays the same across reconnects.
     pub player_id: PlayerId,
     /// The secret for reconnecting. Anybody who has it can take the seat.
     pub session_token: String,

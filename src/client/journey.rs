@@ -20,7 +20,7 @@ use crate::{
     util::backoff::Backoff,
 };
 
-/// The limits of a journey.
+/// The deadline, redirect limit and backoff settings of a [`Journey`].
 #[derive(Debug, Clone)]
 pub(crate) struct Limits {
     pub(crate) hops_max: u32,
@@ -61,7 +61,7 @@ pub(crate) enum Step {
     Ask(Ask),
     /// Wait until this time.
     Pause(Duration),
-    /// The journey succeeded. Holds the response, if a call was sent.
+    /// The connect, join or reconnect succeeded. Holds the response, if a call was sent.
     Arrived(Option<JoinRoomOutput>),
     /// Stop with this error.
     GiveUp(ClientError),
@@ -87,7 +87,8 @@ pub(crate) struct Journey {
 }
 
 impl Journey {
-    /// Starts a journey to `goal`. The `known` addresses are tried in order and must not be empty.
+    /// Creates the state machine. `goal` is the call to send after connecting. The `known` addresses are tried in order
+    /// and must not be empty.
     pub(crate) fn new(known: Vec<String>, goal: Ask, limits: Limits, now: Duration) -> Self {
         Self {
             limits,
@@ -120,7 +121,7 @@ impl Journey {
         }
     }
 
-    /// Starts with the second known address, because the client is connected to the first.
+    /// Skips the first known address, because the client is already connected to it.
     pub(crate) fn skip_first(&mut self) {
         self.next = 1 % self.known.len().max(1);
     }
@@ -141,7 +142,8 @@ impl Journey {
     pub(crate) fn on_connected(&self) -> Step {
         match &self.ask {
             Ask::Nothing => Step::Arrived(None),
-            // With `unreachable`, the server can wait for a failover instead of repeating the redirect.
+            // Report the unreachable address, so that the server can wait for a failover instead of redirecting there
+            // again.
             Ask::Reconnect { token, .. } => {
                 Step::Ask(Ask::Reconnect { token: token.clone(), unreachable: self.unreachable.clone() })
             }
@@ -158,8 +160,8 @@ impl Journey {
                 room_id: Some(room_id),
                 reservation,
                 reservations: true,
-                // Send the type on the first redirect only, so that the target can pick another room if this one
-                // rejects the player.
+                // Keep the room type, so that the target server can pick another room if the reserved room rejects the
+                // player. Do this only on the first redirect.
                 room_type: input.room_type.clone().filter(|_| input.reservation.is_none()),
                 ..input.clone()
             });
@@ -188,7 +190,7 @@ impl Journey {
             let is_next = self.known.get(self.next).is_some_and(|next| is_same_server(next, &dead));
             self.unreachable = Some(dead);
             if is_first_dead_end {
-                // Skip the backoff: a server that receives `unreachable` waits for the failover itself.
+                // Skip the backoff: the next server is told the unreachable address and waits for the failover.
                 self.next = (self.next + usize::from(is_next)) % self.known.len().max(1);
                 return self.dial();
             }
@@ -207,15 +209,15 @@ impl Journey {
         self.check_deadline(now).unwrap_or_else(|| self.dial())
     }
 
-    /// Returns the backoff after a round, capped at a quarter of the elapsed time. The cap lets a client reconnect soon
-    /// after a failover, even after many rounds.
+    /// Returns the backoff after a round of failed attempts, capped at a quarter of the elapsed time. The cap lets a
+    /// client reconnect soon after a failover, even after many rounds.
     fn pause(&self, round: u32, now: Duration) -> Duration {
         let passed = now.saturating_sub(self.started);
         let backoff_max = self.limits.backoff_max.min((passed / 4).max(self.limits.backoff_min));
         backoff(round, &Limits { backoff_max, ..self.limits.clone() })
     }
 
-    /// The time of the deadline.
+    /// Returns the time at which the client gives up.
     pub(crate) const fn end(&self) -> Duration {
         self.started.saturating_add(self.limits.deadline)
     }

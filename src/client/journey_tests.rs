@@ -38,7 +38,7 @@ fn joined() -> JoinRoomOutput {
 }
 
 #[test]
-fn a_redirect_is_followed_with_its_reservation() {
+fn redirected_join_sends_the_reservation_to_the_new_server() {
     let Ask::Join(wish) = join() else { panic!("a join") };
     let place = Place::new(Some("asia".to_owned()), None).expect("a place");
     let goal = Ask::Join(JoinRoomInput {
@@ -55,7 +55,7 @@ fn a_redirect_is_followed_with_its_reservation() {
 }
 
 #[test]
-fn failed_redirect_retries_the_original_join() {
+fn original_join_is_retried_after_a_redirect_fails() {
     let mut journey = journey(join());
     let _ = (journey.dial(), journey.on_answered(redirect("dead"), Duration::ZERO));
     assert_eq!(journey.on_lost("refused", Duration::ZERO), Step::Dial("b".to_owned()));
@@ -63,7 +63,7 @@ fn failed_redirect_retries_the_original_join() {
 }
 
 #[test]
-fn a_session_token_stays_the_same_over_redirects() {
+fn reconnect_sends_the_same_session_token_after_a_redirect() {
     let mut journey = journey(Ask::reconnect("token".to_owned()));
     let _ = (journey.dial(), journey.on_answered(redirect("c"), Duration::ZERO));
     assert_eq!(journey.on_connected(), Step::Ask(Ask::reconnect("token".to_owned())));
@@ -94,7 +94,7 @@ fn only_the_first_failed_redirect_skips_backoff() {
 }
 
 #[test]
-fn backs_off_after_each_round_until_the_deadline() {
+fn retries_all_addresses_with_backoff_until_the_deadline() {
     let mut journey = journey(Ask::Nothing);
     let _ = journey.dial();
     assert_eq!(journey.on_lost("gone", Duration::ZERO), Step::Dial("b".to_owned()));
@@ -166,7 +166,7 @@ fn world() -> impl Strategy<Value = Vec<World>> {
 proptest! {
     /// Whatever the servers answer, redirects in a row stay limited and the journey ends by the deadline.
     #[test]
-    fn journey_respects_redirect_limit_and_deadline(world in world(), hops_max in 0..9_u32, jitter in 0..=1000_u32) {
+    fn client_respects_redirect_limit_and_deadline(world in world(), hops_max in 0..9_u32, jitter in 0..=1000_u32) {
         let limits = Limits { hops_max, jitter_permille: jitter, ..limits() };
         let mut journey = Journey::new(vec!["a".to_owned(), "b".to_owned()], join(), limits, Duration::ZERO);
         let (mut now, mut hops, mut ended) = (Duration::ZERO, 0, false);

@@ -28,7 +28,8 @@ pub(crate) async fn round_trips(urls: Vec<String>, config: &ClientConfig, limit:
     join_all(measured).await.into_iter().flatten().collect()
 }
 
-/// Connects, and measures heartbeats one after the other. After a failure, `samples` keeps the earlier ones.
+/// Connects to `url` and appends the round-trip time of each heartbeat to `samples`. Samples taken before an error are
+/// kept.
 async fn sample(url: &str, config: &ClientConfig, samples: &mut Vec<Duration>) -> Result<(), String> {
     let mut socket = Socket::connect(url, config).await?;
     for _ in 0..SAMPLES {

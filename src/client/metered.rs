@@ -12,7 +12,7 @@ use std::{
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The byte counts of a stream. They wrap around.
+/// The numbers of bytes read from and written to a stream. The counters wrap on overflow.
 #[derive(Debug, Default)]
 pub(super) struct Traffic {
     read: AtomicUsize,

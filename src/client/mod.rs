@@ -6,8 +6,8 @@
 //! ```
 //! The client follows redirects, tries other known addresses if one is unavailable, and reconnects with the session
 //! token if its server is lost. One address is enough: servers announce the public addresses of a few others after each
-//! join. After a lost connection, that server is tried last. A client serves one player, with one connection and at
-//! most one seat. It does not interpret room messages.
+//! join. A server whose connection was lost is tried last. A client serves one player, with one connection and at most
+//! one seat. It does not interpret room messages.
 
 pub(crate) mod address;
 mod address_book;

@@ -1,4 +1,4 @@
-//! Large integers that reach JavaScript unchanged.
+//! Serializes large integers as strings, so that JavaScript clients do not round them.
 
 use std::{fmt, marker::PhantomData, str::FromStr};
 

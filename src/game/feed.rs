@@ -20,7 +20,7 @@ use crate::{
     state::{NullFields, Tape},
 };
 
-/// The cost of looking up one viewer, in tape nodes.
+/// Estimated cost of looking up one viewer, in the unit of [`Tape::weight`].
 const VIEWER_WEIGHT: usize = 25;
 
 /// Tracks the state that was last sent to each connection.
@@ -30,9 +30,9 @@ pub(super) struct Feed {
     viewers: BTreeMap<ConnectionId, Viewer>,
     /// A null view, shared by all viewers that have never had a private view.
     nothing: Shown,
-    /// Counts the calls of `show`.
+    /// Number of calls to `show` so far.
     round: u64,
-    /// The deadlines of the shown timers.
+    /// The last sent deadlines of the timers in [`Room::SHOWN_TIMERS`].
     deadlines: Vec<Option<u64>>,
 }
 
@@ -40,20 +40,20 @@ pub(super) struct Feed {
 #[derive(Debug, Default)]
 struct Shown {
     last: Tape,
-    /// The previous version. The next write reuses this buffer.
+    /// The previous version of the view. The buffer is reused to serialize the next version.
     before: Tape,
 }
 
 /// A connection that has received the state.
 #[derive(Debug)]
 struct Viewer {
-    /// A player who leaves and joins again gets another seat, perhaps on the same connection.
+    /// The viewer's seat. A different id reveals that the player left and rejoined on the same connection.
     seat_id: SeatId,
     connects: u64,
     reads_compact: bool,
     /// The player's private view.
     own: Option<Box<Shown>>,
-    /// The last round in which this connection was in the audience.
+    /// The value of `Feed::round` when this connection was last seen in the room. Used to remove stale viewers.
     round: u64,
 }
 
@@ -112,7 +112,8 @@ impl Feed {
         check
     }
 
-    /// Returns the connections that have the previous state, and the new ones.
+    /// Updates the viewer list from `audience`. Returns the existing viewers, who need a patch, and the new viewers,
+    /// who need the full state.
     fn update_viewers(&mut self, audience: &[Connected]) -> (Receivers, Receivers) {
         self.round += 1;
         let (mut known, mut new, round) = (Receivers::default(), Receivers::default(), self.round);
@@ -215,7 +216,7 @@ impl Viewer {
 
 impl Shown {
     fn take<V: Serialize>(&mut self, view: impl Fn() -> V, ctx: &RoomContext, name: &str) -> Result<(), RoomError> {
-        // Write to the spare tape, so that `last` still matches the clients if serialization fails.
+        // Serialize into the spare buffer, so that `last` still matches the clients' state if serialization fails.
         self.before.write_view(&view).map_err(|error| RoomError::Game(saved::with_field(&view(), &error)))?;
         std::mem::swap(&mut self.last, &mut self.before);
         if self.last.has_unsafe_integer() {

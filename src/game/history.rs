@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// ```
 #[derive(Debug, Clone)]
 pub struct History<K, const TICKS: u64, const N: usize = 2> {
-    /// Oldest first.
+    /// The recorded ticks with their entity positions, oldest first.
     frames: VecDeque<(u64, BTreeMap<K, [f64; N]>)>,
 }
 

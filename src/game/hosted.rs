@@ -32,7 +32,7 @@ pub(crate) enum RoomKind {
     Named,
 }
 
-/// Defines a room type or a single room.
+/// Registers `R` with the manager, as a room type or as a single room.
 pub(crate) fn define<R: Room>(
     manager: &DistributedRoomManager,
     name: &str,
@@ -57,7 +57,7 @@ pub(super) struct Hosted<R> {
 }
 
 impl<R: Room> Hosted<R> {
-    /// Passes an input to `on_input`. Sends parse and hook errors back to the player.
+    /// Passes an input to `on_input`. If parsing or the hook failed, sends the error to the player.
     pub(super) fn take_input(&mut self, ctx: &mut RoomContext, player: &Player, input: Result<R::Input, RoomError>) {
         if let Err(error) = input.and_then(|input| self.room.on_input(ctx, player, input)) {
             player.send(ERROR, &json!({ "message": error.to_string() }));

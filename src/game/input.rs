@@ -35,7 +35,7 @@ impl RoomRequest {
 pub(super) fn read<T: DeserializeOwned>(message_type: &str, mut data: Value) -> Result<T, RoomError> {
     let read = if is_in_range(&data) {
         T::deserialize(MessageDeserializer { message_type, data: &data, known: &[] }).or_else(|_| {
-            // The first level of a path is the variant, or the field `data`.
+            // The depth is 1 because error paths start with an extra segment: the variant name or `data`.
             lenient::read_with(&mut data, 1, |data| {
                 serde_path_to_error::deserialize(MessageDeserializer { message_type, data, known: &[] })
             })
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn parse_errors_name_the_cause() {
+    fn invalid_input_produces_an_error_that_explains_the_cause() {
         let problem = |message_type, data| read::<Input>(message_type, data).unwrap_err().to_string();
         assert!(problem("moveTo", json!({ "x": 1, "y": [3.5e38] })).contains("too large"));
         assert!(!problem("moveTo", json!({ "x": 1, "y": [3e38] })).contains("too large"));

@@ -19,19 +19,20 @@ struct Saved<'a, S> {
     /// The `state_version` of the room that wrote this state.
     state_version: u32,
     /// The oldest version that can read this state. `u32::MAX` if there are timers, so that releases without timer
-    /// support reject the state instead of dropping them.
+    /// support reject the state instead of dropping the timers.
     readable_by: u32,
-    /// The real value of `readable_by` if there are timers.
+    /// The oldest version that can read this state. Set only if there are timers, because `readable_by` is then
+    /// `u32::MAX`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     readable_with_timers_by: Option<u32>,
     state: S,
-    /// Read by [`take_requests`]. Releases without request support ignore this field.
+    /// The room's saved requests, restored by [`take_requests`]. Releases without request support ignore this field.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     requests: Option<&'a Requests>,
-    /// Read by [`take_timers`].
+    /// The room's timers, restored by [`take_timers`].
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     timers: Option<&'a SavedTimers>,
-    /// Read by [`take_steps`]. Releases without step support ignore this field.
+    /// The room's fixed-step progress, restored by [`take_steps`]. Releases without step support ignore this field.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     steps: Option<&'a Steps>,
     /// The reason passed to `dispose`. Saved because the server may crash before the registry removes the room. Read by
@@ -57,11 +58,11 @@ impl Pending<'_> {
     }
 }
 
-/// A state that can be restored.
+/// A serialized room state that has been checked to deserialize again.
 #[derive(Debug)]
 pub(super) struct Restorable {
     pub(super) value: Value,
-    /// Set if the state has a NaN or an infinity. Names the field and the value saved instead.
+    /// A warning if the state contains NaN or infinity. The text names the field and the replacement value.
     pub(super) warning: Option<String>,
 }
 
@@ -121,7 +122,7 @@ fn versioned<'a, R: Room>(room: &'a R, pending: Pending<'a>) -> Saved<'a, &'a R>
     Saved { state_version, readable_by, readable_with_timers_by, state: room, requests, timers, steps, disposal }
 }
 
-/// The numbers that JSON cannot hold, with their JSON pointers.
+/// Finds every NaN and infinity in the room's state, and returns each with its JSON pointer.
 fn non_finite(room: &impl Serialize) -> Vec<(String, f64)> {
     let mut tape = Tape::default();
     tape.write(room).map(|()| tape.non_finite()).unwrap_or_default()
@@ -236,7 +237,7 @@ mod tests {
 
     #[test]
     fn standby_copy_equals_the_saved_state() {
-        // The shortest decimal form of the second value yields a different number when parsed via `f64`.
+        // 7.038531e-26 is an edge case: parsing it as `f64` and converting to `f32` yields a different number.
         for best in [0.1, 7.038_531e-26, f32::INFINITY, f32::NAN] {
             let (race, mut copy) = (Race { best, leader: None, laps: vec![9.5] }, Vec::new());
             write(&race, Pending::default(), &mut copy).unwrap();

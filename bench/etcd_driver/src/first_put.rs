@@ -15,7 +15,7 @@ use crate::Outcome;
 
 /// Interval between overlapping puts. A put that was forwarded to the dead leader takes seconds to fail.
 const EVERY: Duration = Duration::from_millis(10);
-/// Overall timeout.
+/// How long to wait for a successful put before giving up.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Prints `"connected"`, waits for a line on stdin, then prints each endpoint's recovery time in milliseconds.

@@ -20,7 +20,7 @@ const OFF: i32 = 10;
 type Chart<'a> = ChartContext<'a, SVGBackend<'a>, Cartesian2d<RangedCoordf64, RangedCoordf64>>;
 type Outcome = Result<(), Box<dyn Error>>;
 
-/// The chart of all lines.
+/// Draws all lines in one chart and returns the SVG text.
 ///
 /// # Errors
 /// Returns any error from the plotting library.
@@ -98,7 +98,7 @@ fn draw_ratio(chart: &Chart<'_>, point: &Point, below: bool) -> Outcome {
     Ok(())
 }
 
-/// Whether `point` is the lowest of several lines at its x position.
+/// Whether there are several lines and `point` is the lowest point at its x position.
 fn is_lowest(point: &Point, lines: &[Line]) -> bool {
     let mut others = lines.iter().flat_map(|line| &line.points);
     lines.len() > 1 && others.all(|other| other.rooms != point.rooms || other.joins >= point.joins)

@@ -4,8 +4,8 @@
 //! cargo bench --bench join_room -- --json |
 //!     cargo run --release --locked --manifest-path bench/plots/Cargo.toml -- bench/joins.svg
 //! ```
-//! Points are measured minutes apart, under varying machine load. Each is therefore labelled with its ratio to an
-//! interleaved baseline without rooms on the same backend.
+//! Points are measured minutes apart, under varying machine load. Each point is therefore labelled with its ratio to a
+//! baseline: an empty cluster on the same backend, measured in alternate turns.
 
 mod chart;
 mod rows;

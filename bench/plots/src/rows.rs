@@ -9,7 +9,7 @@ use serde::Deserialize;
 pub struct Point {
     pub rooms: u32,
     pub joins: f64,
-    /// Ratio to the interleaved baseline without rooms. `None` for the baseline itself.
+    /// Join rate relative to the baseline, an empty cluster. `None` for the baseline itself.
     pub ratio: Option<f64>,
 }
 
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn join_rows_are_grouped_by_backend_and_sorted() {
+    fn benchmark_rows_are_grouped_by_backend_and_sorted_by_room_count() {
         let rows = r#"
             {"bench":"join_room","case":"raft/rooms=10000","ours":950.0,"peer":1000.0,"ratio":0.95,"unit":"joins/s"}
             {"bench":"join_room","case":"raft/rooms=10000, p50","ours":9.0,"peer":9.0,"ratio":1.0,"unit":"ms"}

@@ -1,4 +1,4 @@
-//! Players that join, leave, and join again, with nothing but a WebSocket library.
+//! Generates join load over plain WebSockets. Each caller is a worker whose players repeatedly join and leave.
 
 use std::{
     cell::{Cell, RefCell},
@@ -27,7 +27,7 @@ use crate::{
 const HOPS_MAX: usize = 5;
 /// How long a refused call waits before it is sent again.
 const REFUSED_PAUSE: Duration = Duration::from_millis(20);
-/// Interval at which a queued player checks for remaining callers after the run ends.
+/// After a run ends, how often a queued player checks whether enough callers remain to form a match.
 const DWINDLING_CHECK: Duration = Duration::from_millis(100);
 /// Number of players that each caller keeps seated.
 const STAYING: usize = 4;
@@ -42,14 +42,14 @@ pub struct Slice {
     pub redirected: f64,
     /// Number of calls retried after `UNAVAILABLE`.
     pub refused: f64,
-    /// Registry commands per join, including leaves and room turnover.
+    /// Registry commands per join, including the commands for leaving and for creating and removing rooms.
     pub commands: f64,
-    /// CPU use in cores of the servers and of the callers.
+    /// CPU use of the servers, in cores.
     pub servers_cores: f64,
     pub callers_cores: f64,
 }
 
-/// Callers with open connections, all on one thread.
+/// Concurrent workers that join rooms over open connections. All run on one thread.
 pub struct Callers {
     runtime: Runtime,
     all: Vec<Caller>,
@@ -73,8 +73,8 @@ impl Callers {
         Self { runtime, all: callers, uses_queue: false, pause: None, room_ids: RefCell::default() }
     }
 
-    /// Makes the callers join through the queue. Connects them to all servers now, because the warm-up is too short for
-    /// that.
+    /// Makes the callers join through the matchmaking queue. Connects to all servers in advance, because the warm-up is
+    /// too short to open every connection.
     #[allow(dead_code, reason = "for the benchmark matchmaking")]
     pub fn through_queue(mut self, fleet: &Fleet) -> Self {
         let connect = async |caller: &mut Caller| {
@@ -153,7 +153,7 @@ struct Tally {
 
 type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 
-/// Joins one player at a time, cycling through `STAYING` players.
+/// A worker that performs one join at a time, cycling through its [`STAYING`] players.
 struct Caller {
     players: [Player; STAYING],
 }
@@ -284,7 +284,7 @@ impl Player {
 
     async fn socket(&mut self, address: &str) -> &mut Socket {
         if !self.sockets.contains_key(address) {
-            // The library clears its read buffer, 128 KiB by default, before every read.
+            // Use a small read buffer: tungstenite zeroes the buffer (128 KiB by default) before every read.
             let config = WebSocketConfig::default().read_buffer_size(8 * 1024);
             let connecting = connect_async_with_config(format!("ws://{address}/"), Some(config), true);
             let (socket, _) = connecting.await.expect("a gateway");

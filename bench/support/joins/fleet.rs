@@ -22,7 +22,7 @@ pub enum Backend {
     Raft,
     /// Three servers on one `redis-server`.
     Redis,
-    /// One server alone.
+    /// A single server with an in-memory registry.
     Memory,
 }
 
@@ -47,7 +47,7 @@ impl fmt::Display for Backend {
     }
 }
 
-/// Running servers.
+/// The running server processes of one cluster.
 pub struct Fleet {
     servers: Vec<Child>,
     gateways: Vec<String>,
@@ -99,7 +99,8 @@ impl Fleet {
         filled
     }
 
-    /// Waits for background work after a fill: Raft writes a snapshot, and Redis indexes the rooms of draining servers.
+    /// Waits for the background work that [`Self::fill`] causes: Raft writes a snapshot, and Redis indexes the rooms of
+    /// draining servers.
     pub fn wait_for_rest(&self) {
         const LOOK: Duration = Duration::from_millis(500);
         let deadline = Instant::now() + Duration::from_mins(2);
@@ -119,7 +120,7 @@ impl Fleet {
         first.ask("commands").as_f64().expect("a number")
     }
 
-    /// The memory of Redis, if it is the backend.
+    /// Returns Redis's memory use in bytes, or `None` on other backends.
     #[allow(dead_code, reason = "for the benchmark sleep")]
     pub fn redis_bytes(&self) -> Option<f64> {
         let bytes = anonymous(&self.redis.as_ref()?.pid().to_string());

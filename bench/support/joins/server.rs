@@ -59,7 +59,7 @@ pub fn serve(role: &Value) {
     });
 }
 
-/// `define` adds further types of rooms.
+/// Starts a game server. The `define` callback can register additional room types.
 pub async fn start(role: &Value, adapter: Arc<dyn DistributedAdapter>, define: impl FnOnce(&Server)) -> Server {
     let distributed = ManagerOptions {
         server_id: name("server", role).parse().expect("a valid name"),
@@ -93,7 +93,7 @@ pub async fn start(role: &Value, adapter: Arc<dyn DistributedAdapter>, define: i
     server
 }
 
-/// Returns the adapter, plus its concrete handle if the backend is Raft.
+/// Creates the adapter for `role`. On Raft, also returns the same adapter as a [`RaftAdapter`].
 pub fn backend(role: &Value) -> (Arc<dyn DistributedAdapter>, Option<Arc<RaftAdapter>>) {
     if role["backend"] == "memory" {
         return (Arc::new(MemoryAdapter::default()), None);

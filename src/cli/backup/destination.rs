@@ -9,7 +9,7 @@ use std::{
 use super::{STANDARD_STREAM, is_stream};
 use crate::{platform::files, util::private_files::create_file};
 
-/// An open output. If it is dropped before [`finish`](Self::finish), an existing regular file stays as it was.
+/// The open output of a backup. Dropping it before [`finish`](Self::finish) leaves an existing regular file unchanged.
 pub(super) struct Destination {
     file: File,
     replacement: Option<Replacement>,
@@ -49,7 +49,8 @@ impl Destination {
         self.file.sync_all()?;
         fs::rename(part, target)?;
         if let Some(directory) = target.parent() {
-            // Windows, some network file systems and write-only directories do not allow this.
+            // Ignore errors: a directory cannot be synced on Windows, on some network file systems, or if it is
+            // write-only.
             let _ = File::open(directory).and_then(|directory| directory.sync_all());
         }
         self.replacement = None;
@@ -79,11 +80,12 @@ pub(super) fn is_standard_output(path: &Path) -> bool {
     path == STANDARD_STREAM || files::is_standard_output(path)
 }
 
-/// Unlike `fs::canonicalize`, this accepts a target that does not exist yet.
+/// Resolves symbolic links. Unlike `fs::canonicalize`, accepts a target that does not exist yet.
 fn follow_links(path: &Path) -> io::Result<PathBuf> {
     let mut path = path::absolute(path)?;
     while path.is_symlink() {
-        // Fails for a loop, and for a link that the kernel refuses to follow (`fs.protected_symlinks`).
+        // `try_exists` fails on a symlink loop, and on a link that the kernel refuses to follow
+        // (`fs.protected_symlinks`).
         path.try_exists()?;
         path.set_file_name(fs::read_link(&path)?);
     }

@@ -67,7 +67,8 @@ pub(super) fn check(path: &Path) -> Result<Contents, Failure> {
     Source::open(path)?.check()
 }
 
-/// Whether the path is not a regular file. Such a stream cannot be replaced or read twice.
+/// Whether `path` is a stream, such as a pipe or device. Unlike a regular file, a stream cannot be replaced or read
+/// twice.
 pub(super) fn is_stream(path: &Path) -> bool {
     path == STANDARD_STREAM || is_stream_name(path) || fs::metadata(path).is_ok_and(|found| !found.is_file())
 }

@@ -69,7 +69,8 @@ fn unusable(name: &str, source: io::Error) -> Failure {
 struct Tee<W> {
     reader: Box<dyn Read>,
     writer: W,
-    /// Stored separately from read errors, so that a full disk is not reported as a damaged backup.
+    /// The error from `writer`, if any. Kept apart from read errors, so that a full disk is not reported as a damaged
+    /// backup.
     write_error: Option<io::Error>,
 }
 

@@ -38,7 +38,7 @@ struct State {
     last_failure: String,
 }
 
-/// Shared by all bots and the demo.
+/// Records the bots' seats, writes and failures, so that the demo can check them.
 #[derive(Debug)]
 pub(super) struct Board {
     state: Mutex<State>,
@@ -92,7 +92,7 @@ impl Board {
         }
     }
 
-    /// Records a bot's value from the room state. A higher value counts as an acknowledged write.
+    /// Records the value that a bot saw for `key` in the room state. An increase counts as an acknowledged write.
     pub(super) fn acknowledged(&self, room_id: &str, key: &str, value: u64) {
         let state = &mut *self.state.lock();
         let latest = state.acknowledged.entry(room_id.to_owned()).or_default().entry(key.to_owned()).or_default();
@@ -102,7 +102,7 @@ impl Board {
         }
     }
 
-    /// Records the value that a room has for a bot after a rollback.
+    /// Records the value to which a failover rolled back a bot's `key`.
     pub(super) fn rolled_back(&self, bot: usize, room_id: &str, key: &str, value: u64) {
         let state = &mut *self.state.lock();
         let latest = state.acknowledged.get(room_id).and_then(|room| room.get(key));
@@ -118,7 +118,7 @@ impl Board {
         (each.clone().sum(), each.max().unwrap_or_default())
     }
 
-    /// Every bot that has a seat.
+    /// Returns the seats of all bots that are in a room.
     pub(super) fn seats(&self) -> Vec<Seat> {
         let state = self.state.lock();
         let seat = |(bot, record): (usize, &BotRecord)| {
@@ -140,7 +140,7 @@ impl Board {
         self.state.lock().bots.iter().filter(|bot| bot.room_id.is_some()).count()
     }
 
-    /// Joins, redirects and acknowledged writes so far.
+    /// Returns the numbers of joins, redirects and acknowledged writes so far.
     pub(super) fn counts(&self) -> (u64, u64, u64) {
         let state = self.state.lock();
         (state.joins, state.redirects, state.writes)

@@ -30,7 +30,7 @@ pub(super) struct Session {
     room_id: RoomId,
 }
 
-/// Runs a bot until `stop` is cancelled. Returns its session if it is still connected.
+/// Runs a bot until `stop` is cancelled. Returns the session if the bot is still connected.
 pub(super) async fn play(
     bot: usize,
     room_type: RoomType,
@@ -91,7 +91,7 @@ async fn friends_room(friend: usize, board: &Board) -> Option<RoomId> {
 }
 
 impl Session {
-    /// Takes a seat through the first of these gateways that answers, and follows redirects.
+    /// Joins a room through the first reachable gateway, following redirects.
     pub(super) async fn join(gateways: Vec<String>, options: JoinOptions) -> Result<Self, ClientError> {
         let config = ClientConfig {
             connect_timeout: Duration::from_secs(1),
@@ -116,7 +116,7 @@ impl Session {
         self.client.leave().await
     }
 
-    /// The room's whole state, which each player gets on joining.
+    /// Waits for the full room state, which each player receives on joining.
     pub(super) async fn state(&mut self) -> Option<Value> {
         let state = async {
             while let Some(event) = self.events.next().await {
@@ -131,7 +131,8 @@ impl Session {
         timeout(WAIT_TIME, state).await.ok().flatten()
     }
 
-    /// Writes and listens until `stop`, or until the seat is lost. Returns whether the bot is still connected.
+    /// Writes to the room and handles events until `stop` is cancelled or the seat is lost. Returns whether the bot is
+    /// still connected.
     async fn stay(&mut self, bot: usize, written: &mut u64, board: &Board, stop: &CancellationToken) -> bool {
         let (key, room_id) = (format!("bot-{bot}"), self.room_id.to_string());
         let (mut connected, mut is_rolled_back) = (true, false);

@@ -191,7 +191,7 @@ fn address(port: u16) -> String {
     format!("127.0.0.1:{port}")
 }
 
-/// Three free ports for each node: for peers (UDP), players and operators (TCP).
+/// Finds three free ports for each node: for peers (UDP), players and operators (TCP).
 fn free_ports(count: usize) -> Result<Vec<[u16; 3]>> {
     // Hold all sockets open together so that the ports are distinct. The nodes rebind them shortly after.
     let mut held = Vec::new();

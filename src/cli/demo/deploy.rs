@@ -46,8 +46,7 @@ pub(super) struct Impact {
     rooms: usize,
     /// Duration of each rollout, in order.
     deployed: Vec<Duration>,
-    /// Longest gap between replies, per player and node restart, for players who stayed connected. `restarted` holds
-    /// the gaps of players whose own gateway restarted.
+    /// The longest gap between replies for each player and node restart, if the player stayed connected.
     stayed: Vec<Duration>,
     restarted: Vec<Duration>,
     /// One message for each lost room, seat or write.
@@ -129,11 +128,12 @@ struct PlayerImpact {
 #[derive(Default)]
 struct Silence {
     longest: Duration,
-    /// Whether the player has lost its gateway.
+    /// Whether the player was disconnected from its gateway.
     is_cut: bool,
 }
 
-/// Sends consecutive numbers until `turns` closes. Each change of `turns` starts a new measurement period.
+/// Sends consecutive numbers until the `turns` channel closes. Each update on the channel starts a new measurement
+/// period.
 async fn play(gateways: Vec<String>, mut turns: watch::Receiver<u32>) -> PlayerImpact {
     let mut impact = PlayerImpact::default();
     let joined = async {
@@ -206,7 +206,7 @@ impl Display for Impact {
     }
 }
 
-/// Median, 99th percentile and maximum.
+/// Displays the median, 99th percentile and maximum of a list of durations.
 struct Spread<'a>(&'a [Duration]);
 
 impl Display for Spread<'_> {

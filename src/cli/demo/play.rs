@@ -35,7 +35,7 @@ use crate::{
 
 /// The demo's room type. Rooms are small so that there are several, but keep free seats for human players.
 const ROOM_TYPE: &str = "arena";
-// Rooms stay when their last player leaves, so that their state can be read back.
+// Command line of each node. Empty rooms are kept, so that their state can be read back.
 const PROGRAM: [&str; 6] = [
     "node",
     "--fast-failover",
@@ -46,7 +46,7 @@ const PROGRAM: [&str; 6] = [
 ];
 /// Timeout for each step of the demo, such as an election or a join.
 const WAIT_MAX: Duration = Duration::from_secs(30);
-/// How long the demo waits until other servers own the rooms of the dead one.
+/// Timeout for other servers to take over the killed server's rooms.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
 /// Delay before restarting a node that a visitor killed.
 const DOWN_TIME: Duration = Duration::from_secs(5);
@@ -98,7 +98,7 @@ pub(super) async fn play(
     Ok(report)
 }
 
-/// Starts bots, which play until `stop`.
+/// Starts bots, which play until `stop` is cancelled.
 fn start_bots(
     players: usize,
     room_type: &RoomType,
@@ -182,7 +182,8 @@ async fn kill_the_leader(
     Ok((killed, dead_rooms))
 }
 
-/// Waits until every node has enough witnesses for fast failover. A timeout only makes failover slower.
+/// Waits until every node has enough witnesses for fast failover. On timeout, the demo continues with a slower
+/// failover.
 async fn wait_for_witnesses(cluster: &Cluster) {
     let deadline = Instant::now() + SETTLE_TIME;
     for node in cluster.living() {
@@ -204,7 +205,7 @@ async fn eventually(is_so: impl Fn() -> bool) -> bool {
     true
 }
 
-/// The time from the kill until a new player got a seat through each of these gateways.
+/// Returns the time from the kill until a join has succeeded through every gateway in `gateways`.
 async fn joins_through_all(gateways: &[String], room_type: &RoomType, killed: Instant) -> Option<Duration> {
     let mut probes = JoinSet::new();
     for gateway in gateways {
@@ -213,7 +214,7 @@ async fn joins_through_all(gateways: &[String], room_type: &RoomType, killed: In
             while killed.elapsed() < WAIT_MAX {
                 if let Ok(session) = Session::join(vec![gateway.clone()], options.clone()).await {
                     let elapsed = killed.elapsed();
-                    // If this fails, the seat becomes free after the grace time.
+                    // If leaving fails, the seat is freed after the grace period.
                     let _ = session.leave().await;
                     return Some(elapsed);
                 }
@@ -226,7 +227,7 @@ async fn joins_through_all(gateways: &[String], room_type: &RoomType, killed: In
     times.into_iter().collect::<Option<Vec<_>>>()?.into_iter().max()
 }
 
-/// The leader that replaces `dead`.
+/// Waits for a leader other than `dead` and returns its server id, or `None` on timeout.
 async fn new_leader(ops: &str, dead: &str) -> Option<String> {
     let deadline = Instant::now() + WAIT_MAX;
     while Instant::now() < deadline {
@@ -278,12 +279,12 @@ async fn read_back(mut bots: JoinSet<Option<Session>>, board: &Board, exempt: &B
     }
 }
 
-/// Leaves with `session` to free a seat, then joins as a new player to read the room's full state.
+/// Makes `session` leave the room to free a seat, then joins as a new player to read the room's full state.
 async fn state_of(room_id: &RoomId, session: &Session, board: &Board) -> Option<Value> {
     let deadline = Instant::now() + WAIT_MAX;
     session.leave().await.ok()?;
     while Instant::now() < deadline {
-        // The seat becomes free a moment after the player left.
+        // The join may need retries, because the seat is freed shortly after the player leaves.
         match Session::join(board.gateways(0), JoinOptions::room_id(room_id.clone())).await {
             Ok(mut reader) => return reader.state().await,
             Err(_) => sleep(CHECK_INTERVAL).await,

@@ -28,7 +28,7 @@ impl Progress {
         self.spinner.suspend(|| output::line(&line));
     }
 
-    /// Lets the bots play for some time, and shows their counts.
+    /// Waits for `time` while showing the bots' statistics in the status line.
     pub(super) async fn pass(&self, time: Duration, board: &Board) {
         let end = Instant::now() + time;
         while Instant::now() < end {

@@ -38,7 +38,7 @@ enum Input {
     Count(u64),
 }
 
-/// The last number of each player.
+/// The last sequence number accepted from each player.
 type Counts = BTreeMap<PlayerId, u64>;
 
 /// Accepts `number` if it is next in sequence. Replies with the last accepted number and the release.
@@ -67,7 +67,7 @@ impl Room for First {
     }
 }
 
-/// Release 2 adds a field. Release 1 can still read this state, which allows a rollback.
+/// The room state in release 2, which adds a field. Release 1 can still read this state, so a rollback is possible.
 #[derive(Default, Serialize, Deserialize)]
 struct Second {
     counts: Counts,

@@ -33,7 +33,7 @@ pub(super) struct Fate {
 }
 
 impl Fate {
-    /// Compares the rooms before the death of `server_id` with those some time after it.
+    /// Counts the outcomes for the rooms of `server_id` by comparing the room lists from before and after the kill.
     pub(super) fn new(
         server_id: &str,
         before: &BTreeMap<String, RoomSeen>,
@@ -58,7 +58,7 @@ pub(super) fn overfull(rooms: &BTreeMap<String, RoomSeen>) -> impl Iterator<Item
     rooms.iter().filter(|(_, room)| room.players.max(room.seats_taken) > room.seats).map(|(room_id, _)| room_id)
 }
 
-/// Everything that the summary shows.
+/// The results of a demo run, printed as the final summary.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Report {
     pub(super) nodes: usize,
@@ -74,14 +74,14 @@ pub(super) struct Report {
     pub(super) fate: Fate,
     /// Players whose room's server was killed.
     pub(super) displaced: usize,
-    /// Displaced players who have a seat again.
+    /// Number of players from the killed server who have a seat again.
     pub(super) back: usize,
     /// Time from the kill until the last displaced player had a seat again.
     pub(super) back_after: Option<Duration>,
     /// Total acknowledged writes that the failover rolled back. `undone_most` is the maximum per player.
     pub(super) undone: u64,
     pub(super) undone_most: u64,
-    /// Players on surviving servers who were not interrupted by the kill.
+    /// Number of players whose server survived and who kept their connection.
     pub(super) undisturbed: usize,
     /// One message for each failed check.
     pub(super) broken: Vec<String>,
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn dead_server_rooms_are_counted_by_outcome() {
+    fn rooms_of_a_killed_server_are_counted_by_outcome() {
         let before =
             rooms(&[("a", Some("s1")), ("b", Some("s1")), ("c", Some("s1")), ("d", Some("s1")), ("e", Some("s2"))]);
         let after = rooms(&[("a", Some("s2")), ("b", None), ("c", Some("s1")), ("e", Some("s2"))]);

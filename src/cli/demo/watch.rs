@@ -19,7 +19,7 @@ use crate::{
 /// Time between two checks of all rooms.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The rooms as one node lists them, by id; an id listed twice is an error.
+/// Fetches a node's room list, keyed by room id. Fails if an id is listed twice.
 pub(super) async fn rooms(ops: &str) -> Result<BTreeMap<String, RoomSeen>, String> {
     let answer = get(ops, "/rooms").await?;
     let mut rooms = BTreeMap::new();
@@ -46,7 +46,7 @@ pub(super) async fn leader(ops: &str) -> Option<String> {
     status["leader"].as_str().map(str::to_owned)
 }
 
-/// Whether enough other servers watch a node's process for fast failover.
+/// Whether the node has enough witnesses for fast failover.
 pub(super) async fn has_witnesses(ops: &str) -> bool {
     let ops = ops.to_owned();
     let witnesses = blocking(move || metric(&ops, "roomraft_witnesses")).await;
@@ -67,7 +67,7 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    /// Checks all rooms repeatedly, through one node after the other, until `stop`.
+    /// Polls the nodes in turn for rooms that exceed their capacity, until `stop` is cancelled.
     pub(super) async fn run(self, nodes: Vec<String>, stop: CancellationToken) {
         for ops in nodes.iter().cycle() {
             // Skip a node that does not respond: it may have been killed.

@@ -176,7 +176,7 @@ async fn connect(arguments: &Arguments, gateways: &[String], common: &Arc<Common
     })
 }
 
-/// Tries one join first: its error is clearer than a thousand errors during the test.
+/// Tries a single join before the test, so that a bad setup produces one clear error instead of thousands.
 async fn try_one_join(callers: &mut [Caller], room_type: &RoomType) -> Result<(), String> {
     let Some(player) = callers.first_mut().and_then(|caller| caller.players.first_mut()) else { return Ok(()) };
     let input = JoinRoomInput { room_type: Some(room_type.clone()), ..JoinRoomInput::default() };

@@ -22,9 +22,9 @@ use crate::{
 const PAUSE: Duration = Duration::from_millis(50);
 /// How often idle connections are polled for pings.
 const PING_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Packets per turn of a player: one leave and one join.
+/// Number of packets that a player sends to leave and rejoin.
 const TURN_PACKETS: u32 = 2;
-/// The room attribute that keeps other players out of a pair's room.
+/// Metadata key used to give each pair of players a room of its own.
 const ATTRIBUTE: &str = "loadtest";
 
 /// Settings and results shared by all callers of a phase.

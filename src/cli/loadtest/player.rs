@@ -84,7 +84,7 @@ impl Player {
         Ok(player)
     }
 
-    /// Waits for the rate limiter and charges `packets` to it.
+    /// Waits until the rate limit allows sending, then counts `packets` against the limit.
     pub(super) async fn pace(&mut self, packets: u32) {
         if self.common.packet_time.is_zero() {
             return;
@@ -93,7 +93,7 @@ impl Player {
         self.free_at = self.free_at.max(Instant::now()) + self.common.packet_time * packets;
     }
 
-    /// Takes a seat, and follows redirects if there are any.
+    /// Joins a room, following any redirects.
     pub(super) async fn join(&mut self, input: JoinRoomInput) -> Result<Joined, Trouble> {
         let reservations = self.common.follows_redirects;
         let (mut address, mut input) = (self.home.clone(), JoinRoomInput { reservations, ..input });
@@ -129,7 +129,7 @@ impl Player {
         self.call(&address, call::LEAVE_ROOM, json!({})).await.map(drop)
     }
 
-    /// Sends a message with this number and text to its room.
+    /// Sends a message with this number and text to the player's room.
     pub(super) async fn send_message(&mut self, number: u64, text: &str) -> Result<(), Trouble> {
         let data = json!({ "number": number, "text": text });
         let data = json!(RoomMessage { message_type: MESSAGE_TYPE.to_owned(), data });
@@ -257,7 +257,7 @@ impl Player {
     }
 }
 
-/// The next packet; skips binary game data.
+/// Receives the next packet, skipping binary game data.
 async fn next(address: &str, socket: &mut Socket) -> Result<Packet, Trouble> {
     loop {
         match socket.next().await {

@@ -1,4 +1,4 @@
-//! A progress bar on standard error while a phase runs; nothing if that is not a terminal.
+//! Shows a progress bar during each load test phase, if standard error is a terminal.
 
 use std::{
     pin::pin,
@@ -14,7 +14,7 @@ use crate::clock::millis;
 const UPDATE_INTERVAL: Duration = Duration::from_millis(100);
 const TEMPLATE: &str = "{prefix:<9} {bar:30} {msg}";
 
-/// Does the work and shows its progress.
+/// Runs a load test phase while showing a progress bar.
 pub(super) async fn show_progress<T>(
     name: &'static str,
     time: Duration,

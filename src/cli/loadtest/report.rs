@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn verdict_requires_successes_and_no_errors() {
+    fn load_test_fails_on_any_error_or_if_nothing_succeeded() {
         assert_eq!(verdict(&[row("connects", None, 3, &[]), row("joins", Some(1.0), 5, &[])]), Ok(()));
         let stopped = verdict(&[row("connects", None, 3, &[])]).expect_err("nothing was measured");
         assert!(stopped.contains("before"), "{stopped}");

@@ -1,4 +1,4 @@
-//! Records times and errors of one phase, in bounded memory however long it runs.
+//! Records the latencies and errors of one load test phase in bounded memory.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -36,7 +36,7 @@ struct Counted {
     errors: BTreeMap<String, Errors>,
 }
 
-/// The results of a tally; times are in milliseconds, 0 if there are none.
+/// Statistics computed from a [`Tally`]. Latencies are in milliseconds, and are 0 if no operation succeeded.
 #[derive(Debug, Clone)]
 pub(super) struct Summary {
     pub(super) count: u64,
@@ -80,7 +80,7 @@ impl Tally {
         errors.insert(trouble.kind().to_owned(), Errors { count: 1, example: trouble.line() });
     }
 
-    /// Successes and errors so far.
+    /// Returns the numbers of successes and errors so far.
     pub(super) fn counts(&self) -> (u64, u64) {
         let counted = self.counted.lock();
         (counted.times.len(), counted.errors.values().map(|errors| errors.count).sum())
@@ -95,7 +95,7 @@ impl Tally {
 }
 
 impl Summary {
-    /// Errors of all kinds.
+    /// Returns the total number of errors.
     pub(super) fn failures(&self) -> u64 {
         self.errors.values().map(|errors| errors.count).sum()
     }

@@ -31,7 +31,8 @@ use crate::{
     util::{crash_point, gather::Gather},
 };
 
-/// Every run registers as the same server and node, which fences an earlier run without waiting for its lease.
+/// The server id under which this command registers in Redis. All runs use the same server and node ids, so a new run
+/// fences an earlier one without waiting for the old lease to expire.
 const CARRIER_SERVER: &str = "roomraft-move-to-redis";
 const CARRIER_NODE: NodeId = NodeId(1);
 /// How many rooms are copied at a time.
@@ -123,7 +124,7 @@ async fn copy(backup: File, source: &Registry, options: &RedisOptions, dry_run: 
 }
 
 async fn connect(options: &RedisOptions, dry_run: bool) -> Result<Box<dyn DistributedAdapter>, AdapterError> {
-    // Connecting creates the registry and fixes its number of shards, which a dry run must not do.
+    // A dry run must not connect to an empty Redis: connecting creates the registry and sets its shard count for good.
     let target: Box<dyn DistributedAdapter> = if dry_run && !registry_exists(options).await? {
         Box::new(MemoryAdapter::default())
     } else {

@@ -1,4 +1,4 @@
-//! Decides what happens to one room, and copies it.
+//! Copies one room to Redis, unless the room is already there or its id conflicts with another room.
 //!
 //! Once a room is in Redis, servers may change or dispose of it. To make reruns safe, each copy writes two markers
 //! ("receipts") as locks that are never released. `begun` distinguishes the copy from an unrelated room with the same
@@ -21,9 +21,9 @@ const RECEIPT_TTL: Duration = Duration::from_hours(30 * 24);
 pub(super) struct Transfer<'a> {
     pub(super) source: &'a Registry,
     pub(super) target: &'a dyn DistributedAdapter,
-    /// `None` in a dry run.
+    /// Writes rooms to the target backend; `None` in a dry run.
     pub(super) carrier: Option<&'a Carrier<'a>>,
-    /// The largest snapshot that the target accepts.
+    /// The target backend's snapshot size limit, in bytes.
     pub(super) bytes_max: usize,
 }
 
@@ -42,7 +42,8 @@ impl Transfer<'_> {
     }
 
     async fn copy(&self, room: &RoomRegistration, snapshot: &RoomSnapshot) -> AdapterResult<Fate> {
-        // Check the size without logins. They are not copied, because sessions do not survive the move.
+        // Check the snapshot's size without the players' logins, which are not copied: sessions do not survive the
+        // move.
         if let Err(AdapterError::TooLarge { bytes, .. }) =
             encode_snapshot(snapshot, &SavedLogins::default(), self.bytes_max)
         {

@@ -11,12 +11,13 @@ use crate::{
     protocol::{Packet, RedirectMessage, RoomMessage, StateUpdate, Taken, message},
 };
 
-/// Give up after an oversize message has closed this many consecutive short-lived connections: the room's state is too
-/// large.
+/// Limit on consecutive short-lived connections that end with an oversize message. At the limit, the client assumes
+/// that the room's state is too large and gives up.
 const OVERSIZE_STREAK_MAX: u32 = 3;
 
 impl Session {
-    /// Handles a message from the server. Returns a redirect, which only a player with a seat follows.
+    /// Handles a message from the server. If the message is a redirect, returns it; the caller follows the redirect
+    /// only if the player has a seat.
     pub(super) fn handle(&mut self, incoming: Incoming) -> Option<RedirectMessage> {
         match incoming {
             Incoming::Binary(data) => {
@@ -114,8 +115,8 @@ impl Session {
         }
     }
 
-    /// Disconnects, and reports an exceeded limit once: to the pending calls, or else as an event. Returns an error if
-    /// reconnecting would not help.
+    /// Disconnects after a read error. If a limit was exceeded, reports it once, either by failing the pending calls or
+    /// by emitting an event. Returns an error if reconnecting would not help.
     pub(super) fn on_read_failure(&mut self, problem: &str) -> Result<(), ClientError> {
         let exceeded = self.socket.as_ref().and_then(|socket| socket.exceeded);
         let was_short = self.started.elapsed().saturating_sub(self.connected_at) < self.config.connect_timeout;

@@ -32,7 +32,7 @@ use crate::protocol::{
 
 type Reply<T> = oneshot::Sender<Result<T, ClientError>>;
 
-/// When the timers that the room shows will fire.
+/// The name and deadline of each room timer that is visible to players.
 pub(super) type Deadlines = Vec<(String, Instant)>;
 
 /// A command from the [`Client`](super::Client) to this task.
@@ -48,17 +48,17 @@ pub(crate) enum Request {
 #[derive(Debug)]
 struct OpenCall {
     id: u64,
-    /// The input of an `Authenticate` call, to be sent again to later servers.
+    /// The input of an `Authenticate` call, kept so that the client can log in again on each new connection.
     credentials: Option<Value>,
     reply: Reply<Value>,
 }
 
-/// Why a step of a journey has failed.
+/// Why a [`Journey`] step failed.
 enum Failure {
     Refused(ErrorCode, String),
     /// There is no connection, or it has ended before the answer.
     Lost(String),
-    /// A retry would not help, as with a size limit.
+    /// A permanent error that a retry would not fix, such as an exceeded size limit.
     Final(ClientError),
 }
 
@@ -79,7 +79,7 @@ pub(crate) struct Session {
     /// The player's view of the room's state.
     shown: ShownState,
     pub(super) timers: watch::Sender<Deadlines>,
-    /// Whether the room has sent anything that it may not have saved.
+    /// Whether the client has received room output that a failover could roll back.
     has_unsaved: bool,
     /// The room that `seat_token` belongs to.
     room_id: String,

@@ -21,7 +21,7 @@ use crate::{
 const PENDING_MAX: usize = 100;
 /// Resend interval of an unanswered request. A relay may have lost the request or the answer.
 const REPEAT_AFTER: Duration = Duration::from_secs(2);
-/// Added to the resend interval for each byte of the request: the upload time at 64 kbit/s.
+/// Extra resend delay per byte of a request. Equals the time to upload one byte at 64 kbit/s.
 const BYTE_TIME: Duration = Duration::from_micros(125);
 
 /// A request that a caller waits for.
@@ -29,7 +29,8 @@ const BYTE_TIME: Duration = Duration::from_micros(125);
 pub(crate) struct RoomRequest {
     pub(crate) request_type: String,
     pub(crate) data: Value,
-    /// Set to `true` on the first send. A caller that gives up earlier sets it to `false`, which prevents the send.
+    /// Whether the request was ever sent. The session sets `true` when it first sends the request. A caller that gives
+    /// up before then sets `false`, which cancels the request.
     pub(crate) was_sent: Arc<OnceLock<bool>>,
     pub(crate) reply: oneshot::Sender<Result<Value, RequestError>>,
 }
@@ -60,7 +61,7 @@ impl RoomRequests {
     pub(super) fn receive(&mut self, response: Value) {
         let id = response["id"].as_u64().filter(|_| response["client"] == self.client.as_str());
         if let Some((request, _)) = id.and_then(|id| self.pending.remove(&id)) {
-            // The caller may just have given up.
+            // Ignore errors: the caller may have stopped waiting.
             let _ = request.reply.send(read_response(response));
         }
     }
@@ -80,7 +81,7 @@ impl RoomRequests {
         }
     }
 
-    /// The packets to send now, in the order of their ids.
+    /// Returns the packets of the requests that are due to be sent, ordered by request id.
     fn take_due(&mut self, bytes_max: usize) -> Vec<String> {
         self.pending.retain(|_, (request, _)| !request.reply.is_closed());
         let Some(&oldest) = self.pending.keys().next() else { return Vec::new() };

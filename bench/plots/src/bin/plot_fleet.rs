@@ -1,11 +1,11 @@
-//! Draws costs against the number of servers: the rows of `fleet -- --json` in, an SVG out.
+//! Plots costs against the number of servers. Reads the output of `fleet -- --json` and writes an SVG.
 
 use std::error::Error;
 
 use plotters::{coord::Shift, prelude::*};
 use serde::Deserialize;
 
-/// The backend, the figure and the title of each panel.
+/// The chart's panels, as (backend, measurement name, title).
 const PANELS: [(&str, &str, &str); 3] = [
     ("redis", "Redis commands for a join", "Redis: commands for a join"),
     ("redis", "registry CPU at rest", "Redis at rest, % of a core"),

@@ -1,11 +1,11 @@
-//! Draws the quality of matches against the waiting time: the rows of `matchmaking -- quality --json` in, an SVG out.
+//! Plots match quality against waiting time. Reads the output of `matchmaking -- quality --json` and writes an SVG.
 
 use std::error::Error;
 
 use plotters::{coord::Shift, prelude::*};
 use serde::Deserialize;
 
-/// The figure and the title of each panel.
+/// The chart's panels, as (measurement name, title).
 const PANELS: [(&str, &str); 2] =
     [("skill spread", "Best minus worst skill in a match"), ("team gap", "Difference of the teams' mean skills")];
 const BASELINE: &str = "first come, first served";
