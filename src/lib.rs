@@ -100,7 +100,7 @@ pub mod contract;
 pub mod game;
 #[cfg(feature = "gateway")]
 pub mod gateway;
-// Only for rustdoc, so that editing a page does not rebuild the crate.
+// The guide is compiled only for rustdoc, so that editing a page does not rebuild the crate.
 #[cfg(any(doc, doctest))]
 pub mod guide;
 #[cfg(feature = "gateway")]
@@ -110,7 +110,7 @@ pub mod model;
 pub mod node;
 #[cfg(feature = "gateway")]
 pub mod ops;
-// For the simulation; it may change with any release.
+// Public only for the simulation tests. This module may change with any release.
 #[cfg(all(feature = "quic", feature = "internals"))]
 #[doc(hidden)]
 pub mod partners;

@@ -11,10 +11,10 @@ use crate::{
     room::RoomError,
 };
 
-/// How many of the oldest rooms are searched for a snapshot.
+/// Maximum number of rooms, oldest first, that the check searches for a snapshot.
 const ROOMS_MAX: usize = 32;
 
-/// The check of one room type.
+/// Startup check that the saved rooms of one room type are still readable.
 #[derive(Debug)]
 pub(crate) struct SavedCheck {
     name: String,

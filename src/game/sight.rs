@@ -76,7 +76,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn visibility_follows_range_and_margin(
+        fn entity_appears_within_range_and_disappears_beyond_the_margin(
             ticks in prop::collection::vec(prop::array::uniform16(prop::array::uniform2(-200.0..200.0_f64)), 1..8),
         ) {
             let (mut sight, ada) = (Sight::default(), PlayerId::new("ada").unwrap());

@@ -34,8 +34,8 @@ pub(super) fn check_config(ctx: &RoomContext) -> Result<(), RoomError> {
 
 pub(super) fn restore(ctx: &mut RoomContext, mut steps: Box<Steps>) {
     if ctx.is_after_panic {
-        // Drop all earlier inputs, since one may have caused the panic. The wall clock in milliseconds is larger than
-        // any client's input number.
+        // After a panic, drop all earlier inputs, since one may have caused it. Skipping to the wall-clock time does
+        // that, because the time in milliseconds exceeds any client's input number.
         for player in ctx.players() {
             steps.skip_to(player.id(), ctx.clock().wall_ms());
         }

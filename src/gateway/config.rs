@@ -11,7 +11,7 @@ pub enum DuplicateJoinPolicy {
     /// The player leaves the first room.
     #[default]
     AutoLeave,
-    /// The call is refused.
+    /// The second join is rejected.
     Reject,
 }
 
@@ -26,7 +26,7 @@ impl FromStr for DuplicateJoinPolicy {
     }
 }
 
-/// Files for `wss://`.
+/// The certificate and key files with which the gateway serves `wss://`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GatewayTls {
     /// The certificate and the intermediate certificates, as PEM.
@@ -49,7 +49,8 @@ pub enum RedirectPolicy {
 }
 
 impl RedirectPolicy {
-    /// Whether to redirect, given whether the client `follows` redirects and the target has a `public` address.
+    /// Whether to redirect a client. `follows`: the client supports redirects. `public`: the target server has a public
+    /// address.
     pub(super) fn redirects(self, follows: bool, public: bool) -> bool {
         match self {
             Self::Auto => follows && public,
@@ -89,17 +90,17 @@ pub struct GatewayConfig {
     /// The maximum size of a player's send queue, in bytes; a message that does not fit closes the connection, unless
     /// it is the only one. Default 4 MiB.
     pub send_queue_bytes: usize,
-    /// Packets per second that a player may send on average. Default 200. Also limits bandwidth to 1 KiB per allowed
-    /// packet: reads are throttled after a burst of half of [`send_queue_bytes`](Self::send_queue_bytes).
+    /// Packets per second that a player may send on average. Default 200. A player's bandwidth is limited to the same
+    /// number of KiB per second, with bursts of up to half of [`send_queue_bytes`](Self::send_queue_bytes).
     pub packets_per_second: u32,
     /// Packets that a player may send in one burst. Default 400.
     pub packets_burst: u32,
     /// The maximum number of malformed packets from a player; one more closes the connection. Default 32.
     pub malformed_max: u32,
-    /// Time between pings; a connection that is silent for 2.5 times as long is closed when the next ping is due.
-    /// Default 10 s, so after 25 to 35 s of silence.
+    /// Interval between pings. A connection that has been silent for 2.5 intervals is closed at the next ping. Default
+    /// 10 s, which closes a connection after 25 to 35 s of silence.
     pub ping_interval: Duration,
-    /// The maximum number of open connections. A low open-file limit of the process reduces it. Default 10,000.
+    /// The maximum number of open connections. Reduced if the process's open-file limit is too low. Default 10,000.
     pub connections_max: usize,
     /// The maximum number of connections from one IPv4 address or IPv6 /64 network. Loopback is exempt. Default 1,000.
     pub connections_per_address: usize,

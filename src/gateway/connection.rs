@@ -76,7 +76,7 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
     let (calls, queued) = mpsc::channel::<Waiting>(CALLS_WAITING);
     let reader = Reader::new(Arc::clone(&shared), connection.clone(), calls, Arc::clone(&state));
     let wire = Wire { shared: &shared, connection: &connection, state: &state, room_lost: &room_lost };
-    // Calls received before the disconnect still run. A join among them sets the player's id.
+    // Calls received before a disconnect still run. Wait for them, because a join can change the player's id.
     let (end, ()) = tokio::join!(wire.run(socket, reader, queue), execute_calls(&mut caller, queued));
     if !matches!(end, CloseReason::Closed | CloseReason::Stopping)
         && let Some((_, reason)) = end.code_and_text()
@@ -171,7 +171,7 @@ async fn write<S: Sink<Message> + Unpin>(
         let mut announcement = None;
         let message = tokio::select! {
             biased;
-            // Pings first: a queue that is never empty must not stop them. A player that only reads sends only pongs.
+            // Check pings first, so that a busy queue cannot starve them. Pongs may be a player's only sign of life.
             _ = pings.tick() => {
                 let silent = state.heard().is_some_and(|last| Instant::now() > transfers.silence_deadline(last));
                 if silent {
@@ -214,7 +214,7 @@ async fn write<S: Sink<Message> + Unpin>(
     (end, sink)
 }
 
-/// Waits until the player's silence deadline passes during a blocked write.
+/// Completes when the player has been silent for too long. Used to time out a blocked write.
 async fn wait_silence(transfers: &Transfers, state: &ConnectionState) {
     let began = Instant::now();
     loop {
@@ -236,8 +236,8 @@ async fn wait_close_timeout(connection: &Connection) {
 
 async fn send_close(mut sink: SplitSink<PlayerSocket, Message>, end: CloseReason) {
     if matches!(end, CloseReason::Left | CloseReason::Gone) {
-        // Flush the reply that tungstenite queued on reading the player's close frame. That frame also fails a write in
-        // progress, which is reported as `Gone`.
+        // Flush tungstenite's reply to the player's close frame. This applies to `Gone` too, because a close frame that
+        // interrupts a write is reported as `Gone`.
         let _ = timeout(CLOSE_TIMEOUT, sink.flush()).await;
     }
     if let Some((code, reason)) = end.code_and_text() {
@@ -267,7 +267,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn slow_reader_cannot_delay_close_past_timeout() {
+    async fn closing_times_out_if_the_player_reads_too_slowly() {
         let (connection, queue) = Connection::new(100);
         for _ in 0..100 {
             connection.send(Outgoing::Text("much".into()));

@@ -30,7 +30,7 @@ use crate::{
     },
 };
 
-/// How long a drained gateway waits until its players are back in their rooms.
+/// After a drain, how long the gateway waits for its players to be reconnected to their migrated rooms.
 const RETURN_MAX: Duration = Duration::from_secs(2);
 /// How long shutdown waits for connections to close.
 const STOP_MAX: Duration = Duration::from_secs(3);
@@ -43,7 +43,7 @@ pub enum GatewayError {
     /// The gateway cannot listen on the address.
     #[error("cannot listen on {address} for players: {source}: give --gateway another address, or stop what uses it")]
     Bind {
-        /// The address.
+        /// The address that could not be bound.
         address: SocketAddr,
         /// The underlying error.
         source: io::Error,
@@ -94,7 +94,7 @@ impl BoundGateway {
         Self { relay, ..self }
     }
 
-    /// Whether a player who is in a room already leaves it to join another one.
+    /// Whether joining a second room makes a player leave the first one.
     pub(crate) fn leaves_first(&self) -> bool {
         self.config.duplicate_join_policy == DuplicateJoinPolicy::AutoLeave
     }
@@ -117,7 +117,7 @@ impl BoundGateway {
         hooks: Hooks,
     ) -> Gateway {
         let Self { listener, certificate, address, config, relay, routes, rooms_per_address, queues } = self;
-        // Enough for each connection to have its own room while its previous one is still ending.
+        // Default to two rooms per connection: the current room, and a previous one that is still shutting down.
         let rooms_per_address = rooms_per_address.unwrap_or(config.connections_per_address.saturating_mul(2));
         let room_quota = Arc::new(RoomQuota::new(rooms_per_address, manager.clone()));
         let charged = Arc::clone(&room_quota);
@@ -129,7 +129,7 @@ impl BoundGateway {
         let (open, tasks, bound_here) = (Mutex::default(), TaskTracker::new(), TaskTracker::new());
         let endings = Semaphore::new(ENDINGS_MAX);
         let (stopping, other_servers) = (CancellationToken::new(), OtherServers::default());
-        // Without redirects, one address serves the whole cluster.
+        // Clients need other servers' addresses only with redirects. Otherwise one address serves the whole cluster.
         if config.redirect != RedirectPolicy::Never {
             spawn(stopping.clone().run_until_cancelled_owned(other_servers.clone().follow(manager.clone())));
         }
@@ -214,7 +214,7 @@ impl Gateway {
         open.values().filter(|connection| connection.send(message.clone())).count()
     }
 
-    /// Queues a message for one connection; `false` if it is closed.
+    /// Queues a message for one connection. Returns `false` if the connection is closed.
     pub fn send(&self, id: ConnectionId, message: Outgoing) -> bool {
         self.shared.open.lock().get(&id).is_some_and(|connection| connection.send(message))
     }
@@ -234,7 +234,7 @@ impl Gateway {
         let open = self.shared.open.lock().clone();
         open.values().for_each(Connection::close);
         self.shared.tasks.close();
-        // Do not wait longer for players that do not read.
+        // Time out, so that players who have stopped reading cannot block shutdown.
         let _ = tokio::time::timeout(STOP_MAX, self.shared.tasks.wait()).await;
     }
 }

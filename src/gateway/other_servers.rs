@@ -20,7 +20,7 @@ const PUBLIC: &str = "publicAddress";
 /// Maximum number of addresses sent to a client.
 const ANNOUNCED_MAX: usize = 3;
 
-/// Marks the address of a server without a relay as public.
+/// Returns `metadata` with the attribute that marks the server's address as public. For servers without a relay.
 pub(crate) fn publish_as_public(metadata: &Metadata) -> Metadata {
     metadata.with(PUBLIC, Some(true.into()))
 }
@@ -65,7 +65,7 @@ impl Addresses {
     fn of(servers: &[ServerRegistration], own_id: &ServerId) -> Self {
         let own = servers.iter().find(|server| server.server_id == *own_id);
         let region = own.and_then(|own| Place::of(&own.metadata).region);
-        // Servers that share an address are behind one load balancer.
+        // List each address once: servers behind one load balancer share an address.
         let mut seen: BTreeSet<String> = own.iter().map(|own| own.player_address()).gather();
         let mut addresses = Self::default();
         for server in servers.iter().filter(|server| server.status == ServerStatus::Online && is_public(server)) {
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn sample_has_two_near_servers_and_one_far() {
+    fn picks_two_servers_from_this_region_and_one_from_another() {
         let servers: Vec<_> =
             (0..50).flat_map(|n| ["eu", "us"].map(|region| public(&format!("{region}{n}"), region))).collect();
         let addresses = Addresses::of(&servers, &id("eu0"));

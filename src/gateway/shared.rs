@@ -39,7 +39,7 @@ pub struct ConnectionInfo {
 #[derive(Debug, Clone)]
 pub(super) struct Visitor {
     pub(super) remote: SocketAddr,
-    /// Identifies an old client after a redirect; 0 if the client cannot be identified.
+    /// Hash that identifies a legacy client after a redirect; 0 if the client cannot be identified.
     pub(super) client_hash: u64,
     /// Key for counting reservations per address; 0 if they are not counted.
     pub(super) address_hash: u64,
@@ -72,7 +72,7 @@ impl fmt::Debug for Hooks {
     }
 }
 
-/// The rooms, the options and the open connections.
+/// State shared by all connections of a gateway.
 pub(super) struct Shared {
     pub(super) manager: DistributedRoomManager,
     pub(super) config: GatewayConfig,
@@ -86,7 +86,8 @@ pub(super) struct Shared {
     pub(super) tasks: TaskTracker,
     /// Limits concurrent disconnects.
     pub(super) endings: Semaphore,
-    /// Tracks players of local rooms whom the gateway must reconnect after a move, until they are reconnected.
+    /// Tracks the players in local rooms who rely on the gateway to reconnect them after a migration. A drain waits for
+    /// these players.
     pub(super) bound_here: TaskTracker,
     /// The relay to rooms on other servers. If `None`, players are redirected.
     pub(super) relay: Option<Relay>,

@@ -5,7 +5,7 @@ use crate::{
     room::{DistributedRoomManager, ServerChange},
 };
 
-/// Logs the warning once, as soon as a second server is online.
+/// Waits until a second server is online, then warns once that this server has no standby.
 pub(super) async fn warn_of_no_standby(manager: DistributedRoomManager) {
     let mut changes = manager.server_changes();
     loop {

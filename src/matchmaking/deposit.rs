@@ -4,17 +4,18 @@ use std::sync::{Arc, OnceLock};
 
 use crate::model::RoomId;
 
-/// Callback for a new match. Called once for each of this gateway's tickets, with the account of its [`Deposit`].
+/// Callback that charges a new match's room to a quota account. Called once for each matched ticket of this gateway,
+/// with the account from the ticket's [`Deposit`].
 pub(super) type Charge = Arc<OnceLock<Box<dyn Fn(u64, RoomId) + Send + Sync>>>;
 
-/// The share of the gateway's quota that a waiting ticket holds.
+/// Room quota that is reserved for a ticket while it waits in a queue.
 pub(crate) struct Deposit {
     pub(super) account: u64,
     _held: Box<dyn Send + Sync>,
 }
 
 impl Deposit {
-    /// `held` is dropped when the ticket ends.
+    /// Creates a deposit for `account`. The guard `held` is dropped when the ticket ends.
     pub(crate) fn new(account: u64, held: impl Send + Sync + 'static) -> Self {
         Self { account, _held: Box::new(held) }
     }

@@ -20,7 +20,7 @@ use crate::{
 
 const NAME: &str = "simulated";
 
-/// One server's part of a queue.
+/// One server's entry point to a matchmaking queue.
 pub struct QueueEntrance(Queues);
 
 /// A player's ticket. Dropping it simulates a disconnect.

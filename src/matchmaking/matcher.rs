@@ -23,7 +23,7 @@ impl<F: Fn(&Pool) -> Vec<Match> + Send + Sync + 'static> Matcher for F {
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Pool {
-    /// The teams of the queue's matches.
+    /// The number and size of the teams in each match.
     pub teams: Teams,
     /// The waiting tickets, in no particular order.
     pub tickets: Vec<Ticket>,
@@ -31,7 +31,7 @@ pub struct Pool {
     pub running: Vec<RunningMatch>,
 }
 
-/// The number and size of the teams in a match. A game without teams has one.
+/// The number and size of the teams in a match. In a game without teams, all players form one team.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Teams {
@@ -80,7 +80,7 @@ pub struct Match {
 }
 
 impl Match {
-    /// A new match.
+    /// Creates a match that starts in a new room.
     pub fn new(teams: Vec<Vec<usize>>) -> Self {
         Self { running: None, teams }
     }
@@ -92,7 +92,7 @@ impl Match {
 }
 
 impl Teams {
-    /// `count` teams of a size such as `4` or `1..=4`.
+    /// Describes `count` teams, each with a size such as `4` or `1..=4`.
     pub fn new(count: usize, size: impl Into<super::TeamSize>) -> Self {
         let size = size.into();
         Self { count, players_min: size.min, players_max: size.max, difference_max: usize::MAX }
@@ -109,8 +109,8 @@ impl Teams {
             && difference(sizes) <= self.difference_max
     }
 
-    /// Whether a running match's teams may grow from `before` to `after`. If departures have pushed their difference
-    /// over the limit, it must not increase.
+    /// Whether a running match's team sizes may grow from `before` to `after`. If the size difference already exceeds
+    /// the limit because players left, the difference must not increase.
     pub(super) fn may_grow(&self, before: &[usize], after: &[usize]) -> bool {
         before.iter().zip(after).all(|(before, after)| before == after || *after <= self.players_max)
             && difference(after.iter().copied()) <= self.difference_max.max(difference(before.iter().copied()))
@@ -139,8 +139,8 @@ impl Pool {
         Self { teams, tickets, running: Vec::new() }
     }
 
-    /// Checks each match: it has the queue's number of teams, their sizes and their difference are in range, its
-    /// indexes exist, and no ticket or running match is used twice. An error names the broken rule.
+    /// Validates each match, and names the broken rule on failure. The team count, team sizes and size difference must
+    /// fit the queue. All indexes must exist, and no ticket or running match may be used twice.
     pub fn check(&self, matches: &[Match]) -> Vec<Result<(), &'static str>> {
         let (mut tickets, mut running) = (vec![false; self.tickets.len()], vec![false; self.running.len()]);
         let check = |found: &Match| {

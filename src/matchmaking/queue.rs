@@ -13,7 +13,7 @@ use crate::{
     room::DistributedRoomManager,
 };
 
-/// Maximum number of players in a match. Their ids must fit into the room's options.
+/// Maximum number of players in a match. All player ids must fit into the room's options.
 pub(crate) const SEATS_MAX: usize = 100;
 /// Combined size limit of a ticket's attributes and round trips, in bytes of JSON.
 const TICKET_BYTES_MAX: usize = 2048;
@@ -21,7 +21,8 @@ const PARTY_CODE_BYTES_MAX: usize = 128;
 /// Limit on the magnitude of a skill, so that sums cannot overflow.
 const SKILL_MAX: f64 = 1e9;
 const SEAT_HOLDS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_mins(10);
-/// The maximum is below a resume token's lifetime, so that players of an unfilled match keep their waiting time.
+/// Allowed range of the fill timeout. The maximum is below a resume token's lifetime, so that players of an unfilled
+/// match keep their waiting time.
 const FILL_TIMEOUTS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_mins(1);
 
 type Check = Arc<dyn Fn(Entrant) -> BoxFuture<'static, Result<Entrant, String>> + Send + Sync>;
@@ -44,7 +45,7 @@ pub struct Queue {
 pub(super) struct DefinedQueue {
     pub(super) name: String,
     pub(super) options: Queue,
-    /// The queue's own single room.
+    /// The id of the single room whose owner runs this queue.
     pub(super) room_id: RoomId,
     pub(super) match_type: RoomType,
     pub(super) manager: DistributedRoomManager,
@@ -96,7 +97,7 @@ pub struct InvalidQueue {
 }
 
 impl Queue {
-    /// A queue for matches of two players in rooms of this type.
+    /// Creates a queue whose matches run in rooms of `room_type`. A match has two players by default.
     pub fn new(room_type: &str) -> Self {
         Self {
             room_type: room_type.to_owned(),
@@ -149,14 +150,14 @@ impl Queue {
         Self { seat_hold: hold, ..self }
     }
 
-    /// Ends a new match that is neither locked nor at its minimum team sizes after `timeout` (1 s to 1 minute). Its
-    /// players can search again and keep their waiting time. Default: no timeout.
+    /// Sets how long a new match has to reach its minimum team sizes (1 s to 1 minute). On timeout the match ends,
+    /// unless it is locked. Its players can search again and keep their waiting time. Default: no timeout.
     pub fn fill_timeout(self, timeout: Duration) -> Self {
         Self { fill_timeout: Some(timeout), ..self }
     }
 
-    /// Restricts the room type to queues: clients and reservations cannot create such a room or join one by id.
-    /// Reconnecting and spectating still work. By default the type can be joined like any other.
+    /// Makes the room type available only through queues. Clients and reservations can neither create its rooms nor
+    /// join them by id. Reconnecting and spectating still work. By default the type can be joined like any other.
     pub fn exclusive(self) -> Self {
         Self { is_exclusive: true, ..self }
     }

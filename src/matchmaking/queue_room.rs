@@ -1,4 +1,5 @@
-//! The single room that decides which server owns a queue. It passes the servers' batches to that server's owner task.
+//! A queue's single room. The server that runs this room owns the queue. The room passes incoming batches to the local
+//! owner task.
 
 use async_trait::async_trait;
 use serde_json::{Value, json};
@@ -13,7 +14,7 @@ use crate::{
     room::{Player, RoomContext, RoomError, RoomHooks},
 };
 
-/// One run of the room on this server.
+/// Identifies one period during which this server owns the queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct OwnerRun {
     number: u64,

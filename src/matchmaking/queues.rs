@@ -20,7 +20,7 @@ const BATCHES_WAITING: usize = 1024;
 /// This server's queues. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Queues {
-    /// Sorted by name.
+    /// One client for each defined queue, sorted by queue name.
     clients: Arc<RwLock<Vec<Arc<QueueClient>>>>,
     charge: Charge,
     runtime: Handle,

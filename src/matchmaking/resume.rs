@@ -1,4 +1,4 @@
-//! The signed token with which a client keeps its waiting time when its gateway dies.
+//! Resume tokens: signed tokens that let a player keep the time already waited if the gateway dies.
 
 use std::fmt;
 
@@ -12,14 +12,15 @@ use crate::model::PlayerId;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct TicketId {
     pub(super) player_id: PlayerId,
-    /// When the player entered, in microseconds since 1970 by its first gateway's clock.
+    /// When the player entered the queue, in microseconds since 1970, as measured by the original gateway.
     pub(super) entered_us: u64,
 }
 
 /// How long a token is accepted. Clients get a new one every few seconds, and try to reconnect for a minute.
 pub(super) const VALID_MS: u64 = 120_000;
 
-/// Signs resume tokens, and is a queue's only saved state. The owner distributes it, as servers may share no secret.
+/// The key that signs resume tokens, and a queue's only saved state. The owner sends the key to the other servers,
+/// because a cluster may have no shared secret.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ResumeKey([u8; 32]);
 
@@ -56,7 +57,8 @@ impl ResumeKey {
     }
 }
 
-/// Prefixes a login's claims. Claims start with a digit, so an anonymous token cannot imitate the prefix.
+/// Returns the bytes to sign: `claims`, prefixed with `login.` for a logged-in player. Claims start with a digit, so an
+/// anonymous token cannot imitate the prefix.
 fn signed_text(claims: &str, has_login: bool) -> Vec<u8> {
     [if has_login { "login." } else { "" }, claims].concat().into_bytes()
 }

@@ -71,17 +71,17 @@ impl Ticket {
         &self.fixed.players
     }
 
-    /// The skill; for a party, the mean.
+    /// The player's skill rating, or the mean rating of a party.
     pub fn skill(&self) -> f64 {
         self.fixed.skill
     }
 
-    /// The region; for a party, the most common one.
+    /// The player's region, or the most common region in a party.
     pub fn region(&self) -> Option<&str> {
         self.fixed.region.as_deref()
     }
 
-    /// Round trips to servers; for a party, the longest to each server that all members have measured.
+    /// Round-trip times to servers. A party has its slowest member's time, for each server that all members measured.
     pub fn round_trips(&self) -> &RoundTrips {
         &self.fixed.round_trips
     }
@@ -152,7 +152,7 @@ pub(super) fn attributes_key(attributes: &Metadata) -> u64 {
 }
 
 fn write_fields(text: &mut String, mut fields: Vec<(&String, &Value)>) {
-    // A dependent crate may have turned on serde_json's `preserve_order`.
+    // Sort explicitly, because a dependent crate may have enabled serde_json's `preserve_order`.
     fields.sort_unstable_by_key(|(name, _)| *name);
     text.push('{');
     for (name, value) in fields {

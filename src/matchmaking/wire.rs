@@ -21,9 +21,9 @@ use crate::{
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(500);
 /// The type of the room message that carries a [`Batch`].
 pub(super) const BATCH: &str = "$tickets";
-/// The protocol version. A version 0 server rejects a whole message if it contains a newer item.
+/// The protocol version. A server on version 0 rejects a whole message if any item in it needs a later version.
 pub(super) const VERSION: u32 = 1;
-/// A new message is started at this size, well below the 1 MiB limit of an event.
+/// Size in bytes at which items are split off into a new message. Well below the 1 MiB limit of an event.
 const MESSAGE_BYTES: usize = 128 * 1024;
 
 /// A message from a server to the owner.
@@ -52,17 +52,17 @@ pub(super) enum Update {
     Ended(RoomId),
     /// A held seat was withdrawn.
     Freed(RoomId, SeatId),
-    /// Placeholder for an `Entered` of which only the id could be decoded.
+    /// Placeholder for an `Entered` update that could not be decoded, except for its ticket id.
     #[serde(skip)]
     Unreadable(TicketId),
 }
 
-/// A message from the owner to a server, sent after a batch or when orders are pending.
+/// A message from the queue's owner to a server. Sent in response to a batch, or to deliver a pending [`Order`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Reply {
     pub(super) session: u64,
     pub(super) serial: u64,
-    /// `None` if the owner does not know the session, or has missed a batch.
+    /// The queue's status; `None` if the owner does not know the session or has missed a batch.
     pub(super) status: Option<Status>,
     #[serde(deserialize_with = "readable_orders")]
     pub(super) orders: Vec<Order>,
@@ -94,7 +94,7 @@ pub(super) enum Order {
 }
 
 impl Order {
-    /// The minimum protocol version that supports this order.
+    /// The lowest protocol version that supports this variant.
     pub(super) fn version(&self) -> u32 {
         u32::from(matches!(self, Self::Free(..) | Self::PartyWaits(..)))
     }
@@ -143,7 +143,7 @@ pub(super) struct MatchReport {
     pub(super) seats: Vec<(PlayerId, SeatId)>,
     /// Seats without a player; 0 while the room is locked. Some of them may be held.
     pub(super) free_seats: usize,
-    /// The most recent matched players who left, or were kicked or rejected.
+    /// The players who most recently left the match or were kicked or rejected, with their seats.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) former: Vec<(PlayerId, SeatId)>,
     /// Whether the match's fill timeout is still pending.
@@ -151,7 +151,7 @@ pub(super) struct MatchReport {
     pub(super) is_filling: bool,
 }
 
-/// Kept in the metadata of a match's room, so that any later owner of the queue can fill it.
+/// Describes a match. Stored in the room's metadata, so that any later owner of the queue can backfill the match.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct MatchLabel {
     pub(super) queue: String,
@@ -168,7 +168,7 @@ pub(super) fn member_key(party: u32, player_id: &PlayerId) -> u32 {
     u32::try_from(key(&format!("{party}.{player_id}")) >> 32).unwrap_or(0)
 }
 
-/// The kind of the events that carry the [`Reply`]s of a queue.
+/// Returns the event kind under which a queue's [`Reply`] messages are published.
 pub(super) fn reply_kind(queue: &str) -> EventKind {
     EventKind::from_name(&format!("roomraft:queue:{queue}"))
 }
@@ -226,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn undecodable_item_does_not_fail_the_message() {
+    fn message_is_decoded_even_if_one_item_is_invalid() {
         let id = |name: &str| json!({ "player_id": name, "entered_us": 5 });
         // An invalid ticket that a gateway of an older release would forward.
         let odd = json!({

@@ -125,8 +125,8 @@ text_id!(
 
 /// Type suffix of private rooms. Players cannot request such a type, so they can join these rooms only by id.
 const PRIVATE: &str = "$private";
-/// Type suffix of single rooms. Includes the private suffix, so that no release lists these rooms or joins them by
-/// type.
+/// Type suffix of single rooms. It ends in the private suffix, so that even older releases neither list these rooms nor
+/// let players join them by type.
 const SINGLE: &str = "$single$private";
 /// Type suffix of named rooms, which are also single rooms.
 pub(super) const NAMED: &str = "$named$single$private";
@@ -134,7 +134,7 @@ pub(super) const NAMED: &str = "$named$single$private";
 const QUEUE: &str = "$queue:";
 
 impl RoomId {
-    /// The id of a queue's own room.
+    /// Returns the id of the single room that runs the queue `name`.
     #[cfg(feature = "gateway")]
     pub(crate) fn of_queue(name: &str) -> Result<Self, InvalidId> {
         Self::new(format!("{QUEUE}{name}"))
@@ -224,19 +224,20 @@ number_id!(
     LockToken
 );
 number_id!(
-    /// The id of a node. On Raft it is random, made at the first start and never reused with an empty disk; on other
-    /// backends each adapter has one.
+    /// The id of a node. On Raft, a node picks a new random id whenever it starts with an empty data directory. On
+    /// other backends, each adapter has its own id.
     NodeId
 );
 
 impl ServerId {
-    /// `server-` and a random number, for servers whose name does not matter.
+    /// Generates an id of the form `server-<random number>`, for servers whose name does not matter.
     pub fn random() -> Self {
         Self(format!("server-{:016x}", rand::random::<u64>()).into())
     }
 }
 
-/// The id of one seat, chosen by the server that reserves it; on the wire the `reservation`, 32 hexadecimal digits.
+/// The id of a seat, chosen by the server that reserves the seat. Clients see it as the `reservation`, written as 32
+/// hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SeatId(pub u128);
 
@@ -299,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn seat_id_round_trips_through_text() {
+    fn seat_id_is_unchanged_by_formatting_and_parsing() {
         let id = SeatId(0x1f);
         assert_eq!(id.to_string().parse::<SeatId>(), Ok(id));
         assert!("+0000000000000000000000000000001".parse::<SeatId>().is_err());

@@ -9,8 +9,8 @@ use super::{PlayerId, SeatId};
 
 use crate::util::gather::Gather;
 
-/// Size limit of all logins in one snapshot or copy, in bytes. A large lobby is saved often, and JWT claims can be
-/// long.
+/// Size limit of all logins in one snapshot or standby copy, in bytes. Needed because a large lobby is saved often and
+/// JWT claims can be long.
 const SAVED_BYTES_MAX: usize = 256 * 1024;
 /// Upper bound of the JSON size of one saved login in bytes, excluding the id and profile.
 const ENTRY_BYTES: usize = 72;
@@ -34,7 +34,7 @@ pub(crate) enum KeptLogin {
     #[default]
     Unknown,
     Anonymous,
-    /// `profile` is JSON text, which takes little memory and adds no depth to a snapshot.
+    /// A logged-in player. `profile` is kept as JSON text, which takes little memory and adds no nesting to a snapshot.
     User {
         id: PlayerId,
         profile: Arc<str>,
@@ -46,8 +46,8 @@ impl KeptLogin {
         Self::User { id: id.clone(), profile: profile.to_string().into() }
     }
 
-    /// Returns `Unknown` if this login belongs to a different player. That can happen when a connection uses another
-    /// user's session token.
+    /// Returns this login, or `Unknown` if it belongs to a different player. The players differ when a connection uses
+    /// another user's session token.
     pub(crate) fn of_player(self, player_id: &PlayerId) -> Self {
         if matches!(&self, Self::User { id, .. } if id != player_id) { Self::Unknown } else { self }
     }

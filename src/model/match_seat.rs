@@ -8,7 +8,7 @@ use super::{Metadata, SeatId};
 /// The room metadata key that records which queue created the room, and for which players.
 pub(crate) const MATCH_LABEL: &str = "$match";
 
-/// `redis/scripts/join.lua` has the same number.
+/// The top 32 bits of every seat id that a queue assigns. Must equal the value in `redis/scripts/join.lua`.
 const MARK: u128 = 0x7ea3_5ea7;
 
 impl Metadata {
@@ -24,7 +24,7 @@ impl Metadata {
 }
 
 impl SeatId {
-    /// A new seat in a match. `team` is below 256, `party` is not 0.
+    /// Generates the id of a seat in a match. `team` must be below 256, and `party` must not be 0.
     #[cfg(feature = "gateway")]
     pub(crate) fn in_match(team: usize, party: Option<u32>) -> Self {
         Self(u128::from(party.unwrap_or(0)) << 56 | rand::random::<u128>() >> 72).with_team(team)

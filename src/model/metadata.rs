@@ -18,10 +18,10 @@ pub struct Metadata(Option<Arc<BTreeMap<String, Value>>>);
 static NO_ENTRIES: BTreeMap<String, Value> = BTreeMap::new();
 
 impl Metadata {
-    /// No attributes.
+    /// Metadata without attributes.
     pub const EMPTY: Self = Self(None);
 
-    /// The attributes.
+    /// Returns all attributes, by key.
     pub fn entries(&self) -> &BTreeMap<String, Value> {
         self.0.as_deref().unwrap_or(&NO_ENTRIES)
     }
@@ -58,7 +58,7 @@ impl Metadata {
         self.0.is_none()
     }
 
-    /// Whether it has every attribute of `wanted`, with an equal value. `3` and `3.0` are equal.
+    /// Whether `self` has every attribute of `wanted`, with an equal value. `3` and `3.0` are equal.
     pub fn contains_all(&self, wanted: &Self) -> bool {
         wanted.entries().iter().all(|(key, value)| self.value(key).is_some_and(|own| is_equivalent(own, value)))
     }
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
     use crate::codec;
 
-    /// Otherwise a node that loaded the metadata from disk would match different rooms than its peers.
+    /// If encoding changed a float, a node that loaded metadata from disk would match different rooms than its peers.
     #[test]
     fn floats_round_trip_through_the_codec() {
         let metadata: Metadata = [("x", 1.711_120_617_162_978e41), ("y", 0.1), ("z", f64::MAX)].into_iter().collect();

@@ -8,7 +8,7 @@ use super::{RoomEpoch, ServerId};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MigrationStage {
-    /// The owner has frozen and saved the room and offers it. It still owns the room.
+    /// The owner has frozen and saved the room, and offered it to the target server. Ownership has not changed yet.
     Offered,
     /// The target server now owns the room and is restoring it.
     Claimed,
@@ -16,8 +16,7 @@ pub enum MigrationStage {
     Returned,
 }
 
-/// A running migration, as the room's record shows it. It is removed once the new owner has
-/// declared the room live, or once the offer has ended.
+/// A migration in progress, stored in the room's record until the new owner declares the room live or the offer ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RoomMigration {
@@ -45,7 +44,7 @@ impl RoomMigration {
     }
 }
 
-/// An owner's offer of its room to another server, which restores it from a snapshot.
+/// An offer to migrate a room to another server. The target server restores the room from a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoomOffer {
     /// The room, with the owner's epoch.

@@ -45,7 +45,7 @@ pub use seat::{
     TokenHash,
 };
 pub use server::{NewServer, RoomTypeSpec, ServerEpoch, ServerRegistration, ServerStatus, ServerUpdate};
-// For tests; it may change with any release.
+// Public only for tests. This type may change with any release.
 #[cfg(feature = "internals")]
 #[doc(hidden)]
 pub use sleep::Sleep;

@@ -1,4 +1,4 @@
-//! JSON has one number type: some engines write `3.0` where others write `3`.
+//! Compares and converts JSON numbers by value, because some game engines write `3.0` where others write `3`.
 
 use serde_json::Value;
 
@@ -13,7 +13,7 @@ pub(crate) fn safe_integer(value: &Value) -> Option<i64> {
     (number.fract() == 0.0 && number.abs() <= SAFE_INTEGER_MAX as f64).then_some(number as i64)
 }
 
-/// Equality that compares numbers by value. `redis/scripts/metadata.lua` has the same rule.
+/// Whether two JSON values are equal, treating `3` and `3.0` alike. `redis/scripts/metadata.lua` has the same rule.
 pub(super) fn is_equivalent(left: &Value, right: &Value) -> bool {
     match (left, right) {
         (Value::Array(left), Value::Array(right)) => {

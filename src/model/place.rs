@@ -28,7 +28,7 @@ pub enum InvalidPlace {
         /// Degrees east.
         longitude: f64,
     },
-    /// One coordinate without the other.
+    /// Only one of latitude and longitude was given.
     #[error("a place needs both a latitude and a longitude: give both or none")]
     Half,
     /// A region whose name is empty or too long.
@@ -37,7 +37,7 @@ pub enum InvalidPlace {
 }
 
 impl Coordinates {
-    /// A point, in degrees north and east.
+    /// Creates a point from degrees north and east.
     ///
     /// # Errors
     /// [`InvalidPlace::Coordinates`] if they are not within -90 to 90 and -180 to 180.
@@ -69,7 +69,7 @@ pub struct Place {
 }
 
 impl Place {
-    /// A place from its parts.
+    /// Creates a place from an optional region and optional coordinates.
     ///
     /// # Errors
     /// [`InvalidPlace`] if the region's name is empty or longer than [`REGION_BYTES_MAX`].

@@ -7,7 +7,7 @@ use std::ops::Deref;
 
 use super::{MATCH_LABEL, Metadata, RoomId, RoomType};
 
-/// A value without internal names.
+/// A value that has been checked to contain no names reserved for servers.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Public<T>(T);
 
@@ -16,7 +16,7 @@ pub(crate) trait Names {
     fn check_names(&self) -> Result<(), InternalName>;
 }
 
-/// A request used an internal name. The messages report internal types and rooms as nonexistent.
+/// Error for a request that uses a reserved name. The error text claims that an internal type or room does not exist.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum InternalName {
     #[error("room type {0} is not served by any server")]

@@ -27,7 +27,7 @@ pub struct RoomQuery {
 }
 
 impl RoomQuery {
-    /// Public rooms with these attributes that a player can join now.
+    /// Returns a query for public rooms that have these attributes and can be joined now.
     pub(crate) fn open(room_type: RoomType, metadata: Metadata) -> Self {
         let (has_space, not_locked, is_private) = (Some(true), Some(true), Some(false));
         Self { room_type: Some(room_type), has_space, not_locked, is_private, metadata, ..Self::default() }

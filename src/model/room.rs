@@ -71,7 +71,7 @@ pub struct RoomRegistration {
 pub struct RoomFailure {
     /// How many servers have claimed the room since it last ran.
     pub attempts: u32,
-    /// The human-readable error of the last attempt; empty if that server died before reporting one.
+    /// The human-readable error of the last restore attempt; empty if the restoring server died before reporting one.
     pub reason: String,
     /// The newest [`release`](crate::room::ManagerOptions::release) that has attempted a restore.
     pub release: u64,
@@ -154,7 +154,7 @@ pub struct NewRoom {
     pub room_type: RoomType,
     /// The player limit, reconnect grace period and metadata.
     pub spec: RoomTypeSpec,
-    /// [`RoomState::Creating`] until `on_create` has run, or [`RoomState::Live`] at once.
+    /// The initial state: [`RoomState::Creating`] if `on_create` has yet to run, otherwise [`RoomState::Live`].
     pub state: RoomState,
     /// The options for `on_create`, as JSON text of at most 16 KiB. Stored until the room is created.
     pub options: String,
@@ -176,6 +176,7 @@ pub struct RoomUpdate {
     pub metadata: Option<Metadata>,
     /// The total number of seats. Must be at least the number of seats taken.
     pub max_players: Option<u32>,
-    /// [`RoomState::Live`] once created or restored; [`RoomState::Parked`] to release a room that has a snapshot.
+    /// The new state: [`RoomState::Live`] once the room is created or restored, or [`RoomState::Parked`] to release a
+    /// room that has a snapshot.
     pub state: Option<RoomState>,
 }

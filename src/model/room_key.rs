@@ -22,7 +22,8 @@ impl RoomId {
     /// [`InvalidId`] if the key is empty, has control characters or more than 72 bytes, or the type has more than 30.
     pub fn named(room_type: &str, key: &str) -> Result<Self, InvalidId> {
         RoomType::of_named(room_type)?;
-        // Truncating first is safe: normalisation shrinks a string to a quarter at most, so a long key still fails.
+        // Truncating before normalisation is safe: at least a quarter of the bytes remain after normalisation, so a
+        // truncated key is still rejected as too long.
         let start = &key[..key.floor_char_boundary(8 * KEY_BYTES_MAX)];
         let key = ComposingNormalizerBorrowed::new_nfc().normalize(start);
         if key.is_empty() || key.len() > KEY_BYTES_MAX || key.contains(char::is_control) {
@@ -48,7 +49,7 @@ impl RoomId {
 }
 
 impl RoomType {
-    /// The type under which the named rooms of a game's type are registered.
+    /// Returns the internal room type under which named rooms of the type `name` are registered.
     pub(crate) fn of_named(name: &str) -> Result<Self, InvalidId> {
         if !(1..=TYPE_BYTES_MAX).contains(&name.len()) {
             return Err(InvalidId::new("the type of named rooms", format!("must have 1 to {TYPE_BYTES_MAX} bytes")));

@@ -27,13 +27,13 @@ pub struct RoundTrips(BTreeMap<String, f64>);
 /// Why round trips are refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidRoundTrips {
-    /// More than [`ROUND_TRIPS_MAX`].
+    /// There are more than [`ROUND_TRIPS_MAX`] entries.
     #[error("{0} round trips are too many: give those of the {ROUND_TRIPS_MAX} nearest servers at most")]
     TooMany(usize),
-    /// A server's name that is empty or too long.
+    /// A server name is empty or too long.
     #[error("the server of a round trip has no valid name: give its id or its address, 1 to {NAME_BYTES_MAX} bytes")]
     Name,
-    /// A time out of range.
+    /// A round-trip time is out of range.
     #[error("the round trip to {0:?} is out of range: give milliseconds from 0 to {ROUND_TRIP_MS_MAX}")]
     Time(String),
 }
@@ -49,7 +49,7 @@ impl RoundTrips {
         &self.0
     }
 
-    /// The round trip to a server in milliseconds: by its id, else by the address that players connect to.
+    /// Returns the round-trip time to a server, in milliseconds. Looks up the server's id first, then its address.
     pub fn to(&self, server: &ServerRegistration) -> Option<f64> {
         let by_id = self.0.get(server.server_id.as_str());
         by_id.or_else(|| self.0.get(bare(&server.player_address()))).copied()
@@ -71,7 +71,7 @@ impl RoundTrips {
 }
 
 impl FromIterator<(String, Duration)> for RoundTrips {
-    /// Leaves out empty names and names that are too long. Keeps the [`ROUND_TRIPS_MAX`] shortest times.
+    /// Collects the [`ROUND_TRIPS_MAX`] shortest times. Skips server names that are empty or too long.
     fn from_iter<I: IntoIterator<Item = (String, Duration)>>(measured: I) -> Self {
         Self::shortest(measured.into_iter().collect())
     }
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn collect_keeps_only_the_shortest_times() {
+    fn collecting_too_many_round_trips_keeps_the_shortest() {
         let measured = (0..100_u64).map(|n| (format!("ws://s{n}:1/"), Duration::from_millis(100 - n)));
         let trips: RoundTrips = measured.collect();
         assert_eq!(trips.entries().len(), ROUND_TRIPS_MAX);

@@ -26,13 +26,13 @@ pub struct Preferences {
 pub struct RoutingRequest {
     /// The player.
     pub player_id: PlayerId,
-    /// Any room of this type.
+    /// If set, requests any room of this type.
     #[serde(default)]
     pub room_type: Option<RoomType>,
-    /// Exactly this room.
+    /// If set, requests this specific room.
     #[serde(default)]
     pub room_id: Option<RoomId>,
-    /// Only rooms that match this filter.
+    /// If set, only rooms that match this filter are considered.
     #[serde(default)]
     pub query: Option<RoomQuery>,
     /// Which server the player prefers.
@@ -59,7 +59,7 @@ pub enum RoutingResult {
     },
     /// A room on another server.
     Redirect {
-        /// Where to connect to.
+        /// The address of the server that the player should connect to.
         server_address: String,
         /// The room, if it exists already.
         room_id: Option<RoomId>,

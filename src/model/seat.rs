@@ -4,18 +4,18 @@ use serde::{Deserialize, Serialize};
 
 use super::{Metadata, PlayerId, RoomEpoch, RoomId, RoomRegistration, RoomType, SeatId, ServerEpoch, ServerId};
 
-/// SHA-256 of a session token; only its player has the token itself.
+/// The SHA-256 hash of a session token. Only the player has the token itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TokenHash(pub [u8; 32]);
 
 /// The state of a seat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SeatState {
-    /// Kept for a redirected player until the deadline.
+    /// The seat is reserved for a redirected player until the deadline.
     Held,
     /// The player is in the room.
     Joined,
-    /// The player's connection ended; the seat is kept for it until the deadline.
+    /// The player has disconnected, and may reconnect until the deadline.
     Away,
 }
 
@@ -41,11 +41,11 @@ pub struct Seat {
 pub enum SeatTarget {
     /// Exactly this room.
     Room(RoomId),
-    /// An open room of a type: on the caller's server, else the oldest anywhere, else a new one.
+    /// An open room of a type. Prefers a room on the caller's server, then the oldest on any server, then a new room.
     Type {
         /// The room type.
         room_type: RoomType,
-        /// Only rooms with these attributes; a new room gets them.
+        /// Attributes that an existing room must have. A new room is created with them.
         metadata: Metadata,
         /// Up to 8 servers for a new room, best first. The room is created on the first that is online, has free
         /// capacity and serves the type. If the list is empty, no room is created.
@@ -58,7 +58,7 @@ pub enum SeatTarget {
     Nearest {
         /// The room type.
         room_type: RoomType,
-        /// Only rooms with these attributes; a new room gets them.
+        /// Attributes that an existing room must have. A new room is created with them.
         metadata: Metadata,
         /// Tiers of equally good servers, the best tier first; 8 servers at most in total. Within a tier,
         /// open rooms of the caller come first, then the oldest open room, then a new room on the first
@@ -76,7 +76,7 @@ pub struct SeatRequest {
     pub seat_id: SeatId,
     /// The requesting player.
     pub player_id: PlayerId,
-    /// The room.
+    /// Selects the room in which the seat is requested.
     pub target: SeatTarget,
     /// The server that the player is connected to. The seat starts as joined if this server owns the room, and as held
     /// otherwise.
@@ -85,8 +85,8 @@ pub struct SeatRequest {
     pub token: TokenHash,
     /// How long a seat on another server is held, in milliseconds.
     pub hold_ms: u64,
-    /// A hash of the player's network address; 0 = unknown. A player without a reservation gets a held
-    /// seat of the same address if it would otherwise be refused or redirected.
+    /// A hash of the player's network address; 0 = unknown. Instead of being refused or redirected, a player without a
+    /// reservation takes over a seat that is held for the same address.
     pub address_hash: u64,
 }
 
@@ -95,7 +95,7 @@ pub struct SeatRequest {
 pub struct SeatGrant {
     /// The seat.
     pub seat: Seat,
-    /// The seat's room. The counts include this seat.
+    /// The record of the seat's room. Its counts already include this seat.
     pub room: RoomRegistration,
     /// Whether this request created the room. If so, the owner must now run `on_create`.
     pub created: bool,
@@ -123,7 +123,7 @@ pub struct SeatRelease {
     pub away_ms: u64,
 }
 
-/// A claim of one room.
+/// A server's request to become the owner of one room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoomClaim {
     /// The claiming server.
@@ -132,7 +132,7 @@ pub struct RoomClaim {
     pub room: RoomEpoch,
 }
 
-/// A claim of orphaned and parked rooms.
+/// A server's request to become the owner of orphaned and parked rooms.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OrphanClaim {
     /// The claiming server.

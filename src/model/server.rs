@@ -18,7 +18,7 @@ pub enum ServerStatus {
     Offline,
 }
 
-/// How a server sets up new rooms of one type that it serves.
+/// The settings with which a server creates rooms of one type.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RoomTypeSpec {
@@ -111,7 +111,7 @@ pub struct ServerRegistration {
 }
 
 impl ServerRegistration {
-    /// The record of a server that registers now: online, without rooms.
+    /// Creates the record of a newly registered server, which is online and has no rooms.
     pub fn new(server: &NewServer, epoch: Epoch, now_ms: u64) -> Self {
         Self {
             server_id: server.server_id.clone(),
@@ -154,7 +154,8 @@ pub struct ServerEpoch {
 /// A change to a server; `None` leaves the field as it is.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ServerUpdate {
-    /// [`ServerStatus::Online`] or [`ServerStatus::Draining`]; only the registry sets offline.
+    /// The new status: [`ServerStatus::Online`] or [`ServerStatus::Draining`]. Only the registry marks a server
+    /// offline.
     pub status: Option<ServerStatus>,
     /// Maximum number of rooms on the server.
     pub capacity: Option<u32>,

@@ -7,10 +7,10 @@ use serde_json::json;
 
 use super::{Metadata, RoomRegistration, RoomState, RoomUpdate};
 
-/// The prefix of a sleep note. It is not valid JSON, so a player's options cannot imitate it. Also the metadata key
-/// that carries the note in an update.
+/// Prefix of a [`Sleep`] encoded in a room's `options`. The prefix is not valid JSON, so a player's options cannot
+/// imitate it. Also used as the metadata key that carries a `Sleep` in a room update.
 const ASLEEP: &str = "$asleep";
-/// Upper limit of the times in a note, so that the sum of two is exact in Lua.
+/// Upper limit of `wakes_at` and `ttl_ms`, so that adding two times is exact in Lua.
 const TIME_MAX: u64 = 1 << 51;
 
 /// When a sleeping room wakes or expires.
@@ -23,13 +23,13 @@ pub struct Sleep {
 }
 
 impl Sleep {
-    /// `wakes_at` is `None` if the room has no timer. `ttl_ms` is `None` if the room never expires.
+    /// Creates a sleep schedule. `wakes_at` is `None` if the room has no timer, and `ttl_ms` if the room never expires.
     pub fn new(wakes_at: Option<u64>, ttl_ms: Option<u64>) -> Self {
         let limited = |ms: u64| ms.clamp(1, TIME_MAX);
         Self { wakes_at: wakes_at.map(limited), ttl_ms: ttl_ms.map(limited) }
     }
 
-    /// Formats the note as `$asleep WAKES_AT TTL`, with 0 for never. `rooms.lua` parses this format too.
+    /// Encodes `self` as `$asleep WAKES_AT TTL`, with 0 for never. `rooms.lua` parses this format too.
     pub(crate) fn note(self) -> String {
         format!("{ASLEEP} {} {}", self.wakes_at.unwrap_or(0), self.ttl_ms.unwrap_or(0))
     }
@@ -60,8 +60,8 @@ impl RoomRegistration {
     }
 
     pub(crate) fn sleep(&self) -> Option<Sleep> {
-        // A claim sets `failure` until the room is live. A parked room with `failure` set has therefore failed to wake,
-        // and still needs a server.
+        // `failure` is set from the time a server claims the room until the room is live. So a parked room with
+        // `failure` set is not asleep: it failed to wake, and still needs a server.
         let is_untouched = self.state == RoomState::Parked && self.failure.is_none();
         is_untouched.then(|| Sleep::of_note(&self.options))?
     }

@@ -27,15 +27,17 @@ pub struct RoomSnapshot {
     pub room_id: RoomId,
     /// The room type.
     pub room_type: RoomType,
-    /// For a [`game::Room`](crate::game::Room), `{"stateVersion": …, "readableBy": …, "state": …}` with the room under
-    /// `state`. For other rooms, the value of [`RoomHooks::save`](crate::room::RoomHooks::save).
+    /// The saved game state. A [`game::Room`](crate::game::Room) is saved as
+    /// `{"stateVersion": …, "readableBy": …, "state": …}`, with its fields under `state`. Other rooms save the result
+    /// of [`RoomHooks::save`](crate::room::RoomHooks::save).
     pub state: Value,
     /// The players and their data.
     pub players: Vec<PlayerSnapshot>,
     /// Whether a player has ever joined. If not, the restored room keeps waiting for its first player.
     #[serde(default)]
     pub was_joined: bool,
-    /// Incremented at each save, even across owners. A snapshot is rejected unless it is newer than the stored one.
+    /// The snapshot's version, which increases with each save, even across owners. A snapshot is rejected unless it is
+    /// newer than the stored one.
     pub version: u64,
     /// When the snapshot was taken, in milliseconds since 1970. Informational; never used for ordering.
     pub timestamp: u64,

@@ -13,12 +13,12 @@ use crate::{
     redis::{RedisAdapter, RedisOptions},
 };
 
-/// The adapter of each kind of backend.
+/// The node's adapter, with one variant per backend.
 #[derive(Clone)]
 pub(super) enum NodeBackend {
     Memory(Arc<MemoryAdapter>),
     Raft(Arc<RaftAdapter>),
-    /// The `Identity` is held to keep the data directory locked.
+    /// The Redis adapter, and the `Identity` that keeps the data directory locked.
     Redis(Arc<RedisAdapter>, Arc<Identity>),
 }
 

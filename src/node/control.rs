@@ -18,7 +18,7 @@ use crate::{
     server::Server,
 };
 
-/// How long to retry leaving, which can fail during an election or another membership change.
+/// How long to keep trying to leave the cluster. Leaving can fail during an election or another membership change.
 const LEAVE_MAX: Duration = Duration::from_secs(15);
 /// Delay between retries.
 const LEAVE_PAUSE: Duration = Duration::from_millis(200);
@@ -56,7 +56,7 @@ impl NodeControl for Control {
             return Err(obstacle);
         }
         let report = self.drain().await;
-        // Stop the server first, so that no player is routed here while leaving is retried.
+        // Stop the server first, so that no player is routed here while the node tries to leave the cluster.
         self.server.stop(true).await.map_err(|error| error.to_string())?;
         leave(adapter).await?;
         self.left.cancel();

@@ -20,7 +20,7 @@ const PIECE_BYTES_MAX: usize = 16 * 1024;
 /// Maximum chunks queued per direction before backpressure applies.
 const PIECES_MAX: usize = 1024;
 
-/// The socket to which players connect.
+/// A TCP proxy between players and the gateway that adds simulated latency.
 pub(super) struct DelayingProxy {
     listener: TcpListener,
     pub(super) address: SocketAddr,
@@ -51,13 +51,13 @@ async fn connect(player: TcpStream, gateway: SocketAddr, dev: Dev) -> io::Result
     let gateway = TcpStream::connect(gateway).await?;
     player.set_nodelay(true)?;
     gateway.set_nodelay(true)?;
-    // Dropping a writing half closes that direction.
+    // Dropping a write half shuts down only that direction of the connection.
     let ((from_player, to_player), (from_gateway, to_gateway)) = (player.into_split(), gateway.into_split());
     tokio::join!(carry(from_player, to_gateway, dev), carry(from_gateway, to_player, dev));
     Ok(())
 }
 
-/// Forwards one direction with a delay until EOF. The EOF is delayed too.
+/// Copies data from `from` to `to` with the simulated delay, until EOF. The EOF is delayed too.
 async fn carry(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin, dev: Dev) {
     let (sender, mut pieces) = mpsc::channel(PIECES_MAX);
     let read = async move {

@@ -126,7 +126,7 @@ impl TestCluster {
         self.join_type(name, &self.game.first, Value::Null).await
     }
 
-    /// Joins a player with the given data to any room of a type, or to a single room.
+    /// Joins a player to any room of `room_type`, or to the single room of that name. `data` is the player's data.
     ///
     /// # Panics
     /// If the join fails.
@@ -170,7 +170,7 @@ impl TestCluster {
         self.cut_for(server, time).await;
     }
 
-    /// Upgrades a server: drains it, then restarts it with `R` as the first declared room type.
+    /// Upgrades a server: drains it, then restarts it with `R` replacing the game's first room type.
     ///
     /// # Panics
     /// If the room's `CONFIG` is not valid.

@@ -15,14 +15,14 @@ type Share = Arc<dyn Fn(&DistributedRoomManager) + Send + Sync>;
 #[derive(Clone, Default)]
 #[must_use = "it does nothing before `start`"]
 pub struct TestGame {
-    /// The name that was declared first.
+    /// The name of the first declared room type, which `TestCluster::join` uses.
     pub(in crate::game) first: String,
     types: BTreeMap<String, Define>,
     shared: Vec<Share>,
 }
 
 impl TestGame {
-    /// A game without rooms.
+    /// Creates a game without room types.
     pub fn new() -> Self {
         Self::default()
     }

@@ -84,7 +84,7 @@ impl TestPlayer {
         let Ok(data) = serde_json::to_value(data) else { panic!("the data of {message_type} is not JSON") };
         loop {
             self.seen.read();
-            // A server without a lease would accept the message but not process it.
+            // Skip a server that has lost its lease: it would accept the message but not process it.
             let server =
                 self.current_server().filter(|server| server.manager.is_serving() && !server.dead.is_cancelled());
             if !self.seen.has_moved

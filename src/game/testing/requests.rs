@@ -23,7 +23,7 @@ pub(in crate::game) struct TestRequests {
     last_id: u64,
     /// The room's answers that the test has not taken yet, with their ids.
     answers: Vec<(u64, Answer)>,
-    /// The room's requests, with the times at which they time out.
+    /// Unanswered requests that the room has sent, each with its deadline.
     open: Vec<(OpenRequest, Duration)>,
 }
 
@@ -61,7 +61,7 @@ impl<R: Room> TestRoom<R> {
         self.take_answer(id)
     }
 
-    /// Sends a request as a program or another room would, and returns the answer.
+    /// Sends a request as an external program or another room would, and returns the answer.
     ///
     /// # Errors
     /// As [`request`](Self::request).

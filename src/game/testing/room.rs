@@ -26,7 +26,7 @@ use crate::{
 /// The time at which a test begins.
 pub(super) const START_MS: u64 = 1_000_000;
 
-/// A room and its players without a server, whose time passes only in [`advance`](Self::advance).
+/// Runs a room and its players without a server. Time passes only in [`advance`](Self::advance).
 ///
 /// Dereferences to the game's room, so `room.score` reads the room's field. Hooks, messages and state updates work as
 /// on a server. An operation that is impossible on a server fails the test.
@@ -88,7 +88,7 @@ impl<R: Room> Default for TestRoom<R> {
 }
 
 impl<R: Room> TestRoom<R> {
-    /// A new room.
+    /// Creates a room without options.
     ///
     /// # Panics
     /// If the room's `CONFIG` is not valid, or `on_create` refuses.
@@ -96,7 +96,7 @@ impl<R: Room> TestRoom<R> {
         Self::create(Value::Null)
     }
 
-    /// A new room whose `on_create` gets these options.
+    /// Creates a room and passes `options` to its `on_create`.
     ///
     /// # Panics
     /// As [`new`](Self::new).
@@ -104,7 +104,7 @@ impl<R: Room> TestRoom<R> {
         Self::create_with(None, options, None)
     }
 
-    /// A new [named room](crate::guide::named_rooms) with this key.
+    /// Creates a [named room](crate::guide::named_rooms) with this key.
     ///
     /// # Panics
     /// As [`new`](Self::new), and if the key is not valid.
@@ -399,7 +399,7 @@ impl<R: Room> TestRoom<R> {
         assert!(outcome.is_ok(), "a hook has failed: {outcome:?}");
     }
 
-    /// The state that a rejected join should not change.
+    /// Captures the room's state, lock and metadata, to detect whether a rejected join changed them.
     fn fingerprint(&self) -> (Option<Value>, bool, Metadata) {
         (serde_json::to_value(&self.hosted.room).ok(), self.context().is_locked(), self.context().metadata())
     }
@@ -437,7 +437,7 @@ impl<R: Room> TestRoom<R> {
                         self.hosted.room.on_error(&mut self.stage.context, &error);
                     }
                 }
-                // The context already reflects updates, and a test has no other room to send to.
+                // Nothing to do: updates are already applied to the context, and a test has no other room to send to.
                 Effect::Update(_) | Effect::SendToRoom(_) | Effect::SaveAgain => {}
             }
         }

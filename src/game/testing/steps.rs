@@ -23,8 +23,8 @@ impl<R: Room> TestRoom<R> {
         self.call(|_, ctx| stepping::receive(ctx, &player, json!([number, input, seen])));
     }
 
-    /// Applies one input per tick, and returns the player's view before the first input and after each one. Write the
-    /// trace to a file: `checkSteps` in JavaScript and `Prediction.Check` in C# use it to
+    /// Applies one input per tick, and returns a trace of the player's view before the first input and after each one.
+    /// Write the trace to a file: `checkSteps` in JavaScript and `Prediction.Check` in C# use it to
     /// [check the client's step function](crate::guide::steps#test-that-both-steps-agree).
     ///
     /// # Panics

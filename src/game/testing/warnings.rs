@@ -34,7 +34,7 @@ impl Warnings {
         }
     }
 
-    /// Warns if a snapshot would fail now, or differ from the state.
+    /// Warns if saving the room would fail now, or if the snapshot would differ from the room's state.
     pub(super) fn check_saving(&mut self, room: &impl Room) {
         match saved::saved(room) {
             Ok(saved) => {
@@ -55,7 +55,7 @@ impl Warnings {
 }
 
 fn exceeded_limit(state: &Value) -> Option<String> {
-    // A snapshot nests the state one level deeper.
+    // Wrap the state in an array, because a real snapshot also adds one level of nesting.
     let text = format!("[{state}]");
     let (bytes, limit) = (text.len(), SnapshotTerms::default().bytes_max);
     if bytes > limit {

@@ -66,7 +66,7 @@ impl FromStr for AddressRange {
 pub(in crate::gateway) struct Sender {
     /// The nearest hop that is not a trusted proxy. The port is 0 if the header has none.
     pub(in crate::gateway) address: SocketAddr,
-    /// Whether this is the player's own address, and not that of a proxy or of a whole network behind one.
+    /// Whether `address` belongs to the player rather than to a proxy, which many players may share.
     pub(in crate::gateway) is_own: bool,
 }
 
@@ -96,8 +96,8 @@ pub(in crate::gateway) fn hop_address(text: &str) -> Option<SocketAddr> {
     bare.parse().map(|address| SocketAddr::new(address, 0)).or_else(|_| text.parse()).ok()
 }
 
-/// Hashes a client's address and software headers, so that any server can recognize an old client that has lost its
-/// reservation. Returns 0 if the client's own address is unknown.
+/// Hashes a client's address and software headers. The hash lets any server recognize a legacy client, which drops its
+/// reservation on a redirect. Returns 0 if the client's own address is unknown.
 pub(in crate::gateway) fn client_hash(sender: Sender, headers: &HeaderMap) -> u64 {
     if !sender.is_own {
         return 0;
@@ -112,7 +112,7 @@ pub(in crate::gateway) fn client_hash(sender: Sender, headers: &HeaderMap) -> u6
             hash.update(value.as_bytes());
         }
     }
-    // The registry matches a held seat to a client only if the hash is even.
+    // Make the hash even and nonzero: the registry uses only even hashes to find a client's held seat.
     (first_bytes(hash) & !1).max(2)
 }
 

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn closed_connections_leave_no_entries() {
+    fn address_is_forgotten_when_its_connections_close() {
         let address_limit = Arc::new(AddressLimit::new(2));
         for host in 1..200 {
             drop(address_limit.enter(IpAddr::from([5, 5, 5, host])));

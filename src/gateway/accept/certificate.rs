@@ -42,7 +42,7 @@ impl Certificate {
                         *renewed.write() = new;
                         tracing::info!("players get the renewed certificate from now on");
                     }
-                    // Only one of the two files may have been replaced so far.
+                    // A renewal may be half done, with only the certificate or only the key replaced.
                     Err(error) => tracing::warn!(%error, "the renewed certificate cannot be used yet"),
                 }
             }

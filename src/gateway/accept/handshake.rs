@@ -41,7 +41,7 @@ impl Handshake {
     }
 }
 
-/// An error response that closes the connection, with the headers that RFC 9110 requires for its status.
+/// Builds an error response that closes the connection. Adds the headers that RFC 9110 requires for `status`.
 pub(in crate::gateway) fn refusal(status: StatusCode, text: &str) -> Response {
     let body = format!("{text}\n");
     match status {
@@ -61,8 +61,8 @@ pub(in crate::gateway) fn refusal(status: StatusCode, text: &str) -> Response {
     }
 }
 
-/// Browsers fail the connection unless the server selects one of their subprotocols, and some engines always request
-/// one.
+/// Selects one of the subprotocols that the client offers. Browsers fail the connection if none is selected, and some
+/// game engines always offer one.
 fn subprotocol(headers: &HeaderMap) -> Option<HeaderValue> {
     let lines = headers.get_all(header::SEC_WEBSOCKET_PROTOCOL).iter().filter_map(|line| line.to_str().ok());
     let names = lines.flat_map(|line| line.split(',')).map(str::trim).filter(|name| !name.is_empty());

@@ -75,7 +75,8 @@ type Place = Result<Permit, (StatusCode, String)>;
 /// Counts a connection against the gateway's total and per-address limits.
 struct Permit {
     _of_all: OwnedSemaphorePermit,
-    /// `None` for loopback, and for a trusted proxy until the request reveals the player's address.
+    /// Guard for the per-address limit. `None` for loopback, and behind a trusted proxy until the player's address is
+    /// known.
     of_address: Option<Counted>,
 }
 
@@ -205,8 +206,8 @@ async fn upgrade(
     if let Some(token) = token.filter(|_| user.is_none()) {
         match shared.authenticate(&token).await {
             Ok(known) => user = Some(known),
-            // Browsers hide the reason for a refused handshake, and `ReconnectRoom` must work after the token has
-            // expired.
+            // Accept the connection despite the bad token: browsers hide the reason for a refused handshake, and
+            // `ReconnectRoom` must work after the token has expired.
             Err(refusal) => visitor.token_refusal = Some(refusal),
         }
     }
@@ -230,7 +231,7 @@ async fn answer_page(shared: &Shared, request: Request) -> Response {
     let Some(routes) = shared.routes.clone() else {
         let text = "this is a roomraft gateway: connect with a WebSocket, from a page with the client at /roomraft.js. \
                     A proxy must use HTTP/1.1 and forward the headers Upgrade and Connection";
-        // Unlike a health check, a player whose proxy has dropped `Upgrade` still sends this header.
+        // A request with a WebSocket key is not a health check: it comes from a player whose proxy dropped `Upgrade`.
         if request.headers().contains_key(header::SEC_WEBSOCKET_KEY) {
             count_refused();
         }
@@ -258,11 +259,11 @@ async fn upgraded(upgrade: OnUpgrade, config: &GatewayConfig) -> Option<Box<Play
         .max_frame_size(Some(bytes_max))
         .read_buffer_size(READ_BYTES)
         .write_buffer_size(WRITE_BYTES);
-    // Copy the few bytes already read, or the WebSocket would keep their whole 8 KiB buffer.
+    // Copy the few bytes already read, so that the WebSocket does not keep the 8 KiB HTTP buffer alive.
     Some(Box::new(WebSocketStream::from_partially_read(stream, read.to_vec(), Role::Server, Some(config)).await))
 }
 
-/// Takes the connection's permit. Behind a trusted proxy, also applies the limit of the player's address.
+/// Takes the connection's permit. Behind a trusted proxy, also applies the per-address limit to the player.
 fn take_place(shared: &Shared, place: &Mutex<Place>, sender: Sender) -> Place {
     let taken = Err((StatusCode::BAD_REQUEST, "one connection carries one WebSocket".to_owned()));
     let mut permit = std::mem::replace(&mut *place.lock(), taken)?;
@@ -288,7 +289,7 @@ fn url_token(request: &Request) -> Option<String> {
 
 fn auth_request(request: &Request, remote: SocketAddr) -> AuthRequest {
     let text = |(name, value): (&axum::http::HeaderName, &axum::http::HeaderValue)| {
-        // Not `to_str`, which would drop all cookies if one of them is not ASCII.
+        // Avoid `to_str`: it rejects non-ASCII values, so one non-ASCII cookie would discard all cookies.
         Some((name.as_str().to_owned(), str::from_utf8(value.as_bytes()).ok()?.to_owned()))
     };
     let headers = request.headers().iter().filter_map(text).collect();

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn v1_and_v2_parse_without_consuming_the_request() {
+    async fn parses_v1_and_v2_headers_without_consuming_the_request() {
         let mut v6 = [0_u8; 36];
         (v6[15], v6[33]) = (1, 80);
         let v4 = [5, 6, 7, 8, 1, 1, 1, 1, 0, 80, 1, 187, 3, 0, 0];

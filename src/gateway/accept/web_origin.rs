@@ -2,8 +2,8 @@
 
 use std::str::FromStr;
 
-/// The origin of web pages, such as `https://play.example.com`: scheme, host and port. `null` stands for all
-/// local files and sandboxed frames, and any web page can create such a frame.
+/// A web origin (scheme, host and port), such as `https://play.example.com`. The origin `null` matches all local files
+/// and sandboxed frames. Note that any web page can create a sandboxed frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WebOrigin(String);
 

@@ -17,9 +17,10 @@ use crate::{
 pub(super) const MISS_PRICE: u32 = 20;
 const CALL_PRICE: u32 = 2;
 const LISTED_ROOMS_PER_POINT: usize = 100;
-/// Lower bound of the refill rate, which is otherwise one point per second per allowed connection.
+/// Minimum refill rate of an address's budget. The normal rate is `connections_per_address` points per second.
 const POINTS_PER_SECOND_MIN: u32 = 100;
-/// Burst allowance, as refill time. Lets all players behind one address (a school, say) reconnect after an outage.
+/// An address may save up points for this long and spend them at once. This lets all players behind one address (a
+/// school, say) reconnect after an outage.
 const BURST: Duration = Duration::from_secs(30);
 
 /// Tracks the points spent by each address.
@@ -34,7 +35,7 @@ struct Spent {
     next_cleanup: Option<Instant>,
 }
 
-/// Returns a call's up-front cost, or `None` if this limit does not apply to it.
+/// Returns a call's id and up-front cost in points, or `None` if the call is exempt from the budget.
 pub(super) fn price(call: &Call) -> Option<(&CallId, u32)> {
     match call {
         Call::List { id, .. }
@@ -42,15 +43,16 @@ pub(super) fn price(call: &Call) -> Option<(&CallId, u32)> {
         | Call::Info { id, .. }
         | Call::FindMatch { id, .. }
         | Call::Authenticate { id, .. } => Some((id, CALL_PRICE)),
-        // Only misses are charged, but an address that is over budget must be rejected even if it guesses right.
+        // A join by id is free if the room exists. Still check the budget, so that an address without points cannot
+        // keep guessing room ids.
         Call::Join { id, input, .. } => input.room_id.is_some().then_some((id, 0)),
-        // A forged session token can also probe for a room id.
+        // Check the budget, because a client could guess room ids with forged session tokens.
         Call::Reconnect { id, .. } => Some((id, 0)),
         Call::Leave { .. } | Call::LeaveQueue { .. } | Call::RoomMessage(_) => None,
     }
 }
 
-/// The additional cost of listing this many rooms.
+/// Returns the extra cost, in points, of listing this many rooms.
 pub(super) fn list_price(rooms: usize) -> u32 {
     u32::try_from(rooms / LISTED_ROOMS_PER_POINT).unwrap_or(u32::MAX)
 }
@@ -61,6 +63,8 @@ impl CallBudget {
         Self { points_per_second, spent: Mutex::default() }
     }
 
+    /// Checks that `address` has points left in its budget.
+    ///
     /// # Errors
     /// Returns a message for the player if the address has no points left.
     pub(in crate::gateway) fn check(&self, address: IpAddr, now: Instant) -> Result<(), String> {

@@ -24,10 +24,10 @@ use crate::{
     },
 };
 
-/// The byte limit of player data divided by this is its limit on JSON values. Small objects use far more memory than
-/// strings.
+/// Divisor that converts the byte limit of player data into a limit on its number of JSON values. The number is limited
+/// because small objects use far more memory than strings.
 const PLAYER_DATA_VALUE_BYTES: usize = 8;
-/// After this many requests for unknown rooms, further misses are delayed to prevent guessing private rooms.
+/// Number of requests for unknown rooms after which responses are delayed, to slow the guessing of private room ids.
 const MISSES_MAX: u32 = 5;
 const MISS_PAUSE: Duration = Duration::from_secs(1);
 
@@ -92,7 +92,7 @@ impl Caller {
         if let Some(user) = &self.user {
             // The player may have authenticated while it was in a room under a random id.
             self.player_id = user.player_id.clone();
-            // If the ban lookup fails, continue: the join fails too.
+            // A failed ban lookup can be ignored: without the registry, the join fails anyway.
             if let Some(problem) = self.ban_of(&self.player_id).await {
                 return Err((ErrorCode::Unauthorized, problem));
             }
@@ -107,7 +107,7 @@ impl Caller {
         mut input: JoinRoomInput,
         displaces: bool,
     ) -> Result<Option<Redirect>, JoinError> {
-        // A join by id creates a room only if the id is that of a named room, or if its reservation has expired.
+        // A join by id can create a room in two cases: the room is a named room, or the reservation has expired.
         let is_named = |room_id: &RoomId| room_id.type_and_key().is_some();
         let may_create = !input.watch && (input.reservation.is_some() || input.room_id.as_ref().is_none_or(is_named));
         let admission =
@@ -119,21 +119,21 @@ impl Caller {
         join.is_side_seat = Some(!displaces);
         let outcome = Route::new(self, Some(id)).enter(EntryRequest::join(join)).await;
         if let Some(found) = self.room_of(&outcome).filter(|found| reserved_in.is_some_and(|asked| asked != **found)) {
-            // The server of the reserved room may have created this one.
+            // The player got a different room than the reserved one. It may be new, so count it against the quota.
             budget.record(found);
         }
         outcome
     }
 
-    /// Reconnecting needs no login: the session token proves who the player is. If this connection already has a seat,
-    /// `duplicate_join_policy` applies as in a second join.
+    /// Handles `ReconnectRoom`. No login is needed, because the session token identifies the player. If this connection
+    /// already has a seat, `duplicate_join_policy` applies.
     pub(super) async fn reconnect(&mut self, id: CallId, input: ReconnectRoomInput) {
         // Check only this connection: the player's old connection may still be in the target room.
         if self.has_seat() && self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::Reject {
             return self.fail(id, ErrorCode::InvalidRequest, "you are in a room already: leave it first");
         }
         self.connection.set_reads_compact(input.compact_state);
-        // The player may have had a login when it joined.
+        // Default to `Unknown`, not `Anonymous`: the player may have been logged in on its original connection.
         self.connection.set_login(self.login().unwrap_or(KeptLogin::Unknown));
         self.set_follows_redirects(input.reservations || input.unreachable.is_some());
         let (connection, respond) = (self.connection.clone(), responder(id.clone()));
@@ -152,8 +152,8 @@ impl Caller {
         }
     }
 
-    /// Drops a reservation on another server if the address has used up its room quota. If the reservation had expired,
-    /// that server could create a replacement room without checking the quota.
+    /// Removes the reservation from a join to another server if the player's address has used up its room quota. Given
+    /// an expired reservation, the other server could create a replacement room without checking the quota.
     async fn drop_risky_reservation(&self, input: &mut JoinRoomInput, budget: &RoomBudget) {
         if let (Some(room_id), Some(seat_id)) = (&input.room_id, input.reservation)
             && budget.check().is_err()
@@ -172,7 +172,7 @@ impl Caller {
         }
     }
 
-    /// Detaches this connection's current seat while it requests a seat in `room_id`.
+    /// Detaches and returns the current seat, so that the connection can request a seat in `room_id`.
     fn set_seat_aside(&mut self, room_id: Option<&RoomId>) -> Option<Seat> {
         self.seat.take().inspect(|seat| seat.set_reentering(Some(&seat.joined.room_id) == room_id))
     }
@@ -251,8 +251,8 @@ impl Caller {
         Some(format!("you may join no room for another {} s", left.as_secs() + 1))
     }
 
-    /// Removes a banned player from its room. A seat can outlast a ban's start if it was reserved or its room had no
-    /// owner.
+    /// Removes the player from its room if the player is banned. The ban itself can miss a seat that was only reserved,
+    /// or whose room had no owner.
     pub(super) async fn kick_if_banned(&mut self) {
         let Some(reason) = self.ban_of(&self.player_id).await else { return };
         if let Some(seat) = &self.seat {
@@ -261,7 +261,7 @@ impl Caller {
         self.leave("banned").await;
     }
 
-    /// Charges for a request for an unknown room, and delays the response after too many.
+    /// Charges the player's address for requesting an unknown room. Delays the response after repeated misses.
     pub(super) async fn missed(&mut self) {
         self.charge(MISS_PRICE);
         self.misses += 1;
@@ -270,7 +270,8 @@ impl Caller {
         }
     }
 
-    /// Records whether the client follows redirects, and so whether the gateway must reconnect it when its room moves.
+    /// Records whether the client follows redirects. This decides whether the gateway reconnects the client after a
+    /// room moves.
     fn set_follows_redirects(&mut self, follows: bool) {
         self.follows_redirects = follows;
         let relay = self.shared.relay.as_ref();

@@ -49,11 +49,12 @@ use crate::{
 pub(super) struct Caller {
     pub(super) shared: Arc<Shared>,
     pub(super) connection: Connection,
-    /// The player's address and hashes. `client_hash` is reset to 0 after a join or redirect, because an old client
-    /// follows a redirect on a new connection.
+    /// The player's address and its hashes. `client_hash` is reset to 0 after a join or redirect: legacy clients follow
+    /// a redirect on a new connection, so only a connection's first join needs the hash.
     pub(super) visitor: Visitor,
     pub(super) user: Option<User>,
-    /// The player's id in rooms: the user's id or a random one; after a join, the id of the seat's player.
+    /// The id under which the player joins rooms: the login's id or a random one. A join sets it to the player id
+    /// recorded in the seat.
     pub(super) player_id: PlayerId,
     /// `None` while this connection is not in a room.
     pub(super) seat: Option<Seat>,
@@ -73,7 +74,7 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    /// Executes a call. `memory` is the call's share of the connection's memory budget, held until it has been handled.
+    /// Executes a call. The `memory` permit counts the call against the connection's memory limit until it is handled.
     pub(super) async fn execute(&mut self, call: Call, memory: OwnedSemaphorePermit) {
         if self.connection.is_closed()
             && !matches!(call, Call::Leave { .. } | Call::LeaveQueue { .. } | Call::RoomMessage(_))
@@ -126,7 +127,7 @@ impl Caller {
 
     /// Notifies the player's room that the connection has ended.
     pub(super) fn report_disconnect(&mut self) {
-        // If this server was cut off, pending messages are stale: the player may have reconnected elsewhere.
+        // Drop pending messages if this server was cut off from the cluster: the player may have reconnected elsewhere.
         if let Some(seat) = self.seat.take().filter(|_| self.registered == self.registration()) {
             seat.hang_up(&self.shared.manager);
         }
@@ -140,7 +141,8 @@ impl Caller {
         self.shared.manager.server_epoch().map(|server| server.epoch)
     }
 
-    /// Whether the player is in a room on this connection, or has a seat other than a side seat on this server.
+    /// Whether the player is in a room, through this connection or another one on this server. Additional ("side")
+    /// seats on other connections do not count.
     pub(super) fn is_in_room(&self) -> bool {
         self.has_seat() || self.shared.manager.sessions().room(&self.player_id).is_some()
     }
@@ -162,7 +164,7 @@ impl Caller {
         self.leave("left").await;
         let manager = &self.shared.manager;
         if is_by_another && self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::Reject {
-            // Under this policy, only `LeaveRoom` frees a seat left behind by a lost connection.
+            // The `Reject` policy forbids a second join, so `LeaveRoom` must free the seat of a lost connection.
             if self.is_in_room() {
                 manager.displace(&self.player_id, self.connection.id(), None).await;
             } else if self.user.is_some()
@@ -190,7 +192,7 @@ impl Caller {
         if !manager.is_serving() {
             return self.fail(id, ErrorCode::Unavailable, "this server takes no players now: connect to another one");
         }
-        // This also limits the number of types that are polled.
+        // Rejecting unknown room types also limits the number of polling tasks.
         if let Some(room_type) = &input.room_type {
             match manager.is_served(room_type).await {
                 Ok(true) => {}

@@ -17,7 +17,7 @@ use crate::{
 /// How long to wait for a room's new owner before closing the connection. The seat is kept equally long, because a
 /// takeover can take several seconds on a busy machine.
 const SEARCH_MAX: Duration = Duration::from_millis(MOVE_GRACE_MS);
-/// How long an attempt in progress may continue after the connection has closed.
+/// How long a running reconnect attempt may continue after the player's connection has closed.
 const LAST_ATTEMPT_MAX: Duration = Duration::from_secs(2);
 
 impl Caller {
@@ -46,7 +46,8 @@ impl Caller {
         let moved_from = lost.is_none().then(|| owner.clone());
         let unhandled = former.end_session();
         connection.defer_disconnect();
-        // Let the last attempt finish: if it succeeds, the new owner drops this player's forwarded messages.
+        // After a disconnect, let a running reconnect attempt finish first. If it succeeded later, the room's new owner
+        // would drop the messages forwarded for this player.
         let abandoned = async {
             connection.closed().await;
             sleep(LAST_ATTEMPT_MAX).await;
@@ -56,7 +57,8 @@ impl Caller {
             () = abandoned => Ok(Ok(())),
         };
         if self.seat.is_none() && connection.is_closed() {
-            // If this server was cut off, pending messages are stale: the player may have reconnected elsewhere.
+            // Resend only if this server was not cut off from the cluster. Otherwise the messages are stale, because
+            // the player may have reconnected elsewhere.
             if self.registered == self.registration() && !former.joined.is_watching() {
                 self.seat.insert(former).resend(unhandled, &manager).await;
             }

@@ -11,10 +11,10 @@ use crate::{
     room::DistributedRoomManager,
 };
 
-/// Timeout for reading the current record. After it the local copy is used, as there may be no quorum.
+/// Timeout for reading a room's up-to-date record, which needs a quorum. On timeout, the local copy is used.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Returns `None` if the room does not exist.
+/// Builds the response to `GetRoomInfo`. Returns `None` if the room does not exist.
 pub(in crate::gateway) async fn room_info(
     manager: &DistributedRoomManager,
     room_id: &RoomId,
@@ -29,7 +29,7 @@ pub(in crate::gateway) async fn room_info(
     };
     players.sort_unstable();
     players.dedup();
-    // Count the players in the list, because the record may be older.
+    // Take the count from the player list, because the registry's count may be stale.
     let player_count = u32::try_from(players.len()).unwrap_or(u32::MAX);
     let players = Some(players.into_iter().map(|id| PlayerInfo { id }).collect());
     Ok(Some(RoomInfo { player_count, players, ..RoomInfo::from(record) }))

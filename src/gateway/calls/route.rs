@@ -19,8 +19,8 @@ use crate::{
     room::{Attempt, Entered, EntryRequest, Goal, JoinError, PlayerGateway, Redirect, Setback},
 };
 
-/// How long to wait for an unreachable server or its successor before retrying anyway. The server may have restarted at
-/// another address.
+/// Maximum wait for an unreachable owner to recover or be replaced. The gateway then retries anyway, because the owner
+/// may have restarted at another address.
 const OWNER_WAIT_MAX: Duration = Duration::from_millis(2500);
 /// Default delay between attempts.
 const RETRY: Duration = Duration::from_millis(50);
@@ -28,7 +28,7 @@ const RETRY: Duration = Duration::from_millis(50);
 /// Routing state of one join or reconnect.
 pub(in crate::gateway) struct Route<'c> {
     caller: &'c mut Caller,
-    /// `None` if the gateway is reconnecting the player transparently.
+    /// The id of the call to respond to; `None` if the gateway is reconnecting the player transparently.
     call: Option<&'c CallId>,
     /// The server that accepted the player, if the player is relayed.
     host: Option<RelayHost>,
@@ -93,8 +93,8 @@ impl<'c> Route<'c> {
         !self.caller.connection.is_closed()
     }
 
-    /// Waits until the room has a new owner or `lost` is reachable, with a timeout. Returns at once if `lost` is
-    /// `None`.
+    /// Waits, with a timeout, until the room has a new owner or the server `lost` is reachable again. Returns at once
+    /// if `lost` is `None`.
     async fn wait_for_owner(&self, room_id: &RoomId, lost: Option<RelayHost>) {
         let shared = &self.caller.shared;
         let (Some(host), Some(relay)) = (lost, &shared.relay) else { return };
@@ -145,7 +145,7 @@ impl PlayerGateway for Route<'_> {
         if RelayHost::of(&owner).is_some_and(|host| !host.rejoins()) {
             return None;
         }
-        // An old client may follow a redirect by the room's type alone, and would end up in another room.
+        // A legacy client may follow a redirect using only the room type, and so end up in the wrong room.
         let is_useful = *follows_redirects
             || self.way(&redirect).await.is_some()
             || shared.manager.adapter().players(room_id).await.ok()?.contains(player_id);

@@ -13,13 +13,14 @@ use crate::{
     util::task::spawn,
 };
 
-/// How long a released seat waits for its room to handle the pending messages or to move.
+/// After a player leaves or disconnects, how long to wait for the room to handle the player's pending messages.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A player's seat, with the data needed to resume it on another server.
 pub(in crate::gateway) struct Seat {
     pub(in crate::gateway) joined: JoinedRoom,
-    /// `None` if the room has moved and the player is not reconnecting. Messages are then forwarded to the new owner.
+    /// The player's session with the room. `None` if the room has moved and the player is not reconnecting, in which
+    /// case messages are forwarded to the new owner.
     pub(in crate::gateway) session: Option<Arc<dyn Session>>,
     /// The room's server, if the player is relayed.
     pub(in crate::gateway) host: Option<RelayHost>,
@@ -55,7 +56,7 @@ impl Seat {
             return true;
         };
         let sent = session.send(message).await;
-        // Only a move counts: a player who left or was removed expects no delivery.
+        // A message counts as dropped only if the room moved. A player who left or was removed expects no delivery.
         self.has_dropped |= sent == Err(SeatEnd::RoomMoved);
         sent.is_ok()
     }
@@ -72,8 +73,8 @@ impl Seat {
         self.has_dropped = self.has_dropped || !manager.forward(&self.joined.room_id, item).await;
     }
 
-    /// Releases the seat, unless another connection has taken it over. If the room moves first, forwards the unhandled
-    /// messages and then the leave to the new owner.
+    /// Releases the seat, unless another connection has taken it over. If the room moves meanwhile, the new owner
+    /// receives the unhandled messages, followed by the request to leave.
     pub(in crate::gateway) async fn leave(mut self, reason: &str, manager: &DistributedRoomManager) {
         if let Some(session) = &self.session
             && session.leave(reason).await != SeatEnd::RoomMoved
@@ -106,7 +107,8 @@ impl Seat {
         if has_moved { self.end_session() } else { Vec::new() }
     }
 
-    /// Ends the session and returns its unhandled messages, which must be resent first. Later messages are forwarded.
+    /// Ends the session and returns its unhandled messages. The caller must resend these before any new message. New
+    /// messages are forwarded to the room's owner.
     pub(super) fn end_session(&mut self) -> Vec<PlayerMessage> {
         (self.has_dropped, self.counted) = (false, None);
         self.session.take().map(|session| session.take_unhandled()).unwrap_or_default()
@@ -119,7 +121,7 @@ impl Seat {
         }
     }
 
-    /// See [`Session::ended`].
+    /// Waits until the session ends: see [`Session::ended`].
     pub(in crate::gateway) async fn ended(&self) -> SeatEnd {
         match &self.session {
             Some(session) => session.ended().await,

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::{model::PlayerId, protocol::is_reserved};
 
-/// A player that the game's own login has accepted.
+/// A player that the game's [`Authenticator`] has accepted.
 #[derive(Debug, Clone, PartialEq)]
 pub struct User {
     /// The player's id in every room.
@@ -61,7 +61,7 @@ impl AuthError {
     }
 }
 
-/// A game's own login: authenticates players.
+/// Authenticates players. Implement this trait to give a game its own login.
 #[async_trait]
 pub trait Authenticator: Send + Sync + fmt::Debug + 'static {
     /// Checks a connection before the WebSocket is opened. Return `None` if the user is not known yet, or an error to
@@ -74,13 +74,14 @@ pub trait Authenticator: Send + Sync + fmt::Debug + 'static {
     /// [`handshake_timeout`](super::GatewayConfig::handshake_timeout).
     async fn authenticate(&self, token: &str) -> Result<User, AuthError>;
 
-    /// Whether `?token=…` in the URL is passed to [`authenticate`](Self::authenticate) if [`connect`](Self::connect)
-    /// finds no user. A refused token leaves the connection open, without a login. Default `false`.
+    /// Whether to fall back to the URL's `?token=…` when [`connect`](Self::connect) finds no user. The token is passed
+    /// to [`authenticate`](Self::authenticate). If it is rejected, the connection stays open without a login. Default
+    /// `false`.
     fn accepts_url_token(&self) -> bool {
         false
     }
 
-    /// Whether a join needs a user. Default `true`: without one, joins fail with `UNAUTHORIZED`.
+    /// Whether players must log in before joining. If so, anonymous joins fail with `UNAUTHORIZED`. Default `true`.
     fn is_required(&self) -> bool {
         true
     }

@@ -85,14 +85,15 @@ impl SignedTokens {
     pub(crate) fn with_key(&self, key: &[u8]) -> Result<Self, InvalidKey> {
         let new = Self::for_audiences(key, &self.audiences)?.issued_by(&self.issuers);
         let is_secret = |key: &Key| key.algorithms.contains(&jsonwebtoken::Algorithm::HS256);
-        // A failed download can leave any error text in the file, and anybody could sign tokens with that.
+        // Never switch from a public key to a secret. A failed download can leave an error page in the file, and
+        // anybody could sign tokens with that text.
         if new.keys.iter().any(is_secret) && !self.keys.iter().any(is_secret) {
             return Err(InvalidKey("it no longer holds a public key".to_owned()));
         }
         Ok(new)
     }
 
-    /// Refuses every token until it gets [keys](Self::with_public_keys).
+    /// Creates an authenticator that rejects every token until [keys are added](Self::with_public_keys).
     #[cfg(feature = "cli")]
     pub(crate) fn without_keys(audiences: Vec<String>) -> Self {
         Self { keys: Vec::new(), audiences, issuers: Vec::new(), key_warning: None }
@@ -118,7 +119,7 @@ impl SignedTokens {
         accepted.insecure_disable_signature_validation();
         accepted.validate_nbf = true;
         accepted.validate_aud = !self.audiences.is_empty();
-        // `jsonwebtoken` compares a claim only if the token has it.
+        // Mark the claims as required, because `jsonwebtoken` does not check a claim that the token omits.
         let mut required = vec!["exp", "sub"];
         if !self.audiences.is_empty() {
             accepted.set_audience(&self.audiences);
@@ -156,8 +157,8 @@ impl SignedTokens {
     }
 }
 
-/// Parses a verified payload leniently, because a name may end in a lone surrogate. `jsonwebtoken` has already parsed
-/// `sub`, `aud` and `iss` strictly.
+/// Parses the claims of a verified token. Parsing is lenient, because a user's name may end in a lone UTF-16 surrogate.
+/// `jsonwebtoken` has already parsed `sub`, `aud` and `iss` strictly.
 fn claims(payload: &str) -> Option<Value> {
     lenient::parse(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()
 }
@@ -263,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn key_set_requires_audience_and_selects_by_kid() {
+    fn key_set_requires_an_audience_and_selects_the_key_by_id() {
         let [old, new] = [(); 2].map(|()| KeyPair::generate().expect("a key"));
         let jwk = |kid, pair: &KeyPair| {
             let [x, y] = [1..33, 33..65].map(|part| URL_SAFE_NO_PAD.encode(&pair.public_key_raw()[part]));

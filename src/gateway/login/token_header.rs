@@ -26,7 +26,7 @@ impl TokenHeader {
         serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split_once('.')?.0).ok()?).ok()
     }
 
-    /// Whether the `kid` allows this key.
+    /// Whether `key` matches the header's key id (`kid`). A missing id on either side counts as a match.
     pub(super) fn chooses(&self, key: &Key) -> bool {
         key.id.is_none() || self.kid.is_none() || key.id == self.kid
     }

@@ -45,7 +45,7 @@ impl Version {
     }
 }
 
-/// The message that notifies a client that this server cannot keep its list current.
+/// Builds the message that tells a client that its room list can no longer be updated.
 pub(super) fn stale_message() -> Outgoing {
     Outgoing::message(message::ROOMS, json!({ "stale": true }))
 }
@@ -68,14 +68,14 @@ fn changes(before: &[RoomInfo], now: &[RoomInfo]) -> Value {
     let known: HashMap<_, _> = before.iter().map(|room| (&room.room_id, room)).collect();
     let present: HashSet<_> = ids(now).collect();
     let (kept, removed): (Vec<_>, Vec<_>) = ids(before).partition(|id| present.contains(id));
-    // Rooms swap places only if one was created again under its old id.
+    // Send the whole list if known rooms changed order, which happens only if a room id was reused.
     if !ids(now).filter(|id| known.contains_key(id)).eq(kept.iter().copied()) {
         return whole(now);
     }
     let (positions, changed): (Vec<_>, Vec<_>) =
         now.iter().enumerate().filter(|(_, room)| known.get(&room.room_id) != Some(room)).unzip();
     let mut message = json!({ "rooms": changed, "removed": removed });
-    // Clients append unknown rooms, which is wrong for an old room that matches the query again.
+    // Clients append added rooms by default. Send positions if an older room reappears earlier in the list.
     if !ids(now).take(kept.len()).eq(kept) {
         message["positions"] = positions.into();
     }
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_keep_the_order_of_the_list() {
+    fn list_updates_preserve_the_order_of_rooms() {
         let list = |names: &str| names.chars().map(|name| room(&name.to_string(), 1).into()).collect::<Vec<RoomInfo>>();
         let inserted = json!({ "rooms": list("ace"), "removed": ["x"], "positions": [0, 2, 4] });
         assert_eq!(changes(&list("bxd"), &list("abcde")), inserted);

@@ -24,15 +24,15 @@ use crate::{
 
 /// Minimum time between registry reads. New lists also wait for the next poll, so clients cannot force extra reads.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The pause after a read is at least this many times as long as the read, which limits the load on the backend.
+/// Minimum ratio of the pause after a registry read to the read's duration. Limits the load on the backend.
 const PAUSE_FACTOR: u32 = 9;
-/// The longest pause, so that one slow read does not freeze the lists.
+/// Maximum pause between registry reads, so that one slow read does not freeze the lists.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// How long reads may fail before the lists are closed as stale. Longer than a leader election.
 const OUTAGE_MAX: Duration = Duration::from_secs(3);
-/// A watcher skips versions while its send queue holds more than this many bytes.
+/// List updates to a player are skipped while the player's send queue holds more than this many bytes.
 const UNWRITTEN_BYTES_MAX: usize = 16 * 1024;
-/// An address may create one list per this many allowed connections, but at least [`PER_ADDRESS_MIN`].
+/// The per-address list limit is the per-address connection limit divided by this, but at least [`PER_ADDRESS_MIN`].
 const CONNECTIONS_PER_LIST: usize = 8;
 const PER_ADDRESS_MIN: usize = 16;
 
@@ -68,6 +68,8 @@ impl RoomLists {
         Self { types: Arc::default(), per_address }
     }
 
+    /// Subscribes to the room list for `query`, creating the list if nobody watches it yet.
+    ///
     /// # Errors
     /// Returns a message for the player if the list is new and `address` has already created too many.
     pub(super) fn subscribe(
@@ -98,7 +100,7 @@ impl RoomLists {
         Ok(Subscription(receiver))
     }
 
-    /// Keeps the lists of a type current while any is watched.
+    /// Polls the registry and updates the lists of one room type, until no player watches them.
     async fn poll(self, manager: DistributedRoomManager, room_type: Option<RoomType>) {
         let mut failing_since = None;
         while let Some(lists) = self.watched(room_type.as_ref()) {

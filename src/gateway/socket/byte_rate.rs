@@ -19,7 +19,8 @@ pub(in crate::gateway) struct ByteRate {
 }
 
 impl ByteRate {
-    /// Derives the rate from the packet rate. The burst is half a send queue, but at least one message of maximum size.
+    /// Derives the byte rate from the packet rate. A burst may be half of `send_queue_bytes` or one message of maximum
+    /// size, whichever is larger.
     pub(in crate::gateway) fn new(config: &GatewayConfig) -> Self {
         let bytes_per_second = f64::from(config.packets_per_second.max(1)) * f64::from(PACKET_BYTES);
         let burst = config.message_bytes_max.max(config.send_queue_bytes / 2);

@@ -9,7 +9,7 @@ pub(in crate::gateway) enum CloseReason {
     Gone,
     /// The player closed the connection.
     Left,
-    /// The server closed the connection because another one took over the seat.
+    /// The server closed the connection because another connection took over the seat.
     Closed,
     /// The server is shutting down. The player can connect to another one.
     Stopping,
@@ -37,7 +37,7 @@ impl CloseReason {
         }
     }
 
-    /// The WebSocket close code and the reason. The metric of dropped connections uses the same reason.
+    /// Returns the WebSocket close code and reason text. The text also labels the dropped-connections metric.
     pub(in crate::gateway) fn code_and_text(self) -> Option<(CloseCode, &'static str)> {
         match self {
             Self::Gone | Self::Left => None,

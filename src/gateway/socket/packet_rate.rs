@@ -12,7 +12,7 @@ use crate::{
     util::rate::Budget,
 };
 
-/// A dropped message is reported only if none was dropped for this long before it.
+/// Dropped messages less than this far apart form one burst. Only the first drop of a burst is reported to the player.
 const BURST_GAP: Duration = Duration::from_secs(1);
 
 pub(in crate::gateway) struct PacketRate {
@@ -38,7 +38,7 @@ impl PacketRate {
         fits
     }
 
-    /// The reply to a packet that exceeds the limit. Only the start of the packet is parsed.
+    /// Builds the error reply, if any, to a packet over the rate limit. Only the start of the packet is parsed.
     pub(in crate::gateway) fn refusal(&mut self, text: &[u8], now: Instant) -> Option<Packet> {
         let (per_second, burst, code) = (self.per_second, self.burst, ErrorCode::RateLimited);
         let problem = |rest| format!("too many packets, at most {per_second} a second and {burst} at once: {rest}");
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dropped_steps_are_reported_once_like_messages() {
+    fn only_the_first_dropped_step_packet_gets_an_error_reply() {
         let now = Instant::now();
         let mut rate = PacketRate::new(&GatewayConfig::default());
         assert_eq!([b"[8,1]", b"[8,2]"].map(|step| rate.refusal(step, now).is_some()), [true, false]);

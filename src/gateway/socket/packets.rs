@@ -26,7 +26,7 @@ pub(in crate::gateway) enum Action {
     Call(Call),
 }
 
-/// A player's call, or its message to its room.
+/// A request from a player, or a message from the player to the room.
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::gateway) enum Call {
     Join { id: CallId, input: Box<Public<JoinRoomInput>>, wants_addresses: bool },
@@ -71,7 +71,7 @@ impl Sorter {
                 Ok(content) => Action::Call(Call::RoomMessage(content)),
                 Err(_) => self.refuse(text, "a RoomMessage is {type, data}, and its type is a string"),
             },
-            // Other messages, and responses without a request, may belong to another version: ignore them.
+            // Ignore unknown messages and unexpected responses: the client may use another protocol version.
             Ok(_) => Action::Ignore("no use"),
             Err(PacketError { problem, .. }) if is_message(text) => self.refuse(text, &problem),
             Err(PacketError { id, problem }) => self.malformed(id, &problem),
@@ -163,13 +163,13 @@ fn parse<T: DeserializeOwned>(id: &CallId, input: &mut Value) -> Result<T, Packe
         *input = json!({});
     }
     lenient::read(input).map_err(|problem| {
-        // The client may have used either name.
+        // `type` is an alias of `roomType`, so the error names both.
         let alias = if problem.starts_with("type: ") { "roomType or " } else { "" };
         id.clone().error(ErrorCode::InvalidRequest, &format!("{alias}{problem}"))
     })
 }
 
-/// The `$error` for a packet that has no id to respond to.
+/// Builds an `$error` message, used to reject a packet that has no call id.
 pub(super) fn error_message(data: &Value) -> Packet {
     Packet::Message { name: message::ROOM_MESSAGE.to_owned(), data: json!({ "type": message::ERROR, "data": data }) }
 }
@@ -185,9 +185,9 @@ pub(in crate::gateway) enum JoinCheck {
     Allow,
     /// The player must leave its room first.
     LeaveFirst,
-    /// Refuse: the player is in a room.
+    /// The join is rejected because the player is already in a room.
     InRoom,
-    /// Refuse: the player has not authenticated.
+    /// The join is rejected because the player has not authenticated.
     NoLogin,
 }
 
@@ -205,7 +205,7 @@ pub(in crate::gateway) fn check_join(
     }
 }
 
-/// The id of a player without a login, from a random number.
+/// Builds an anonymous player's id from a random number.
 pub(in crate::gateway) fn anonymous_id(random: u128) -> Option<PlayerId> {
     PlayerId::new(format!("p-{random:032x}")).ok()
 }
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn responses_list_unknown_fields() {
+    fn unknown_request_fields_are_listed_in_the_response() {
         let Action::Reply(Packet::Error { message, .. }) =
             sort(&mut Sorter::new(2), r#"[0,1,"JoinRoom",{"roomtype":"a"}]"#)
         else {
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_join_follows_the_policy() {
+    fn second_join_obeys_the_duplicate_join_policy() {
         use DuplicateJoinPolicy::{AutoLeave, Reject};
         assert_eq!(check_join(true, AutoLeave, None, false), JoinCheck::LeaveFirst);
         assert_eq!(check_join(true, Reject, None, false), JoinCheck::InRoom);

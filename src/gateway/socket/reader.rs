@@ -34,7 +34,7 @@ use crate::{
 /// Approximate memory limit for a connection's pending calls, queued here or in a room's mailbox. A single call may
 /// exceed it.
 const WAITING_BYTES_MAX: usize = 1024 * 1024;
-/// Approximate memory overhead of a parsed JSON value in the worst case, a small object.
+/// Estimated memory use of one parsed JSON value, in bytes. Assumes the worst case, which is a small object.
 const VALUE_BYTES: usize = 320;
 /// Interval of `$busy` messages while reading is paused. Clients disconnect after 3 s of silence.
 const BUSY_EVERY: Duration = Duration::from_secs(1);
@@ -84,7 +84,7 @@ impl Reader {
                 Err(error) => break CloseReason::of_read_error(&error),
             };
             if self.connection.is_closed() {
-                // The server has closed this connection, and the player may already be using another one.
+                // Ignore input after the server has closed the connection: the player may have reconnected already.
                 continue;
             }
             let pause = self.byte_rate.take(bytes.len(), now);
@@ -108,7 +108,7 @@ impl Reader {
                 Ok(found) => break found,
                 Err(_) => _ = self.connection.send(busy(json!({}))),
             }
-            // Wake liveness waiters to avoid a deadlock.
+            // No pong can arrive while reading is paused, so wake `probe_liveness` to avoid a deadlock.
             self.state.answered.notify_waiters();
         };
         self.state.hear(Instant::now());
@@ -177,8 +177,8 @@ impl Reader {
         }
     }
 
-    /// Sends the size limit, so that the client can avoid being disconnected for an oversize message. Minimal clients
-    /// are skipped, because they treat the first packet as the join response.
+    /// Sends the message size limit to the client, so that it can avoid being disconnected for an oversized message.
+    /// Skips clients that use no protocol extensions, because they treat the first packet as the join response.
     fn announce_limits(&self, call: &Call) {
         let (compact_state, reservations) = match call {
             Call::Join { input, .. } => (input.compact_state, input.reservations),

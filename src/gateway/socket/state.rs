@@ -24,7 +24,7 @@ use crate::{
     room::{Connection, Outgoing, PlayerMessage, Session},
 };
 
-/// A player that answers no pings still counts as alive after sending data in this many check intervals.
+/// Number of check intervals with incoming data after which a player counts as alive, even without a pong.
 const TRAFFIC_CHECKS: usize = 3;
 const TRAFFIC_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 

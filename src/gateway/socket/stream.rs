@@ -39,7 +39,7 @@ pub(in crate::gateway) type HttpStream = Either<TcpStream, Box<TlsStream<TcpStre
 
 /// Maximum header size of an outgoing frame.
 const HEAD_BYTES: usize = 10;
-/// Flush threshold of the buffer. Keeps a slow player's backlog in its bounded send queue.
+/// Buffer size at which a flush is required. A slow player's backlog thus stays in the send queue, which is bounded.
 const BUFFER_BYTES: usize = 64 * 1024;
 
 thread_local! {
@@ -128,7 +128,8 @@ impl DirectSocket for Shared {
         wire.added_by?;
         let bytes = wire.frames.len();
         self.transfers.record_write(bytes);
-        // Bypass Tokio's cooperative budget of 128 operations. After an error, the connection's task hits it again.
+        // Bypass Tokio's cooperative budget of 128 operations. Ignore errors: the connection's task gets the same error
+        // when it flushes.
         let _ = unconstrained(poll_fn(|context| wire.poll_flush(context))).now_or_never();
         wire.is_blocked.then_some(bytes)
     }
@@ -163,7 +164,7 @@ impl AsyncRead for Socket {
 }
 
 impl AsyncWrite for Socket {
-    /// Accepts all bytes or none.
+    /// Buffers either all of `frames` or nothing, so that frames from different writers never interleave.
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, frames: &[u8]) -> Poll<io::Result<usize>> {
         let mut wire = self.0.wire.lock();
         if wire.is_blocked {

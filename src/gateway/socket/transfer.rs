@@ -25,16 +25,17 @@ use crate::{
     room::{Connection, Outgoing},
 };
 
-/// Smaller messages get no extra time, so that ordinary traffic does not delay the detection of a dead connection.
+/// Minimum size of a message that extends the silence timeout. Smaller messages do not, so that ordinary traffic does
+/// not delay the detection of a dead connection.
 const LARGE_BYTES: usize = 16 * 1024;
 /// The slowest supported download: 64 kbit/s with the default ping interval.
 const BYTES_PER_PING_INTERVAL: u32 = 80_000;
-/// Caps the extra time for consecutive downloads at the time needed for this many bytes.
+/// Large downloads extend the silence timeout by at most the time needed to transfer this many bytes.
 const BACKLOG_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// How often the progress of an upload is reported.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The transfers of one connection.
+/// Tracks one connection's large uploads and downloads, which extend its silence timeout.
 pub(in crate::gateway) struct Transfers {
     ping_interval: Duration,
     /// Whether bytes have arrived since the stream was last polled.
@@ -46,7 +47,7 @@ pub(in crate::gateway) struct Transfers {
 struct Downloads {
     /// When all large messages will have arrived at the slowest supported speed.
     deadline: Instant,
-    /// The value of `deadline` when the oldest unanswered ping was sent. Later messages do not delay its pong.
+    /// The value of `deadline` when the oldest unanswered ping was sent. Data sent after a ping cannot delay the pong.
     at_ping: Option<Instant>,
     bytes_since_ping: usize,
 }
@@ -61,13 +62,13 @@ impl Transfers {
         }
     }
 
-    /// Sets where `$busy` is sent. The socket exists before its connection does.
+    /// Sets the connection that receives `$busy` messages. This is a separate step because the socket is created first.
     pub(in crate::gateway) fn attach(&self, connection: &Connection) {
         self.connection.get_or_init(|| connection.clone());
     }
 
-    /// Returns the `$busy` packet that precedes a large message. Only clients that read compact states receive it,
-    /// because a minimal client may mistake it for a response.
+    /// Returns the `$busy` packet to send before a large message. Only clients that support compact state updates
+    /// receive the packet, because simpler clients may mistake it for a response.
     pub(in crate::gateway) fn announcement(&self, message: &Outgoing) -> Option<Outgoing> {
         let bytes = message.bytes();
         (bytes >= LARGE_BYTES && self.connection.get()?.reads_compact()).then(|| busy(json!({ "bytes": bytes })))
@@ -87,7 +88,8 @@ impl Transfers {
         }
     }
 
-    /// The periodic ping. Only the oldest unanswered one is empty, so that its pong can be recognised.
+    /// Builds the next periodic ping. The payload is empty only if no earlier ping is unanswered, so an empty pong
+    /// always answers the oldest ping.
     pub(in crate::gateway) fn ping(&self) -> Message {
         let mut downloads = self.downloads.lock();
         if downloads.at_ping.is_some() {
@@ -97,7 +99,7 @@ impl Transfers {
         Message::Ping(Vec::new().into())
     }
 
-    /// Records the pong for the empty ping, which confirms that all earlier data has arrived.
+    /// Records an empty pong, which confirms that the player has received all data sent before the matching ping.
     fn record_pong(&self) {
         let mut downloads = self.downloads.lock();
         if downloads.at_ping.take().is_some() {
@@ -117,7 +119,7 @@ impl Transfers {
     }
 }
 
-/// The messages from a player.
+/// The stream of messages from a player, with tracking of upload progress.
 pub(in crate::gateway) struct Incoming<S> {
     pub(in crate::gateway) stream: S,
     pub(in crate::gateway) transfers: Arc<Transfers>,
@@ -161,7 +163,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn only_data_sent_before_a_ping_extends_timeout() {
+    async fn pong_timeout_is_extended_only_by_data_sent_before_the_ping() {
         let (transfers, now) = (Transfers::new(Duration::from_secs(10)), Instant::now());
         let seconds = || (transfers.silence_deadline(now) - now).as_secs();
         transfers.record_write(400_000);

@@ -1,4 +1,4 @@
-//! The task that sends this server's tickets and matches to the queue's owner. It sleeps while there are none.
+//! The task that sends this server's tickets and matches to the queue's owner. It sleeps while the server has neither.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,7 +21,7 @@ use crate::{
 const BATCH_DELAY: Duration = Duration::from_millis(10);
 /// Delay before starting a new session after a failure.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// How long a session is kept without tickets and matches.
+/// How long the session with the queue's owner stays open while this server has no tickets or matches.
 const IDLE_MAX: Duration = Duration::from_secs(5);
 
 pub(in crate::matchmaking) struct Link {
@@ -97,7 +97,7 @@ impl Link {
         loop {
             tokio::select! {
                 event = events.next() => match event {
-                    // Serial numbers detect any missed reply.
+                    // Lag can be ignored: a missed reply shows up as a gap in the sequence numbers.
                     Some(EventItem::Lagged) => {}
                     Some(EventItem::Event(event)) => {
                         if let Some(end) = self.on_reply(&mut session, &event.payload) {
@@ -195,7 +195,7 @@ impl Link {
         None
     }
 
-    /// Frees a held seat in a separate task, which makes progress while the link sends or sleeps.
+    /// Frees a held seat in a separate task, so that the request proceeds while this task sends or sleeps.
     fn free(&self, room_id: RoomId, seat_id: SeatId) {
         let manager = self.client.queue.manager.clone();
         let task =

@@ -36,17 +36,17 @@ use crate::{
 
 /// Timeout for the game's check callback.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a resume waits for the owner to send the key that verifies resume tokens.
+/// When resuming a ticket, how long to wait for the queue's owner to send the key that verifies resume tokens.
 const KEY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of recent matches that a client may list.
 const FORMER_ROOMS_MAX: usize = 8;
 
-/// A gateway's access to one queue.
+/// A gateway's client for one matchmaking queue.
 pub(crate) struct QueueClient {
     queue: Arc<DefinedQueue>,
     tickets: Mutex<Tickets>,
     charge: Charge,
-    /// Wakes the link when there are updates to send.
+    /// Wakes the `Link` task when there are updates to send to the queue's owner.
     wake: Notify,
     /// The key for resume tokens; `None` until the owner has replied.
     key: watch::Sender<Option<ResumeKey>>,
@@ -74,7 +74,7 @@ pub(crate) struct TicketGuard {
     client: Arc<QueueClient>,
     player_id: PlayerId,
     connection: ConnectionId,
-    /// Set once `$match` is sent to the player.
+    /// The id of the matched ticket; set once `$match` is sent to the player.
     matched: Arc<OnceLock<TicketId>>,
 }
 
@@ -94,8 +94,8 @@ impl QueueClient {
         self.queue.options.teams.count * self.queue.options.teams.players_min
     }
 
-    /// Runs the game's check and restores the waiting time from `resume`. `former_rooms` are the player's recent
-    /// matches.
+    /// Runs the game's check callback on a player, and restores the waiting time from the `resume` token.
+    /// `former_rooms` are the player's recent matches.
     pub(crate) async fn admit(
         &self,
         entrant: Entrant,

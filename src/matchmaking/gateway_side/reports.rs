@@ -1,4 +1,4 @@
-//! Reports changes in this server's matches, and ends matches that do not fill in time.
+//! Reports changes in this server's matches to the queue's owner. Ends any match that does not fill in time.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -13,7 +13,7 @@ use crate::{
     room::{Player, RoomHandle, StartedMatch},
 };
 
-/// Clients match on this exact text.
+/// The reason given to players when a match ends for lack of players. Clients depend on this exact text.
 const UNFILLED: &str = "the match has not filled";
 
 pub(super) struct Reports {
@@ -62,7 +62,7 @@ impl Reports {
         has_left.then(|| watched.change(&self.server_address)).flatten()
     }
 
-    /// The changes since the last call.
+    /// Returns an update for each match that has changed since the last call.
     pub(super) fn changes(&mut self, now: Instant) -> Vec<Update> {
         let mut updates = Vec::new();
         self.matches.retain(|room_id, watched| {

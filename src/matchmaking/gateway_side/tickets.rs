@@ -28,7 +28,7 @@ pub(super) struct Tickets {
     waiting: HashMap<PlayerId, Waiting>,
     /// Updates not yet sent to the owner; `None` without a session.
     unsent: Option<Vec<Update>>,
-    /// Cancellations made between sessions, which the owner could not otherwise detect.
+    /// Matched tickets cancelled while there was no session with the queue's owner. The next session reports them.
     cancelled: Vec<TicketId>,
     status: Option<Status>,
     capacity: usize,
@@ -36,7 +36,7 @@ pub(super) struct Tickets {
     last_entry_us: u64,
 }
 
-/// The connection of a ticket.
+/// The connection and liveness check of a waiting player.
 pub(super) struct Seeker {
     pub(super) connection: Connection,
     pub(super) presence: Arc<dyn Presence>,
@@ -53,7 +53,7 @@ struct Waiting {
     progress_due: Instant,
     /// When the oldest unanswered ping was sent.
     pinged: Option<Instant>,
-    /// Whether the player missed a ping. The ticket is withdrawn from the owner until the player responds.
+    /// Whether the player missed a ping. If so, the ticket is out of the queue until the player responds.
     is_silent: bool,
     /// Number of waiting party members, if the owner has reported it.
     party_waits: Option<usize>,
@@ -103,7 +103,7 @@ impl Tickets {
         self.waiting.insert(new.ticket.id.player_id.clone(), new);
     }
 
-    /// Returns whether the connection still had a ticket.
+    /// Removes the connection's ticket from the queue. Returns `false` if there was none.
     pub(super) fn leave(&mut self, player_id: &PlayerId, connection: ConnectionId) -> bool {
         let Some(left) = self.remove_of_connection(player_id, connection) else { return false };
         if let Some(unsent) = &mut self.unsent {
@@ -114,7 +114,7 @@ impl Tickets {
 
     /// Cancels a ticket. Reads `matched` under the lock, because a match may arrive concurrently.
     pub(super) fn cancel(&mut self, player_id: &PlayerId, connection: ConnectionId, matched: &OnceLock<TicketId>) {
-        // A version 0 owner does not support cancellation, and sees an ordinary disconnect instead.
+        // An owner on protocol version 0 does not support cancellation, and sees an ordinary disconnect instead.
         if self.status.as_ref().is_some_and(|status| status.version > 0) {
             let waiting = self.remove_of_connection(player_id, connection);
             let id = waiting.map(|waiting| waiting.ticket.id).or_else(|| matched.get().cloned());
@@ -146,7 +146,8 @@ impl Tickets {
         }
     }
 
-    /// Replaces a resumed ticket that was already used with a new one, whose waiting time starts at zero.
+    /// Replaces a ticket with a new one whose waiting time is zero. Called when a player resumes an already used
+    /// ticket.
     pub(super) fn restart(&mut self, id: &TicketId, now: Instant) {
         let Some(Waiting { ticket, has_login, deposit, seeker, .. }) = self.remove(id) else {
             return;
@@ -156,7 +157,7 @@ impl Tickets {
         self.enter(Admitted { ticket, has_login, deposit }, seeker, now);
     }
 
-    /// Records the owner's status. The first status of a session triggers sending all tickets.
+    /// Records a status from the queue's owner. On the first status of a session, queues all tickets for sending.
     pub(super) fn on_status(&mut self, status: Status, now: Instant) {
         if self.unsent.is_none() {
             // Send the oldest first: if two tickets conflict, the owner keeps the first.

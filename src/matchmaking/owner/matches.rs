@@ -15,7 +15,7 @@ use crate::{
     room::FORMER_PLAYERS_MAX,
 };
 
-/// How long a match's players count as seated after its server's session ends, in case the match is reported again.
+/// How long to remember a match's seats after losing the session with its server. The match may be reported again.
 const LOST_MAX: Duration = Duration::from_secs(5);
 /// How long a matched player can still resume its ticket.
 const RESUME_MAX: Duration = Duration::from_millis(VALID_MS);
@@ -24,7 +24,7 @@ pub(super) struct Matches {
     rooms: HashMap<RoomId, Known>,
     /// Each player's current seat, held or joined.
     seats: HashMap<PlayerId, (RoomId, SeatId)>,
-    /// For each player: the entry time of the newest ticket that it joined with, and when its resume tokens expire.
+    /// The newest ticket with which each player joined a match, as (entry time, expiry of the ticket's resume tokens).
     used: HashMap<PlayerId, (u64, Instant)>,
     teams: Teams,
     /// Time after which a held seat has either expired or been reported as joined.
@@ -38,10 +38,9 @@ struct Known {
     held: Vec<Held>,
     /// Tickets whose players have joined. These stay resumable if the match ends before it fills.
     arrived: Vec<TicketId>,
-    /// Players who have left, including those that the match's server no longer reports after a migration.
+    /// Players who have left the match. Kept here because the match's server forgets them in a migration.
     former: Vec<PlayerId>,
-    /// Party members with an assigned seat who have not joined, by [`member_key`], each with its deadline to follow the
-    /// party.
+    /// Deadlines by which missing party members must join the match, keyed by [`member_key`].
     party_members: HashMap<u32, Instant>,
     since: Instant,
     /// The earliest time at which the match may be backfilled.
@@ -58,7 +57,7 @@ pub(super) struct Held {
     until: Instant,
 }
 
-/// A seat, and the server that can withdraw it.
+/// A seat in a match, with the server that runs the match.
 #[derive(Debug, Clone)]
 #[expect(clippy::struct_field_names, reason = "the names that these ids have everywhere")]
 pub(super) struct Seat {
@@ -116,7 +115,7 @@ impl Matches {
         other
     }
 
-    /// Applies a match report. If a player now has two seats, returns the other one for withdrawal.
+    /// Applies a match report. If a reported player already had another seat, returns that seat for withdrawal.
     pub(super) fn on_report(&mut self, server_id: &ServerId, report: MatchReport, now: Instant) -> Vec<Seat> {
         let room_id = report.room_id.clone();
         // Delay backfilling an unknown room: a previous owner may have assigned seats in it.
@@ -168,7 +167,7 @@ impl Matches {
     }
 
     pub(super) fn on_ended(&mut self, server_id: &ServerId, room_id: &RoomId) {
-        // After a move, the new server's report may come first.
+        // Ignore a former server of the match: after a migration, the new server's report may arrive first.
         if self.rooms.get(room_id).is_some_and(|known| known.server_id == *server_id)
             && let Some(known) = self.rooms.remove(room_id)
         {
@@ -225,7 +224,8 @@ impl Matches {
         self.rooms.get(room_id)?.view(self.teams, now)
     }
 
-    /// Maps missing party members to their matches. Keyed by [`member_key`], because anyone can send a party's code.
+    /// Maps each missing party member to the party's match. The key is [`member_key`] rather than the party code, which
+    /// an outsider could also send.
     pub(super) fn awaited(&self) -> HashMap<u32, &RoomId> {
         let mut awaited = Vec::new();
         for (room_id, known) in &self.rooms {
@@ -320,7 +320,7 @@ impl Known {
     }
 }
 
-/// Forgets a player's seat, unless it has a newer one.
+/// Removes the player's entry from `seats`, but only if the entry is still `seat_id`.
 fn unseat(seats: &mut HashMap<PlayerId, (RoomId, SeatId)>, player_id: &PlayerId, seat_id: SeatId) {
     if seats.get(player_id).is_some_and(|(_, present)| *present == seat_id) {
         seats.remove(player_id);

@@ -16,7 +16,7 @@ use crate::{
 
 /// A match that the matcher has found.
 pub(super) struct Seating {
-    /// `None` for a new room.
+    /// The room of the running match to fill; `None` if a new room is needed.
     pub(super) room_id: Option<RoomId>,
     pub(super) members: Vec<Member>,
 }
@@ -41,7 +41,8 @@ impl Member {
         }
     }
 
-    /// Among equally near servers, prefers the player's gateway, which avoids a relay or redirect.
+    /// Returns the player's routing preferences. The player's gateway wins among equally near servers, which avoids a
+    /// relay or redirect.
     fn preferences(&self) -> Preferences {
         Preferences {
             preferred_server_id: Some(self.gateway.clone()),

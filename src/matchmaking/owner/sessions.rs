@@ -9,7 +9,7 @@ use crate::{
     model::ServerId,
 };
 
-/// The tickets of a server that has been silent for this long are not matched: it may be dead.
+/// After this much silence a server may be dead, so its tickets are excluded from matching.
 const DOUBTFUL: Duration = Duration::from_millis(1500);
 /// A server's session ends after this much silence.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
@@ -17,7 +17,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(4);
 #[derive(Default)]
 pub(super) struct Sessions {
     open: HashMap<ServerId, Session>,
-    /// Out-of-sequence sessions, whose servers must be told to start a new one.
+    /// Sessions that received a batch out of sequence. Each of these servers must be told to start a new session.
     rejected: HashMap<ServerId, u64>,
 }
 
@@ -31,7 +31,7 @@ struct Session {
     orders: Vec<Order>,
 }
 
-/// The position of a batch in its session.
+/// How a received batch fits into its session's sequence.
 pub(super) enum Arrival {
     First,
     Next,
@@ -63,7 +63,7 @@ impl Sessions {
         }
     }
 
-    /// Queues an order. Drops it if the server has no session or its version does not support the order.
+    /// Queues an [`Order`] for a server. Does nothing if the server has no session or its protocol version is too old.
     pub(super) fn order(&mut self, server_id: &ServerId, order: Order) {
         if let Some(session) = self.open.get_mut(server_id).filter(|session| session.version >= order.version()) {
             session.orders.push(order);

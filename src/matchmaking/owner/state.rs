@@ -128,13 +128,14 @@ impl State {
             for (player_id, refusal) in self.waiting.overdue(now) {
                 self.refuse(&player_id, refusal, now);
             }
-            // Repeat withdrawals: the first order may have been lost, or the seat was reported after the ticket.
+            // Withdraw any seat that a waiting player still has. The first `Order::Withdraw` may have been lost, or the
+            // seat may have been reported after the ticket arrived.
             let seats = self.waiting.players().filter_map(|waiting| self.matches.seat(&waiting.id.player_id));
             self.withdraw(seats.collect::<Vec<_>>());
         }
     }
 
-    /// The matcher's input, and the rooms of its running matches; `None` if there is nothing to match.
+    /// Returns the matcher's input and the room id of each running match in it, or `None` if there is nothing to match.
     pub(super) fn pool(&self, now: Instant) -> Option<(Pool, Vec<RoomId>)> {
         if now < self.paused_until {
             return None;
@@ -158,7 +159,7 @@ impl State {
         self.begin(Seating { room_id, members })
     }
 
-    /// Seats party members who missed their match, because of a reload or a lost server, with the rest of their party.
+    /// Seats late party members in their party's match. A member can be late after a page reload or a server failure.
     pub(super) fn reunite_parties(&mut self, now: Instant) -> Vec<Seating> {
         let (awaited, mut seatings, mut too_late) = (self.matches.awaited(), Vec::<Seating>::new(), Vec::new());
         let is_free = |members: &Vec<&Waiting>| !awaited.is_empty() && members.iter().all(|it| self.is_free(it));
@@ -234,7 +235,7 @@ impl State {
         }
         let refusal = match self.waiting.player(&id.player_id) {
             Some(other) if ticket.is_repeated && other.id.entered_us > id.entered_us => Some(Refusal::Replaced),
-            // The gateway has already notified the replaced connection.
+            // Both tickets come from one gateway, which has already notified the old ticket's connection.
             Some(other) if other.gateway == *gateway => self.waiting.remove(&id.player_id, now).and(None),
             Some(_) => {
                 self.refuse(&id.player_id, Refusal::Replaced, now);
@@ -308,7 +309,7 @@ impl State {
         seating
     }
 
-    /// Finishes a seating. Returns the members who have cancelled meanwhile.
+    /// Marks a match's seat reservation as finished. Returns the players who cancelled while it was in progress.
     fn end(&mut self, seating: &Seating, open_at: Instant) -> Vec<PlayerId> {
         if let Some(room_id) = &seating.room_id {
             self.matches.end_filling(room_id, open_at);

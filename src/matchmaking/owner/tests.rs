@@ -1,4 +1,4 @@
-//! The owner's decisions when servers die and messages are lost, on virtual time.
+//! Tests how a queue's owner handles dead servers and lost messages, using virtual time.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -40,7 +40,7 @@ impl Rig {
         );
     }
 
-    /// Advances time, with heartbeats from all live servers, and returns the resulting orders.
+    /// Advances time, with heartbeats from all live servers, and returns each [`Order`] that the owner sends.
     fn run(&mut self, seconds: u64) -> Vec<Order> {
         for _ in 0..seconds * 2 {
             self.now += Duration::from_millis(500);
@@ -160,7 +160,7 @@ fn used_ticket_cannot_be_resumed() {
 }
 
 #[test]
-fn version_0_server_gets_no_newer_orders() {
+fn server_on_protocol_version_0_gets_only_messages_it_supports() {
     for (version, expected) in [(0, 0), (VERSION, 3)] {
         let (mut rig, party) = (Rig { version, ..Rig::new(false) }, Party::new("friends", 2));
         rig.send("source", vec![entered("ada", Some(&party)), entered("ben", Some(&party)), entered("cy", None)]);
@@ -173,7 +173,7 @@ fn version_0_server_gets_no_newer_orders() {
 }
 
 #[test]
-fn ticket_leaving_during_seating_is_still_charged() {
+fn room_quota_is_charged_even_if_player_leaves_while_being_seated() {
     let mut rig = Rig::new(false);
     let Update::Entered(mut eve) = entered("eve", None) else { unreachable!() };
     eve.account = Some(7);
@@ -247,7 +247,7 @@ fn new_owner_skips_players_with_held_seats() {
 }
 
 #[test]
-fn late_match_report_withdraws_duplicate_seat() {
+fn duplicate_seat_is_withdrawn_when_a_match_is_reported_late() {
     let mut rig = Rig::new(true);
     rig.send("source", vec![entered("ada", None), entered("ben", None)]);
     let seat_id = seat_of("ada", &rig.run(2));
@@ -270,7 +270,7 @@ fn late_party_member_has_priority_for_free_seat() {
 }
 
 #[test]
-fn party_code_does_not_admit_outsiders_to_match() {
+fn outsider_cannot_enter_a_running_match_with_a_party_code() {
     let party = Party::new("friends", 2);
     let seats = [("ada", SeatId::in_match(1, Some(party_key(&party)))), ("cy", SeatId::in_match(0, None))];
     let mut rig = Rig::new(true);
@@ -279,7 +279,7 @@ fn party_code_does_not_admit_outsiders_to_match() {
 }
 
 #[test]
-fn late_party_member_joins_backfilled_match() {
+fn late_member_follows_its_party_into_a_backfilled_match() {
     let (mut rig, party) = (Rig::new(false), Party::new("friends", 2));
     let cy = ("cy", SeatId::in_match(0, None));
     rig.send("a", vec![running("old", &[cy], 3), entered("ada", Some(&party)), entered("dan", Some(&party))]);

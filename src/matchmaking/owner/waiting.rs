@@ -18,9 +18,9 @@ use crate::{
 
 /// How long a party may wait for its next member.
 const INCOMPLETE_MAX: Duration = Duration::from_mins(2);
-/// How long party members may disagree on size or attributes, which they change one at a time.
+/// How long party members may disagree on the party's size or attributes. Members cannot all change these at once.
 const DISAGREEMENT_MAX: Duration = Duration::from_secs(3);
-/// Maximum number of players with the same party code, including those who disagree with the party.
+/// Maximum number of players with the same party code, including those with a conflicting size or attributes.
 const ENTRIES_MAX: usize = 2 * SEATS_MAX;
 
 #[derive(Default)]
@@ -47,9 +47,9 @@ pub(super) struct Waiting {
 struct WaitingParty {
     /// All players with this code, in arrival order.
     entries: Vec<PlayerId>,
-    /// The first entry and the entries that agree with it, up to the party's size.
+    /// The accepted members: the first player, and later players with matching settings until the party is full.
     members: Vec<PlayerId>,
-    /// `None` while members are missing.
+    /// The party's combined ticket; `None` while members are missing.
     ticket: Option<Ticket>,
     changed: Instant,
 }
@@ -133,7 +133,7 @@ impl WaitingList {
         incomplete.map(|group| self.members(group).collect())
     }
 
-    /// Returns the players who timed out disagreeing with their party or waiting for its other members.
+    /// Returns the party players who have timed out, because their settings conflict or their party is incomplete.
     pub(super) fn overdue(&self, now: Instant) -> Vec<(PlayerId, Refusal)> {
         let mut overdue = Vec::new();
         for WaitingParty { entries, members, ticket, changed } in self.parties.values() {

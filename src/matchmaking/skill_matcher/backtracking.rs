@@ -8,16 +8,16 @@ use std::ops::RangeInclusive;
 use super::sorted_tickets::SortedTickets;
 use crate::matchmaking::Teams;
 
-/// How many of the nearest tickets are tried.
+/// Maximum number of tickets, nearest in skill first, that one search considers.
 const REACH: usize = 500;
-/// Step budget of each ticket.
+/// Number of search steps that each ticket may use before it draws on the shared budget.
 const OWN_STEPS: usize = 200;
 /// Additional step budget, shared by all tickets in one run of the matcher.
 const SHARED_STEPS: usize = 1_000_000;
-/// Maximum number of shared steps that one ticket may use.
+/// Maximum number of search steps that one ticket may take from the shared budget.
 const SHARE_MAX: usize = 20_000;
 
-/// Positions in the sorted tickets, each with its team.
+/// The tickets of a match, as (position in [`SortedTickets`], team) pairs.
 type Members = Vec<(usize, usize)>;
 
 pub(super) struct Backtracking {
@@ -25,7 +25,7 @@ pub(super) struct Backtracking {
     shared_steps: usize,
 }
 
-/// The search for one ticket.
+/// State of the search for a match that includes one given ticket.
 struct Search<'a> {
     sorted: &'a SortedTickets,
     teams: Teams,
@@ -34,7 +34,7 @@ struct Search<'a> {
     steps: usize,
 }
 
-/// Fills one team after the other, each with its largest tickets first.
+/// Bin-packing state for assigning tickets to teams. Teams are filled one at a time, largest tickets first.
 struct Packing<'a> {
     /// How many tickets are left of each size.
     counts: &'a mut [usize],
@@ -98,7 +98,7 @@ impl Search<'_> {
             places.dedup();
         }
         if places.is_empty() {
-            // No ticket restricts the location, so run once with a dummy.
+            // No ticket restricts the location, so search once with a dummy location.
             places.push(0);
         }
         for place in places {
@@ -116,10 +116,10 @@ impl Search<'_> {
         None
     }
 
-    /// Slides a skill window over `others`, which are ordered nearest first.
+    /// Searches for a match by sliding a skill window over the tickets `others`, which are ordered nearest first.
     fn among(&mut self, others: &[usize], smallest: &RangeInclusive<usize>) -> Option<Members> {
         let (sorted, first, range) = (self.sorted, self.first, self.range);
-        // With equal attributes, sorting by position sorts by skill.
+        // These tickets have equal attributes, so their positions are in skill order.
         let mut by_skill = others.to_vec();
         by_skill.sort_unstable();
         let (mut counts, mut end) = (vec![0; self.teams.players_max + 1], 0);

@@ -8,7 +8,7 @@ use crate::matchmaking::{Teams, ticket::count};
 /// Maximum number of ticket swaps to balance a match.
 const SWAPS_MAX: usize = 8;
 
-/// The tickets that are chosen so far.
+/// The tickets chosen so far for one match.
 pub(super) struct Lineup {
     teams: Teams,
     /// Each member's position in the sorted tickets, and its provisional team.
@@ -53,7 +53,8 @@ impl Lineup {
         self.has_skipped_party
     }
 
-    /// Resets the lineup to `first`, then adds each of `others` that shares a location and keeps skills within `range`.
+    /// Restarts the lineup with the ticket `first`. Then adds tickets from `others`, provided that all members share a
+    /// location and their skills stay within `range`.
     pub(super) fn gather(&mut self, sorted: &SortedTickets, first: usize, others: &[usize], range: f64) {
         self.members.clear();
         self.team_sizes.fill(0);
@@ -120,7 +121,7 @@ impl Lineup {
     /// Assigns each ticket, largest and strongest first, to the smallest and weakest team. A team may overflow.
     fn dealt(&self, sorted: &SortedTickets) -> Vec<Team> {
         let mut members: Vec<usize> = self.members.iter().map(|(at, _)| *at).collect();
-        // With equal attributes, sorting by position sorts by skill.
+        // All members have equal attributes, so their positions are in skill order.
         members.sort_unstable_by_key(|at| Reverse((sorted[*at].size, *at)));
         let mut teams = vec![Team::default(); self.teams.count];
         for at in members {
@@ -155,7 +156,8 @@ impl Team {
     }
 }
 
-/// Makes the swap of equal-sized tickets that best evens out the strongest and weakest team; `None` if no swap helps.
+/// Swaps two equal-sized tickets between the strongest and the weakest team, choosing the pair that best balances their
+/// skill. Returns `None` if no swap helps.
 fn swap_to_balance(sorted: &SortedTickets, teams: &mut [Team]) -> Option<()> {
     let by_mean = |a: &usize, b: &usize| teams[*a].mean().total_cmp(&teams[*b].mean());
     let (strongest, weakest) = ((0..teams.len()).max_by(by_mean)?, (0..teams.len()).min_by(by_mean)?);

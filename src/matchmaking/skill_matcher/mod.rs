@@ -44,7 +44,7 @@ impl Default for SkillMatcher {
 }
 
 impl SkillMatcher {
-    /// The defaults, which suit Elo-like ratings.
+    /// Creates a matcher with the default settings, which suit Elo-like ratings.
     pub const fn new() -> Self {
         Self {
             skill_range: 100.0,
@@ -89,7 +89,7 @@ impl SkillMatcher {
         (self.skill_range + self.skill_range_per_second * waited.as_secs_f64()).min(self.skill_range_max)
     }
 
-    /// Gives the free seats of a running match to the oldest tickets that accept it, the smallest team first.
+    /// Fills the free seats of a running match with the oldest compatible tickets, smallest team first.
     fn fill(&self, sorted: &mut SortedTickets, running: &RunningMatch, pool: &Pool) -> Option<Vec<Vec<usize>>> {
         let mut near = Vec::new();
         sorted.nearest(attributes_key(&running.attributes), running.skill, f64::INFINITY, &mut near);
@@ -125,7 +125,7 @@ impl SkillMatcher {
         (allowed > 0).then_some(added)
     }
 
-    /// Starts a match around one ticket.
+    /// Tries to form a new match that includes the ticket `first`.
     fn start(&self, sorted: &mut SortedTickets, first: usize, searches: &mut Searches) -> Option<Match> {
         let Searches { teams: Teams { players_min, players_max, .. }, near, lineup, backtracking } = searches;
         let waited = sorted[first].waited;
@@ -167,7 +167,7 @@ impl Matcher for SkillMatcher {
     }
 }
 
-/// Hashes a server's name or address as in a ticket's round trips, ignoring any URL scheme.
+/// Hashes a server's name or address without its URL scheme, for lookup in a ticket's round-trip times.
 fn address_key(name: &str) -> u64 {
     key(crate::model::bare_address(name))
 }

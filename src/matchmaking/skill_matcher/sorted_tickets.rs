@@ -1,4 +1,4 @@
-//! The tickets in order of attributes and skill, to find the nearest ones that are still free.
+//! Sorts tickets by attributes and skill, to find unmatched tickets of similar skill quickly.
 
 use std::{
     cmp::Reverse,
@@ -12,7 +12,8 @@ use crate::matchmaking::{Pool, Ticket};
 /// when many tickets are close in skill but cannot play together.
 const SEARCH_MIN: usize = 24;
 const SEARCH_PER_SEAT: usize = 4;
-/// How far a round trip may exceed a ticket's shortest one initially. The slack grows with the waiting time.
+/// A new ticket accepts servers whose round-trip time is within this margin of its best one. The margin grows with the
+/// waiting time.
 const SLACK_MS: f64 = 30.0;
 const SLACK_MS_PER_SECOND: f64 = 10.0;
 
@@ -28,11 +29,12 @@ pub(super) struct Entry {
     pub(super) ticket: usize,
 }
 
-/// Indexed by position. Positions start at 1, so that both ends have a sentinel.
+/// The pool's tickets, sorted by attributes and skill. Positions start at 1, because both ends have a sentinel.
 pub(super) struct SortedTickets {
     entries: Vec<Entry>,
     places: Vec<u64>,
-    /// Skip links: a free position points to itself, and a taken one towards the next free position below.
+    /// Links for skipping matched tickets. A free position points to itself, and a taken position points towards the
+    /// next lower free one.
     below: Vec<usize>,
     above: Vec<usize>,
     /// Maximum number of results of an ordinary search.

@@ -34,7 +34,7 @@ const IGNORED: [&str; 19] = [
     "secret-file",
     "server-id",
 ];
-/// `dev` has no standby, so a crash loses up to one snapshot interval of play.
+/// Default snapshot interval of `dev`. It is short because, without a standby, a crash loses all unsaved play.
 const SNAPSHOT_INTERVAL_MS: i64 = 1000;
 
 /// Run one server on this machine that keeps its rooms across restarts, for writing a game
@@ -80,7 +80,7 @@ pub(super) fn settings(mut flags: NodeArguments, warnings: &mut Vec<String>) -> 
         adapter: Some(adapter.to_owned()),
         server_id: Some("dev".to_owned()),
         listen: Some("127.0.0.1:0".to_owned()),
-        // A fixed placeholder. If the address changed, each start would spend a second probing the old one.
+        // Advertise a fixed dummy address. If it changed, each start would spend a second probing the old address.
         advertise: Some("127.0.0.1:7400".to_owned()),
         snapshot_interval_ms: given.snapshot_interval_ms.or(Some(SNAPSHOT_INTERVAL_MS)),
         ..given
@@ -121,7 +121,7 @@ mod tests {
     use super::{super::environment::flag_names, *};
 
     #[test]
-    fn each_program_has_its_data_in_the_target_directory() {
+    fn each_program_gets_its_own_data_directory_under_cargo_target() {
         let target = tempfile::tempdir().unwrap();
         let (debug, data) = (target.path().join("debug"), target.path().join("roomraft-dev"));
         fs::create_dir(&debug).unwrap();

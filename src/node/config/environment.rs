@@ -9,14 +9,14 @@ use crate::util::saved_text::flaw::{self, is_invisible};
 
 const PREFIX: &str = "ROOMRAFT_";
 
-/// Warnings for commands other than `node`.
+/// Returns warnings about suspicious or ignored environment variables, for commands other than `node`.
 pub(crate) fn variable_warnings() -> Vec<String> {
     let flawed = |name| SettingFlaw::of(name, &env::var(variable_of(name)).ok()?);
     let flaws = ["data-dir", "secret-file", "ops-token"].into_iter().filter_map(flawed);
     flaws.map(|flaw| flaw.to_string()).chain(ignored_variables()).collect()
 }
 
-/// The filter in `RUST_LOG` or the default, and a warning if the variable is ignored.
+/// Returns the log filter from `RUST_LOG`, or the default filter. Also returns a warning if `RUST_LOG` is ignored.
 ///
 /// Strips quotes and comments left by env files. Otherwise the level would parse as a module name and disable logging.
 pub(crate) fn log_filter() -> (String, Option<String>) {
@@ -39,7 +39,7 @@ pub(crate) fn check_worker_threads() -> Result<(), ConfigError> {
     }
 }
 
-/// A warning for each variable that is meant for roomraft and has no effect.
+/// Returns a warning for each environment variable that looks like a roomraft setting but has no effect.
 pub(super) fn ignored_variables() -> Vec<String> {
     let known: Vec<_> =
         flag_names().iter().map(|name| variable_of(name)).chain(secret::VARIABLES.map(str::to_owned)).collect();
@@ -65,12 +65,14 @@ pub(super) fn variable_of(flag: &str) -> String {
     format!("{PREFIX}{}", flag.to_uppercase().replace('-', "_"))
 }
 
-/// Returns `name` unless Kubernetes set that variable, such as `ROOMRAFT_PUBLIC_PORT` for a service `roomraft-public`.
+/// Returns `name`, or `None` if Kubernetes generated that variable. For example, Kubernetes sets `ROOMRAFT_PUBLIC_PORT`
+/// for a service called `roomraft-public`.
 pub(super) fn unless_service_link(name: &'static str) -> Option<&'static str> {
     (!env::var(name).is_ok_and(|value| is_service_link(name, &value))).then_some(name)
 }
 
-/// Returns the leading name only. The rest of `text` may contain a password if the `=` was mistyped.
+/// Returns the flag or variable name at the start of `text`. The rest is dropped, because it may contain a password if
+/// the `=` was mistyped.
 pub(super) fn leading_name(text: &str) -> &str {
     text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != '-').next().unwrap_or_default()
 }

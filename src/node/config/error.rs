@@ -23,13 +23,13 @@ impl ConfigError {
         Self::new(&format!("--{name}: {problem}: {fix}"))
     }
 
-    /// An error in the file.
+    /// Creates an error about the file at `path`.
     pub(crate) fn file(path: &Path, problem: impl Display, fix: impl Display) -> Self {
         Self::new(&format!("{}: {problem}: {fix}", path.display()))
     }
 }
 
-/// clap's error for a bad command line, in one line.
+/// Formats a command-line error from clap as one line.
 pub(crate) fn clap_line(error: &clap::Error) -> String {
     // clap truncates an unknown flag at the first `=`, possibly inside a URL's password. Redaction needs the `@` after
     // the password, so print only the flag's name.
@@ -63,7 +63,7 @@ pub(crate) fn clap_line(error: &clap::Error) -> String {
     }
 }
 
-/// Whether clap has refused a word with one dash in front. Flags have two, so it is probably a value.
+/// Whether clap rejected an argument with a single leading dash. Flags have two, so the argument is probably a value.
 fn is_short_flag(error: &clap::Error) -> bool {
     let Some(ContextValue::String(argument)) = error.get(ContextKind::InvalidArg) else { return false };
     error.kind() == ErrorKind::UnknownArgument && argument.starts_with('-') && !argument.starts_with("--")
@@ -89,7 +89,7 @@ fn variable((flag, value): (&ContextValue, &ContextValue)) -> Option<String> {
     from_it.then_some(variable)
 }
 
-/// Text without line breaks and control characters, so that an error stays one line whatever the user typed.
+/// Removes line breaks and control characters, so that an error stays on one line whatever the user typed.
 pub(crate) fn one_line(text: &str) -> String {
     let plain: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
     plain.split_whitespace().collect::<Vec<_>>().join(" ")

@@ -42,13 +42,14 @@ pub(super) fn without<'n>(
     rest.map_err(|error| ConfigError::new(&format!("the settings cannot be read: {error}")))
 }
 
-/// Avoids `toml::from_str`, which would also instantiate the large deserializer for arrays, dates and spans.
+/// Parses the configuration file. Avoids `toml::from_str`, which would add a large amount of deserializer code for
+/// arrays, dates and spans.
 fn parse(text: &str) -> Result<NodeArguments, toml::de::Error> {
     let entries = DeTable::parse(text)?.into_inner().into_iter().map(|(key, value)| (key.into_inner(), value));
     NodeArguments::deserialize(MapDeserializer::new(entries))
 }
 
-/// Fails for a path that is not UTF-8.
+/// Returns the settings that have a value, as a JSON map. Fails if a path is not UTF-8.
 pub(super) fn given_values(arguments: &NodeArguments) -> serde_json::Result<Map<String, Value>> {
     let mut values: Map<_, _> = serde_json::from_value(serde_json::to_value(arguments)?)?;
     values.retain(|_, value| !value.is_null());

@@ -14,7 +14,7 @@ pub(crate) struct Findings {
 }
 
 impl Findings {
-    /// Checks flags and variables.
+    /// Collects the problems in the flags and environment variables.
     pub(super) fn new(flags: &NodeArguments) -> Self {
         let mut warnings = ignored_variables();
         if split(flags.peers.as_deref(), ',').is_some_and(|peers| peers.is_empty()) {
@@ -23,8 +23,8 @@ impl Findings {
         Self { warnings, flaws: SettingFlaw::in_arguments(flags), ..Self::default() }
     }
 
-    /// Checks the tokens and the values from the file. File values only cause warnings, since quotes inside a TOML
-    /// string may be intended.
+    /// Checks the ops token, the backend key and the configuration file for flaws. Flaws in the file only cause
+    /// warnings, since quotes inside a TOML string may be intended.
     pub(super) fn check_merged(&mut self, given: &NodeArguments) {
         if given.secret_verbatim != Some(true) {
             self.flaws.extend(SettingFlaw::in_tokens());
@@ -33,7 +33,7 @@ impl Findings {
         self.warnings.extend(all.filter(|flaw| !self.flaws.contains(flaw)).map(|flaw| flaw.warning()));
     }
 
-    /// Whether fast failover is asked for and possible.
+    /// Returns whether to enable fast failover. Adds a warning if it is requested but not possible.
     pub(super) fn check_fast_failover(&mut self, given: &NodeArguments, backend: &Backend, has_relay: bool) -> bool {
         let is_wanted = given.fast_failover == Some(true);
         if is_wanted && !has_relay {

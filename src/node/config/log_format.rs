@@ -23,7 +23,7 @@ impl LogFormat {
     }
 
     fn find(given: Option<String>, file: Option<&Path>) -> Self {
-        // A pipe can be read only once.
+        // Reread the configuration only from a regular file: a pipe can be read only once.
         let name = given.or_else(|| file_value(file.filter(|file| file.is_file())?));
         if name.as_deref() == Some("json") { Self::Json } else { Self::Text }
     }
@@ -36,7 +36,7 @@ fn flag_value<'a>(words: &'a [String], flag: &str) -> Option<&'a str> {
     })
 }
 
-/// Reads line by line, because the error may be in the file's syntax.
+/// Reads `log-format` from the configuration file. Parses each line separately, to tolerate syntax errors elsewhere.
 fn file_value(file: &Path) -> Option<String> {
     let text = std::fs::read_to_string(file).ok()?;
     text.lines().find_map(|line| {

@@ -8,14 +8,14 @@ use crate::{
     util::{changing_files::ChangingFiles, saved_text::shown_path},
 };
 
-/// The players' login with signed tokens.
+/// Settings for authenticating players with signed tokens.
 #[derive(Debug, Clone)]
 pub(crate) struct Login {
     pub(crate) tokens: SignedTokens,
     pub(crate) source: KeySource,
 }
 
-/// Where the keys come from.
+/// The source of the keys that verify players' tokens.
 #[derive(Debug, Clone)]
 pub(crate) enum KeySource {
     File(PathBuf, ChangingFiles),
@@ -25,7 +25,7 @@ pub(crate) enum KeySource {
     Url(String),
 }
 
-/// `None` if players need no token.
+/// Builds the login settings from the `--jwt-*` flags. Returns `None` if players need no token.
 pub(super) fn login(given: &NodeArguments) -> Result<Option<Login>, ConfigError> {
     let accepted = |flag, values| match split(values, ',') {
         None => Ok(Vec::new()),

@@ -10,7 +10,8 @@ use crate::{
     routing::{LoadBalancedRouter, Strategy},
 };
 
-/// The host that players are redirected to, with its scheme if the gateway uses TLS; empty if it is not given.
+/// Returns the host that players are redirected to, with a scheme if the gateway uses TLS. Returns an empty string
+/// without `--public-address`.
 pub(super) fn public_host(given: &NodeArguments, gateway: &GatewayConfig) -> Result<String, ConfigError> {
     let Some(host) = given.public_address.as_deref().map(public_address).transpose()? else { return Ok(String::new()) };
     let plain = gateway.tls.is_none() || host.contains("://");

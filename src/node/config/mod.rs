@@ -63,11 +63,11 @@ pub(crate) struct NodeConfig {
     /// The server's name, address, capacity, intervals and timeouts.
     pub(crate) manager: ManagerOptions,
     pub(crate) gateway: GatewayConfig,
-    /// `None` for the gateway's default.
+    /// Maximum number of rooms that one IP address may create; `None` uses the gateway's default.
     pub(crate) rooms_per_address: Option<usize>,
     /// Options for relaying players between servers; `None` if players are always redirected.
     pub(crate) relay: Option<RelayOptions>,
-    /// Whether other servers watch this process.
+    /// Whether witnesses watch this process, so that its rooms fail over as soon as it exits.
     pub(crate) fast_failover: bool,
     pub(crate) ops: SocketAddr,
     /// Host names that the ops listener accepts.
@@ -76,20 +76,20 @@ pub(crate) struct NodeConfig {
     pub(crate) drain_wait: Duration,
     pub(crate) rooms: BTreeMap<RoomType, RelaySpec>,
     pub(crate) backend: Backend,
-    /// The newest data format to which a Raft node raises its cluster.
+    /// The newest data format to which a Raft node may upgrade its cluster.
     pub(crate) format_max: Format,
     pub(crate) log_format: LogFormat,
-    /// The operators' token, if it is given and not derived from the secret.
+    /// The explicitly configured operators' token. If `None`, the token is derived from the cluster secret.
     pub(crate) ops_token: Option<String>,
     /// The key that authenticates the game's backend service.
     pub(crate) backend_key: Option<String>,
     /// The cluster secret's file and its change detector, if the secret comes from a regular file.
     secret_file: Option<(PathBuf, ChangingFiles)>,
-    /// Whether the operator accepts a secret that looks like a mistake.
+    /// Whether to use the secret exactly as written, even if it seems to contain a mistake such as stray quotes.
     pub(crate) secret_verbatim: bool,
     /// JWT authentication of players, used unless the game provides its own.
     pub(crate) login: Option<Login>,
-    /// Set under the command `dev`.
+    /// The settings of the `dev` command; `None` for other commands.
     pub(crate) dev: Option<Dev>,
     pub(crate) findings: Findings,
 }
@@ -97,7 +97,7 @@ pub(crate) struct NodeConfig {
 /// The settings that only `dev` has.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Dev {
-    /// Added to each round trip of a player.
+    /// Simulated latency added to each round trip between a player and the server.
     pub(crate) latency: Duration,
     /// Maximum random delay added on top of `latency`.
     pub(crate) jitter: Duration,
@@ -108,7 +108,7 @@ pub(crate) struct Dev {
 pub(crate) enum Backend {
     Raft(Box<RaftConfig>, FixedTimeouts),
     Memory(MemoryOptions),
-    /// The path is the data directory, which stores the node id.
+    /// Redis, with its options and the data directory that stores the node id.
     Redis(Box<RedisOptions>, PathBuf),
 }
 
@@ -142,8 +142,8 @@ impl NodeConfig {
         config.map_err(|error| findings.explain(&error))
     }
 
-    /// Applies the defaults for a game: no built-in room without `--room`, and the memory backend
-    /// without cluster settings.
+    /// Builds the configuration with a game's defaults. The built-in room is served only if `--room` is given. The
+    /// memory backend is used unless a cluster setting is given.
     fn for_game(mut given: NodeArguments, seats: u32, findings: Findings) -> Result<Self, ConfigError> {
         let has_cluster = given.peers.is_some() || given.ca.is_some() || secret::is_given(given.secret_file.as_deref());
         if given.adapter.is_none() && !has_cluster {
@@ -156,7 +156,8 @@ impl NodeConfig {
         Ok(config)
     }
 
-    /// The operators' token: from the environment, else derived from each accepted secret. Empty if there is none.
+    /// Returns the valid operators' tokens: the one from the environment if set, otherwise one derived from each
+    /// accepted cluster secret. The list may be empty.
     pub(crate) fn operators_tokens(&self) -> Vec<String> {
         match (&self.ops_token, &self.backend) {
             (Some(token), _) => vec![token.clone()],
@@ -168,7 +169,7 @@ impl NodeConfig {
         }
     }
 
-    /// The file of the cluster secret, and the secret that all parts of the node share.
+    /// Returns what is needed to reload the cluster secret: the file's path, its change detector and the shared secret.
     pub(crate) fn secret_file(&self) -> Option<(PathBuf, ChangingFiles, ClusterSecret)> {
         let (path, changes) = self.secret_file.clone()?;
         Some((path, changes, self.secret()?.clone()))
@@ -293,7 +294,8 @@ fn gateway(given: &NodeArguments) -> Result<GatewayConfig, ConfigError> {
     Ok(config)
 }
 
-/// Returns `None` on the memory backend (a single server), and on Redis without a secret to authenticate peers.
+/// Builds the relay options. Returns `None` on the memory backend, which has only one server, and on Redis if there is
+/// no secret to authenticate peers.
 fn relay(given: &NodeArguments, backend: &Backend) -> Result<Option<RelayOptions>, ConfigError> {
     let security = match backend {
         Backend::Memory(_) => return Ok(None),
@@ -314,7 +316,7 @@ fn relay(given: &NodeArguments, backend: &Backend) -> Result<Option<RelayOptions
     Ok(Some(RelayOptions { host, ..RelayOptions::new(listen, security) }))
 }
 
-/// A certificate and its key, which must be given together.
+/// Returns the paths of a certificate and its key. Fails if only one of the two is given.
 fn pair(
     cert_name: &str,
     cert: Option<&PathBuf>,
@@ -386,7 +388,7 @@ fn raft(given: &NodeArguments, server_id: &ServerId) -> Result<RaftConfig, Confi
     limits.entries_kept = number("log-entries-kept", given.log_entries_kept, limits.entries_kept, 0..=1 << 40)?;
     limits.room_bytes_max =
         number("room-snapshot-bytes-max", given.room_snapshot_bytes_max, limits.room_bytes_max, 1..=1 << 30)?;
-    // `RaftConfig` checks the narrower ranges, which depend on each other.
+    // `RaftConfig` checks the limits that depend on several settings.
     config.validate().map_err(|error| ConfigError::new(&error))?;
     Ok(config)
 }

@@ -17,13 +17,13 @@ use crate::{
 /// Maximum TTL: about a hundred years.
 const KEPT_MAX_MS: u64 = 100 * 365 * 24 * HOUR_MS;
 
-/// A URL that may hold a password: not shown by `Debug`.
+/// A Redis URL. Its `Debug` output is redacted, because the URL may contain a password.
 #[derive(Clone, Serialize)]
 #[serde(transparent)]
 pub(crate) struct RedisUrl(String);
 
 impl RedisUrl {
-    /// An empty value counts as unset.
+    /// Whether the URL is set. A blank value counts as unset.
     pub(super) fn is_given(&self) -> bool {
         !self.0.trim().is_empty()
     }

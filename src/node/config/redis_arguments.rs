@@ -1,19 +1,20 @@
-//! The flags of `node` that are about Redis, for other commands that connect to it.
+//! The Redis flags of `node`, reused by other commands that connect to Redis.
 
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
 use super::{ConfigError, Findings, NodeArguments, SettingFlaw, merged, redis::redis};
 use crate::redis::RedisOptions;
 
-/// Flags without the `--redis-` prefix that [`redis`] also reads, plus `--config`.
+/// Flags to include although they lack the `--redis-` prefix: `--config`, and the others that [`redis`] reads.
 const OTHER_FLAGS: [&str; 5] = ["server_ttl_ms", "room_ttl_ms", "snapshot_ttl_ms", "room_snapshot_bytes_max", "config"];
 
-/// Takes names, variables and help from [`NodeArguments`], so that a node's settings work unchanged.
+/// The Redis subset of [`NodeArguments`]. Flag names, variables and help are shared, so a node's settings work
+/// unchanged in other commands.
 #[derive(Debug)]
 pub(crate) struct RedisArguments(Box<NodeArguments>);
 
 impl RedisArguments {
-    /// The options for a new registry, and warnings about them.
+    /// Builds the Redis options for a new registry, and returns them with any configuration warnings.
     pub(crate) fn options(&self) -> Result<(RedisOptions, Vec<String>), ConfigError> {
         if let Some(flaw) = SettingFlaw::in_arguments(&self.0).first() {
             return Err(ConfigError::new(&flaw.refusal()));

@@ -13,23 +13,23 @@ use crate::{
     },
 };
 
-/// The variable that may hold the secret itself.
+/// Environment variable that holds the cluster secret.
 const SECRET_VARIABLE: &str = "ROOMRAFT_SECRET";
-/// The variable that may name the secret's file.
+/// Environment variable that holds the path of the cluster secret's file.
 const SECRET_FILE_VARIABLE: &str = "ROOMRAFT_SECRET_FILE";
-/// The variable with the operators' token, if it is not derived from the secret.
+/// Environment variable that holds the operators' token. If unset, the token is derived from the cluster secret.
 const OPS_TOKEN_VARIABLE: &str = "ROOMRAFT_OPS_TOKEN";
-/// The variable with the key that authorizes the game's backend service to reserve seats for groups.
+/// Environment variable that holds the backend key. The game's backend service needs the key to reserve group seats.
 const BACKEND_KEY_VARIABLE: &str = "ROOMRAFT_BACKEND_KEY";
 
-/// The variable that may hold Redis's password itself.
+/// Environment variable that holds the Redis password.
 const REDIS_PASSWORD_VARIABLE: &str = "ROOMRAFT_REDIS_PASSWORD";
 
-/// The variables that have no flag.
+/// Environment variables that have no equivalent flag.
 pub(super) const VARIABLES: [&str; 4] =
     [SECRET_VARIABLE, OPS_TOKEN_VARIABLE, BACKEND_KEY_VARIABLE, REDIS_PASSWORD_VARIABLE];
 
-/// The secret from the file, else from the environment, else `None`.
+/// Reads the cluster secret from `file` if given, otherwise from the environment. Returns `None` if neither is set.
 pub(crate) fn secret(file: Option<&Path>) -> Result<Option<ClusterSecret>, ConfigError> {
     let (source, text) = match (file, variable(SECRET_VARIABLE)) {
         (Some(path), _) => ("--secret-file", secret_text(path)?),
@@ -70,7 +70,7 @@ pub(crate) fn is_from_command_line(secret_file: Option<&Path>) -> bool {
     secret_file.is_some_and(|file| std::env::var_os(SECRET_FILE_VARIABLE).is_none_or(|named| named != *file))
 }
 
-/// Redis's password from the file, else from the environment, else `None`.
+/// Reads the Redis password from `file` if given, otherwise from the environment. Returns `None` if neither is set.
 ///
 /// A suspicious password only causes a warning, because Redis may be configured with the same text.
 pub(super) fn redis_password(file: Option<&Path>, warnings: &mut Vec<String>) -> Result<Option<String>, ConfigError> {
@@ -94,7 +94,7 @@ pub(super) fn redis_password(file: Option<&Path>, warnings: &mut Vec<String>) ->
     Ok(Some(password))
 }
 
-/// The value of a variable; `None` if it is empty.
+/// Reads an environment variable. Returns `None` if it is unset or blank.
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.trim().is_empty())
 }

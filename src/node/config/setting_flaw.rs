@@ -33,7 +33,7 @@ pub(crate) struct SettingFlaw {
     /// The flag's name without leading dashes.
     name: String,
     problem: &'static str,
-    /// False if the text may be intended, as in `/srv/$DATA`.
+    /// Whether the value is certainly a mistake. `false` if it may be intended, as in `/srv/$DATA`.
     pub(crate) is_certain: bool,
 }
 
@@ -68,8 +68,8 @@ impl SettingFlaw {
         TOKENS.into_iter().filter_map(|name| Self::of(name, &std::env::var(variable_of(name)).ok()?))
     }
 
-    /// Whether a new node refuses to start with this flaw. Limited to settings that are hard to correct later, because
-    /// the node may be joining a cluster that already uses the value.
+    /// Whether this flaw prevents a new node from starting. Only settings that are hard to correct later do so. Other
+    /// flaws are tolerated, because the node may be joining a cluster that already uses the value.
     pub(crate) fn stops_new_node(&self, backend: &Backend) -> bool {
         let is_hard_to_change = match self.name.as_str() {
             "data-dir" | "server-id" => true,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer};
 use super::ConfigError;
 use crate::{model::RoomType, room::SaveConfig};
 
-/// The settings of a room type that the binary serves with its built-in room.
+/// The settings of one `--room` type, which runs the built-in relay room.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RelaySpec {
     pub(crate) max_players: u32,
@@ -96,7 +96,7 @@ pub(crate) fn player_data_share(most: usize, snapshot_bytes_max: usize, seats: u
     most.min(snapshot_bytes_max / 2 / seats).max(1024)
 }
 
-/// A whole number in a range, or the default if none was given.
+/// Checks that an integer setting is within `range`. Returns `default` if the setting is not given.
 pub(crate) fn number<T>(name: &str, given: Option<i64>, default: T, range: RangeInclusive<T>) -> Result<T, ConfigError>
 where
     T: TryFrom<i64> + PartialOrd + Display,
@@ -108,7 +108,7 @@ where
     })
 }
 
-/// A time in milliseconds, or the default if none was given.
+/// Converts a setting in milliseconds to a `Duration`. Returns the default if the setting is not given.
 pub(crate) fn time(
     name: &str,
     given: Option<i64>,
@@ -118,7 +118,7 @@ pub(crate) fn time(
     number(name, given, crate::clock::millis(default), range).map(Duration::from_millis)
 }
 
-/// The value for one of the known names, or the default if none was given.
+/// Looks up a setting's value among the allowed choices. Returns the default if the setting is not given.
 pub(crate) fn choice<T: Copy>(
     name: &str,
     given: Option<&str>,
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn room_type_errors_name_the_cause() {
+    fn error_explains_why_a_room_type_is_invalid() {
         for (text, word) in [
             ("arena", "no kind"),
             ("=relay", "must not be empty"),

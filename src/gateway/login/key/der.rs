@@ -14,7 +14,7 @@ const TRACES: &[&[u8]] = &[
     &[0x06, 0x07, 0x2a, 0x86, 0x48, 0xce],
     &[0x06, 0x08, 0x2a, 0x86, 0x48, 0xce],
     &[0x30, 0x05, 0x06, 0x03, 0x2b, 0x65],
-    // PKCS #1 has no identifier: the headers of moduli of 2048, 3072 and 4096 bits, and the exponent 65537.
+    // PKCS #1 has no object identifier. Match the header of a 2048-, 3072- or 4096-bit modulus, or the exponent 65537.
     &[0x02, 0x82, 0x01, 0x01, 0x00],
     &[0x02, 0x82, 0x01, 0x81, 0x00],
     &[0x02, 0x82, 0x02, 0x01, 0x00],
@@ -26,7 +26,7 @@ pub(super) fn has_trace(bytes: &[u8]) -> bool {
     TRACES.iter().any(|trace| contains(bytes, trace))
 }
 
-/// Private keys begin with a version number.
+/// Whether the bytes are a DER private key, which is recognized by its leading version number.
 pub(super) fn is_private_key(bytes: &[u8]) -> bool {
     matches!(fields(bytes).as_deref(), Some([Integer(_, version), _, _, ..]) if version.bits() <= 1)
 }

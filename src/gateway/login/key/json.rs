@@ -8,7 +8,7 @@ use crate::util::saved_text::{self, encoded};
 /// Substrings that identify a JWK or key set, even in invalid JSON.
 const MARKS: &[&str] = &["\"kty\"", "\"keys\"", "\"kty\\\"", "'kty'", " kty:", "{kty:", "kty: ", "\"AQAB\""];
 
-/// Parses keys in JSON. Returns `None` if the text does not look like any.
+/// Parses public keys from JSON. Returns `None` if the text does not look like a JSON key or key set.
 pub(super) fn keys(text: &str) -> Option<Result<KeyFile, String>> {
     let value = first_value(&saved_text::without_comments(text));
     if !MARKS.iter().any(|mark| text.contains(mark)) {
@@ -38,7 +38,7 @@ fn pem_by_id(object: &Map<String, Value>) -> Option<Result<KeyFile, String>> {
     (!object.is_empty() && object.values().all(is_pem)).then(|| set(object.iter().map(key)))
 }
 
-/// Unusable keys are skipped (RFC 7517, 5): providers list their encryption keys too.
+/// Builds a key set. Skips unusable keys (RFC 7517, section 5), because providers also list their encryption keys.
 fn set(entries: impl Iterator<Item = Result<Key, String>>) -> Result<KeyFile, String> {
     let (mut keys, mut problem) = (Vec::new(), None);
     for entry in entries {
@@ -67,7 +67,7 @@ fn jwk(jwk: &Value) -> Result<Key, String> {
     let bytes = |name| encoded::base64(field(name)?).ok_or_else(|| format!("the JWK's {name:?} is not base64"));
     let mut key = match field("kty")? {
         "RSA" => Key::rsa(&bytes("n")?, &bytes("e")?),
-        // 4 marks an uncompressed point (SEC 1, 2.3.3).
+        // The leading byte 4 marks an uncompressed point (SEC 1, 2.3.3).
         "EC" => Key::on_curve(field("crv")?, &[vec![4], bytes("x")?, bytes("y")?].concat()),
         "OKP" => Key::on_curve(field("crv")?, &bytes("x")?),
         "oct" => Err("the JWK holds a shared secret: give the secret itself, as text".to_owned()),

@@ -15,7 +15,7 @@ use jsonwebtoken::{
 
 use crate::util::saved_text::{self, encoded};
 
-/// The shortest secret for HS256: as long as its hash (RFC 7518, 3.2).
+/// Minimum length of an HS256 secret, which is the size of a SHA-256 hash (RFC 7518, 3.2).
 const SECRET_BYTES_MIN: usize = 32;
 
 const PRIVATE: &str = "it is a private key: give the public one, and keep this where tokens are signed";
@@ -25,7 +25,8 @@ const SSH: &str = "it is an OpenSSH key: convert it to PEM, for example with `ss
 const URL: &str = "it holds a URL, not a key: give the key, or give --jwt-key the URL in place of a file";
 const ERROR_PAGE: &str = "it is a web page or an error response, not a key: check the URL of the download";
 
-/// Substrings that identify public text without a usable key, each with its error message.
+/// Pairs of a substring and an error message. Text that contains the substring is rejected as a shared secret, because
+/// it is probably public.
 const TRACES: &[(&str, &str)] = &[
     ("ssh-rsa", SSH),
     ("ssh-dss", SSH),
@@ -48,7 +49,8 @@ const TRACES: &[(&str, &str)] = &[
 /// A parsed key file.
 pub(in crate::gateway) struct KeyFile {
     pub(super) keys: Vec<Key>,
-    /// Providers sign the tokens of many applications with one key set, so a set needs an audience.
+    /// Whether the file is a key set. A key set requires an audience, because providers sign the tokens of many
+    /// applications with the same keys.
     pub(super) is_set: bool,
     /// A warning about a possible misconfiguration.
     pub(in crate::gateway) warning: Option<String>,
@@ -72,7 +74,7 @@ impl KeyFile {
         let text = saved_text::normalize(bytes);
         for decoded in encoded::encoded_values(&saved_text::unescape(&saved_text::without_comments(&text))) {
             if der::is_private_key(&decoded) {
-                // A private key is secret, and some applications do use one for HS256.
+                // Only warn: a private key is not public, and some applications do use one as their HS256 secret.
                 let warning =
                     Some("the login key looks like a private key, and is used as a shared secret for HS256".to_owned());
                 return Self::secret(bytes).map(|file| Self { warning, ..file });
@@ -95,7 +97,7 @@ impl KeyFile {
         Self::public(bytes).unwrap_or_else(|| Err(trace(bytes).unwrap_or("it holds no public key").to_owned()))
     }
 
-    /// Reads DER, JSON or PEM; `None` if it is none of them.
+    /// Parses public keys from DER, JSON or PEM. Returns `None` for any other format.
     fn public(bytes: &[u8]) -> Option<Result<Self, String>> {
         let text = saved_text::normalize(bytes);
         if text.contains("PRIVATE KEY") || der::is_private_key(bytes) {

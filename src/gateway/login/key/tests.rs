@@ -96,7 +96,7 @@ fn commented_out_key_is_ignored() {
 }
 
 #[test]
-fn unusable_key_errors_name_the_cause() {
+fn error_explains_why_a_key_is_unusable() {
     let cases = [
         (bare()[..200].to_owned(), "damaged"),
         (bare()[61..].to_owned(), "damaged"),
