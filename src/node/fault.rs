@@ -3,7 +3,7 @@
 use super::config::ConfigError;
 use crate::server::ServerError;
 
-/// Why a node could not start or continue. Each is one line that names the problem and how to fix it.
+/// Why a node could not start or continue. Each error prints as one line that names the problem and its fix.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NodeFault {
     /// The configuration is invalid or refers to an unusable resource.

@@ -21,7 +21,7 @@ use crate::{
     util::threads,
 };
 
-/// Loading time above which a debug build warns that key derivation is slow without optimization.
+/// A debug build warns about slow, unoptimized key derivation if loading the configuration takes longer than this.
 const SLOW: Duration = Duration::from_secs(1);
 
 /// A standalone game server with all the features and settings of `roomraft node`.
@@ -61,7 +61,7 @@ pub enum GameError {
     Failed(String),
 }
 
-/// Parsed from an empty command line, so that clap reads only the environment.
+/// The node's settings. They are parsed from an empty command line, so that clap reads only the environment.
 #[derive(Parser)]
 struct CommandLine {
     #[command(flatten)]
@@ -175,7 +175,7 @@ impl Game {
         let runtime =
             players_runtime().map_err(|error| GameError::Failed(format!("cannot start threads ({error})")))?;
         let outcome = runtime.block_on(self.load_and_run(loaded));
-        // After a second signal some tasks still run; the program ends without waiting for them.
+        // Do not wait for tasks: some are still running if a second stop signal cut the shutdown short.
         runtime.shutdown_background();
         outcome
     }

@@ -14,9 +14,10 @@ use crate::{
     util::private_files::{close_to_others, create_file, create_folder, open_lock},
 };
 
-/// The file's name in the data directory.
+/// Name of the file in the data directory that stores the node id.
 pub(super) const FILE: &str = "redis-node-id";
-/// Marker file in the data directory: the node has run with a well-formed secret, so it now rejects a malformed one.
+/// Name of a marker file in the data directory. The file records that the node has run with a well-formed secret, and
+/// makes the node reject a malformed secret.
 pub(super) const CLEAN_MARK: &str = "secret-checked";
 
 /// A node's id and the exclusive lock on its data directory.

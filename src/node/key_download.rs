@@ -1,4 +1,4 @@
-//! Downloads a login's public keys from its provider.
+//! Downloads the identity provider's public keys, which verify login tokens.
 
 use std::{io::ErrorKind, time::Duration};
 
@@ -10,9 +10,9 @@ use ureq::{
 
 use crate::util::{cryptography, threads};
 
-/// Half of the default login timeout.
+/// Timeout for downloading the keys: half of the default login timeout.
 const DOWNLOAD_MAX: Duration = Duration::from_secs(5);
-/// Key sets have a few kilobytes.
+/// Size limit of a downloaded key set. Real key sets are only a few kilobytes.
 const BYTES_MAX: u64 = 1024 * 1024;
 
 #[derive(Debug, thiserror::Error)]
@@ -38,7 +38,7 @@ impl From<Error> for DownloadError {
     }
 }
 
-/// The body at an `https://` URL.
+/// Downloads an `https://` URL and returns the response body.
 pub(super) async fn download(url: String) -> Result<Vec<u8>, DownloadError> {
     let body = threads::blocking(move || get(&url)).await;
     Ok(body.map_err(|error| DownloadError::Outage(error.to_string()))??)
@@ -47,7 +47,7 @@ pub(super) async fn download(url: String) -> Result<Vec<u8>, DownloadError> {
 fn get(url: &str) -> Result<Vec<u8>, Error> {
     let provider = CryptoProvider::get_default().cloned().unwrap_or_else(|| cryptography::provider().into());
     let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(provider).root_certs(roots()).build();
-    // A redirect to plain HTTP would let anybody on the way replace the keys.
+    // Allow only HTTPS: a redirect to plain HTTP would let an on-path attacker replace the keys.
     let config = Agent::config_builder().https_only(true).tls_config(tls).timeout_global(Some(DOWNLOAD_MAX));
     Agent::from(config.build()).get(url).call()?.body_mut().with_config().limit(BYTES_MAX).read_to_vec()
 }

@@ -72,8 +72,8 @@ mod tests {
 
     const DOWNLOAD: Duration = Duration::from_secs(1);
 
-    /// Starts a refresher with a fake download that fails if `fails(start_second)` is true. Each finished download
-    /// sends its start second to the returned receiver.
+    /// Starts a refresh task with a fake download. `fails` receives a download's start time in seconds, and decides
+    /// whether the download fails. The returned receiver yields the start time of each finished download.
     fn start(has_keys: bool, fails: fn(u64) -> bool) -> (KeyRefresh, mpsc::UnboundedReceiver<u64>) {
         let (began, (log, downloads)) = (Instant::now(), mpsc::unbounded_channel());
         let (refresh, task) = KeyRefresh::new(has_keys, move || {

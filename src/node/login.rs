@@ -27,7 +27,7 @@ type Current = watch::Sender<Arc<SignedTokens>>;
 #[derive(Debug)]
 pub(super) struct ReloadingLogin {
     tokens: watch::Receiver<Arc<SignedTokens>>,
-    /// Only for keys from a URL.
+    /// Requests a new key download; `None` unless the keys come from a URL.
     refresh: Option<KeyRefresh>,
     _reloading: Option<AbortOnDropHandle<()>>,
 }

@@ -120,9 +120,9 @@ struct Node {
     left: CancellationToken,
     /// Cancelled by the first stop signal, which makes `/readyz` fail.
     stopping: CancellationToken,
-    /// Where players connect.
+    /// The address that players connect to.
     gateway_address: SocketAddr,
-    /// The task of the latency proxy, under `dev`.
+    /// The proxy task that simulates network latency in `dev` mode.
     proxy: Option<AbortOnDropHandle<()>>,
     ops_address: SocketAddr,
     ops_stop: CancellationToken,
@@ -225,7 +225,7 @@ async fn server(
     let mut builder = Server::builder()
         .bind_address(config.gateway.listen.ip())
         .port(config.gateway.listen.port())
-        // Room types with a tick rate of 0 use this value: they get no ticks.
+        // Disable ticks by default, because a room type with a tick rate of 0 falls back to the server's rate.
         .tick_rate(0)
         .duplicate_join_policy(config.gateway.duplicate_join_policy)
         .gateway(config.gateway.clone())

@@ -1,4 +1,4 @@
-//! Decides whether a node starts with a secret that has a comment, quotes or the like in it.
+//! Decides whether a node may start with a malformed secret, such as one that contains a comment or quotes.
 //!
 //! A cluster that already uses such a secret keeps it, because its certificates and operator token are derived from it.
 //! New nodes reject it. The text is never cleaned up, so the same file always yields the same secret.
@@ -20,7 +20,8 @@ const STEPS: &str = "To change it, finish each step on all nodes before the next
                      the output of `roomraft cert secret` the second line, (2) swap the two lines, (3) delete the old line. \
                      The commands are in src/guide/emergencies.md";
 
-/// Refuses a flawed secret, or warns of it. Must run before anything is written to the data directory or to Redis.
+/// Rejects a malformed secret, or only warns if the cluster may already use it. Must run before anything is written to
+/// the data directory or to Redis.
 pub(super) async fn check(config: &NodeConfig) -> Result<(), NodeFault> {
     let Some(flaw) = config.secret().and_then(ClusterSecret::flaw) else { return Ok(()) };
     if config.secret_verbatim || (!has(&config.backend, CLEAN_MARK) && may_have_run(&config.backend).await?) {
@@ -45,7 +46,7 @@ pub(super) fn remember(config: &NodeConfig) {
 /// Whether this node, or its fleet on Redis, may have run with these settings before.
 pub(super) async fn may_have_run(backend: &Backend) -> Result<bool, NodeFault> {
     Ok(match backend {
-        // Also check Redis, because these servers often start with an empty data directory.
+        // Also check Redis, because servers on the Redis backend often start with an empty data directory.
         Backend::Redis(options, _) => has(backend, identity::FILE) || fleet_exists(options).await?,
         Backend::Raft(..) => has(backend, "identity.json"),
         // The memory backend leaves no trace of earlier runs, so assume there was one.

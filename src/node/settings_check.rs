@@ -14,7 +14,8 @@ use crate::{
     quic::{ClusterSecurity, certificate_flaw},
 };
 
-/// Must run before anything is written to the data directory or to Redis.
+/// Checks the settings, the cluster certificate and the secret for flaws. Must run before anything is written to the
+/// data directory or to Redis.
 pub(super) async fn check(config: &NodeConfig) -> Result<(), NodeFault> {
     for warning in config.findings.warnings.iter().chain(&public_address_mismatch(config)) {
         tracing::warn!("{warning}");
@@ -25,8 +26,8 @@ pub(super) async fn check(config: &NodeConfig) -> Result<(), NodeFault> {
     if let (Some(refusal), Ok(false)) = (&refusal, &may_start) {
         return Err(ConfigError::new(refusal).into());
     }
-    // Log the flaws before returning a Redis error, since they may be its cause. The QUIC endpoint
-    // logs certificate flaws itself.
+    // Log flawed settings first, since they may explain a Redis error in `may_start`. Certificate flaws are logged by
+    // the QUIC endpoint.
     for flaw in &config.findings.flaws {
         tracing::warn!("{}", flaw.warning());
     }

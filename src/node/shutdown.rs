@@ -42,7 +42,7 @@ pub(super) async fn stop(server: &Server, backend: &NodeBackend) -> Result<(), N
     }
 }
 
-/// Returns whether the backend has acknowledged the stop.
+/// Stops the server. Returns whether the backend acknowledged the stop.
 async fn stop_server(server: &Server) -> bool {
     let stopped = server.stop(true).await;
     if let Err(error) = &stopped {

@@ -68,7 +68,8 @@ impl StopSignals {
     }
 }
 
-/// If the system refuses a handler, the signal keeps its default action.
+/// Returns the stream of signals, or an empty stream if the handler could not be installed. Without a handler, a signal
+/// keeps its default action.
 fn or_none(names: io::Result<Names>) -> Fuse<Names> {
     names.unwrap_or_else(|_| stream::empty().boxed()).fuse()
 }

@@ -112,7 +112,7 @@ fn without_stale_leader(status: ClusterStatus, holds_lease: bool) -> ClusterStat
     ClusterStatus { role, leader: None, quorum: false, ..status }
 }
 
-/// Whether this server is registered and holds its lease.
+/// Checks that this server is registered and holds its lease.
 fn serving(manager: &DistributedRoomManager) -> Result<(), String> {
     if manager.is_serving() {
         Ok(())
@@ -127,7 +127,7 @@ fn serving(manager: &DistributedRoomManager) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    /// Returns (role, knows a leader, has a quorum) as reported by one of five voters.
+    /// Returns the status that one of five voters reports, as `(role, knows_leader, has_quorum)`.
     fn reported(role: Role, quorum: bool, reachable: usize, holds_lease: bool) -> (Role, bool, bool) {
         let member = |number: usize| MemberStatus {
             node_id: number.to_string(),

@@ -35,7 +35,8 @@ pub(super) struct Caller(pub(super) SocketAddr);
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub(super) struct Details {
-    /// The room, player or server id. Safer here than in the path, which proxies may alter (nginx merges slashes).
+    /// The room, player or server id. A query parameter is safer than the URL path, which proxies may alter (nginx
+    /// merges slashes).
     id: Option<String>,
     to: Option<ServerId>,
     reason: Option<String>,

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use futures_util::{Stream, stream::poll_fn};
 use tokio::sync::mpsc;
 
-/// Writes its log line on drop, so that interrupted actions are logged too.
+/// The audit record of one operator request. Logged on drop, so that interrupted actions are logged too.
 #[derive(Debug)]
 pub(super) struct Audit {
     pub(super) from: String,
-    /// `VERB` or `VERB/ID`.
+    /// The requested action, as `VERB` or `VERB/ID`.
     pub(super) action: String,
     pub(super) to: Option<String>,
     pub(super) reason: Option<String>,

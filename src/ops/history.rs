@@ -12,7 +12,7 @@ use crate::clock::Clock;
 
 /// Time between two samples.
 const PERIOD: Duration = Duration::from_secs(5);
-/// Enough samples for 15 minutes.
+/// Maximum number of samples kept, which covers 15 minutes.
 const SAMPLES_MAX: usize = 180;
 
 /// The metrics of one sampling period.
@@ -33,7 +33,7 @@ pub(super) struct Sample {
     commit_ms: f64,
 }
 
-/// Sums since the start of the process.
+/// Metric totals since the process started.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 struct Sums {
     joins: f64,
@@ -53,7 +53,7 @@ impl History {
         self.0.lock().iter().copied().collect()
     }
 
-    /// Takes a sample in each period. Never ends.
+    /// Samples the metrics once per `PERIOD`. Never returns.
     pub(super) async fn record(self: Arc<Self>) {
         let mut periods = tokio::time::interval(PERIOD);
         let mut before = None;

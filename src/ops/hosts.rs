@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_addresses_and_known_names_are_served() {
+    fn host_header_must_be_an_ip_address_or_a_known_name() {
         let names = ["node-1.game.svc".to_owned()];
         let known = |host: &str| {
             let headers = [(header::HOST, host.parse().unwrap())].into_iter().collect();

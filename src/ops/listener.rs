@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn probe_is_served_once_a_busy_connection_finishes() {
+    async fn health_probe_is_served_once_a_busy_connection_becomes_idle() {
         let (address, _stop) = service().await;
         let mut busy = Vec::new();
         for _ in 0..CONNECTIONS_MAX {

@@ -50,7 +50,7 @@ const ANSWER_TIME: Duration = Duration::from_secs(10);
 /// Provides the node's local state, which is not in the registry.
 #[async_trait]
 pub trait NodeView: Send + Sync + 'static {
-    /// The node's state in its cluster, without waiting for the network.
+    /// Returns the node's cluster status without waiting for the network.
     async fn cluster(&self) -> ClusterStatus;
     /// Checks whether this node can accept players. The error is a human-readable reason.
     async fn readiness(&self) -> Result<(), String>;
@@ -66,7 +66,7 @@ pub trait NodeView: Send + Sync + 'static {
     }
 }
 
-/// The actions of a node that operators can start.
+/// The actions that operators can trigger on a node.
 #[async_trait]
 pub trait NodeControl: Send + Sync + 'static {
     /// Accepts no more players and moves every room to other servers. The node keeps running, without rooms.
@@ -94,7 +94,8 @@ pub struct OpsState {
     pub control: Arc<dyn NodeControl>,
     /// The token that `POST /admin/*` requires; without one, every such request is refused.
     pub token: Option<OpsToken>,
-    /// The key that authorizes the game's backend service to reserve seats for groups. If `None`, only operators can.
+    /// The key that authorizes the game's backend service to reserve seats for groups. If `None`, reserving requires
+    /// the operator token.
     pub backend_key: Option<OpsToken>,
     /// Host names that the listener accepts, besides IP addresses and `localhost`.
     pub hosts: Vec<String>,

@@ -1,4 +1,4 @@
-//! `GET /status`: the node, its cluster, the servers and the counts, as this node knows them.
+//! `GET /status`: reports this node's view of the cluster, including its servers and its room and player counts.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// The node orders and replicates commands.
+    /// The node is the Raft leader.
     Leader,
     /// The node replicates the leader's log and votes.
     Follower,
@@ -90,7 +90,7 @@ impl ClusterStatus {
     }
 }
 
-/// A count in the whole cluster and on this server.
+/// A cluster-wide total, and this server's share of it.
 #[derive(Debug, Serialize)]
 struct Count {
     total: u64,
@@ -113,7 +113,7 @@ struct Status {
     spare_voters: Option<usize>,
     servers: Vec<ServerRegistration>,
     rooms: Count,
-    /// Rooms that several servers could not restore.
+    /// Number of rooms whose restore has failed on several servers.
     failed_rooms: u64,
     players: Players,
     /// Set if the registry could not be read. The server list and the counts are then empty.

@@ -33,7 +33,7 @@ impl OpsToken {
         *self.0.write() = hashes(texts);
     }
 
-    /// Compares in constant time to prevent timing attacks.
+    /// Whether `text` is an accepted token. Compares in constant time to prevent timing attacks.
     fn is(&self, text: &str) -> bool {
         let given = hash(text);
         let differs = |ours: &[u8; 32]| ours.iter().zip(given).fold(0, |found, (ours, theirs)| found | (ours ^ theirs));

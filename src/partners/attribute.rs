@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{model::Metadata, platform::segments};
 
-/// The attribute's name. Older releases do not publish it, and so never receive partner streams.
+/// The attribute's key in a server's metadata. Older releases do not publish it, so they never receive partner streams.
 const NAME: &str = "partner";
 /// The version of the streams between partners.
 const VERSION: u32 = 1;
@@ -13,13 +13,14 @@ const VERSION: u32 = 1;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Attribute {
-    /// `host:port`, for QUIC.
+    /// The QUIC address (`host:port`) that partners connect to.
     pub(crate) address: String,
     /// The newest stream version that the server supports.
     version: u32,
     /// Identifies the machine that the server runs on.
     pub(super) machine: String,
-    /// Whether the server marks its witness connections for proxy detection. Older releases do not.
+    /// Whether the server, as a witness, marks its TCP connections so that a proxy can be detected. `false` for older
+    /// releases.
     #[serde(default)]
     pub(super) marks_tcp: bool,
 }
@@ -33,7 +34,7 @@ impl Attribute {
         metadata.with(NAME, Some(serde_json::json!(own)))
     }
 
-    /// `None` if the server cannot be a partner.
+    /// Reads the attribute from a server's metadata. Returns `None` if the server cannot be a partner.
     pub(crate) fn of(metadata: &Metadata) -> Option<Self> {
         Self::deserialize(metadata.value(NAME)?).ok()
     }

@@ -14,7 +14,8 @@ use crate::{
 
 /// How many partners a server has.
 pub(super) const PARTNERS: usize = 2;
-/// Number of candidates per server. Limits how many servers choose a lone server on another machine.
+/// Number of partner candidates that each server considers. Without this limit, all servers on a crowded machine would
+/// choose the same server on another machine.
 const CONSIDERED: usize = 8;
 /// Granularity of distances, in kilometres.
 const DISTANCE_STEP_KM: f64 = 100.0;
@@ -110,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn lone_remote_server_is_not_chosen_by_all() {
+    fn only_some_servers_choose_the_single_server_on_another_machine() {
         assert_eq!(most_chosen(&fleet(100, |n| usize::from(n == 0))), CONSIDERED);
     }
 
@@ -130,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn removing_a_server_keeps_unrelated_partners() {
+    fn removing_a_server_affects_only_servers_that_chose_it() {
         let before = fleet(100, |n| n % 20);
         let (gone, after) = before.split_first().unwrap();
         for own in after.iter().filter(|own| !partners(own, &before).contains(&gone)) {

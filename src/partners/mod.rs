@@ -104,7 +104,7 @@ impl Partners {
         Member::of(server).map(|member| self.partner(member))
     }
 
-    /// Returns the possible partners of servers that died recently. Reuses the connections in `known`.
+    /// Returns the servers that may have been partners of a recently dead server. Reuses the connections in `known`.
     async fn of_ended_servers(&self, known: &[Partner]) -> Vec<Partner> {
         // Reread the list, because the offline event may not have arrived yet.
         if let Err(error) = self.read_servers().await {
@@ -127,7 +127,7 @@ impl Partners {
         self.inner.closed.cancel();
     }
 
-    /// Serves a stream that another server has opened, after its first frame.
+    /// Serves a stream that another server has opened. The caller has already read `kind` from the first frame.
     pub(crate) async fn serve(&self, kind: Kind, from: Hello, mut send: SendStream, mut receive: RecvStream) {
         let served = match kind {
             Kind::Witness => self.witness(&from, &mut send, &mut receive).await,

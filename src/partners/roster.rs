@@ -15,24 +15,26 @@ use crate::model::{ServerEpoch, ServerId};
 
 /// How long a dead server's partners are queried for copies.
 pub(super) const ASKED_FOR: Duration = Duration::from_mins(1);
-/// How long a server is remembered after it has left the list. It may be draining, and die much later.
+/// How long a server is remembered after it leaves the list of online servers. A draining server leaves that list, but
+/// may crash much later.
 const REMEMBERED_FOR: Duration = Duration::from_hours(1);
-/// Number of candidates queried per dead server. Exceeds `PARTNERS`, as that server may not have seen the newest ones.
+/// How many of a dead server's partner candidates are queried for copies. Exceeds `PARTNERS`, because the dead server
+/// may have chosen its partners before the newest servers joined.
 const ASKED: usize = PARTNERS + 2;
 
 #[derive(Debug)]
 pub(super) struct Roster {
     own: Member,
     online: Vec<Member>,
-    /// Servers that left the list without unregistering, each with the time when it left or expired.
+    /// Servers that are no longer online but did not unregister, each with the time when it left or expired.
     left: Vec<(Member, Instant)>,
-    /// The servers that are online and cannot be partners.
+    /// Online servers that cannot be partners, such as those on an older release.
     older: Vec<ServerEpoch>,
     older_left_at: Option<Instant>,
 }
 
 impl Roster {
-    /// Lists this server as recently dead, because it may have restarted after a crash.
+    /// Creates a roster that lists this server as recently dead, because it may have restarted after a crash.
     pub(super) fn new(own: Member, now: Instant) -> Self {
         Self { left: vec![(own.clone(), now)], own, online: Vec::new(), older: Vec::new(), older_left_at: None }
     }
@@ -57,7 +59,7 @@ impl Roster {
         self.older = older;
     }
 
-    /// When a server that cannot be a partner last left the list.
+    /// Returns the last time that a server without partner support left the list of online servers.
     pub(super) fn older_server_left_at(&self) -> Option<Instant> {
         self.older_left_at
     }
@@ -84,7 +86,7 @@ impl Roster {
         ranking(&self.own, &self.online).into_iter().take(PARTNERS).cloned().collect()
     }
 
-    /// Returns the possible partners of servers that died recently, excluding this server.
+    /// Returns the other servers that may have been partners of a recently dead server.
     pub(super) fn partners_of_ended(&self, now: Instant) -> Vec<Member> {
         let ended = self.left.iter().filter(|(_, since)| now - *since < ASKED_FOR);
         let asked: Vec<_> = ended.flat_map(|(ended, _)| ranking(ended, &self.online).into_iter().take(ASKED)).collect();
@@ -102,7 +104,7 @@ mod tests {
         (0..size).map(|n| Member::sample(&format!("s{n}"), &n.to_string(), None)).collect()
     }
 
-    /// The roster of the first server, long after its start.
+    /// Returns the roster of `fleet[0]`, and a time long after that server started.
     fn settled(fleet: &[Member]) -> (Roster, Instant) {
         let start = Instant::now();
         let mut roster = Roster::new(fleet[0].clone(), start);
@@ -118,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn partners_of_dead_server_found_after_scale_up() {
+    fn finds_partners_of_a_dead_server_after_new_servers_join() {
         let all = fleet(22);
         for dead in &all[1..20] {
             let (mut roster, now) = settled(&all[..20]);
@@ -139,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn old_release_exit_or_restart_is_recorded() {
+    fn records_when_a_server_on_an_older_release_exits_or_restarts() {
         let (mut roster, now) = settled(&fleet(3));
         let older = |epoch| vec![ServerEpoch { server_id: "older".parse().unwrap(), epoch: Epoch(epoch) }];
         let left = [(older(1), 1), (older(1), 2), (older(2), 3), (Vec::new(), 4)].map(|(online, minute)| {
@@ -150,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn drained_server_is_dead_unless_it_unregistered() {
+    fn drained_server_that_expires_without_unregistering_counts_as_dead() {
         let all = fleet(100);
         let (mut roster, now) = settled(&all);
         roster.update(all[..98].to_vec(), now);

@@ -6,8 +6,8 @@ use serde::de::DeserializeOwned;
 use crate::quic::QuicError;
 pub(super) use crate::quic::{read_message as read, write_message as write};
 
-/// The type of a stream, sent as its first frame. Relay streams on the same socket start with their frame version
-/// instead, which stays far below these numbers.
+/// The type of a partner stream, sent as its first frame. The values start at 1000 so that they cannot collide with the
+/// version number that begins a relay stream on the same socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u32)]
 pub enum Kind {
@@ -17,7 +17,7 @@ pub enum Kind {
     Copies = 1010,
     /// Asks a standby for copies.
     Fetch = 1011,
-    /// The sender asks to be watched.
+    /// Asks the receiver to act as the sender's witness.
     Witness = 1100,
 }
 

@@ -1,4 +1,4 @@
-//! Servers in one process, on the memory backend and loopback.
+//! Tests partner selection with several servers in one process, on the memory backend and loopback sockets.
 
 use std::{sync::Arc, time::Duration};
 
@@ -44,7 +44,7 @@ pub(super) async fn chosen(of: &Partners, names: &[&str]) -> Vec<Partner> {
 }
 
 #[tokio::test]
-async fn partners_track_membership_and_skip_old_servers() {
+async fn partner_selection_follows_membership_and_skips_older_releases() {
     let adapter = Arc::new(MemoryAdapter::default());
     let (one, two) = (start("one", &adapter).await, start("two", &adapter).await);
     adapter.register_server(NewServer::new(ServerId::new("older").unwrap(), "older", 1)).await.unwrap();

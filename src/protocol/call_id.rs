@@ -8,7 +8,7 @@ use super::{ErrorCode, Packet};
 /// A call that awaits a response.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CallId {
-    /// Chosen by the client.
+    /// The call's id, chosen by the client.
     pub(crate) id: Value,
     /// Input fields that this server does not know. The response lists them, since most are typos.
     pub(crate) unknown_fields: Vec<String>,
@@ -18,7 +18,7 @@ pub(crate) struct CallId {
 }
 
 impl CallId {
-    /// The answer, with the unknown fields as `unknownFields` if there are any.
+    /// Builds the response packet. Lists any unknown input fields in `unknownFields`.
     pub(crate) fn response(self, mut output: Value) -> Packet {
         if let Some(fields) = output.as_object_mut()
             && !self.unknown_fields.is_empty()
@@ -28,7 +28,7 @@ impl CallId {
         Packet::Response { id: self.id, output }
     }
 
-    /// The error, with the unknown fields in its message.
+    /// Builds the error packet. Lists any unknown input fields in the message.
     pub(crate) fn error(self, code: ErrorCode, message: &str) -> Packet {
         let mut message = message.to_owned();
         if !self.unknown_fields.is_empty() {

@@ -7,23 +7,23 @@ use crate::model::{Metadata, PlayerId, Preferences, RoomId, RoomQuery, RoomRegis
 
 /// The names of calls.
 pub mod call {
-    /// Take a seat.
+    /// Joins a room.
     pub const JOIN_ROOM: &str = "JoinRoom";
-    /// Give the seat up.
+    /// Leaves the room and frees the player's seat.
     pub const LEAVE_ROOM: &str = "LeaveRoom";
-    /// Take the seat again after the connection was lost.
+    /// Returns the player to its seat after a lost connection.
     pub const RECONNECT_ROOM: &str = "ReconnectRoom";
-    /// List the rooms.
+    /// Lists the rooms.
     pub const LIST_ROOMS: &str = "ListRooms";
-    /// Get a list of rooms, and then its changes.
+    /// Lists the rooms and subscribes to changes of the list.
     pub const WATCH_ROOMS: &str = "WatchRooms";
-    /// Describe one room.
+    /// Describes one room.
     pub const GET_ROOM_INFO: &str = "GetRoomInfo";
-    /// Wait in a queue for a match.
+    /// Enters a matchmaking queue.
     pub const FIND_MATCH: &str = "FindMatch";
-    /// Stop waiting.
+    /// Leaves the matchmaking queue.
     pub const LEAVE_QUEUE: &str = "LeaveQueue";
-    /// Log the player in.
+    /// Logs the player in.
     pub const AUTHENTICATE: &str = "Authenticate";
 }
 
@@ -32,10 +32,10 @@ pub mod call {
 #[serde(rename_all = "camelCase")]
 #[expect(clippy::struct_excessive_bools, reason = "each is a field of the protocol")]
 pub struct JoinRoomInput {
-    /// Any open room of this type.
+    /// The type of room to join. Any open room of this type may be chosen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub room_type: Option<RoomType>,
-    /// The room with this id; the type is then ignored.
+    /// The id of the room to join. If set, `room_type` is ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub room_id: Option<RoomId>,
     /// Whether to join as a spectator.
@@ -50,14 +50,14 @@ pub struct JoinRoomInput {
     /// The player's data in the room.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub player_data: Value,
-    /// Only rooms with these attributes.
+    /// Restricts the join to rooms with matching attributes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub query: Option<JoinQuery>,
     /// The reservation from a redirect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reservation: Option<SeatId>,
-    /// Whether the client will send the reservation of a redirect with its next join. Old clients do not:
-    /// their held seat goes to the next player from the same network address.
+    /// Whether the client presents its reservation after following a redirect. Old clients do not, so a seat held for
+    /// an old client goes to the next player from the same network address.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reservations: bool,
     /// Whether the client supports the compact state encoding. If not, the state is sent as JSON.
@@ -68,11 +68,11 @@ pub struct JoinRoomInput {
     pub preferences: Preferences,
 }
 
-/// The filter of a join.
+/// Restricts which rooms a `JoinRoom` call may choose.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct JoinQuery {
-    /// Only rooms with these attributes; a new room gets them.
+    /// The attributes that the room must have. If the join creates a room, the room gets these attributes.
     pub metadata: Metadata,
 }
 
@@ -82,7 +82,7 @@ pub struct JoinQuery {
 pub enum JoinRoomOutput {
     /// The player's room is on another server.
     Redirect {
-        /// Where to connect to.
+        /// The address of the room's server.
         redirect: String,
         /// The room.
         room_id: RoomId,
@@ -101,7 +101,7 @@ pub enum JoinRoomOutput {
         /// Whether this server relays the player's packets to a room on another server.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         relayed: bool,
-        /// Whether the room's state follows, in a `$state` or in the compact form.
+        /// Whether the server will send the room's state next, as a `$state` message or in the compact encoding.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         state: bool,
     },
@@ -142,14 +142,14 @@ impl std::fmt::Debug for ReconnectRoomInput {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ListRoomsInput {
-    /// Rooms of this type.
+    /// Lists only rooms of this type.
     #[serde(rename = "type")]
     pub room_type: Option<RoomType>,
-    /// `true`: rooms with a free seat; `false`: full rooms.
+    /// Lists only rooms with a free seat if `true`, and only full rooms if `false`.
     pub has_space: Option<bool>,
-    /// `true`: unlocked rooms; `false`: locked rooms.
+    /// Lists only unlocked rooms if `true`, and only locked rooms if `false`.
     pub not_locked: Option<bool>,
-    /// Rooms with all these attributes.
+    /// Lists only rooms that have all these attributes.
     pub metadata: Metadata,
     /// The maximum number of rooms to list.
     pub limit: Option<usize>,
@@ -216,7 +216,7 @@ impl From<RoomRegistration> for RoomInfo {
     }
 }
 
-/// One player as others see it.
+/// The public information about a player.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlayerInfo {
     /// The player's id.
@@ -264,7 +264,7 @@ pub struct RoomMessage {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RedirectMessage {
-    /// Where to connect to.
+    /// The address of the room's server.
     pub address: String,
     /// The type of the room.
     pub room_type: RoomType,

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{call, lenient::is_empty};
 use crate::model::RoomId;
 
-/// The field of `JoinRoom` that names a room together with `roomType`.
+/// The `JoinRoom` field that holds the key of a named room. Used together with `roomType`.
 pub(crate) const ROOM_KEY: &str = "roomKey";
 
 /// The input fields of each call. Must match the types in [`calls`](super::calls).
@@ -52,7 +52,7 @@ pub(crate) fn settle_names(call_name: &str, input: &mut Value) -> Vec<String> {
         "query" => !is_unset(value),
         _ => true,
     });
-    // A pasted code may end in a line break, which no id contains.
+    // Trim the room id: a pasted id may end in a line break, which no valid id contains.
     if let Some(Value::String(room_id)) = fields.get_mut("roomId") {
         *room_id = room_id.trim_matches(['\t', '\r', '\n']).to_owned();
     }
@@ -79,7 +79,7 @@ pub(crate) fn settle_names(call_name: &str, input: &mut Value) -> Vec<String> {
 pub(crate) fn settle_key(key: Option<Value>, input: &mut Value) -> Result<(), String> {
     let Some((key, fields)) = key.filter(|key| !key.is_null()).zip(input.as_object_mut()) else { return Ok(()) };
     let room_type = fields.remove("roomType").unwrap_or_default();
-    // After a redirect, clients send the id too.
+    // Keep an existing `roomId`: after a redirect, clients send it along with the key.
     if fields.get("roomId").is_none_or(is_empty) {
         let (room_type, key) =
             room_type.as_str().zip(key.as_str()).ok_or("a roomKey is a text, and needs a roomType")?;
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_field_report_is_size_limited() {
+    fn list_of_unknown_fields_has_a_size_limit() {
         let mut input = Value::Object((0..1000).map(|n| (format!("{n:0>999}"), json!(1))).collect());
         let unknown = settle_names(call::JOIN_ROOM, &mut input);
         assert_eq!(unknown.iter().map(String::len).sum::<usize>(), NAMED_MAX * NAME_CHARS_MAX);

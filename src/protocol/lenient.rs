@@ -8,9 +8,9 @@ use serde_path_to_error::{Error, Segment};
 
 use crate::model::safe_integer;
 
-/// Bounds the work for one input: each repair parses it again.
+/// Maximum number of repairs to one input. Bounds the work, because the input is parsed again after each repair.
 const REPAIRS_MAX: usize = 16;
-/// Serde's messages quote the offending value, which may be huge.
+/// Size limit of an error message. Serde's messages quote the offending value, which may be huge.
 const PROBLEM_BYTES_MAX: usize = 2048;
 /// The length of `\uXXXX`.
 const ESCAPE_BYTES: usize = 6;
@@ -49,16 +49,16 @@ fn without_lone_surrogates(text: &[u8]) -> Vec<u8> {
     repaired
 }
 
-/// Converts a value to `T`. Where `T` requires it, `3.0` is an integer, `[]` and `{}` stand for each other, and a field
-/// that is `null`, `[]` or `{}` counts as omitted. The repairs stay in `value`.
+/// Deserializes `value` as `T`, repairing it in place where `T` requires: `3.0` becomes an integer, `[]` and `{}` are
+/// interchangeable, and a field that is `null`, `[]` or `{}` counts as omitted.
 ///
 /// # Errors
-/// The problem, with the path of the field.
+/// Returns an error message that includes the path of the invalid field.
 pub(crate) fn read<T: DeserializeOwned>(value: &mut Value) -> Result<T, String> {
     T::deserialize(&*value).or_else(|_| read_with(value, 0, |value| serde_path_to_error::deserialize(value)))
 }
 
-/// As [`read`], for a deserializer that wraps the value in `depth` levels of its own.
+/// Like [`read`], but with a custom deserializer that nests `value` inside `depth` extra levels.
 pub(crate) fn read_with<T>(
     value: &mut Value,
     depth: usize,
@@ -107,8 +107,8 @@ fn locate<'v>(value: &'v mut Value, path: &[&Segment]) -> Option<&'v mut Value> 
     })
 }
 
-/// Swaps `[]` and `{}` at the path, or removes the field if it is `null` or `was_swapped`. Applies the same repair to
-/// later array elements. Returns whether anything changed.
+/// Repairs the empty value at `path` by swapping `[]` and `{}`. Removes the field instead if it is `null`, or if
+/// `was_swapped` is set. Applies the same repair to later array elements. Returns whether anything changed.
 fn repair_empty(value: &mut Value, path: &[&Segment], was_swapped: bool) -> bool {
     match (path, value) {
         ([], value) if !was_swapped && is_empty(value) && !value.is_null() => {

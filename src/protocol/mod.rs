@@ -56,8 +56,8 @@ pub(crate) use shown_state::{ShownState, StateUpdate, Taken};
 /// The default message size limit in both directions, in bytes.
 pub const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 
-/// The field of `JoinRoom` and `ReconnectRoom` that requests `$addresses`. Separate from their public input structs,
-/// which cannot gain fields.
+/// The field of `JoinRoom` and `ReconnectRoom` that requests an `$addresses` message. It is not in the public input
+/// structs, because adding a field there would be a breaking change.
 #[cfg(any(feature = "gateway", feature = "client"))]
 pub(crate) const WANTS_ADDRESSES: &str = "addresses";
 
@@ -72,9 +72,9 @@ pub mod message {
     pub const ROOM_MESSAGE: &str = "RoomMessage";
     /// Tells the player that its room is on another server.
     pub const REDIRECT: &str = "$redirect";
-    /// A keepalive that acknowledges nothing. Sent every second while the server pauses reading from a player who has
-    /// sent too much. Also sent instead of a heartbeat reply while delivery of earlier messages to the room is
-    /// unconfirmed.
+    /// A keep-alive that does not acknowledge the player's messages. The server sends it every second while throttling
+    /// a player. It also replaces the heartbeat reply until the player's earlier messages are known to have reached the
+    /// room.
     pub const BUSY: &str = "$busy";
     /// Announces the server's message size limit and its support for short step packets: `{messageBytes, steps}`.
     #[cfg(any(feature = "gateway", feature = "client"))]
@@ -82,7 +82,7 @@ pub mod message {
     /// Announces the public addresses of a few other servers: `{addresses}`.
     #[cfg(any(feature = "gateway", feature = "client"))]
     pub(crate) const ADDRESSES: &str = "$addresses";
-    /// A watched list of rooms, or its changes.
+    /// Carries the room list, or changes to it, to a client that has called `WatchRooms`.
     #[cfg(feature = "gateway")]
     pub(crate) const ROOMS: &str = "$rooms";
     /// Notifies a reconnected player that the room was restored from a copy or snapshot: `{epoch}`.
@@ -104,15 +104,15 @@ pub mod message {
     pub const OWN: &str = "$own";
     /// Announces that the next `$state` is followed by an `$own` from the same update.
     pub(crate) const BOTH: &str = "$both";
-    /// The remaining milliseconds of the room's shown timers, by name. Replaces the previous `$timers`.
+    /// Carries the remaining milliseconds of each timer that players can see, by name. Replaces the previous `$timers`.
     pub(crate) const TIMERS: &str = "$timers";
-    /// Type of a player's room message with a numbered input: `[number, input?, seen?, repeated?]`.
+    /// Type of the room message in which a player sends a numbered input: `[number, input?, seen?, repeated?]`.
     pub(crate) const STEP: &str = "$step";
     /// Sent after each state update of a fixed-step room: `[tick, rate, applied?, waiting?, heldMs?]`.
     pub(crate) const TICK: &str = "$tick";
     /// Type of the room message that notifies a player of its removal from the room: `{roomId, reason, canReconnect}`.
     pub const LEFT: &str = "$left";
-    /// Type of a player's room message that the room answers: `{client, id, oldest, type, data}`.
+    /// Type of the room message in which a player sends a request: `{client, id, oldest, type, data}`.
     pub(crate) const REQUEST: &str = "$request";
     /// Type of the room message that answers a `$request`: `{client, id, data}` or
     /// `{client, id, error: {code, message}}`.

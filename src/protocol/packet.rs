@@ -18,7 +18,7 @@ const HEARTBEAT: i64 = 9;
 pub enum Packet {
     /// `[0, id, name, input]`: a call.
     Request {
-        /// Chosen by the client, unique among its open calls: a number or a string. The answer has the same id.
+        /// The call's id: a number or string that is unique among the client's pending calls. The response repeats it.
         id: Value,
         /// The name of the call.
         name: String,
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn decode_error_keeps_a_readable_call_id() {
+    fn decode_error_includes_the_call_id_if_it_can_be_parsed() {
         for text in ["", "{}", "[", "[3]", "[3,4]", "[0,null,\"x\"]", "[9999999999999999999999]"] {
             assert_eq!(Packet::decode(text.as_bytes()).expect_err(text).id, None);
         }

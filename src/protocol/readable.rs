@@ -63,8 +63,8 @@ pub(crate) fn check_readable(text: &[u8]) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether untrusted text contains the prefix of [`RESERVED_KEYS`]. Values count too, because games may use player
-/// input as keys.
+/// Whether untrusted text contains the prefix of [`RESERVED_KEYS`]. Also matches string values, because games may use
+/// player input as keys.
 #[cfg(feature = "gateway")]
 pub(crate) fn is_reserved(text: &[u8]) -> bool {
     if text.contains(&b'\\') { is_reserved_in(&unescaped(text)) } else { is_reserved_in(text) }
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shape_counts_depth_and_values_outside_strings() {
+    fn depth_and_value_count_ignore_the_contents_of_strings() {
         let shape = |text: &str| Shape::of(text.as_bytes());
         assert_eq!(shape("7"), Shape { depth: 0, values: 1 });
         assert_eq!(shape(r#"[1,{"a":[2,3]}]"#), Shape { depth: 3, values: 6 });

@@ -10,7 +10,7 @@ pub(crate) struct RequestMessage {
     #[serde(default)]
     pub(crate) client: String,
     pub(crate) id: u64,
-    /// The lowest id that the client still waits for.
+    /// The id of the client's oldest unanswered request.
     #[serde(default)]
     pub(crate) oldest: u64,
     #[serde(rename = "type")]

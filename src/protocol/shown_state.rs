@@ -30,11 +30,11 @@ pub(crate) enum Taken {
 #[derive(Debug)]
 pub(crate) enum StateUpdate {
     Whole,
-    /// A merge patch, after which the fields at these key paths are null.
+    /// A JSON merge patch. `nulls` lists the paths of the fields to set to null after merging.
     Patch {
         nulls: Vec<Vec<String>>,
     },
-    /// Each field replaces the former one.
+    /// Each top-level field in the message replaces the same field of the state.
     Fields,
 }
 
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patches_merge_and_full_state_resets_the_view() {
+    fn patches_are_merged_and_a_full_state_replaces_the_view() {
         let mut shown = ShownState::default();
         assert_eq!(shown.take_in("hello", json!(1), StateUpdate::Fields), Taken::Other(json!(1)));
         for (message_type, data, is_whole) in [

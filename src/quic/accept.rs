@@ -27,10 +27,10 @@ use crate::{
 /// With this many handshakes in progress, new connections must validate their source address first, so that spoofed
 /// packets are cheap to handle.
 const HANDSHAKES_FREE: usize = 32;
-/// The shortest time between two log lines of refused connections.
+/// Minimum interval between log lines about refused connections.
 const LOG_PAUSE: Duration = Duration::from_secs(5);
 
-/// Accepts connections from other nodes. A connection is closed when a trusted authority is removed.
+/// Accepts connections from other nodes. Closes them when a certificate authority is removed from the trusted set.
 pub(super) async fn accept_all(
     endpoint: quinn::Endpoint,
     identity: Identity,

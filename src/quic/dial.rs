@@ -35,7 +35,7 @@ impl Endpoint {
         let connecting = self.inner.connect_with(self.certificates().client(), target, COMMON_NAME);
         let connecting = connecting.map_err(|error| unreachable(address, &error))?;
         connecting.await.map_err(|error| match error {
-            // The idle timeout fires before the dial's deadline.
+            // Report QUIC's idle timeout as a missed deadline, since it fires before the dial's own timeout.
             quinn::ConnectionError::TimedOut => QuicError::Deadline { address: address.to_owned() },
             error => connection_error(address, &error),
         })
@@ -58,7 +58,8 @@ impl Endpoint {
     }
 }
 
-/// Tries the addresses of a name in turn, with overlapping attempts (as in RFC 8305). The first that gets a hello wins.
+/// A dial in progress. Tries a host's addresses in turn, with overlapping attempts (as in RFC 8305). The first attempt
+/// that receives a [`Hello`] wins.
 struct Dial<'a> {
     endpoint: &'a Endpoint,
     address: &'a str,
@@ -152,7 +153,8 @@ fn refused(address: &str, refusal: Refusal) -> QuicError {
     QuicError::Refused { address: address.to_owned(), refusal }
 }
 
-/// TLS alerts arrive as transport errors with codes of the crypto range (RFC 9001, section 4.8).
+/// Converts a quinn error, and reports TLS alerts as certificate errors. TLS alerts arrive as transport errors with
+/// codes in the crypto range (RFC 9001, section 4.8).
 fn connection_error(address: &str, error: &quinn::ConnectionError) -> QuicError {
     let crypto = |code: quinn::TransportErrorCode| (0x100..0x200).contains(&u64::from(code));
     let certificate = match error {
@@ -164,8 +166,8 @@ fn connection_error(address: &str, error: &quinn::ConnectionError) -> QuicError 
     if certificate { QuicError::Certificate { address, reason } } else { QuicError::Unreachable { address, reason } }
 }
 
-/// In TLS 1.3 the server checks the client's certificate after the client has finished its handshake. So a rejection
-/// shows only in the exchange that follows.
+/// Replaces `error` with the connection's close reason, if there is one. This reveals a rejected client certificate,
+/// which a TLS 1.3 server reports only after the client has finished its handshake.
 fn refine(address: &str, connection: &Connection, error: QuicError) -> QuicError {
     match connection.close_reason() {
         Some(reason) => connection_error(address, &reason),
@@ -178,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_timeout_names_the_addresses_and_the_likely_cause() {
+    fn timeout_error_includes_the_addresses_and_the_likely_cause() {
         let [near, far] = ["127.0.0.1:1", "192.0.2.1:1"].map(|text| text.parse().unwrap());
         assert!(explain_timeout(near, &[]).contains("DNS"));
         assert!(explain_timeout(near, &[far]).contains("listens on 127.0.0.1:1"));

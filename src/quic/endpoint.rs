@@ -20,11 +20,11 @@ use super::{
 
 use crate::util::task::spawn;
 
-/// Initial round-trip estimate. A LAN value makes the first packet to a starting node get retransmitted quickly.
+/// Initial round-trip estimate. Kept low, so that the first packet is resent quickly if the peer is still starting.
 const ROUND_TRIP_GUESS: Duration = Duration::from_millis(30);
-/// The largest UDP payload that is accepted or probed for, in bytes. A packet costs nearly the same CPU time at any
-/// size, and loopback and networks with jumbo frames carry large ones; elsewhere MTU discovery ends lower (RFC 8899).
-/// quinn sends up to ten packets in one system call, which fails if together they exceed UDP's limit of 65,507 bytes.
+/// Maximum UDP payload in bytes, and the upper bound for MTU discovery (RFC 8899). Large packets save CPU time on
+/// loopback and on networks with jumbo frames. quinn sends up to ten packets in one system call, and their total must
+/// stay within UDP's limit of 65,507 bytes.
 const DATAGRAM_BYTES_MAX: u16 = 6500;
 /// The length of a connection's id.
 const ID_BYTES: usize = 8;
@@ -69,7 +69,7 @@ impl fmt::Debug for Endpoint {
     }
 }
 
-/// Why an endpoint could not be created. Nothing stays open.
+/// Why an endpoint could not be created. No socket is left open after an error.
 #[derive(Debug, thiserror::Error)]
 pub enum EndpointError {
     /// There is no usable certificate.

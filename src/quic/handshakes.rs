@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn flooding_address_evicts_only_its_own_handshakes() {
+    fn flood_from_one_address_evicts_only_handshakes_from_that_address() {
         let (handshakes, stranger) = (Handshakes::default(), IpAddr::from([10, 0, 0, 1]));
         let node = handshakes.begin(IpAddr::from([10, 0, 0, 2]));
         let begun: Vec<_> = (0..=ADDRESS_MAX).map(|_| handshakes.begin(stranger)).collect();

@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{NodeId, ServerId};
 
-/// How long a handshake and its hello may take.
+/// Timeout for the QUIC handshake and for the exchange of [`Hello`] messages.
 pub(super) const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
-/// The largest hello in bytes.
+/// Maximum size of a [`Hello`] message, in bytes.
 pub(super) const HELLO_BYTES_MAX: usize = 4096;
 
 /// The newest format of commands and records that this program reads. The registry defines the formats.
@@ -113,7 +113,7 @@ pub struct Identity {
     node_id: NodeId,
     server_id: ServerId,
     cluster: Arc<RwLock<Option<ClusterId>>>,
-    /// The format that the cluster uses: older programs are refused.
+    /// The data format that the cluster uses. Peers that cannot read it are refused.
     format: Arc<AtomicU32>,
 }
 
@@ -160,7 +160,7 @@ impl Identity {
         }
     }
 
-    /// Checks the hello of another node, whose certificate has these names.
+    /// Validates another node's [`Hello`]. `certificate_names` are the DNS names in that node's certificate.
     ///
     /// # Errors
     /// [`Refusal`] if the node belongs to another cluster, has no version in common, or its certificate does not name
@@ -182,7 +182,7 @@ impl Identity {
     }
 }
 
-/// The name of a node in its certificate.
+/// Returns the DNS name that identifies a node in its certificate.
 pub(super) fn node_name(node_id: NodeId) -> String {
     format!("node-{:016x}", node_id.0)
 }
@@ -211,14 +211,14 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_must_name_its_node() {
+    fn hello_is_refused_if_certificate_belongs_to_another_node() {
         let hello = identity(None).hello();
         assert!(matches!(identity(None).check(&hello, &[node_name(NodeId(8))]), Err(Refusal::Impostor { .. })));
         assert_eq!(identity(None).check(&hello, &["roomraft".to_owned(), "s1".to_owned()]), Ok(()));
     }
 
     #[test]
-    fn versions_must_overlap() {
+    fn hello_is_refused_without_a_common_format_version() {
         let newer = Hello { version_min: 9, version_max: 12, ..identity(None).hello() };
         assert!(matches!(identity(None).check(&newer, &[node_name(NodeId(7))]), Err(Refusal::Version { .. })));
     }

@@ -15,7 +15,7 @@ pub(super) struct Link {
 #[derive(Default)]
 pub(super) struct State {
     pub(super) connected: Option<(Connection, Hello)>,
-    /// The last dial error, and the end of its backoff.
+    /// The last dial error, and the earliest time for the next dial.
     pub(super) failed: Option<(QuicError, Instant)>,
     pub(super) failures: u32,
     /// The last error logged since the last successful dial.

@@ -36,7 +36,8 @@ struct State {
 }
 
 impl Name {
-    /// The addresses of `name` that a socket at `local` can send to, in the resolver's order. Never empty.
+    /// Resolves `name`, keeping only the addresses that a socket bound to `local` can send to. The list is in the
+    /// resolver's order, and is never empty.
     pub(crate) async fn addresses(&self, name: &str, local: SocketAddr) -> Found {
         if let Ok(address) = name.parse() {
             return Ok(usable(vec![address], local)?);
@@ -73,7 +74,7 @@ impl Name {
 }
 
 async fn look_up(name: String) -> io::Result<Vec<SocketAddr>> {
-    // Tests replace the name server here, with addresses separated by commas.
+    // Tests use this fail point to replace the DNS result with a comma-separated list of addresses.
     fail::fail_point!("name::look_up", |list| {
         list.unwrap_or_default().split(',').map(|address| address.parse().map_err(io::Error::other)).collect()
     });

@@ -1,4 +1,4 @@
-//! Validates a node's own PEM certificate in the way that its peers will.
+//! Validates a node's own PEM certificate with the same checks that its peers apply.
 
 use crate::{
     certificate::{CertificateFile, ExpiryMonitor, Usage, warn_once_a_day},
@@ -16,7 +16,7 @@ pub(super) struct OwnCertificate {
 }
 
 impl OwnCertificate {
-    /// Logs what is wrong with the files, and starts to watch their expiry.
+    /// Logs any problems with the certificate files, and starts monitoring their expiry.
     pub(super) fn monitor(&self, server_id: &ServerId) -> [ExpiryMonitor; 2] {
         let refusal = certificate_flaw(&self.chain, server_id).or_else(|| self.distrust());
         for warning in [self.authorities.skipped(), self.chain.skipped(), refusal].into_iter().flatten() {
@@ -25,7 +25,8 @@ impl OwnCertificate {
         [&self.authorities, &self.chain].map(ExpiryMonitor::start)
     }
 
-    /// Returns a warning if this node's own authorities reject its certificate. Not an error: peers may trust others.
+    /// Returns a warning if this node's certificate does not verify against its own `--ca` file. This is not an error,
+    /// because peers may trust other authorities.
     fn distrust(&self) -> Option<String> {
         let Self { authorities, chain } = self;
         let verify = |usage| chain.verify(authorities.certificates(), usage);

@@ -1,4 +1,4 @@
-//! One other node, which is dialled again whenever its connection is lost.
+//! A connection to another node, which is dialled again whenever it is lost.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn removing_a_secret_closes_its_connections() {
+    async fn removing_a_secret_closes_the_connections_that_used_it() {
         const NEW: &str = "quite another secret";
         let secret = parse(SECRET);
         let one = serving(0, 1, secret.clone(), None).expect("a free port");
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn other_cluster_is_rejected_despite_same_secret() {
+    async fn node_of_another_cluster_is_rejected_even_with_the_same_secret() {
         let (one, two) = (endpoint(1, SECRET, Some(1)), endpoint(2, SECRET, Some(2)));
         let error = peer(&two, &one).request("word", DEADLINE).await.expect_err("two clusters");
         assert!(matches!(error, QuicError::Refused { refusal: Refusal::ForeignCluster { .. }, .. }), "{error}");

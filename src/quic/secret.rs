@@ -14,7 +14,7 @@ use crate::util::saved_text::{
     shown_path,
 };
 
-/// The shortest secret in bytes.
+/// Minimum length of a secret, in bytes.
 const SECRET_BYTES_MIN: usize = 16;
 
 /// Size limit of a secret file, in bytes. A larger file is probably the wrong one.
@@ -67,12 +67,13 @@ pub struct ClusterSecret {
     keys: Arc<watch::Sender<Keys>>,
     /// Flaws found in each of the two parsed lines.
     flaws: Arc<[Option<SecretFlaw>; 2]>,
-    /// Whether the text stays free of flaws when a rotation adds a second line. `#k3y` would then look like a comment.
+    /// Whether the secret would still be well-formed after a rotation adds a second line. For example, `#k3y` is valid
+    /// alone, but looks like a comment in a two-line file.
     #[cfg(feature = "cli")]
     pub(crate) stays_clean: bool,
 }
 
-/// Two stretched secrets.
+/// The Argon2id hashes of the current secret and, during a rotation, of the second accepted secret.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Keys {
     present: [u8; 32],
@@ -134,14 +135,14 @@ impl ClusterSecret {
         self.flaws.iter().find_map(|flaw| *flaw)
     }
 
-    /// The first flaw in a line that `current` does not accept already.
+    /// Returns the first flaw in this secret, ignoring lines that are also in `current`.
     #[cfg(feature = "cli")]
     pub(crate) fn flaw_added_to(&self, current: &Self) -> Option<SecretFlaw> {
         let (keys, accepted) = (*self.keys.borrow(), *current.keys.borrow());
         keys.all().zip(*self.flaws).find_map(|(key, flaw)| flaw.filter(|_| accepted.all().all(|known| known != key)))
     }
 
-    /// The first flaw of a text, which may explain why it does not parse.
+    /// Returns the first flaw in a secret's text. The flaw may explain a parse error.
     #[cfg(feature = "cli")]
     pub(crate) fn flaw_in(text: &str) -> Option<SecretFlaw> {
         checked_lines(text).find_map(|(_, flaw)| flaw)
@@ -152,7 +153,7 @@ impl ClusterSecret {
         URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>())
     }
 
-    /// A secret that no other process has. Random keys need no stretching.
+    /// Generates a random secret known only to this process. Skips Argon2id, since a random key cannot be guessed.
     #[cfg(feature = "cli")]
     pub(crate) fn random() -> Self {
         let keys = Keys { present: rand::random(), older: None };
@@ -245,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_secret_is_accepted_but_not_used() {
+    fn older_secret_is_trusted_but_does_not_issue_certificates() {
         let old = ClusterSecret::parse("the old secret, long").expect("long enough");
         let both = ClusterSecret::parse("the new secret, long\nthe old secret, long\n").expect("long enough");
         assert_ne!(both.authority_seed(), old.authority_seed());

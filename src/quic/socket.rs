@@ -13,7 +13,7 @@ const RECEIVE_BUFFER_BYTES: usize = 2 * 1024 * 1024;
 
 pub(super) fn bind(listen: SocketAddr) -> io::Result<UdpSocket> {
     let socket = Socket::new(Domain::for_address(listen), Type::DGRAM, Some(Protocol::UDP))?;
-    // IPv6 only is the default on Windows, and on Linux with `net.ipv6.bindv6only`.
+    // Enable IPv4 explicitly: sockets default to IPv6-only on Windows, and on Linux with `net.ipv6.bindv6only`.
     if is_dual_stack(listen)
         && let Err(error) = socket.set_only_v6(false)
     {

@@ -1,4 +1,4 @@
-//! Mutual TLS 1.3 between nodes: which certificates are accepted, and this node's own.
+//! Configures mutual TLS 1.3 between nodes: the trusted authorities and this node's own certificate.
 
 use std::{
     path::{Path, PathBuf},
@@ -29,7 +29,7 @@ use crate::{
     util::changing_files::ChangingFiles,
 };
 
-/// The ALPN protocol id. Must change if the format of the hello does.
+/// The ALPN protocol id. Must change whenever the format of the `Hello` message changes.
 const ALPN: &[u8] = b"roomraft/1";
 
 /// Where a node's certificates come from.
@@ -77,7 +77,7 @@ pub(super) struct TlsConfigs {
     pub(super) reset_key: [u8; 32],
     /// The authorities whose certificates are accepted.
     pub(super) authorities: Vec<CertificateDer<'static>>,
-    /// `None` with a cluster secret.
+    /// This node's PEM certificate files; `None` if its certificate is derived from a cluster secret.
     pub(super) own: Option<OwnCertificate>,
 }
 
@@ -144,8 +144,8 @@ fn issued(secret: &ClusterSecret, node_id: NodeId) -> Result<Material, TlsError>
     })
 }
 
-/// The certificate authority; every node derives the same one from the seed. Its name has the hash of its key, so that
-/// the two authorities of a rotation have different names.
+/// Derives the certificate authority from `seed`, with the same result on every node. The authority's name includes the
+/// hash of its key, so that the old and new authorities have different names during a secret rotation.
 fn authority(seed: [u8; 32]) -> Result<CertifiedIssuer<'static, KeyPair>, TlsError> {
     // RFC 8410: an Ed25519 private key in PKCS#8 is this header and the 32 bytes of the seed.
     let mut pkcs8 =

@@ -49,7 +49,7 @@ impl Proposal {
         self.operation.len()
     }
 
-    /// An operation that only a later version of this program knows.
+    /// Returns a proposal that this release cannot decode, as a newer release might send.
     #[cfg(test)]
     pub(super) fn unknown() -> Self {
         Self { id: None, operation: Bytes::from_static(&[1, 250]) }

@@ -16,7 +16,8 @@ pub struct RaftConfig {
     pub server_id: ServerId,
     /// The listen address for peer connections (QUIC, UDP). Port 0 picks a free port. Default 127.0.0.1:7400.
     pub listen: SocketAddr,
-    /// The address that peers connect to, `host:port`. Default: `listen`, which must not be `0.0.0.0` or `[::]` then.
+    /// The address that peers connect to, `host:port`. Defaults to `listen`. Required if `listen` is `0.0.0.0` or
+    /// `[::]`.
     pub advertise: Option<String>,
     /// Addresses of the other nodes, as `host:port`. The list may include this node, and a host name may resolve to
     /// several nodes. An empty list creates a single-node cluster.
@@ -31,13 +32,13 @@ pub struct RaftConfig {
     pub security: ClusterSecurity,
     /// The timeouts and intervals of Raft.
     pub timing: RaftTiming,
-    /// The lease of a server: 500 ms to 5 minutes, at least 4 × `heartbeat` and 2 × `election_max`. Default 1,200 ms.
-    /// The default grows by eight round trips to the farthest member if that is over 25 ms away; any other value is
-    /// fixed. The leader's setting applies to the whole cluster, so a rolling restart can change it.
+    /// The length of a server's lease: 500 ms to 5 minutes, at least 4 × `heartbeat` and 2 × `election_max`. Default
+    /// 1,200 ms. If the round trip to the farthest member exceeds 25 ms, the default grows by eight round trips; any
+    /// other value is fixed. The leader's setting applies to the whole cluster, so a rolling restart can change it.
     pub lease: Duration,
     /// The maximum number of voters: odd, from 1 to 9. Further nodes are learners. Default 5.
     pub voters_max: usize,
-    /// How long a voter may be silent before a learner that has caught up replaces it: 2 s to a day. Default 30 s.
+    /// How long a voter may be unresponsive before an up-to-date learner replaces it: 2 s to a day. Default 30 s.
     pub voter_silence_max: Duration,
     /// How long a member may be silent before it is removed, provided a majority is alive: 2 s to 30 days. Default one
     /// day. A removed node keeps its data, and rejoins automatically when it comes back.
@@ -92,8 +93,8 @@ impl Default for RaftTiming {
 /// Thresholds for Raft snapshots, and the size limit of room snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotLimits {
-    /// A new Raft snapshot is made when the log has grown by this many bytes, or by the size of the last snapshot if
-    /// that is more: 64 KiB to 16 GiB. Default 128 MiB.
+    /// Log growth in bytes that triggers a Raft snapshot: 64 KiB to 16 GiB. Default 128 MiB. If the last snapshot is
+    /// larger than this value, its size is the threshold instead.
     pub log_bytes: u64,
     /// The number of log entries kept behind a Raft snapshot for lagging nodes: 0 to 10 million. Default 100,000. Fewer
     /// are kept if their size exceeds `log_bytes`.
@@ -114,7 +115,7 @@ pub enum RaftConfigError {
     /// An address that is not `host:port`.
     #[error("{flag}: {address:?} is not HOST:PORT: give an address such as 10.0.0.1:7400")]
     Address {
-        /// The flag.
+        /// The command-line flag of the invalid setting.
         flag: &'static str,
         /// The invalid address.
         address: String,
@@ -158,7 +159,7 @@ pub enum RaftConfigError {
     /// A number or a time outside of its range.
     #[error("{flag} {value} must be {range}")]
     Range {
-        /// The flag.
+        /// The command-line flag of the invalid setting.
         flag: &'static str,
         /// The invalid value.
         value: String,
@@ -207,7 +208,7 @@ impl RaftConfig {
         self.advertise.clone().unwrap_or_else(|| self.listen.to_string())
     }
 
-    /// The listed nodes other than this one, each once, in the order given.
+    /// Returns `peers` in order, without duplicates and without this node's own address.
     pub fn other_peers(&self, own_address: &str) -> Vec<String> {
         let mut others: Vec<String> = Vec::new();
         for peer in &self.peers {
@@ -330,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn listing_only_self_requires_bootstrap_expect() {
+    fn peer_list_with_only_this_node_needs_an_explicit_node_count() {
         assert_eq!(config(&[]).validate(), Ok(()));
         let mut alone = config(&["127.0.0.1:7400"]);
         assert_eq!(alone.validate(), Err(RaftConfigError::OnlyItself));
@@ -339,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn bootstrap_expect_must_be_a_majority() {
+    fn expected_node_count_must_be_a_majority_of_listed_nodes() {
         let mut config = config(&["127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7403"]);
         config.bootstrap_expect = Some(2);
         assert_eq!(config.validate(), Err(RaftConfigError::NoMajority { expect: 2, listed: 4, majority: 3 }));
@@ -350,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn host_names_relax_bootstrap_expect_bounds() {
+    fn limits_on_expected_node_count_are_relaxed_for_host_names() {
         let accepts = |peers, expect| RaftConfig { bootstrap_expect: Some(expect), ..config(peers) }.validate().is_ok();
         assert!(accepts(&["nodes:7400"], 5) && !accepts(&["nodes:7400"], 1));
         assert!(accepts(&["a:1", "b:1", "c:1"], 2) && !accepts(&["localhost:7400", "a:1", "b:1", "c:1"], 2));

@@ -70,7 +70,7 @@ fn commands(bytes: &[u8]) -> Option<Vec<u8>> {
     codec::encode(&Batch::new(&proposals).ok()?.at(time_ms)).ok()
 }
 
-/// The input omits the trailing checksum, which a fuzzer would almost never get right.
+/// Decodes a Raft snapshot. Appends the checksum first, because a fuzzer would almost never get it right.
 fn snapshot(bytes: &[u8]) -> Option<Vec<u8>> {
     let whole = [bytes, &crc32fast::hash(bytes).to_be_bytes()].concat();
     let mut items = Vec::new();

@@ -9,7 +9,7 @@ use quinn::AsyncUdpSocket;
 
 /// A simulated machine. By default a node has none, and runs on the real one.
 pub trait Machine: Debug + Send + Sync + 'static {
-    /// The socket for the node's peers.
+    /// Creates the simulated UDP socket for connections to peers.
     fn socket(&self, listen: SocketAddr) -> Arc<dyn AsyncUdpSocket>;
 
     /// Syncs everything written to the log files before the call. Until it completes, a crash may lose that data.

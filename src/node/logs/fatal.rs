@@ -1,4 +1,4 @@
-//! Fatal errors and panics in the log's format. They bypass the subscriber, so that `RUST_LOG` cannot hide them.
+//! Logs fatal errors and panics. Bypasses the `tracing` subscriber, so that `RUST_LOG` cannot hide them.
 
 use std::{
     backtrace::{Backtrace, BacktraceStatus},
@@ -23,10 +23,11 @@ pub(crate) fn log_json_error(message: &str) {
     write(&json!({ "timestamp": timestamp, "level": "ERROR", "fields": { "message": message }, "target": "roomraft::node" }).to_string());
 }
 
-/// Replaces the default panic hook, which neither prints JSON nor escapes its output. Keeps a custom hook.
+/// Replaces the default panic hook, which neither prints JSON nor escapes its output. Does nothing if the program has
+/// installed its own hook.
 pub(super) fn log_panics(format: LogFormat) {
-    // `take_hook` installs the default hook, so the second call returns the default. A false mismatch of the pointers
-    // is harmless: the current hook stays.
+    // `take_hook` installs the default hook, so the second call returns the default. If the pointer comparison mistakes
+    // the default hook for a custom one, the default hook simply stays installed.
     let (current, default) = (panic::take_hook(), panic::take_hook());
     let is_default = std::ptr::eq(current.as_ref(), default.as_ref());
     panic::set_hook(if is_default { Box::new(move |panic| log_panic(panic, format)) } else { current });

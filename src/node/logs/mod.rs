@@ -17,7 +17,7 @@ use self::escaping::{EscapedStderr, TextFields};
 pub(crate) use self::fatal::log_json_error;
 use super::config::{ConfigError, LogFormat, log_filter};
 
-/// Writes logs to standard error, unless the program has set up its own.
+/// Writes logs to standard error, unless the program has already installed a `tracing` subscriber.
 ///
 /// `RUST_LOG` sets the filter. The default is `info` for roomraft, `error` for openraft and `warn` for other crates.
 /// openraft would warn about every message to a dead peer, which roomraft already reports.
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn filter_hides_shutdown_but_not_storage_errors() {
+    fn log_filter_hides_shutdown_errors_but_keeps_storage_errors() {
         for target in ["openraft::raft", "openraft::raft::raft_inner", "openraft::raft::api::management"] {
             assert!(is_routine_error(target, Level::ERROR), "{target}");
         }

@@ -17,7 +17,8 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// Interval between attempts. Retries are limited by count, so that a local stall uses up only one.
+/// Interval between fetch attempts. The retry limit counts attempts instead of time, so a stall of this server costs
+/// only one attempt.
 const ATTEMPT: Duration = Duration::from_millis(100);
 /// Limit on consecutive attempts without progress: about 5 s, after which a stalled server loses its lease.
 const ATTEMPTS_MAX: u32 = 50;
@@ -26,7 +27,7 @@ const LAST_ATTEMPTS_MAX: u32 = 10;
 /// Number of failed dials after which `LAST_ATTEMPTS_MAX` applies. An unanswered dial takes 2 s.
 const FAILED_DIALS: u32 = 3;
 
-/// A copy that has arrived.
+/// A copy of a room's state, fetched from a standby.
 #[derive(Debug)]
 pub(super) struct Found {
     pub(super) offer: Offer,

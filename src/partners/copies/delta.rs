@@ -14,7 +14,7 @@ pub(super) fn between(old: &[u8], new: &[u8]) -> Vec<u8> {
     let (mut done, mut old_end, mut at) = (0, 0, 0);
     while let Some(block) = block_at(new, at).filter(|_| old.len() >= BLOCK) {
         let is_there = |start: &usize| block_at(old, *start) == Some(block);
-        // Try the same alignment first, because most edits preserve length.
+        // First look at the corresponding offset in `old`, because most edits do not change the length.
         let found = Some(old_end + at - done).filter(is_there);
         let found = found.or_else(|| Some(index.get_or_insert_with(|| Index::of(old)).find(block)).filter(is_there));
         let Some(start) = found else {

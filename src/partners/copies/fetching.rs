@@ -1,4 +1,4 @@
-//! Fetches the copies of rooms that this server takes over. All rooms that wait share one request to each server.
+//! Fetches the copies of rooms that this server takes over. Pending fetches are batched into one request per server.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ use crate::{
 
 /// Maximum number of rooms per request.
 const ROOMS_MAX: usize = 1_024;
-/// How long connections stay open after a fetch, for more rooms of the same takeover.
+/// How long connections stay open after a fetch, so that later fetches of the same takeover can reuse them.
 const CONNECTIONS_KEPT: Duration = Duration::from_secs(10);
 /// Yield after delivering this many bytes of copies. Thousands of rooms restoring at once would stall this server for
 /// seconds, while other servers are requesting copies from it.
@@ -68,7 +68,7 @@ impl Partners {
         }
     }
 
-    /// The newest copy of each wanted room, here or at the `holders`.
+    /// Returns the newest copy of each wanted room, searching both the local store and the `holders`.
     async fn newest_copies(&self, holders: &[Partner], wanted: &Wanted) -> Vec<Option<Bytes>> {
         let (process, offered_at) = (self.inner.endpoint.identity().node_id(), Instant::now());
         let own = self.inner.copies.store.lock().take(wanted, process, offered_at);

@@ -15,7 +15,7 @@ use crate::{
     room::SnapshotId,
 };
 
-/// Orders the copies of one room: by epoch, then by the owner's sequence number.
+/// The version of a room's copy. Versions compare by epoch, then by the owner's sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Serial {
     pub(super) epoch: Epoch,
@@ -35,7 +35,7 @@ pub(super) enum Update {
     Release,
 }
 
-/// The rooms whose copies the standby has rejected.
+/// The standby's acknowledgement of a batch. Lists the rooms whose copies were rejected.
 pub(super) type Receipt = Vec<RoomId>;
 
 /// The requested rooms, each with the id of its snapshot in the registry.
@@ -47,7 +47,7 @@ pub(super) struct Offer {
     /// The room's index in the request.
     pub(super) position: usize,
     pub(super) serial: Serial,
-    /// For how long the copy has had no owner, in milliseconds.
+    /// Time since the owner released the copy or disconnected, in milliseconds.
     pub(super) released_ms: u64,
 }
 

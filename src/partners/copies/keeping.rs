@@ -18,7 +18,7 @@ use crate::{
 const PERIOD: Duration = Duration::from_secs(1);
 
 impl Copies {
-    /// Serves the stream of an owner.
+    /// Receives room copies from their owner's stream, and stores them.
     pub(in crate::partners) async fn keep(
         &self,
         send: &mut SendStream,

@@ -51,7 +51,7 @@ use crate::{
 
 /// Memory limit for the copies of other servers' rooms.
 const STORE_BYTES_MAX: usize = 256 * 1024 * 1024;
-/// Number of rooms that make their copies in the same time slot. More would delay each other's hooks.
+/// Number of rooms that copy their state in the same time slot. With more rooms per slot, copying would delay hooks.
 const ROOMS_PER_MOMENT: usize = 64;
 /// Maximum number of time slots per copy period.
 const MOMENTS_MAX: usize = 10;
@@ -94,7 +94,7 @@ impl Partners {
         self.spawn(self.clone().maintain_copies());
     }
 
-    /// The states of the rooms whose copies this server keeps. For the simulation.
+    /// Returns the room states that this server stores as a standby. Used by the simulation.
     #[cfg(feature = "internals")]
     pub fn copied_states(&self) -> Vec<(RoomId, serde_json::Value)> {
         let state = |content: &[u8]| Some(serde_json::from_slice::<serde_json::Value>(content).ok()?.get(0)?.clone());

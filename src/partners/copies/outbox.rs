@@ -20,7 +20,7 @@ use crate::{
     room::{NewCopy, SnapshotId},
 };
 
-/// A batch takes no more copies once their contents reach this size.
+/// A batch is full once its copies total this many bytes.
 const BATCH_BYTES: usize = 256 * 1024;
 /// Delay before resending a copy that the standby rejected.
 pub(super) const REFUSED_RETRY: Duration = Duration::from_secs(5);
@@ -33,9 +33,9 @@ pub(super) struct Outbox {
     queue: BTreeMap<u64, RoomId>,
     /// Rooms that have ended since the last write.
     ended: Updates,
-    /// For each write without a receipt, the time of its oldest change.
+    /// One entry per unacknowledged batch: the time of the oldest state change in the batch.
     unconfirmed: VecDeque<Instant>,
-    /// The longest time from a change to its receipt since the last report.
+    /// The longest delay between a state change and the standby's acknowledgement. Reset by `take_lag`.
     slowest: Duration,
 }
 
@@ -112,7 +112,7 @@ impl Outbox {
         self.queue_again(since, |state| !matches!(state, State::Queued { .. }));
     }
 
-    /// Queues the copies that were refused a while ago.
+    /// Requeues the copies that the standby rejected at least `REFUSED_RETRY` ago.
     pub(super) fn retry_refused(&mut self, now: Instant) {
         self.queue_again(now, |state| matches!(state, State::Refused { at } if now - at >= REFUSED_RETRY));
     }

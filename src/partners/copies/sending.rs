@@ -13,7 +13,7 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// Batching delay, so that the copies of one time slot share a write.
+/// Delay before sending a batch, so that copies made at about the same time share one write.
 const GATHER: Duration = Duration::from_millis(2);
 /// Polling interval for a better standby while the preferred partner is disconnected.
 const CONNECTION_CHECK: Duration = Duration::from_millis(50);
@@ -53,7 +53,8 @@ impl Copies {
 
     async fn send_to(&self, standby: &Partner) -> Result<(), QuicError> {
         let (mut send, mut receive) = standby.open(Kind::Copies).await?;
-        // Relayed players share the connection and have priority. If the stream is already lost, the first write fails.
+        // Give priority to relayed players' traffic on the same connection. Ignore an error: if the stream is already
+        // lost, the first write fails too.
         let _ = send.set_priority(-1);
         tokio::try_join!(self.write_updates(&mut send), self.read_receipts(standby, &mut receive)).map(drop)
     }

@@ -21,7 +21,7 @@ const OVERHEAD_BYTES: usize = 256;
 /// Maximum number of snapshots that a copy may list as its base.
 const FOLLOWS_MAX: usize = 4;
 
-/// Identifies a stream from an owner.
+/// Identifies the incoming stream on which an owner sends its copies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Source(u64);
 
@@ -94,8 +94,8 @@ impl Store {
         self.bytes -= expired.map(|(_, kept)| kept.bytes()).sum::<usize>();
     }
 
-    /// Returns the copies based on the wanted snapshots, and reserves them for `taker`. No other process can fetch them
-    /// afterwards, so a state that crashes one server cannot crash the next.
+    /// Returns the copies that match the snapshot ids in `wanted`, and reserves them for `taker`. No other process can
+    /// fetch a reserved copy, so a state that crashes one server cannot crash the next.
     pub(super) fn reserve(&mut self, wanted: &Wanted, taker: NodeId, now: Instant) -> Vec<(Offer, Bytes)> {
         let reserve = |(position, (room_id, snapshot)): (usize, &(RoomId, SnapshotId))| {
             let kept = self.copies.get_mut(room_id).filter(|kept| kept.follows.contains(snapshot))?;
@@ -106,7 +106,7 @@ impl Store {
         wanted.iter().enumerate().filter_map(reserve).collect()
     }
 
-    /// Deletes the copies whose receipt `taker` has confirmed.
+    /// Deletes the copies reserved for `taker`, after `taker` has confirmed that they arrived.
     pub(super) fn delete_reserved(&mut self, wanted: &Wanted, taker: NodeId) {
         for (room_id, _) in wanted {
             if self.copies.get(room_id).is_some_and(|kept| kept.reserved_for == Some(taker)) {

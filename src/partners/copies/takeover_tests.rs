@@ -1,5 +1,4 @@
-//! A server fetches copies from a standby that is slow, stalled or gone. Each server has its own runtime and loopback
-//! socket.
+//! Tests fetching copies from a slow, stalled or dead standby. Each server has its own runtime and loopback socket.
 
 use std::{
     sync::{
@@ -31,7 +30,7 @@ use crate::{
 };
 
 const STORED: SnapshotId = SnapshotId { version: 3, timestamp: 1_000 };
-/// Longer than the connection's idle timeout.
+/// Duration of an injected delay or stall. Exceeds the connection's idle timeout.
 const LONG: Duration = Duration::from_secs(2);
 
 /// The fault injected into the first request for copies.
@@ -79,8 +78,8 @@ fn rooms() -> impl Iterator<Item = (RoomId, Bytes)> {
 }
 
 impl Pair {
-    /// Gives the standby copies of all [`rooms`]. The taker will query it, as a newly started server queries its
-    /// partners.
+    /// Starts two servers, and stores copies of all [`rooms`] on the standby. The other server will query the standby,
+    /// because a newly started server queries its own partners.
     fn new(trouble: Trouble) -> Self {
         let runtime = || Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let (takers_runtime, standbys_runtime) = (runtime(), runtime());

@@ -1,4 +1,4 @@
-//! An outbox and a store, without the network between them.
+//! Tests an owner's outbox against a standby's store, without a network between them.
 
 use std::time::Duration;
 
@@ -128,7 +128,7 @@ fn stale_owner_cannot_change_a_newer_copy() {
 }
 
 #[test]
-fn copy_is_served_once_for_a_matching_snapshot() {
+fn copy_is_served_only_once_and_only_if_snapshot_id_matches() {
     let mut store = Store::new(10_000);
     let mut owner = Owner::new(&mut store, 1);
     owner.put("room", "state");
@@ -140,7 +140,7 @@ fn copy_is_served_once_for_a_matching_snapshot() {
 }
 
 #[test]
-fn reserved_copy_is_resent_only_to_same_process() {
+fn reserved_copy_is_resent_only_to_the_process_that_reserved_it() {
     let mut store = Store::new(10_000);
     let mut owner = Owner::new(&mut store, 1);
     owner.put("room", "state");

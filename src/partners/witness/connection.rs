@@ -4,7 +4,8 @@ use std::io::ErrorKind;
 
 use super::{messages::CLOSING, tcp::Socket};
 
-/// Sends a close notice on drop, even on a panic or runtime shutdown. A process that dies closes without the notice.
+/// The TCP connection between a server and its witness. Sends a close notice on drop, even on a panic or runtime
+/// shutdown. If the process dies, the connection closes without the notice.
 pub(super) struct WatchConnection(pub(super) Box<dyn Socket>);
 
 /// How a connection has ended.

@@ -40,7 +40,7 @@ pub(super) struct LivenessCheck {
 }
 
 impl LivenessCheck {
-    /// `round_trip` is the estimate from QUIC.
+    /// Starts a check. `round_trip` is QUIC's estimate of the round-trip time to the watched server.
     pub(super) fn new(round_trip: Duration) -> Self {
         Self { round_trip, evidence: Vec::new() }
     }
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_port_and_timeout_mean_process_is_dead() {
+    fn process_is_dead_if_its_port_is_lost_and_it_does_not_respond() {
         assert_eq!(verdict(1, &[(PortLost, 1)], 17), Verdict::Pending(ms(18)));
         assert_eq!(verdict(1, &[(PortLost, 1)], 18), Verdict::Ended);
     }
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn response_proves_liveness_despite_lost_port() {
+    fn process_that_responds_is_alive_even_if_its_port_is_lost() {
         assert_eq!(verdict(1, &[(PortLost, 1), (Answered, 30)], 30), Verdict::Alive);
     }
 

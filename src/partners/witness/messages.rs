@@ -8,9 +8,9 @@ use crate::model::ServerEpoch;
 
 /// Response to a valid, unused nonce. The watch begins.
 pub(super) const ACCEPTED: u8 = b'A';
-/// Response to a used or withdrawn nonce of this process.
+/// Response to a nonce that this process issued but that is already used or withdrawn.
 pub(super) const SAME_PROCESS: u8 = b'S';
-/// Response to another process's nonce, which shows that the process has lost the port.
+/// Response to a nonce that another process issued. Tells the witness that the watched process has lost its port.
 pub(super) const OTHER_PROCESS: u8 = b'O';
 /// The close notice, sent by either side before it closes the connection on purpose.
 pub(super) const CLOSING: u8 = b'F';
@@ -21,17 +21,17 @@ pub(super) const CONNECT_MAX: Duration = Duration::from_secs(3);
 /// Eight random bytes that identify the process, then sixteen that identify the watch.
 pub(super) type Nonce = [u8; 24];
 
-/// The first value on the stream: a server asks to be watched.
+/// A server's request that a partner act as its witness. This is the first message on the QUIC stream.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct WatchRequest {
     pub(super) server: ServerEpoch,
-    /// `host:port`, for TCP.
+    /// TCP address (`host:port`) at which the witness connects to the watched server.
     pub(super) address: String,
     pub(super) nonce: Nonce,
     pub(super) round_trip_us: u32,
 }
 
-/// Messages from the watched server after its request.
+/// Messages that the watched server sends to its witness after the [`WatchRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum ToWitness {
     /// The current round-trip time, in microseconds.
@@ -49,7 +49,7 @@ pub(super) enum FromWitness {
     Question,
 }
 
-/// Decoders of these messages, for fuzz tests.
+/// Decoders of the witness messages, for fuzz tests.
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) const DECODERS: &[(&str, crate::codec::Decoder)] = {
     use crate::codec::{decode, encode};

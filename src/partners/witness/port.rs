@@ -1,4 +1,4 @@
-//! The TCP port of a watched server. It keeps only connections that present a nonce which was issued over QUIC.
+//! The TCP port on which a server accepts its witnesses. Each connection must present a nonce issued over QUIC.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -22,7 +22,7 @@ const PENDING_MAX: usize = 16;
 /// Delay after an accept error, such as running out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// The nonces of one process.
+/// Issues nonces to witnesses, and checks the nonce of each incoming TCP connection.
 pub(super) struct Port {
     process: [u8; 8],
     issued: Mutex<Vec<(Nonce, oneshot::Sender<WatchConnection>)>>,

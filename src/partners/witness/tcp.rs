@@ -16,7 +16,8 @@ use crate::{partners::Partners, platform::segments};
 
 /// After this idle time the kernel sends a keep-alive, so that NAT and firewalls do not forget the connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
-/// The segment size that marks a connection. A path that can carry QUIC allows about twice as much.
+/// The TCP maximum segment size by which a witness's direct connection is recognized. Any network path that can carry
+/// QUIC allows about twice this size.
 const MARK_BYTES: u32 = 640;
 
 /// A TCP implementation.
@@ -42,7 +43,7 @@ pub trait Listener: Send + Sync {
 pub trait Socket: Send + Sync {
     /// The address of the other end.
     fn peer(&self) -> SocketAddr;
-    /// Whether an accepted connection has a witness's mark; `true` if this system cannot tell.
+    /// Whether an accepted connection has the small segment size that witnesses set; `true` if the OS cannot tell.
     fn is_marked(&self) -> bool {
         true
     }

@@ -1,4 +1,4 @@
-//! The watched server's side: requests a watch from each partner for the current epoch.
+//! The watched server's side: asks each partner to act as a witness for the current epoch.
 
 use std::{
     collections::BTreeMap,
@@ -35,9 +35,9 @@ use crate::{
     util::{backoff::Backoff, log_limit::log_limited, task::spawn},
 };
 
-/// Backoff between watch requests. Grows while TCP fails or watches end early.
+/// Backoff between requests to a witness. Grows while its TCP connections fail or close early.
 const RETRY: Backoff = Backoff { first: Duration::from_millis(100), max: Duration::from_secs(30) };
-/// A watch that lasts this long resets the backoff.
+/// The retry backoff is reset once a witness has stayed connected this long.
 const STEADY: Duration = Duration::from_secs(2);
 /// Interval between round-trip updates to the witness.
 const ROUND_TRIP_EVERY: Duration = Duration::from_secs(1);
@@ -47,7 +47,7 @@ const SHORTAGE_MAX: Duration = Duration::from_secs(5);
 struct Watched {
     manager: DistributedRoomManager,
     port: Arc<Port>,
-    /// `host:port`, for the witnesses.
+    /// The TCP address (`host:port`) that witnesses connect to.
     address: String,
     count: watch::Sender<WitnessCount>,
     /// Whether the warning about an unreachable port was logged.
@@ -60,8 +60,8 @@ struct Watched {
 struct Counted<'a>(&'a watch::Sender<WitnessCount>);
 
 impl Partners {
-    /// Requests watches from the partners until `close`. `listen` is the configured address of the QUIC socket. TCP
-    /// uses the same port, or a free one if the port is 0.
+    /// Keeps asking the partners to act as witnesses, until `close` is called. `listen` is the configured address of
+    /// the QUIC socket. The TCP listener uses the same port, or a free one if the port is 0.
     pub fn request_watches(&self, listen: SocketAddr) {
         self.spawn(self.clone().be_watched(listen));
     }
@@ -122,7 +122,8 @@ impl Watched {
         }
     }
 
-    /// Runs one watch and returns its duration, or zero if the witness could not connect directly.
+    /// Asks `partner` to watch this server, and waits until it stops watching. Returns how long it watched, or zero if
+    /// it could not connect directly.
     async fn request_watch(&self, own: &ServerEpoch, partner: &Partner) -> Result<Duration, QuicError> {
         let (mut send, mut receive) = partner.open(Kind::Witness).await?;
         let ((nonce, connection), address) = (self.port.issue(), self.address.clone());
@@ -139,7 +140,7 @@ impl Watched {
                 return Ok(Duration::ZERO);
             }
         };
-        // A proxy outlives this process and may close connections at any time, so a close would prove nothing.
+        // Reject proxied connections: a proxy may close them at any time or keep them open after this process dies.
         if partner.attribute().marks_tcp && !connection.0.is_marked() {
             self.log_proxied(partner);
             return Ok(Duration::ZERO);
@@ -227,7 +228,7 @@ impl Drop for Counted<'_> {
     }
 }
 
-/// Returns only when the stream is lost.
+/// Periodically sends the round-trip time to the witness, until the stream is lost.
 async fn send_round_trips(send: &mut SendStream, partner: &Partner) -> Result<(), QuicError> {
     loop {
         sleep(ROUND_TRIP_EVERY).await;

@@ -9,26 +9,27 @@ use crate::{
     model::ServerId,
 };
 
-/// Window in which two lost witnesses' reports may combine. Allows for the second it takes to detect a partition.
+/// If two witnesses disconnect within this time, their reports may together get this server declared dead. Includes the
+/// 1 s needed to detect a partition.
 const TOGETHER: Duration = REPORT_LIFETIME.saturating_mul(2);
 
-/// Witness counts. The caller passes in the time.
+/// Tracks this server's connected and recently lost witnesses. The caller passes in the time.
 #[derive(Debug, Default)]
 pub(super) struct WitnessCount {
     pub(super) watching: usize,
-    /// The witnesses whose watch recently ended without a close notice: each may have reported this server.
+    /// Witnesses that recently disconnected without a close notice. Each may have reported this server dead.
     lost: Vec<(ServerId, Instant)>,
 }
 
 impl WitnessCount {
-    /// Records a lost witness. Returns whether enough are lost to end this server's registration.
+    /// Records a lost witness. Returns whether the lost witnesses could together have reported this server dead.
     pub(super) fn lose(&mut self, witness: &ServerId, now: Instant) -> bool {
         self.lost.retain(|(other, at)| other != witness && now - *at <= TOGETHER);
         self.lost.push((witness.clone(), now));
         self.lost.len() >= WITNESSES
     }
 
-    /// Forgets lost witnesses that are no longer partners: those watches ended because the witness itself went offline.
+    /// Forgets lost witnesses that are no longer partners: they disconnected because they went offline themselves.
     pub(super) fn keep_only(&mut self, is_partner: impl Fn(&ServerId) -> bool) {
         self.lost.retain(|(witness, _)| is_partner(witness));
     }
@@ -39,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pause_requires_two_recently_lost_witnesses() {
+    fn rooms_pause_only_if_two_witnesses_were_lost_recently() {
         let [one, two] = ["one", "two"].map(|name| ServerId::new(name).unwrap());
         let (mut count, now) = (WitnessCount::default(), Instant::now());
         assert!(!count.lose(&one, now));

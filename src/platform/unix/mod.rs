@@ -1,4 +1,4 @@
-//! Linux and macOS.
+//! Platform support for Linux and macOS.
 
 pub(crate) mod files;
 pub(crate) mod process;
@@ -11,7 +11,7 @@ use std::{io, time::Duration};
 use rustix::time::{ClockId, clock_gettime};
 use tokio::net::TcpSocket;
 
-/// Why the Raft backend cannot run on this system, if it cannot.
+/// The reason why the Raft backend is unsupported on this OS; `None` if it is supported.
 pub(crate) const RAFT_UNSUPPORTED: Option<&str> = None;
 
 /// A monotonic clock that keeps counting while the machine is suspended.

@@ -8,7 +8,7 @@ use rustix::{
 };
 use tokio::process::Command;
 
-/// macOS reports no hard limit of open files, but may refuse a soft limit above `OPEN_MAX`.
+/// Fallback limit on open files for macOS, which reports no hard limit but may refuse a soft limit above `OPEN_MAX`.
 const MACOS_OPEN_MAX: u64 = 10_240;
 
 /// The CPU time that this process has used.

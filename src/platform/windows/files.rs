@@ -1,4 +1,5 @@
-//! Files inherit the access list of their directory, which is private within a user's profile.
+//! File helpers for Windows. They set no permissions: a file inherits its directory's access list, and directories in a
+//! user's profile are private.
 
 use std::{
     fs::{DirBuilder, File, OpenOptions},
@@ -19,7 +20,7 @@ pub(crate) fn make_private(_: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Also moves the file's position.
+/// Reads at `offset`. Unlike the Unix version, this also moves the file's position.
 pub(crate) fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
     file.seek_read(buffer, offset)
 }
@@ -28,12 +29,12 @@ pub(crate) fn duplicate(stream: impl AsHandle) -> io::Result<File> {
     stream.as_handle().try_clone_to_owned().map(File::from)
 }
 
-/// `NUL` and named pipes resolve to the device namespace.
+/// Whether the path is in the device namespace, as `NUL` and named pipes are.
 pub(crate) fn is_stream_name(path: &Path) -> bool {
     path::absolute(path).is_ok_and(|path| path.to_string_lossy().starts_with(r"\\.\"))
 }
 
-/// There is no `/dev/stdout`.
+/// Always returns `false`, because Windows has no `/dev/stdout`.
 pub(crate) fn is_standard_output(_: &Path) -> bool {
     false
 }

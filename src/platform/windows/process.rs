@@ -1,4 +1,5 @@
-//! Windows has no limit of open files and no SIGTERM. CPU time and thread priorities would need unsafe code.
+//! Process helpers for Windows, mostly stubs. Windows has no limit on open files and no SIGTERM. Reading CPU time and
+//! setting thread priorities would need unsafe code.
 
 use std::{io, time::Duration};
 

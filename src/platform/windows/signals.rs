@@ -1,4 +1,4 @@
-//! Console events.
+//! Handlers for console events, the Windows equivalent of stop signals.
 
 use std::io;
 
@@ -15,7 +15,7 @@ pub(crate) fn stop_requests() -> io::Result<BoxStream<'static, &'static str>> {
     Ok(select(interrupt, stop).boxed())
 }
 
-/// Windows ends the process a few seconds after these events.
+/// Returns a stream of console-close and shutdown events. Windows ends the process a few seconds after either event.
 pub(crate) fn hangups() -> io::Result<BoxStream<'static, &'static str>> {
     let (mut close, mut shutdown) = (ctrl_close()?, ctrl_shutdown()?);
     let close = poll_fn(move |context| close.poll_recv(context)).map(|()| "CTRL_CLOSE_EVENT");

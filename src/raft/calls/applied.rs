@@ -9,8 +9,8 @@ use crate::raft::{
 
 /// Waits up to `within` for the log to be applied up to `log_id`. Returns false on timeout.
 ///
-/// Compares whole log ids, which order by leader first. A read index may be an uncommitted entry that the next leader
-/// discards, and an idle cluster would not reach its index again.
+/// Compares whole log ids (leader first, then index) instead of indexes alone. The next leader may discard the
+/// uncommitted entry at `log_id`, and an idle cluster would then never reach that index.
 pub(super) async fn has_applied(raft: &RaftHandle, registry: &SharedRegistry, log_id: LogId, within: Duration) -> bool {
     let is_reached = move |applied| applied >= Some(log_id);
     is_reached(registry.last_applied())

@@ -24,8 +24,9 @@ struct Base<T> {
 }
 
 impl<T: Copy + Eq> ClusterClock<T> {
-    /// Cluster time in milliseconds, for the leader of `term`, which must have applied all entries of earlier terms.
-    /// `applied_ms` is the newest applied timestamp; it is 0 in an empty cluster, where time starts at `wall_ms`.
+    /// Returns cluster time in milliseconds. The caller must be the leader of `term`, and must have applied all entries
+    /// of earlier terms. `applied_ms` is the newest applied timestamp. If it is 0, the cluster is new and time starts
+    /// at `wall_ms`.
     pub(in crate::raft) fn now_ms(&mut self, term: T, applied_ms: u64, boot: Duration, wall_ms: u64) -> u64 {
         let stamp_ms = if applied_ms == 0 { wall_ms.max(1) } else { applied_ms };
         let base = match self.base {
@@ -56,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn clock_rebases_on_new_leader_in_same_term() {
+    fn new_leader_in_the_same_term_starts_from_last_applied_timestamp() {
         let mut clock = ClusterClock::default();
         assert_eq!(clock.now_ms((3, 1), 1_000, at(0), 0), 1_000);
         assert_eq!(clock.now_ms((3, 1), 1_000, at(500), 0), 1_500);
@@ -64,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn reelected_leader_starts_from_applied_time() {
+    fn reelected_leader_starts_from_last_applied_timestamp() {
         let mut clock = ClusterClock::default();
         assert_eq!(clock.now_ms(1, 500, at(10), 7_000), 500);
         // Another node led for 20 s, but the applied timestamp advanced by only 300 ms.
@@ -99,7 +100,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn locks_never_expire_early_across_leaders(steps in prop::collection::vec(step(), 1..60)) {
+        fn locks_never_expire_early_when_the_leader_changes(steps in prop::collection::vec(step(), 1..60)) {
             let mut clocks: [ClusterClock; 3] = std::array::from_fn(|_| ClusterClock::default());
             // The nodes were started at different times.
             let booted = [5_000_000, 10, 900_000];

@@ -74,7 +74,7 @@ pub(super) async fn send(node: &RaftNode, leases: &Leases, server: &ServerEpoch)
     }
 }
 
-/// Sends the report to one voter. Returns `None` if the voter does not reply, or its release lacks this request.
+/// Sends the death report to one voter. Returns `None` if the voter does not reply or is too old to support reports.
 async fn report_to(
     node: &RaftNode,
     leases: &Leases,
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn election_needs_confirmed_death_and_majority() {
+    fn successor_is_chosen_only_if_death_is_confirmed_and_majority_replied() {
         assert_eq!(successor(&[receipt(2, 1, 5, false), receipt(3, 1, 5, false)], 3), None);
         assert_eq!(successor(&[receipt(2, 1, 5, true), receipt(3, 1, 5, true)], 5), None);
     }

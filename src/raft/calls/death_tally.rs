@@ -10,8 +10,8 @@ use crate::{
     raft::types::NodeNumber,
 };
 
-/// How long a confirmed death is remembered, in case this node becomes the leader. After that only the lease can expire
-/// the server, because another leader may have received a heartbeat from it.
+/// How long a confirmed death is remembered, in case this node becomes the leader. An older confirmation is unreliable,
+/// because another leader may since have received a heartbeat from the server. Failover then waits for lease expiry.
 const KNOWN_FOR: Duration = Duration::from_secs(10);
 
 /// Recent death reports, and the deaths that they confirm.
@@ -36,7 +36,7 @@ impl DeathTally {
         self.known.iter().any(|(ended, _)| ended == server)
     }
 
-    /// Discards the reports about `server` that are older than its heartbeat received at `arrived`.
+    /// Handles a heartbeat from `server`: discards the reports of its death that were received before `arrived`.
     pub(super) fn refute(&mut self, server: &ServerEpoch, arrived: Duration) {
         self.reports.retain(|(reported, _, at)| reported != server || *at >= arrived);
         self.known.retain(|(ended, at)| ended != server || *at >= arrived);
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn death_needs_two_witnesses_of_the_same_epoch() {
+    fn death_is_confirmed_when_two_witnesses_report_the_same_epoch() {
         let mut tally = DeathTally::default();
         assert!(!tally.report(&server(1), 7, ms(0)));
         assert!(!tally.report(&server(1), 7, ms(1)), "the same witness again");

@@ -44,7 +44,7 @@ pub(in crate::raft) struct EventQueues {
 #[derive(Debug)]
 struct Queue {
     events: mpsc::Sender<QueuedEvent>,
-    /// One permit for each free byte.
+    /// The queue's remaining capacity, as one permit per byte.
     free_bytes: Arc<Semaphore>,
 }
 
@@ -88,7 +88,7 @@ impl EventQueues {
     /// Queues an encoded event for every other member. Skips members whose queue is full.
     pub(in crate::raft) fn post_all(&self, event: &[u8]) {
         let others = self.node.others();
-        // The task of a removed queue drains it and then exits.
+        // Drop the queues of former members. Each queue's task drains the remaining events and then exits.
         self.queues.lock().retain(|node, _| others.contains(node));
         for node in others {
             // Delivery is at most once, and `post` counts the loss.

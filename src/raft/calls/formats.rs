@@ -15,9 +15,9 @@ use crate::{
     util::task::join_all,
 };
 
-/// Check interval while a newer format is available.
+/// Interval between upgrade checks while a newer format is available.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
-/// Check interval once the newest allowed format is in use.
+/// Interval between upgrade checks once the newest allowed format is in use.
 const IDLE_CHECK_EVERY: Duration = Duration::from_secs(5);
 /// Timeout for querying a member's format.
 const ANSWER_MAX: Duration = Duration::from_secs(1);

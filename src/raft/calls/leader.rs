@@ -96,7 +96,7 @@ impl Leader {
         self.seen.lock().now_ms(term, applied_ms, self.source.boot(), self.source.wall_ms())
     }
 
-    /// Compares cluster time with this node's clock. Every node must call it several times a second.
+    /// Measures how far cluster time lags this node's clock. Every node must call this several times a second.
     pub(super) fn observe_time(&self) {
         let applied_ms = self.registry.read(Registry::now_ms);
         self.ages.lock().observe(applied_ms, millis(self.source.boot()));
@@ -130,8 +130,8 @@ impl Leader {
         }
     }
 
-    /// Whether this leader has lost contact with a quorum. Proposing then would append an entry for each retry, with an
-    /// unknown outcome.
+    /// Whether this leader has lost contact with a quorum. Such a leader must not propose: each retry would append
+    /// another log entry with an unknown outcome.
     fn is_cut_off(&self) -> bool {
         self.heartbeats.has_quorum() == Some(false)
     }

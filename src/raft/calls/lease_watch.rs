@@ -16,7 +16,7 @@ use crate::{adapter::LeaseTable, model::ServerEpoch, raft::types::NodeNumber};
 /// The leader's view of the leases.
 #[derive(Debug)]
 pub(in crate::raft) struct LeaseWatch {
-    /// The lease that this node wants to grant.
+    /// The lease length that this node wants to grant.
     length: Duration,
     /// Time between the leader's own heartbeats.
     heartbeat: Duration,
@@ -30,14 +30,15 @@ pub(in crate::raft) struct LeaseWatch {
     /// Servers whose expiry was proposed in this term. Even a failed proposal may still commit, so their leases are no
     /// longer renewed.
     ending: BTreeSet<ServerEpoch>,
-    /// Servers being expired because two witnesses reported them dead. Their leases are not renewed either.
+    /// Servers being expired because two witnesses reported them dead. Their leases are no longer renewed.
     witnessed: BTreeSet<ServerEpoch>,
     /// Death reports. Kept across terms, and on followers too.
     deaths: DeathTally,
 }
 
 impl LeaseWatch {
-    /// `heartbeat` is the leader's heartbeat interval, which bounds how often a quorum responds.
+    /// Creates the lease tracker. `heartbeat` is the leader's heartbeat interval, which bounds how often a quorum
+    /// responds.
     pub(in crate::raft) fn new(length: Duration, heartbeat: Duration) -> Self {
         let (table, ending) = (LeaseTable::new(length), BTreeSet::new());
         let (witnessed, deaths) = Default::default();
@@ -48,9 +49,9 @@ impl LeaseWatch {
         self.length
     }
 
-    /// Changes the lease length; call before each check. Within a term, does nothing until the current length is
-    /// committed as the limit. Otherwise an in-flight proposal could lower the limit below a lease granted in the
-    /// meantime.
+    /// Changes the lease length; call before each check. Within a term, the change is ignored until the committed
+    /// maximum lease (`limit`) equals the current length. Otherwise a pending proposal could lower the maximum below a
+    /// lease that was already granted.
     pub(in crate::raft) fn adapt(&mut self, term: u64, length: Duration, limit: Duration, now: Duration) {
         if length != self.length && (self.term != Some(term) || limit == self.length) {
             (self.length, self.since) = (length, now);
@@ -59,7 +60,7 @@ impl LeaseWatch {
 
     /// Time without a quorum response after which the leader counts as partitioned.
     fn silence_max(&self) -> Duration {
-        // At most half the lease, to leave time for the servers' next heartbeats.
+        // Cap the timeout at half the lease, to leave time for the servers' next heartbeats.
         (self.length / 4).max((self.heartbeat * 5 / 2).min(self.length / 2))
     }
 
@@ -68,8 +69,8 @@ impl LeaseWatch {
         self.length.min(limit)
     }
 
-    /// Returns the new limit to propose, if any. The limit must rise before a longer lease is granted. It may drop only
-    /// after all leases of earlier leaders have expired.
+    /// Returns the new maximum lease length to propose, if any. The maximum must rise before a longer lease is granted.
+    /// It may drop only after all leases granted by earlier leaders have expired.
     pub(in crate::raft) fn next_limit(&self, limit: Duration, now: Duration) -> Option<Duration> {
         let ended = now.saturating_sub(self.since) >= limit;
         (limit < self.length || limit > self.length && ended).then_some(self.length)
@@ -118,7 +119,8 @@ impl LeaseWatch {
         let before = self.answered.take();
         let answered = answered.filter(|answered| now.saturating_sub(*answered) <= self.silence_max());
         let Some(answered) = answered else { return Vec::new() };
-        // Until the members have agreed on a limit, no heartbeat is acknowledged.
+        // Restart all leases if the servers could not renew them: no maximum lease length is committed yet, or the
+        // leader had no quorum.
         if limit.is_zero() || before.is_none_or(|before| answered.saturating_sub(before) > self.silence_max()) {
             self.table.renew_all(now);
         }
@@ -192,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn new_leader_expires_servers_confirmed_dead() {
+    fn new_leader_expires_servers_that_witnesses_reported_dead() {
         let mut watch = watch();
         watch.report(&server(), 7, at(10_000));
         watch.report(&server(), 8, at(10_001));
@@ -226,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn no_expiry_before_a_lease_limit_is_committed() {
+    fn no_server_expires_before_a_maximum_lease_length_is_committed() {
         let mut watch = watch();
         let mut check =
             |now: u64, limit| !watch.check(1, at(now), Some(at(now)), at(limit), [server()].into()).is_empty();
@@ -236,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn proposed_expiry_blocks_renewal_for_the_term() {
+    fn lease_cannot_be_renewed_in_the_term_that_proposed_its_expiry() {
         let mut watch = watch();
         assert!(!check(&mut watch, 10_000, 0));
         assert!(watch.renew(&server(), at(10_100), 5));
@@ -253,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn new_leader_honours_longer_earlier_leases() {
+    fn new_leader_waits_for_longer_leases_granted_by_earlier_leaders() {
         let mut watch = LeaseWatch::new(at(500), at(100));
         let check = |watch: &mut LeaseWatch, now, limit| {
             !watch.check(1, at(now), Some(at(now)), at(limit), [server()].into()).is_empty()
@@ -281,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn limit_drops_only_after_longer_leases_expire() {
+    fn maximum_lease_length_drops_only_after_longer_leases_expire() {
         let mut watch = watch();
         assert!(!check(&mut watch, 10_000, 0));
         watch.adapt(1, at(3_000), at(LEASE), at(11_000));
@@ -293,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn minimum_lease_expires_with_slow_heartbeats() {
+    fn shortest_lease_expires_on_time_despite_slow_raft_heartbeats() {
         let mut watch = LeaseWatch::new(at(500), at(125));
         let mut check =
             |now: u64| !watch.check(1, at(now), Some(at(now - now % 125 - 30)), at(500), [server()].into()).is_empty();
@@ -302,8 +304,8 @@ mod tests {
     }
 
     proptest! {
-        /// The leader is partitioned or paused at random times. A server that sends heartbeats never expires. A dead
-        /// server expires soon after the last outage at the latest.
+        /// Partitions or pauses the leader at random times. A server that sends heartbeats must never expire. A dead
+        /// server must have expired shortly after the last outage ends.
         #[test]
         fn only_dead_servers_are_expired(
             gaps in prop::collection::vec((1_500_u64..4_000, 0_u64..5_000, any::<bool>()), 0..6),

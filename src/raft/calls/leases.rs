@@ -46,14 +46,14 @@ const APPLY_MAX: Duration = Duration::from_secs(2);
 /// The leader's answer to a heartbeat.
 #[derive(Debug)]
 pub(in crate::raft) enum Renewal {
-    /// The lease length, counted from when the heartbeat was sent. `None` if an older member could not decode it; all
-    /// nodes must then be configured with the same length.
+    /// The lease is renewed for this long, counted from when the heartbeat was sent. The length is `None` while the
+    /// cluster uses an older format; all nodes must then be configured with the same length.
     Granted(Option<Duration>),
     /// The registration is no longer valid. The reply contains the reason.
     Over(Reply),
 }
 
-/// The servers' leases, on every node; used only while the node leads.
+/// Renews and expires the servers' leases. Exists on every node, but is active only on the leader.
 #[derive(Debug)]
 pub(in crate::raft) struct Leases {
     raft: RaftHandle,
@@ -119,8 +119,8 @@ impl Leases {
         seen.map(|(seen_ms, server_id)| (server_id, seen_ms)).gather()
     }
 
-    /// Proposes commands for expired leases and registry deadlines while this node leads. Never returns. Checks
-    /// continue during a commit, which can take long on slow disks.
+    /// Proposes commands for expired leases and registry deadlines while this node leads. Never returns. Keeps checking
+    /// leases during a commit, which can take long on slow disks.
     pub(in crate::raft) async fn run(self: Arc<Self>) {
         let (mut proposed, mut metrics) = (JoinSet::new(), self.raft.metrics());
         loop {
@@ -208,7 +208,7 @@ fn lease_limit(registry: &Registry) -> Option<Duration> {
     (registry.format() >= Format::Third).then(|| Duration::from_millis(registry.lease_max_ms()))
 }
 
-/// The refusal for a server whose registration is not the current one.
+/// Returns the rejection to send if `server` is not registered with this epoch.
 fn refusal(registry: &Registry, server: &ServerEpoch) -> Option<Reply> {
     match registry.server(&server.server_id).filter(|record| record.status != ServerStatus::Offline) {
         None => Some(Reply::Rejected(Rejection::ServerUnknown(server.server_id.clone()))),

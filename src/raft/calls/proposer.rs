@@ -36,7 +36,7 @@ use crate::{
     util::task::{boxed, spawn},
 };
 
-/// Maximum number of call frames in flight.
+/// Maximum number of in-flight frames for commands other than room snapshots.
 const FRAMES_MAX: usize = 4;
 /// Multiplies `FRAMES_MAX` when the voters are far apart, because frames then mostly wait on the network.
 const REMOTE_FACTOR: usize = 8;
@@ -73,7 +73,7 @@ struct Waiting {
 }
 
 impl Proposer {
-    /// Must be called on the Raft runtime.
+    /// Starts the task that sends proposals to the leader. Must be called on the Raft runtime.
     pub(in crate::raft) fn start(id: ProposerId, route: Arc<Route>) -> Self {
         let (inbox, callers) = mpsc::channel(QUEUE_MAX);
         let numbers = Numbers { id, next: 1, unsettled: BTreeSet::new() };
@@ -139,7 +139,7 @@ struct Numbers {
 }
 
 impl Queue {
-    /// Runs until the last [`Proposer`] is dropped.
+    /// Queues and sends the callers' commands until the last [`Proposer`] is dropped.
     async fn run(mut self, mut callers: mpsc::Receiver<Waiting>) {
         let mut arrived = Vec::new();
         loop {
@@ -273,7 +273,7 @@ async fn send_until_answered(route: &Route, mut unanswered: Vec<Waiting>) {
                 }
                 return;
             }
-            // With the wrong number of replies the outcome is unknown, too.
+            // Treat a wrong number of replies as an unknown outcome.
             Ok(_) | Err(ApplicationRefusal::Unknown(_)) => {}
             Err(_) => {
                 for (waiting, before) in unanswered.iter().zip(before) {
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn settled_below_tracks_oldest_pending_command() {
+    fn command_id_carries_the_serial_of_the_oldest_pending_command() {
         let mut numbers = Numbers { id: ProposerId { node: 1, incarnation: 1 }, next: 1, unsettled: BTreeSet::new() };
         let [snapshot, join] = [(); 2].map(|()| numbers.assign());
         numbers.settle([join.serial]);

@@ -18,8 +18,8 @@ use crate::{
     },
 };
 
-/// How long a round waits for this node to apply the read index. After that each caller waits separately, so that a
-/// lagging node does not delay later rounds.
+/// How long a batch of reads waits for this node to apply the read index. After this timeout each caller waits
+/// separately, so that a lagging node does not delay later batches.
 const TOGETHER_MAX: Duration = Duration::from_millis(50);
 
 /// A node's linearizable reads.
@@ -29,7 +29,7 @@ pub(in crate::raft) struct Reads {
 }
 
 impl Reads {
-    /// Must be called on the Raft runtime.
+    /// Starts the task that requests read indexes from the leader. Must be called on the Raft runtime.
     pub(in crate::raft) fn start(route: Arc<Route>) -> Self {
         let asking = Arc::clone(&route);
         let rounds = Rounds::start(move || run_round(Arc::clone(&asking)));

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_concurrent_callers_share_a_round() {
+    async fn only_concurrent_callers_share_one_request() {
         let begun = Arc::new(AtomicUsize::new(0));
         let counter = Arc::clone(&begun);
         let rounds = Rounds::start(move || {

@@ -52,7 +52,7 @@ impl Route {
         read: impl FnOnce(ApplicationResponse) -> Result<T, ApplicationResponse>,
     ) -> Result<T, ApplicationRefusal> {
         match self.node.leader() {
-            // A deposed leader learns the outcome only from its successor's log, so stop waiting.
+            // Stop waiting if this node is deposed: it could learn the outcome only from the next leader's log.
             Some(leader) if leader == *self.node.raft().node_id() => tokio::select! {
                 outcome = here => outcome,
                 () = self.leader_changes(leader) => Err(ApplicationRefusal::Unknown("the leader changed".to_owned())),

@@ -9,12 +9,12 @@ use std::collections::VecDeque;
 
 /// An increase in lag below this threshold is treated as commit latency.
 const LATENCY_MS: i128 = 1000;
-/// Maximum number of periods kept. Older timestamps use the lag of the oldest period.
+/// Maximum number of lag measurements kept. Timestamps that precede them all use the oldest measurement.
 const PERIODS_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
 pub(super) struct StampAges {
-    /// Sorted by both timestamp and lag, ascending.
+    /// The measured lag of cluster time for each range of timestamps. Both timestamps and lags are in ascending order.
     periods: VecDeque<Period>,
 }
 
@@ -62,13 +62,13 @@ mod tests {
     }
 
     #[test]
-    fn election_gap_preserves_earlier_timestamp_ages() {
+    fn age_of_a_timestamp_includes_time_lost_in_a_later_election() {
         let ages = after(&[(5_000, 100), (5_000, 50_000), (5_010, 60_000)]);
         assert_eq!([5_000, 5_010, 9_010].map(|stamp| ages.age_ms(stamp, 61_000)), [60_900, 1_000, -3_000].map(Some));
     }
 
     #[test]
-    fn next_observation_corrects_a_late_one() {
+    fn age_of_a_timestamp_seen_late_is_corrected_by_the_next_timestamp() {
         assert_eq!(after(&[(5_000, 100), (95_000, 200)]).age_ms(5_000, 200), Some(90_000));
         assert_eq!(after(&[(0, 100)]).age_ms(5_000, 200), None);
     }

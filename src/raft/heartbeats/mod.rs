@@ -28,18 +28,18 @@ use super::{
 /// How soon a caller needs the next heartbeat round to start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::raft) enum Urgency {
-    /// Within half a heartbeat interval, so that the rate of rounds does not grow with the number of callers.
+    /// Start within half a heartbeat interval. The delay lets many callers share one round of heartbeats.
     Soon,
-    /// At once.
+    /// Start a round of heartbeats immediately.
     Now,
 }
 
 /// Delivers the read index once a quorum has confirmed it. Dropped if the round fails.
 type Caller = oneshot::Sender<LogId>;
-/// `None` while this node does not lead.
+/// The shared state of the leader's heartbeat rounds; `None` while this node is not the leader.
 type SharedTracker = Arc<Mutex<Option<Tracker<(LogId, Vec<Caller>)>>>>;
 
-/// The handle of a node's heartbeats. Cheap to clone.
+/// A handle to the task that sends the leader's heartbeats. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct Heartbeats {
     callers: mpsc::UnboundedSender<(Urgency, Caller)>,

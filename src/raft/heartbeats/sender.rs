@@ -26,11 +26,11 @@ pub(super) struct Sender {
     links: Links,
     timing: Timing,
     tracker: SharedTracker,
-    /// Callers waiting for the next round. `urgency` is the highest among them.
+    /// Callers waiting for the next round of heartbeats.
     callers: Vec<Caller>,
     urgency: Option<Urgency>,
     last_round: Instant,
-    /// Cleared when the tracker's vote changes, because round numbers restart with each leadership.
+    /// Heartbeats that await a response. Cleared when leadership changes, because round numbers then restart.
     in_flight: FuturesUnordered<BoxFuture<'static, Outcome>>,
 }
 
@@ -53,12 +53,12 @@ impl Sender {
         Self { raft, links, timing, tracker, callers, urgency: None, last_round, in_flight }
     }
 
-    /// Runs until consensus stops.
+    /// Sends heartbeats whenever this node is the leader, until Raft stops.
     pub(super) async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<(Urgency, Caller)>) {
         let (mut role, mut arrived) = (self.raft.server_metrics(), Vec::new());
         loop {
             let is_active = self.urgency.is_some() || role.borrow_watched().state.is_leader();
-            // Start a due round directly: a timer would round up to the next millisecond.
+            // If a round is already due, start it without a timer, which would wait until the next millisecond.
             if is_active && self.next_round() <= Instant::now() {
                 self.begin_round().await;
             }
@@ -131,8 +131,8 @@ impl Sender {
             answer_callers(tracker, now);
             was_away
         });
-        // Trigger an openraft heartbeat, so that openraft sees a higher vote or sends the commit index to a voter that
-        // has come back.
+        // Trigger one of openraft's own heartbeats. After a rejection, this lets openraft discover the higher vote.
+        // After a voter reconnects, it sends that voter the commit index.
         if answer.is_some() && (was_away || !is_acknowledged) {
             let _ = self.raft.trigger().heartbeat().await;
         }
@@ -148,9 +148,9 @@ fn answer_callers(tracker: &mut Tracker<(LogId, Vec<Caller>)>, now: Instant) {
     }
 }
 
-/// `None` if this node does not lead, or is transferring its leadership.
+/// Reads the leadership state from openraft. Returns `None` if this node does not lead or is transferring leadership.
 async fn leadership(raft: &RaftHandle) -> Option<Leadership> {
-    // Use this lease read only for its index. The heartbeat round confirms leadership.
+    // Only the read index is needed from openraft. Leadership is confirmed separately, by the round of heartbeats.
     let read = raft.get_read_linearizer(LinearizerOption::new(None, false).with_wait_timeout(Duration::ZERO));
     let state = raft.with_raft_state(|state| {
         (*state.vote_ref(), state.log_ids.last().copied(), Arc::clone(state.membership_state.effective()))

@@ -9,9 +9,9 @@ use tokio::time::Instant;
 
 use crate::raft::types::{NodeNumber, Vote, Voters, is_quorum};
 
-/// A voter with this many unanswered heartbeats gets only one in each interval.
+/// Once a voter has this many unanswered heartbeats, it is sent only one heartbeat per interval.
 const IN_FLIGHT_MAX: usize = 16;
-/// The shortest pause in the heartbeats of a leader that has lost its quorum.
+/// Minimum time for which a leader suspends its heartbeats after losing its quorum.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
 /// Tracks the rounds that each voter has acknowledged. `T` holds a round's waiters.
@@ -83,7 +83,7 @@ impl<T> Tracker<T> {
         }
     }
 
-    /// Removes the oldest round if a quorum has acknowledged it, or a later one.
+    /// Removes the oldest pending round once a quorum has acknowledged that round or any later round.
     pub(super) fn pop_confirmed(&mut self, now: Instant) -> Option<T> {
         let round = self.pending.front()?;
         let others = self.contacts.iter().filter(|(_, contact)| contact.round >= round.number);
@@ -109,7 +109,7 @@ impl<T> Tracker<T> {
         self.contacts.get(&node)?.answered
     }
 
-    /// How long the wait for a quorum has exceeded `election_max`, or `None` if it has not.
+    /// Returns how long a quorum's response is overdue, or `None` if the leader has waited less than `election_max`.
     pub(super) fn overdue(&self, election_max: Duration, now: Instant) -> Option<Duration> {
         (now - self.waiting_since?).checked_sub(election_max)
     }
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn ack_confirms_earlier_but_not_later_rounds() {
+    fn ack_confirms_its_own_and_earlier_heartbeats_but_not_later_ones() {
         let (mut tracker, now) = tracker();
         let [_, second, third] = ["first", "second", "third"].map(|name| tracker.begin(three(), name, MS(100), now).0);
         tracker.finish(3, third, false, now);

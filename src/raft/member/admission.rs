@@ -36,18 +36,19 @@ use crate::{
     util::threads,
 };
 
-/// How long to wait for a quorum's answers once the cluster is known to run. The stored membership may be obsolete.
+/// How long the startup check waits for a quorum after first contact with the cluster. A quorum may never respond,
+/// because the stored membership may be obsolete.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a single voter waits for an answer from a learner.
+/// How long a cluster's only voter waits for an answer from a learner.
 const LEARNER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait for each further response once a quorum has responded.
 const REST_TIMEOUT: Duration = Duration::from_millis(50);
-/// How long a node with a new address waits for an answer at its former one.
+/// Timeout for probing this node's former address, to see whether a duplicate process still runs there.
 const FORMER_ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Handles a rejection saved by an earlier run: fails for a copied directory, and moves outdated files aside. Returns
-/// the rejection if the directory was outdated.
+/// Checks whether an earlier run rejected the data directory. Fails if the directory was a copy. If it was outdated,
+/// moves its files aside and returns the rejection.
 pub(super) async fn prepare(data_dir: &Path) -> Result<Option<Rejection>, RaftNodeError> {
     let path = data_dir.to_owned();
     let prepared = threads::blocking(move || prepare_blocking(&path)).await;
@@ -72,7 +73,7 @@ fn prepare_blocking(data_dir: &Path) -> Result<Option<Rejection>, RaftNodeError>
     Ok((!rejection.cause.is_copy()).then_some(rejection))
 }
 
-/// The startup check. Opens the gate, or reports a rejection as a fatal error.
+/// Verifies the data directory at startup. Opens the Raft gate on success, and reports a fatal error otherwise.
 pub(super) struct Admission {
     pub(super) own: Own,
     pub(super) process: u64,
@@ -108,7 +109,7 @@ impl Admission {
     }
 
     async fn check(&self) -> Option<Cause> {
-        // The metrics have no membership until consensus has published them once.
+        // Read the membership from Raft's state, because openraft may not have published its metrics yet.
         let membership =
             self.raft.with_raft_state(|state| Arc::clone(state.membership_state.effective())).await.ok()?;
         if let Some(first) = self.original(&membership).await {
@@ -117,8 +118,8 @@ impl Admission {
         self.ask_members(&membership).await
     }
 
-    /// This node's listed address, if another process with its id answers there. Works with every release, and without
-    /// other members.
+    /// Probes this node's address in the stored membership. Returns the address if another process with the same node
+    /// id responds there. Works with every release, and needs no other members.
     async fn original(&self, membership: &StoredMembership) -> Option<String> {
         let Own { node, member, .. } = &self.own;
         let listed = &membership.get_node(node)?.addr;
@@ -152,7 +153,7 @@ impl Admission {
         }
     }
 
-    /// Sends this process's introduction to one member, and retries until it responds.
+    /// Sends this process's id and address to one member, and retries until the member responds.
     async fn ask(&self, node: NodeNumber, listed: String) -> (NodeNumber, KnownProcesses) {
         let introduction = Introduction { process: self.process, address: self.own.member.addr.clone() };
         loop {
@@ -165,10 +166,11 @@ impl Admission {
         }
     }
 
-    /// Saves the rejection for the next start, and returns its message.
+    /// Records for the next start why the data directory was rejected. Returns the error message.
     async fn save(&self, cause: Cause) -> io::Result<String> {
         if cause == Cause::Displaced {
-            // This directory is current, so the next start must not count as a repeated one.
+            // This directory is up to date. Skip the incarnation numbers that the other process used, or the next start
+            // would reject the directory as outdated.
             let storage = Arc::clone(&self.storage);
             threads::blocking(move || storage.skip_used_incarnations()).await?.map_err(io::Error::other)?;
             return Ok(format!("{cause}: stop that process, and start this node again"));
@@ -190,7 +192,8 @@ impl Admission {
     }
 }
 
-/// Returns the reason to reject this process, if any. Valid only before the gate opens, when nothing is proposed yet.
+/// Returns the reason to reject this process, if any. Valid only before the Raft gate opens, while this process has
+/// proposed nothing.
 fn judge(known: KnownProcesses, incarnation: u64, address: &str) -> Option<Cause> {
     if let Some(first) = known.running_at {
         return Some(Cause::Copy { first, second: address.to_owned() });
@@ -203,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rejects_running_copy_and_reused_incarnation() {
+    fn rejects_a_duplicate_process_or_a_reused_incarnation_number() {
         let judged = |running_at: Option<&str>, incarnation| {
             judge(KnownProcesses { running_at: running_at.map(str::to_owned), incarnation }, 3, "b:1")
         };

@@ -21,7 +21,7 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// The timeout of a probe on an open connection. A dead peer's connection ends sooner.
+/// Timeout for a probe on an open connection. If the peer is dead, the connection's idle timeout fires first.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for a probe that must connect first, excluding round trips. Delays the start of a node that has moved.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(250);
@@ -33,12 +33,13 @@ pub(super) struct Duplicates {
 }
 
 impl Duplicates {
-    /// The address of another process with the sender's node id. If there is none, the sender's address is recorded.
+    /// Looks for another process with the sender's node id, and returns its address. If there is none, records the
+    /// sender's address.
     pub(super) async fn other_process(&self, from: &Hello, new: &Introduction) -> Option<String> {
         let node = from.node_id.0;
         let mut probed = None;
         loop {
-            // Another copy may have been recorded during the probe.
+            // Read the address again: another process with this node id may have changed it during the probe.
             let known = self.address_of(node)?;
             if probed.as_ref() == Some(&known) {
                 self.note_address(from, &new.address);
@@ -52,8 +53,9 @@ impl Duplicates {
         }
     }
 
-    /// Rejects an address change while the member still responds at its old address. This covers a copy on an older
-    /// release, which sends no introduction. Such a copy receives no log entries, but can still propose commands.
+    /// Rejects an address change while the member still responds at its old address. This catches a duplicate process
+    /// on an older release, which sends no [`Introduction`]. The duplicate receives no log entries, but can still
+    /// propose commands.
     pub(super) async fn check_join(&self, from: &Hello, request: &JoinRequest) -> Result<(), String> {
         if let Some(known) = self.address_of(request.node).filter(|known| *known != request.address)
             && self.is_connected(&known)
@@ -77,8 +79,8 @@ impl Duplicates {
         };
         match self.links.ask(known, Some(node), PeerRequest::Process, timeout).await {
             Ok(response) => matches!(response, PeerResponse::Process(process) if process != new.process),
-            // The new process supports this request, so the responder is another process on an older release. Such a
-            // release fails before checking the target, so verify the node id with a status request.
+            // An "unknown request" error must come from an older release, so the responder is not the new process.
+            // Older releases return this error without checking the node id, so verify the id with a status request.
             Err(error) => error.is_unknown_request() && self.status(node, known).await.is_some(),
         }
     }
@@ -93,8 +95,8 @@ impl Duplicates {
     /// Caches a member's new address. Only a leader can update the membership, and electing one may require reaching
     /// that member first.
     fn note_address(&self, from: &Hello, address: &str) {
-        // A certificate names the node or its server. Require both to match, so that a peer can update only its own
-        // address.
+        // A certificate proves either the node id or the server id. Require both ids to match the membership, so that a
+        // peer can update only its own address.
         if let Some(listed) = self.listed(from.node_id.0).filter(|listed| listed.server_id == from.server_id.as_str()) {
             self.links.found(from.node_id.0, &listed.addr, address.to_owned());
         }
@@ -113,7 +115,7 @@ impl Duplicates {
     }
 }
 
-/// Logs the refusal of a copy, and returns the text.
+/// Logs that a duplicate process was rejected, and returns the message.
 fn report(first: &str, second: &str) -> String {
     let cause = Cause::Copy { first: first.to_owned(), second: second.to_owned() };
     let text = format!("{cause}: the second is refused, start it with an empty --data-dir");

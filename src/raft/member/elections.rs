@@ -32,7 +32,7 @@ use crate::raft::{
     types::{NodeNumber, TypeConfig, Vote, Voters, is_quorum},
 };
 
-/// The longest interval between checks.
+/// Maximum interval between checks of the election timeout.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 /// Timeout for a vote response, excluding disk time.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
@@ -50,7 +50,7 @@ pub(in crate::raft) struct Elections {
 }
 
 impl Elections {
-    /// Runs until consensus stops.
+    /// Starts an election whenever the election timeout expires, until Raft stops.
     pub(in crate::raft) async fn run(self) {
         if !self.links.gate().opens().await {
             return;
@@ -130,8 +130,8 @@ impl Elections {
                 return false;
             }
         }
-        // Abort if another candidate has appeared or the leader is back. On a slow disk, ignore the leader: the real
-        // votes have already deposed it.
+        // Abort if another candidate has appeared or the leader is back. On a slow disk, ignore the leader, because the
+        // votes collected above have already deposed it.
         let is_unchanged = |now: VoteState| now.vote == state.vote && (slow || now.heard == state.heard);
         self.voter.state().await.is_ok_and(is_unchanged) && self.raft.trigger().elect(false).await.is_ok()
     }
@@ -192,7 +192,8 @@ fn report_disk(is_slow: bool, flush: Duration) {
     }
 }
 
-/// The randomized election timeout. Adds `election_max` after a heartbeat, because voters reject candidates that long.
+/// Returns a randomized election timeout. Adds `election_max` if there was a leader, because voters reject candidates
+/// for that long after its last heartbeat.
 fn election_timeout(had_leader: bool, timing: &RaftTiming, jitter: f64) -> Duration {
     let random = timing.election_min + timing.election_max.saturating_sub(timing.election_min).mul_f64(jitter);
     if had_leader { timing.election_max + random } else { random }
@@ -204,7 +205,7 @@ fn slow_disk_timeout(had_leader: bool, timing: &RaftTiming, flush: Duration, fai
         // A new leader may pause its heartbeats for this long while its followers' disks are busy.
         return timing.quorum_silence() + timing.election_max * 2 + flush.mul_f64(jitter);
     }
-    // A candidate sends nothing while it syncs its own vote and then the election result.
+    // Allow for a candidate's disk writes: it sends nothing while syncing its own vote and the election result.
     let least = (flush * 3).max(timing.election_max * 2);
     let wait = least.saturating_mul(1 << failed.saturating_sub(1).min(8)).min(WAIT_MAX.max(least));
     wait + (wait / 2).mul_f64(jitter)
@@ -217,13 +218,13 @@ mod tests {
     const MS: fn(u64) -> Duration = Duration::from_millis;
 
     #[test]
-    fn slow_disk_threshold_follows_election_timeout() {
+    fn slow_disk_threshold_scales_with_the_election_timeout() {
         let timing = RaftTiming::default();
         assert!(!is_slow(MS(0), &timing) && !is_slow(MS(150), &timing) && is_slow(MS(151), &timing));
     }
 
     #[test]
-    fn a_quorum_has_a_majority_of_each_set() {
+    fn joint_quorum_needs_a_majority_of_each_voter_set() {
         let voters = vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([3, 4])];
         assert!(!is_quorum(&[1, 3].into(), &voters));
         assert!(!is_quorum(&[3, 4].into(), &voters));

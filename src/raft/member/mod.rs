@@ -71,7 +71,7 @@ pub struct RaftNode {
 
 struct Shared {
     parts: Parts,
-    /// The cluster, once the node is a member.
+    /// The cluster id; `None` until the node is a member.
     joined: watch::Receiver<Option<ClusterId>>,
     /// The fatal error, if one has occurred.
     fatal: watch::Receiver<Option<String>>,
@@ -101,7 +101,8 @@ impl RaftNode {
         Self::start_with(config, FixedTimeouts::default(), events).await
     }
 
-    /// Like [`start`](Self::start), but the timeouts in `fixed` do not adapt even at their default values.
+    /// Like [`start`](Self::start), but the timeouts in `fixed` never adapt to network latency, even if they have their
+    /// default values.
     pub(in crate::raft) async fn start_with(
         config: RaftConfig,
         fixed: FixedTimeouts,
@@ -121,7 +122,7 @@ impl RaftNode {
         Ok(Self { shared: Arc::new(Shared { parts, joined, fatal, stopping, thread }) })
     }
 
-    /// Sets the handler for other members' requests, which are rejected until then. Later calls have no effect.
+    /// Sets the handler for other members' requests. Requests are rejected until it is set. Later calls have no effect.
     pub fn serve(&self, handler: Arc<dyn service::PeerHandler>) {
         // An error means that there is a handler already.
         let _ = self.shared.parts.handler.set(handler);
@@ -210,7 +211,7 @@ impl RaftNode {
         elections::is_slow(parts.log.flush_time(), &parts.timing.current().raft)
     }
 
-    /// Whether this node has recently received a message from a leader, regardless of its own lag.
+    /// Whether this node has recently received a message from a leader, even if this node's log is behind.
     pub(in crate::raft) async fn hears_leader(&self) -> bool {
         let parts = &self.shared.parts;
         let heard =

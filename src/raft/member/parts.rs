@@ -37,15 +37,15 @@ pub enum RaftNodeError {
     /// A socket or certificates that cannot be used.
     #[error(transparent)]
     Endpoint(#[from] EndpointError),
-    /// The record of the node's binding to a cluster cannot be used.
+    /// The file that records which cluster this node belongs to cannot be read or written.
     #[error("{path}: {source}: acknowledged data is not touched; repair the file system and start again")]
     Binding {
-        /// The directory that contains the record.
+        /// The directory that contains the node's cluster record.
         path: std::path::PathBuf,
         /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// The node has left its cluster, which no longer knows it.
+    /// The node has permanently left its cluster.
     #[error(
         "this node has left cluster {cluster_id} for good, and its data directory {path} cannot be used any more: \
          delete it, or give another --data-dir, and start again to join as a new node"

@@ -6,17 +6,17 @@
 
 use std::collections::VecDeque;
 
-/// Number of marks across the retained bytes.
+/// Number of samples ([`Mark`]s) taken across the retained part of the log.
 const MARKS: u64 = 64;
 
-/// The last index of the log at one time, and the bytes written by then.
+/// A sample of the log's growth: its last index and the total bytes written.
 #[derive(Debug, Clone, Copy)]
 struct Mark {
     index: u64,
     written: u64,
 }
 
-/// The marks of the newest part of a log.
+/// Samples the log's growth, to find how many entries can be purged.
 #[derive(Debug)]
 pub(in crate::raft) struct PurgeMarks {
     kept: u64,
@@ -24,7 +24,7 @@ pub(in crate::raft) struct PurgeMarks {
 }
 
 impl PurgeMarks {
-    /// `kept` is the number of log bytes to retain.
+    /// Starts with no samples. `kept` is the number of log bytes to retain.
     pub(in crate::raft) fn new(kept: u64) -> Self {
         Self { kept, marks: VecDeque::new() }
     }
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn idle_log_does_not_accumulate_marks() {
+    fn no_samples_are_added_while_the_log_is_idle() {
         let mut marks = PurgeMarks::new(640);
         for _ in 0..1000 {
             marks.note(5, 1000);

@@ -53,7 +53,7 @@ use crate::{
     util::{task::boxed, threads},
 };
 
-/// How long consensus may take to stop; it waits for the disk.
+/// Timeout for shutting down Raft, which waits for pending disk writes.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(10);
 
 type Started = oneshot::Sender<Result<Parts, RaftNodeError>>;
@@ -77,7 +77,7 @@ pub(in crate::raft) async fn run(
     }
 }
 
-/// The parts created before Raft starts: the cluster binding and the socket.
+/// The parts created before Raft starts: the socket, and the record of which cluster this node belongs to.
 struct Bound {
     record: Arc<RecordFile>,
     endpoint: Endpoint,
@@ -93,7 +93,7 @@ impl Bound {
             return Err(RaftNodeError::Left { cluster_id, path: config.data_dir.clone() });
         }
         if let Some(&Rejection { cluster_id, .. }) = former {
-            // The replacement of an outdated node must not found a second cluster.
+            // After discarding an outdated data directory, rejoin the same cluster instead of creating a second one.
             record
                 .update(|now| (*now == Binding::Fresh).then_some(Binding::Joining { cluster_id }))
                 .map_err(binding)?;
@@ -131,7 +131,7 @@ struct Running {
     leaving: Arc<AtomicBool>,
     /// A random id of this process.
     process: u64,
-    /// Peer addresses inherited from the outdated node that this one replaces.
+    /// Peer addresses recovered from an outdated data directory before it was discarded.
     former_peers: Vec<String>,
 }
 
@@ -144,7 +144,7 @@ impl Running {
         let Bound { record, endpoint, own, address } = match bound {
             Ok(bound) => bound,
             Err(error) => {
-                // Close cleanly: otherwise a port that is in use would cost a rebuild of the store at the next start.
+                // Close the store cleanly, or an error such as a busy port would force a rebuild at the next start.
                 if let Err(error) = storage.close().await {
                     warn!(%error, "the data directory was not closed cleanly: the next start rebuilds the store");
                 }

@@ -122,7 +122,7 @@ impl Service {
         }
     }
 
-    /// Checks a stream, and waits until this node may serve it.
+    /// Validates a stream's header, and waits until this node may serve the stream.
     async fn admit(&self, head: &StreamHead) -> Result<(), StreamRefusal> {
         self.check(head)?;
         if matches!(&head.kind, StreamKind::Request(request) if request.bypasses_gate()) {
@@ -158,7 +158,7 @@ impl Service {
             return self.replicate(send, stream::iter([first]).chain(requests)).await;
         }
         write_message(&mut send, &self.ack_heartbeat(first).await).await.map_err(text)?;
-        // After a heartbeat's first frame the leader does not wait for further answers.
+        // The leader waits only for the response to a heartbeat's first frame, so later responses may fail to send.
         if let Some(second) = requests.next().await {
             self.check_acknowledged(&second).await?;
             let _ = self.replicate(send, stream::iter([second]).chain(requests)).await;
@@ -301,7 +301,7 @@ impl Service {
         Presence { node, member, expect, standing: Standing::from(&self.record.binding()), applied, disowns }
     }
 
-    /// Answers a request for a pledge. A granted pledge is on disk before the answer is sent.
+    /// Answers a peer's request for a pledge (a promise to join its new cluster). Saves a granted pledge to disk first.
     async fn pledge(&self, request: PledgeRequest) -> Answer<PledgeAnswer> {
         let (record, own) = (Arc::clone(&self.record), self.discovery.own());
         let answered = threads::blocking(move || {
@@ -334,7 +334,7 @@ async fn check(snapshot: SnapshotFile, vote: Vote, meta: SnapshotMeta) -> Answer
     }
 }
 
-/// The requests on a leader's stream, until it ends or cannot be decoded.
+/// Yields the leader's append requests until the stream ends or a request cannot be decoded.
 fn requests(receive: RecvStream) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static {
     stream::unfold(receive, |mut receive| async move {
         let frame: Option<AppendFrame> = match read_message(&mut receive).await {

@@ -21,17 +21,17 @@ pub(in crate::raft) fn openraft_settings(config: &RaftConfig) -> Config {
         cluster_name: "roomraft".to_owned(),
         heartbeat_interval: millis(heartbeat),
         enable_elect: false,
-        // The timeout of a vote request.
+        // openraft uses this value as the timeout of a vote request.
         election_timeout_min: millis(timing.election_min.max(heartbeat * 4)),
-        // How long a leader accepts writes after a quorum has answered one of openraft's heartbeats.
+        // openraft uses this value as the leader lease: a leader accepts writes for this long after a quorum responds.
         election_timeout_max: millis(timing.election_max.max(heartbeat * 8)),
         install_snapshot_timeout: millis(timing.install_snapshot),
-        // Otherwise a leader that restarts quickly would resume as if its leader lease were still valid.
+        // A leader that restarts quickly must not resume as if its leader lease were still valid.
         enable_leader_restore: Some(false),
-        // `snapshot_trigger` starts Raft snapshots: by bytes, not by entries.
+        // The `snapshot_trigger` module starts Raft snapshots instead, based on the log's size in bytes.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: config.snapshots.entries_kept,
-        // Larger than the retained log: a node that lags further gets a Raft snapshot anyway.
+        // Keep this threshold above the number of retained entries. A node that lags more needs a Raft snapshot anyway.
         replication_lag_threshold: config.snapshots.entries_kept.saturating_mul(2).max(10_000),
         purge_batch_size: 1024,
         max_payload_entries: 1024,

@@ -64,8 +64,8 @@ pub(in crate::raft) async fn trigger_snapshots(raft: RaftHandle, storage: Arc<St
     }
 }
 
-/// The index that followers must reach to stop blocking a purge. Returns 0 unless the purge up to `asked` is still
-/// pending and the log still holds entries up to `overdue`.
+/// Returns the log index that followers must reach so that they do not block an overdue purge. This is the lower of
+/// `asked` and `overdue`, or 0 if either is unset or already purged.
 fn required(asked: Option<u64>, overdue: Option<u64>, purged: Option<u64>) -> u64 {
     asked.min(overdue).filter(|index| Some(*index) > purged).unwrap_or_default()
 }
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn purge_waits_for_followers_until_overdue() {
+    fn log_purge_waits_for_slow_followers_until_it_is_overdue() {
         assert_eq!(required(None, None, None), 0);
         assert_eq!(required(Some(50), None, Some(10)), 0, "it has less");
         assert_eq!(required(Some(50), Some(10), Some(10)), 0, "all of that is purged");

@@ -41,7 +41,7 @@ pub struct MemberStatus {
     pub node_id: String,
     /// The member's server id.
     pub server_id: String,
-    /// The address that its peers connect to.
+    /// The address at which peers connect to the member.
     pub addr: String,
     /// Whether the member is a voter.
     pub voter: bool,
@@ -62,7 +62,7 @@ pub struct RaftStatus {
     pub role: RaftRole,
     /// The current term.
     pub term: u64,
-    /// The name of the leader's server, if a leader is known. Without a `quorum` it may be dead or replaced.
+    /// The leader's server id, if a leader is known. If `quorum` is false, that leader may be dead or replaced.
     pub leader: Option<String>,
     /// On a leader, whether a quorum has responded recently. On other nodes, whether the leader is reachable.
     pub quorum: bool,

@@ -20,7 +20,7 @@ use crate::raft::{
 
 type Voted = Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>>;
 
-/// This node as a voter. Cheap to clone.
+/// Answers candidates' vote and pre-vote requests. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct Voter {
     pub(in crate::raft) raft: RaftHandle,
@@ -58,7 +58,7 @@ impl Voter {
         if self.has_leader(&state) && !request.leadership_transfer {
             return Ok(VoteResponse::new(state.vote, state.last, false));
         }
-        // The flag has one effect: openraft skips its own check for a live leader.
+        // Set `leadership_transfer` only to make openraft skip its own check for a live leader.
         self.raft.vote(VoteRequest { leadership_transfer: true, ..request }).await
     }
 
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_entry_is_lost_only_under_same_leader() {
+    fn missing_entry_counts_as_data_loss_only_if_leader_is_unchanged() {
         let leader = Vote::new_committed(2, 1);
         let id = |index| LogId::new(leader.leader_id, index);
         let has_lost = |vote, last| VoteState { vote, last, heard: None }.has_lost(id(7), leader);

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::raft::types::NodeNumber;
 
-/// The number of listed nodes, this one included. `entries` has the addresses of each entry of `--peers`, and `answers`
-/// the node that answered at an address.
+/// Counts the nodes in `--peers`, including this one. `entries` holds the resolved addresses of each listed peer.
+/// `answers` maps each address to the node that responded there.
 pub(super) fn listed_nodes<'a>(
     own: NodeNumber,
     entries: impl Iterator<Item = &'a [String]>,
@@ -44,7 +44,8 @@ pub(super) fn expected_nodes(configured: Option<usize>, listed: usize) -> usize 
 mod tests {
     use super::*;
 
-    /// Counts from node 1's point of view. If an address ends in a digit, the node with that id responds there.
+    /// Counts the nodes in `entries` as node 1 would. If an address ends in a digit, the node with that id responds
+    /// there.
     fn listed(entries: &[&str]) -> usize {
         let entries: Vec<Vec<_>> =
             entries.iter().map(|entry| entry.split_whitespace().map(str::to_owned).collect()).collect();
@@ -53,26 +54,26 @@ mod tests {
     }
 
     #[test]
-    fn a_node_counts_once_under_all_its_names() {
+    fn node_with_several_host_names_is_counted_once() {
         assert_eq!(listed(&["a1", "b2", "c3"]), 3);
         assert_eq!(listed(&["b2", "c3", "d3"]), 3);
         assert_eq!(listed(&["a1 x", "b2 y", "c3 [z"]), 3);
     }
 
     #[test]
-    fn unreachable_name_counts_as_one_node() {
+    fn unreachable_host_name_is_counted_as_one_node() {
         assert_eq!(listed(&["a1", "x y", ""]), 3);
     }
 
     #[test]
-    fn multi_node_name_counts_unreachable_addresses() {
+    fn unreachable_addresses_of_a_shared_host_name_are_counted_as_nodes() {
         assert_eq!(listed(&["a1 b2 x y z"]), 5);
         assert_eq!(listed(&["a1 b2 c3 [x [y [z"]), 3);
         assert_eq!(listed(&["a1 b2 x [a1 [b2 [x"]), 3);
     }
 
     #[test]
-    fn bootstrap_needs_a_majority_and_two_nodes() {
+    fn bootstrap_needs_a_majority_and_at_least_two_nodes() {
         assert_eq!([1, 3, 7].map(|listed| expected_nodes(None, listed)), [2, 3, 7]);
         assert_eq!([1, 5, 7].map(|listed| expected_nodes(Some(3), listed)), [3, 3, 4]);
     }

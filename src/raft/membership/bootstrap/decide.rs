@@ -23,15 +23,15 @@ pub(in crate::raft) struct Own {
 /// The next bootstrap action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::raft) enum Step {
-    /// Change the binding, then ask the peers again.
+    /// Save this [`Binding`], then query the peers again.
     Bind(Binding),
-    /// Start collecting pledges for a new cluster with a random id.
+    /// Start founding a cluster with a random id, by collecting the peers' pledges (promises to join).
     StartCollecting,
-    /// Request pledges from these nodes. If all grant one, change the binding to `Founding`.
+    /// Ask these nodes to promise to join the new cluster. If all agree, change the [`Binding`] to `Founding`.
     Collect { cluster_id: ClusterId, members: Vec<(NodeNumber, Member)> },
-    /// Initialise Raft with these members, then change the binding to `Member`.
+    /// Initialise Raft with these members, then change the [`Binding`] to `Member`.
     Initialise { cluster_id: ClusterId, members: Vec<(NodeNumber, Member)> },
-    /// Send a request to join to these addresses, in turn, until one succeeds.
+    /// Send a join request to each of these addresses in turn, until one succeeds.
     Join { cluster_id: ClusterId, addresses: Vec<String> },
     /// Wait, for this reason.
     Wait(String),
@@ -62,7 +62,7 @@ pub(in crate::raft) fn decide(own: &Own, binding: &Binding, present: &[Presence]
     }
 }
 
-/// The two lowest ids among the clusters that these nodes belong to.
+/// Returns the two lowest cluster ids that the peers in `present` report.
 fn clusters_of(present: &[Presence]) -> (Option<ClusterId>, Option<ClusterId>) {
     let member = |presence: &Presence| match presence.standing {
         Standing::Member(id) => Some(id),
@@ -166,7 +166,8 @@ fn find_same_name<'a>(own: &'a Own, present: &'a [Presence]) -> Option<(&'a Memb
     None
 }
 
-/// Answers a request for a pledge. A returned binding must be on disk before the answer is sent.
+/// Decides whether to grant a pledge (a promise to join a peer's new cluster). If a [`Binding`] is returned, the caller
+/// must save it to disk before sending the answer.
 pub(in crate::raft) fn answer_pledge(
     own: &Own,
     binding: &Binding,
@@ -186,7 +187,7 @@ pub(in crate::raft) fn answer_pledge(
     let pledged = Binding::Pledged { cluster_id: *cluster_id, founder: *founder, founder_address: member.addr.clone() };
     match binding {
         Binding::Fresh => (Some(pledged), PledgeAnswer::Granted(*cluster_id)),
-        // This node would stop collecting anyway on discovering a founder with a lower id.
+        // Both nodes are trying to found a cluster. This node yields, because the lower node id wins.
         Binding::Collecting { .. } if own.node > *founder => (Some(pledged), PledgeAnswer::Granted(*cluster_id)),
         Binding::Pledged { cluster_id: given, founder: to, .. } if (given, to) == (cluster_id, founder) => {
             (None, PledgeAnswer::Granted(*cluster_id))
@@ -236,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn pledge_holds_until_the_founder_gives_up() {
+    fn promise_to_join_holds_until_the_founding_node_gives_up() {
         let pledged = Binding::Pledged { cluster_id: ClusterId(7), founder: 1, founder_address: "a:1".to_owned() };
         let with = |seen: &[Presence]| decide(&own(5), &pledged, seen);
         assert!(matches!(with(&[]), Step::Wait(_)), "silence is no answer");

@@ -27,7 +27,7 @@ const LOOKUP_MAX: Duration = Duration::from_millis(100);
 /// The address of the machine's own host name in `/etc/hosts` on Debian and Ubuntu.
 const OWN_HOST: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
 
-/// The configured peers.
+/// Resolves the configured peers, and tracks how many nodes are required to bootstrap.
 pub(in crate::raft) struct Discovery {
     names: Vec<(String, Name)>,
     local: SocketAddr,
@@ -44,7 +44,7 @@ pub(super) struct Entry {
 }
 
 impl Discovery {
-    /// `local` is the address of this node's socket.
+    /// Sets up discovery of the peers in `config`. `local` is the address of this node's socket.
     pub(in crate::raft) fn new(config: &RaftConfig, own: Own, local: SocketAddr) -> Self {
         let names = config.other_peers(&own.member.addr).into_iter().map(|peer| (peer, Name::default())).collect();
         Self { names, local, bootstrap_expect: config.bootstrap_expect, own: Mutex::new(own), cache: Mutex::default() }
@@ -94,7 +94,8 @@ impl Discovery {
     }
 }
 
-/// Whether a name refers to this node, although its socket at `local` does not listen on the name's address.
+/// Whether `found` is Debian's loopback alias for this machine. The alias refers to this node even though the node
+/// listens on another address, `local`.
 fn is_own_host_name(found: &[SocketAddr], local: SocketAddr) -> bool {
     found == [SocketAddr::from((OWN_HOST, local.port()))] && !local.ip().is_loopback() && !local.ip().is_unspecified()
 }

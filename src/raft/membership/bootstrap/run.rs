@@ -30,13 +30,14 @@ use crate::{
     util::{gather::Gather, task::join_all, threads},
 };
 
-/// Minimum delay between rounds. Jitter adds up to 100 %.
+/// Minimum delay between bootstrap attempts. Jitter adds up to 100 %.
 const PAUSE: Duration = Duration::from_millis(50);
 /// Timeout for a status request.
 const STATUS_MAX: Duration = Duration::from_secs(1);
-/// Timeout for a peer to save a pledge or commit a membership change.
+/// Timeout for requests that a peer must write to disk: a promise to join a new cluster, or a membership change.
 const WRITE_MAX: Duration = Duration::from_secs(6);
-/// Bootstrap fails once all reachable peers have rejected this node for this long. Other peers may still be starting.
+/// Bootstrap fails once all reachable peers have rejected this node for this long. The delay gives other peers time to
+/// start.
 const REFUSED_MAX: Duration = Duration::from_secs(3);
 /// Time until the same reason for waiting is logged again.
 const REPEAT_AFTER: Duration = Duration::from_secs(10);
@@ -47,7 +48,7 @@ pub(in crate::raft) enum BootstrapError {
     /// Every reachable peer rejects this node.
     #[error("every reachable peer refuses this node: {0}")]
     Refused(String),
-    /// The cluster binding cannot be written to disk.
+    /// The record of this node's cluster cannot be written to disk.
     #[error("cannot save this node's binding to a cluster in its data directory: {0}")]
     Disk(String),
     /// Consensus stopped.
@@ -55,20 +56,20 @@ pub(in crate::raft) enum BootstrapError {
     Raft(String),
 }
 
-/// The peers' answers in one round.
+/// The peers' responses to one round of status requests.
 #[derive(Default)]
 struct Found {
     present: Vec<Presence>,
     refusals: Vec<String>,
-    /// Log notes on the addresses at which no peer was found.
+    /// Messages for the log about addresses at which no peer was found.
     notes: Vec<String>,
 }
 
 /// Makes a node a member of a cluster.
 pub(in crate::raft) struct Bootstrapper {
     pub(in crate::raft) discovery: Arc<Discovery>,
-    /// Peer addresses inherited from the outdated node that this one replaces. Needed because a cluster's first node
-    /// may have no configured peers.
+    /// Peer addresses recovered from an outdated data directory before it was discarded. Needed because a cluster's
+    /// first node may have no configured peers.
     pub(in crate::raft) former_peers: Vec<String>,
     /// Maximum number of voters in the initial membership. The other founding nodes join afterwards.
     pub(in crate::raft) voters_max: usize,
@@ -79,10 +80,10 @@ pub(in crate::raft) struct Bootstrapper {
 }
 
 impl Bootstrapper {
-    /// Returns once the node is a member.
+    /// Forms or joins a cluster, and returns the cluster id once the node is a member.
     ///
     /// # Errors
-    /// [`BootstrapError`] if it cannot become one.
+    /// [`BootstrapError`] if the node cannot become a member.
     pub(in crate::raft) async fn run(&self) -> Result<ClusterId, BootstrapError> {
         let mut refused_since: Option<Instant> = None;
         let mut logged = (String::new(), Instant::now());
@@ -107,7 +108,7 @@ impl Bootstrapper {
         }
     }
 
-    /// Changes the binding to `Member` once the node has log entries from its cluster.
+    /// Changes the [`Binding`] to `Member` once the node has log entries from its cluster.
     async fn settle(&self, binding: Binding) -> Result<Binding, BootstrapError> {
         let bound = match &binding {
             Binding::Fresh | Binding::Collecting { .. } | Binding::Member { .. } => None,
@@ -120,7 +121,7 @@ impl Bootstrapper {
         }
     }
 
-    /// Asks all peers, and the founder to which this node is pledged, for their status.
+    /// Requests the status of all peers. If this node has promised to join a new cluster, also queries its founder.
     async fn ask_peers(&self, binding: &Binding) -> Found {
         let (own, entries) = (self.discovery.own(), self.discovery.entries().await);
         let mut addresses: BTreeSet<String> = entries.iter().flat_map(|entry| &entry.addresses).cloned().gather();
@@ -154,7 +155,7 @@ impl Bootstrapper {
         found
     }
 
-    /// Takes one step. Returns the reason if the node must wait.
+    /// Decides and performs the next bootstrap step. Returns the reason if the node must wait.
     async fn act(&self, binding: Binding, found: &Found) -> Result<Option<String>, BootstrapError> {
         let bound = match decide(&self.discovery.own(), &binding, &found.present) {
             Step::Bind(next) => self.bind(binding, next).await.map(|_| None),
@@ -173,7 +174,7 @@ impl Bootstrapper {
         bound.map(|why| why.map(|why| [vec![why], found.refusals.clone(), found.notes.clone()].concat().join("; ")))
     }
 
-    /// Changes the binding to `next` if it is still `from`, then updates the cluster id announced to peers.
+    /// Changes the [`Binding`] to `next` if it is still `from`, then updates the cluster id announced to peers.
     async fn bind(&self, from: Binding, next: Binding) -> Result<Binding, BootstrapError> {
         let record = Arc::clone(&self.record);
         let update = move || record.update(|present| (*present == from).then_some(next));
@@ -185,7 +186,7 @@ impl Bootstrapper {
         Ok(binding)
     }
 
-    /// Requests pledges from the other nodes. If all grant one, changes the binding to `Founding`.
+    /// Asks the other nodes to promise to join the new cluster. If all agree, changes the [`Binding`] to `Founding`.
     async fn collect(
         &self,
         binding: Binding,
@@ -219,7 +220,7 @@ impl Bootstrapper {
         }
     }
 
-    /// Asks members in turn until a request to join succeeds. Returns the outcome as text for the log.
+    /// Sends a join request to each address in turn until one succeeds. Returns the outcome as text for the log.
     async fn join(&self, addresses: Vec<String>) -> String {
         let Own { node, member, .. } = self.discovery.own();
         let request = JoinRequest { node, server_id: member.server_id, address: member.addr };
