@@ -5,7 +5,7 @@
 //!
 //! | to understand | read |
 //! |---|---|
-//! | what the cluster is as a backend | `adapter` |
+//! | the adapter for the Raft backend | `adapter` |
 //! | how a call gets to the leader, and what the leader does with it: propose, read, renew a lease | `calls` |
 //! | one running member: its thread, its tasks, its status | `member` |
 //! | how a leader keeps and confirms its leadership | `heartbeats` |
@@ -15,7 +15,7 @@
 //! | what is on disk: log, state, snapshots | `storage` |
 //! | backups, and how a lost cluster comes back | `recovery` |
 //! | what an entry of the log holds | `batch` |
-//! | what a simulation of a cluster replaces | `machine` |
+//! | the parts that are replaced in cluster simulations | `machine` |
 #![cfg_attr(
     not(feature = "internals"),
     allow(unreachable_pub, dead_code, reason = "what only tests use is exported by the feature `internals`")

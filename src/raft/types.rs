@@ -16,7 +16,7 @@ pub(in crate::raft) type NodeNumber = u64;
 /// The sets of voters: two while the membership changes, otherwise one.
 pub(in crate::raft) type Voters = Vec<BTreeSet<NodeNumber>>;
 
-/// Whether the nodes are a majority of each set.
+/// Whether `nodes` contains a majority of each voter set.
 pub(in crate::raft) fn is_quorum(nodes: &BTreeSet<NodeNumber>, voters: &Voters) -> bool {
     voters.iter().all(|set| set.intersection(nodes).count() * 2 > set.len())
 }

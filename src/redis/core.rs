@@ -28,7 +28,7 @@ use crate::{
     registry::Rejection,
 };
 
-/// The request side of a Redis adapter. Subscriptions are in [`Bus`](super::events::Bus).
+/// Sends a Redis adapter's requests. Subscriptions are handled by [`Bus`](super::events::Bus).
 pub(super) struct Core {
     pub(super) options: RedisOptions,
     pub(super) link: Mutex<Option<Link>>,
@@ -39,7 +39,7 @@ pub(super) struct Core {
     pub(super) directory: Directory,
     /// The servers that were registered through this adapter.
     pub(super) own_servers: Mutex<BTreeMap<ServerId, Epoch>>,
-    /// The named room types served by `own_servers`.
+    /// The types of named rooms that this adapter's servers can run.
     pub(super) named_types: Mutex<BTreeSet<RoomType>>,
     /// Shards that reported a sleeping room with a due timer.
     pub(super) due_shards: Mutex<BTreeSet<ShardName>>,
@@ -75,7 +75,7 @@ impl Core {
         *self.census.lock()
     }
 
-    /// Updates the census from the next element of the servers script's reply.
+    /// Reads the fleet's state from the next element of a script's reply, and updates the cached census.
     pub(super) fn note_census(&self, answer: &mut Answer) -> AdapterResult<()> {
         let mut reported = answer.list()?;
         let mut census = self.census.lock();
@@ -103,7 +103,7 @@ impl Core {
         outcome(reply.inspect_err(|_| self.census.lock().failures += 1)?)
     }
 
-    /// Calls the script for the servers' slot.
+    /// Calls the script that manages the server records.
     pub(super) async fn servers_call(&self, call: &Arguments) -> AdapterResult<Answer> {
         let mut call = call.clone();
         call.insert("ttl_ms".to_owned(), time(millis(self.options.server_ttl)).into());
@@ -128,7 +128,7 @@ impl Core {
         self.call(script, &shard_base(&self.options.prefix, shard), call, extra).await
     }
 
-    /// Calls a script of one shard that needs no data from outside the shard.
+    /// Calls a script in one shard. The script must not need data from outside the shard.
     pub(super) async fn shard_plain(
         &self,
         script: &Script,
@@ -172,7 +172,7 @@ impl Core {
         }
     }
 
-    /// Calls a script of one shard.
+    /// Calls a script in one shard, supplying missing data as needed. Fails if the script returns no result.
     pub(super) async fn shard_call(
         &self,
         script: &Script,
@@ -184,7 +184,7 @@ impl Core {
         answer.ok_or_else(|| AdapterError::Damaged("a shard's script gave no result".to_owned()))
     }
 
-    /// Calls a script in the shard of a room that must exist.
+    /// Calls a script in the room's shard. Fails with `RoomUnknown` if the room does not exist.
     pub(super) async fn room_call(
         &self,
         script: &Script,

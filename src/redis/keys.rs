@@ -13,10 +13,10 @@ use crate::model::{RoomId, RoomType, ServerId};
 
 /// Maximum bytes of the room type in a shard name. Leaves space in a room id for the shard number and 11 digits.
 const TYPE_BYTES_MAX: usize = 100;
-/// Length of the room number in a generated id. Checked so that chosen ids are not mistaken for generated ones.
+/// Length of the room number in a generated room id. Helps to distinguish generated ids from server-chosen ones.
 pub(super) const NUMBER_LENGTH: RangeInclusive<usize> = 10..=11;
 
-/// One shard of a room type, such as `arena#0`. A script changes one shard.
+/// The name of one shard of a room type, such as `arena#0`. A script call changes only one shard.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct ShardName(String);
 
@@ -25,22 +25,22 @@ impl ShardName {
         Self(format!("{}#{number}", label(room_type)))
     }
 
-    /// A shard's name as it was read from Redis.
+    /// Wraps a shard name that was read from Redis.
     pub(super) fn stored(name: &str) -> Self {
         Self(name.to_owned())
     }
 
-    /// All shards of a type.
+    /// Returns all shards of a type.
     pub(super) fn of_type(room_type: &RoomType, per_type: u32) -> impl Iterator<Item = Self> {
         (0..per_type).map(|number| Self::new(room_type, number))
     }
 
-    /// The shard of a type in which a server creates rooms.
+    /// Returns the shard in which `server_id` creates rooms of `room_type`.
     pub(super) fn of_server(room_type: &RoomType, server_id: &ServerId, per_type: u32) -> Self {
         Self::new(room_type, crc32fast::hash(server_id.as_str().as_bytes()) % per_type)
     }
 
-    /// The shard of a single room. Named rooms are spread by their ids.
+    /// Returns the shard for a single room: chosen by a hash of the id for a named room, and shard 0 otherwise.
     pub(super) fn of_single(room_type: &RoomType, room_id: &RoomId, per_type: u32) -> Self {
         let number = if room_type.is_named() { crc32fast::hash(room_id.as_str().as_bytes()) % per_type } else { 0 };
         Self::new(room_type, number)
@@ -89,7 +89,7 @@ pub(super) fn shard_base(prefix: &str, shard: &ShardName) -> String {
     format!("{prefix}{{{shard}}}:")
 }
 
-/// Returns the key prefix of the servers' slot. It cannot collide with a shard's, since shard names contain `#`.
+/// Returns the key prefix of the server records. It cannot equal a shard's prefix, since shard names contain `#`.
 pub(super) fn servers_base(prefix: &str) -> String {
     format!("{prefix}{{servers}}:")
 }
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn long_type_names_get_unique_shards_and_valid_ids() {
+    fn room_types_with_long_names_get_unique_shards_and_valid_room_ids() {
         let [one, two] = ["é", "è"].map(|end| RoomType::new(format!("{}{end}", "x".repeat(126))).expect("a type"));
         let names = [&one, &two].map(|room_type| ShardName::new(room_type, 63));
         assert_ne!(names[0], names[1]);

@@ -1,4 +1,4 @@
-//! Name keys, which map a server-chosen room id to the room's shard.
+//! Maps each server-chosen room id to the room's shard, through a Redis key called the *name key*.
 //!
 //! A name key is in a different slot than its room, so a Redis Cluster can lose the key and keep the room. If a key is
 //! missing, the adapter searches the shards for the room and rewrites the key.
@@ -24,7 +24,7 @@ pub(super) const NAMING_MS: u64 = 60_000;
 const CODE_LENGTH: usize = 8;
 
 impl Core {
-    /// The shard where a room is, if it exists.
+    /// Looks up the shard that holds a room.
     pub(super) async fn shard_of(&self, room_id: &RoomId) -> AdapterResult<Option<ShardName>> {
         if let Some(shard) = ShardName::in_room_id(room_id) {
             return Ok(Some(shard));
@@ -48,8 +48,8 @@ impl Core {
         is_served.then(|| ShardName::of_single(&room_type, room_id, self.options.shards))
     }
 
-    /// Searches the shards for a room without a name key, and restores the key. Unresponsive shards count as empty,
-    /// since the room almost never exists.
+    /// Searches all possible shards for a room whose id-to-shard key is missing, and restores the key. Unresponsive
+    /// shards count as empty, since a missing key almost always means that the room does not exist.
     async fn recover_name(&self, room_id: &RoomId) -> Option<ShardName> {
         let prefix = &self.options.prefix;
         let shards: Vec<ShardName> = match private_type_in(room_id) {
@@ -99,8 +99,8 @@ impl Core {
         Err(Rejection::RoomExists(room_id.clone()).into())
     }
 
-    /// Writes a name key for a generated room id, so that format 5 adapters find the room after a rollback. Runs in the
-    /// background, since nothing else reads the key.
+    /// Writes an id-to-shard key for a generated room id, so that older (format 5) adapters find the room after a
+    /// rollback. Runs in the background, since nothing else reads the key.
     pub(super) fn name_for_rollback(&self, room: &RoomRegistration) {
         let is_unknown_form = |shard: &ShardName| !room.room_id.as_str().starts_with(shard.as_str());
         let (Some(shard), Ok(link)) = (ShardName::in_room_id(&room.room_id).filter(is_unknown_form), self.link())

@@ -40,7 +40,7 @@ pub struct RedisOptions {
     pub room_ttl: Duration,
     /// Size limit and TTL of snapshots. The TTL is one day by default; zero means no expiry.
     pub snapshots: SnapshotTerms,
-    /// The Pub/Sub channel of events, after the prefix; `distributed:events` by default.
+    /// Name of the Pub/Sub channel for events, appended to `prefix`; `distributed:events` by default.
     pub channel: String,
     /// Shards per room type, 1 to 64; 1 by default. Use more if one type is too busy for one Redis process. The number
     /// must be the same on all servers of a registry and can never be changed.
@@ -50,11 +50,11 @@ pub struct RedisOptions {
     /// This node's id; random by default. After a crash, a server with the same node id can re-register immediately.
     /// With a new id it must wait for its old lease to expire.
     pub node_id: NodeId,
-    /// The source of time. With the system's clock, Redis uses its own time.
+    /// The source of time. If this is the system clock, the scripts use the Redis server's time instead.
     pub clock: Clock,
 }
 
-/// PEM texts for `rediss://`.
+/// PEM-encoded TLS certificates for `rediss://` connections.
 #[derive(Clone, Default)]
 pub struct RedisTls {
     /// Trusted CA certificates. `None` uses the system trust store.

@@ -26,7 +26,7 @@ use crate::{
     util::task::{join_all, try_join_all},
 };
 
-/// How many times a join is tried in a shard if its new room exceeds the server's capacity.
+/// Maximum join attempts per shard. A join is retried if the room that it created exceeds the server's capacity.
 const PLACINGS_MAX: usize = 3;
 /// Reservations that an IP address may hold in one shard before other shards are checked too. This
 /// keeps a typical join at one script call.
@@ -65,7 +65,7 @@ impl Core {
             }
         };
         if taken.is_none() {
-            // Validate the caller's registration, since possibly no script has done so.
+            // Validate the calling server's registration here, because it is possible that no script has run.
             self.check_present(&request.caller).await?;
         }
         taken.ok_or_else(|| refusal.into())
@@ -101,8 +101,8 @@ impl Core {
         self.reserve_in_first(&[own], &call).await
     }
 
-    /// Reserves a seat in the nearest tier, trying each tier in all shards before the next. With
-    /// one shard this is a single script call.
+    /// Reserves a seat on the nearest possible server. Tries each distance tier in all shards before the next tier.
+    /// With one shard this is a single script call.
     async fn reserve_nearest(
         &self,
         request: &SeatRequest,
@@ -135,8 +135,8 @@ impl Core {
         self.reserve_in_first(&[own], &plan(true, true, tiers)).await
     }
 
-    /// Reserves a seat in the first of `shards` that has one. Retries a shard if a new room
-    /// exceeded its server's capacity.
+    /// Reserves a seat in the first shard that can provide one. Retries a shard if a new room exceeded its server's
+    /// capacity.
     async fn reserve_in_first(&self, shards: &[ShardName], call: &Arguments) -> AdapterResult<Option<SeatGrant>> {
         for shard in shards {
             for _ in 0..PLACINGS_MAX {
@@ -177,7 +177,8 @@ impl Core {
         join_all(reads).await.into_iter().flatten().flatten().map(|mut answer| answer.number::<u64>()).sum()
     }
 
-    /// The shards of a type: first the one that already has this seat, then the caller's own, then the others.
+    /// Returns a room type's shards in search order: the shard that already holds the seat, the calling server's shard,
+    /// then the others.
     async fn search_order(
         &self,
         room_type: &RoomType,
@@ -210,7 +211,7 @@ impl Core {
         records::grant(&mut answer)
     }
 
-    /// Makes one script call for each shard.
+    /// Releases seats, with one script call per shard.
     pub(super) async fn release_seats(&self, server: &ServerEpoch, releases: &[SeatRelease]) -> AdapterResult<()> {
         limits::releases(releases.len())?;
         let mut by_shard: BTreeMap<ShardName, Vec<_>> = BTreeMap::new();

@@ -29,7 +29,7 @@ pub(crate) const INDEXED_MAX: usize = 32;
 
 #[derive(Debug, Clone, Copy, Hash)]
 enum Term {
-    /// The sum of the attributes' hashes.
+    /// A combination of attributes, identified by the sum of their hashes.
     Combination(u64),
     Attribute(u64),
     Unindexed,
@@ -79,8 +79,8 @@ impl AttributeIndex {
         self.listings.insert(number, Arc::new(listing));
     }
 
-    /// Returns the oldest room that `fits` accepts. `wanted` must not be empty, and `fits` must only accept rooms that
-    /// have all of its attributes.
+    /// Returns the oldest room for which the predicate `fits` is true. `wanted` must not be empty, and `fits` must
+    /// reject any room that lacks an attribute in `wanted`.
     pub(super) fn oldest(
         &self,
         scope: Scope<'_>,
@@ -94,7 +94,8 @@ impl AttributeIndex {
         groups.into_iter().filter_map(|terms| self.oldest_under(scope, terms, &fits)).min()
     }
 
-    /// Scans the terms' lists round-robin. A matching room is in every list, so the search ends with the shortest one.
+    /// Returns the oldest matching room by scanning each term's room list round-robin. A matching room is in every
+    /// list, so the search stops at the end of the shortest list.
     fn oldest_under(&self, scope: Scope<'_>, terms: &[Term], fits: impl Fn(RoomNumber) -> bool) -> Option<RoomNumber> {
         let keys = terms.iter().map(|term| hash((scope, term)));
         let mut lists: Vec<_> = keys.map(|key| self.entries.range((key, 0)..=(key, RoomNumber::MAX))).collect();
@@ -112,7 +113,7 @@ fn terms(metadata: &Metadata) -> Vec<Term> {
     (1..1 << hashes.len()).map(|mask| Term::Combination(sum(chosen(mask).map(|(_, hash)| *hash)))).collect()
 }
 
-/// Returns `None` if there are more than `INDEXED_MAX` attributes.
+/// Hashes each attribute. Returns `None` if there are more than `INDEXED_MAX` attributes.
 fn attribute_hashes(metadata: &Metadata) -> Option<Vec<u64>> {
     let entries = metadata.entries();
     (entries.len() <= INDEXED_MAX).then(|| entries.iter().map(attribute_hash).collect())
@@ -152,7 +153,8 @@ mod tests {
 
     use super::*;
 
-    /// Builds a room with a unique `table`, alternating `mode` and `map`, and `further` extra attributes.
+    /// Builds a test room. Its `table` attribute is unique, and `mode` and `map` alternate between 0 and 1. `further`
+    /// is the number of extra attributes.
     fn room(number: RoomNumber, further: usize) -> RoomRegistration {
         let named = [("table", number), ("mode", number % 2), ("map", number % 2)];
         let further = (0..further).map(|count| (count.to_string(), 0));
@@ -182,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_bounded_and_removed_with_the_room() {
+    fn index_entries_are_limited_per_room_and_removed_with_the_room() {
         let mut index = AttributeIndex::default();
         for further in (0..2 * INDEXED_MAX).chain([2000]) {
             index.update(1, Some(&room(1, further)));

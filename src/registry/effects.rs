@@ -30,7 +30,7 @@ impl Refusal {
     }
 }
 
-/// The changes and events so far.
+/// Collects the changes and events that a command produces.
 #[derive(Debug)]
 pub(super) struct Effects {
     /// The index of the command, which is also the epoch or lock token that it grants.
@@ -39,7 +39,7 @@ pub(super) struct Effects {
     pub(super) now_ms: u64,
     changes: Vec<Change>,
     events: Vec<DistributedEvent>,
-    /// Remaining budget for deferrable work in this command, in records.
+    /// How many more records this command may process before deferring work to later commands.
     steps_left: usize,
 }
 
@@ -53,7 +53,7 @@ impl Effects {
         self.steps_left > 0
     }
 
-    /// Charges `steps` records to the work budget.
+    /// Subtracts `steps` from the number of records that this command may still process.
     pub(super) fn spend(&mut self, steps: usize) {
         self.steps_left = self.steps_left.saturating_sub(steps);
     }

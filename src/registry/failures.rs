@@ -74,7 +74,8 @@ impl Registry {
         }
     }
 
-    /// Resets the deadlines of away seats to the room's grace period from now, but at least `at_least_ms`.
+    /// Restarts the reconnect timeout of disconnected players, using the longer of the room's grace period and
+    /// `at_least_ms`.
     fn give_time_to_return(&mut self, effects: &mut Effects, number: RoomNumber, at_least_ms: u64) {
         let Some(room) = self.rooms.get(&number) else { return };
         let deadline_ms = effects.now_ms.saturating_add(room.grace_ms.max(at_least_ms));
@@ -83,8 +84,8 @@ impl Registry {
         }
     }
 
-    /// Resets the failed attempts, so that any server may retry. Keeps the reason until the room runs, which prevents
-    /// expiry and later grants the players a new grace period.
+    /// Resets a room's failed restore attempts, so that any server may retry. The failure reason is kept until the room
+    /// runs, so that the room does not expire and its players get a new grace period.
     pub(super) fn clear_failure(&mut self, effects: &mut Effects, room_id: &RoomId) -> Outcome {
         let number = self.room_number(room_id).ok_or_else(|| Rejection::RoomUnknown(room_id.clone()))?;
         if self.rooms.get(&number).is_some_and(|room| room.registration.failure.is_some()) {
@@ -109,7 +110,7 @@ pub(crate) fn may_restore(server: &ServerRegistration, room: &RoomRegistration) 
     room.failure.as_ref().is_none_or(|failure| may_try(failure, release_of(server), server.epoch))
 }
 
-/// Whether a server of this release, with this registration, may try to restore a room that has failed.
+/// Whether a server with the given game release and registration epoch may try to restore a failed room.
 pub(crate) fn may_try(failure: &RoomFailure, release: u64, registration: Epoch) -> bool {
     release > failure.release || (failure.attempts < ATTEMPTS_MAX && !failure.tried.contains(&registration))
 }
@@ -127,7 +128,7 @@ impl Room {
         failure.tried.push(server.registration.epoch);
     }
 
-    /// If all attempts are used up, returns the newest release that failed.
+    /// Returns the newest game release that failed to restore the room, or `None` if restore attempts remain.
     pub(super) fn needs_newer_than(&self) -> Option<u64> {
         let failure = self.registration.failure.as_ref()?;
         (failure.attempts >= ATTEMPTS_MAX).then_some(failure.release)

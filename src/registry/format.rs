@@ -9,9 +9,9 @@
 //! | [`First`](Format::First) | |
 //! | [`Second`](Format::Second) | A command touches a limited number of records; what is left follows in further commands. A room that cannot be restored is kept, with the reason. One network address holds a limited number of seats. |
 //! | [`Third`](Format::Third) | The members agree on the longest lease of a server that a leader grants. |
-//! | [`Fourth`](Format::Fourth) | The players of a lost server keep their seats for at least 15 s, also in rooms without a time to reconnect. |
+//! | [`Fourth`](Format::Fourth) | The players of a lost server keep their seats for at least 15 s, even in rooms without a reconnect grace period. |
 //! | [`Fifth`](Format::Fifth) | The players of a parked room keep their seats for at least a minute, those of a room that could not be restored for an hour, and for ten minutes once it runs again. Such a room does not expire before it has run again. |
-//! | [`Sixth`](Format::Sixth) | A join compares the numbers in metadata by value: `3` matches `3.0`. A seat of a queue's match is held also on the caller's own server. |
+//! | [`Sixth`](Format::Sixth) | A join compares the numbers in metadata by value: `3` matches `3.0`. A seat reserved by matchmaking is held even on the calling server. |
 //! | [`Seventh`](Format::Seventh) | Rooms can sleep. |
 
 use serde::{Deserialize, Serialize};
@@ -23,7 +23,7 @@ pub enum Format {
     /// The format of the first release.
     #[default]
     First,
-    /// Limited work for each command; failed rooms are kept.
+    /// Limits the work per command, and keeps rooms that could not be restored.
     Second,
     /// The registry stores the maximum server lease.
     Third,
@@ -31,7 +31,7 @@ pub enum Format {
     Fourth,
     /// Players can return to a room that could not be restored at first.
     Fifth,
-    /// Numbers in metadata are compared by value; seats can be held for matches.
+    /// Numbers in metadata are compared by value, and matchmaking can hold seats.
     Sixth,
     /// Rooms can sleep.
     Seventh,
@@ -67,7 +67,7 @@ impl Format {
         }
     }
 
-    /// Returns each command's budget for deferrable work, in records.
+    /// Returns how many records a command may process before deferring work to later commands.
     pub(super) fn steps_max(self) -> usize {
         if self >= Self::Second { 500 } else { usize::MAX }
     }

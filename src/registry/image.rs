@@ -84,14 +84,14 @@ struct HeaderImage {
     last_index: u64,
 }
 
-/// Since [`Format::Second`].
+/// Stored layout of the header in [`Format::Second`].
 #[derive(Serialize, Deserialize)]
 struct HeaderImage2 {
     first: HeaderImage,
     format: Format,
 }
 
-/// Since [`Format::Third`].
+/// Stored layout of the header since [`Format::Third`].
 #[derive(Serialize, Deserialize)]
 struct HeaderImage3 {
     second: HeaderImage2,
@@ -104,7 +104,7 @@ struct ServerImage {
     offline_at: u64,
 }
 
-/// Since [`Format::Second`].
+/// Stored layout of a server since [`Format::Second`].
 #[derive(Serialize, Deserialize)]
 struct ServerImage2 {
     first: ServerImage,
@@ -122,7 +122,7 @@ struct RoomImage {
     snapshot: Option<SnapshotMeta>,
 }
 
-/// Since [`Format::Second`].
+/// Stored layout of a room since [`Format::Second`].
 #[derive(Serialize, Deserialize)]
 struct RoomImage2 {
     first: RoomImage,
@@ -134,7 +134,7 @@ struct RoomImage2 {
 struct StoredFailure(u32, String, u64, Vec<Epoch>);
 
 impl Registry {
-    /// Every record, the header first, in an order that depends only on the registry's state.
+    /// Iterates over all records, starting with the header. The order depends only on the registry's state.
     pub fn records(&self) -> impl Iterator<Item = Record> + '_ {
         let servers = self.servers.values().map(|server| self.server_record(server));
         let rooms = self.rooms.values().map(|room| self.room_record_image(room));
@@ -365,7 +365,7 @@ fn proposer_record(node: u64, proposer: &Proposer) -> Record {
     Record { kind: RecordKind::Proposer, key, value: encode(proposer) }
 }
 
-/// A room id has no control characters, so the zero byte marks its end.
+/// Builds the key of a seat record. A zero byte ends the room id, which contains no control characters.
 fn seat_key(room_id: &RoomId, seat_id: SeatId) -> Vec<u8> {
     [room_id.as_str().as_bytes(), &[0], &seat_id.0.to_be_bytes()].concat()
 }

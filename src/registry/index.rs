@@ -22,7 +22,7 @@ impl Registry {
         self.room_record(room_id).map(|room| room.number)
     }
 
-    /// Looks up a room by id. Generated ids contain the room number, which saves a lookup in `named`.
+    /// Looks up a room by id. A generated id contains the room number, so the `named` index is not needed for it.
     pub(super) fn room_record(&self, room_id: &RoomId) -> Option<&Arc<Room>> {
         let numbered = number_in_name(room_id).and_then(|number| self.rooms.get(&number));
         let named = || self.named.get(room_id).and_then(|number| self.rooms.get(number));
@@ -75,7 +75,7 @@ impl Registry {
         self.index_attributes(number);
     }
 
-    /// Adds a server that owns no room yet, or replaces one that owns none any more.
+    /// Adds or replaces a server. The server must not own any rooms.
     pub(super) fn put_server(&mut self, effects: &mut Effects, server: Server) {
         let server_id = server.registration.server_id.clone();
         self.remove_server(effects, &server_id);
@@ -149,8 +149,8 @@ impl Registry {
         effects.change(Change::Lock(name));
     }
 
-    /// Updates a room's entry in the attribute index. Removing and re-adding it, as for the other indexes, would rehash
-    /// the attributes on every snapshot.
+    /// Updates a room's entry in the attribute index. Unlike the other indexes, this one is updated in place, to avoid
+    /// rehashing the attributes whenever a snapshot is saved.
     pub(super) fn index_attributes(&mut self, number: RoomNumber) {
         let room = self.rooms.get(&number).map(|room| &room.registration);
         let is_open = |room: &&RoomRegistration| {

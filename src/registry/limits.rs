@@ -18,7 +18,7 @@ pub const MAX_PLAYERS_MAX: u32 = 100_000;
 pub const CANDIDATES_MAX: usize = 8;
 /// Maximum seat releases per command.
 pub const RELEASES_MAX: usize = 4096;
-/// Maximum rooms per orphan claim. The caller repeats the claim to get more.
+/// Maximum number of orphaned rooms that one command can claim. The caller repeats the command to get more.
 pub const CLAIMED_ROOMS_MAX: usize = 256;
 /// The largest snapshot that any configuration allows, in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = 16 * 1024 * 1024;

@@ -100,7 +100,7 @@ pub struct Registry {
 }
 
 impl Registry {
-    /// An empty registry that uses the newest format, for a backend whose nodes are all of one version.
+    /// Returns an empty registry that uses the newest format, for a backend whose nodes are all of one version.
     pub fn newest() -> Self {
         Self { format: Format::NEWEST, ..Self::default() }
     }

@@ -16,11 +16,11 @@ use crate::model::{
     RoomType, Seat, SeatState, ServerId,
 };
 
-/// Milliseconds after which an ownerless room may be claimed beyond a server's fair share. By then the other servers
-/// have had time to claim theirs.
+/// Time in milliseconds after which a server may claim an ownerless room even if that exceeds its fair share. The delay
+/// lets the other servers claim their shares first.
 pub(crate) const SHARE_MS: u64 = 1000;
 
-/// Maximum rooms to scan per list for one that the server is allowed to restore.
+/// Maximum number of rooms to scan in each list of ownerless rooms, when looking for one that a server may restore.
 pub(crate) const PASSED_OVER_MAX: usize = 1000;
 
 /// Selects a list of ownerless rooms, as pairs of sort key and room number.
@@ -89,7 +89,7 @@ impl Registry {
         Ok(Reply::Rooms(taken.into_iter().filter_map(record).collect()))
     }
 
-    /// Whether an orphan claim by this server has work to do: a claimable room, or a lost room to dispose of.
+    /// Whether `ClaimOrphans` from this server would claim a room, or dispose of one that cannot be restored.
     pub fn has_work_for(&self, server_id: &ServerId, room_types: &[RoomType]) -> bool {
         let of_types = || room_types.iter().filter_map(|room_type| self.types.get(room_type));
         let Some(server) = self.servers.get(server_id) else { return false };
@@ -146,7 +146,7 @@ impl Registry {
         self.change_room(effects, number, |room| room.leave_owner(RoomState::Orphaned, now_ms));
     }
 
-    /// Parks an orphaned room that no server has claimed. It stays until its snapshot expires, or forever.
+    /// Parks an orphaned room that no server has claimed. The room is kept until its snapshot expires, if ever.
     pub(super) fn park_room(&mut self, effects: &mut Effects, number: RoomNumber) {
         let now_ms = effects.now_ms;
         self.change_room(effects, number, |room| room.leave_owner(RoomState::Parked, now_ms));
@@ -211,7 +211,7 @@ fn migration_once_claimed(offer: &RoomMigration) -> Option<RoomMigration> {
 }
 
 impl Room {
-    /// Makes the room orphaned or parked. Its epoch stays, since the next claim is compared with it.
+    /// Marks the room as orphaned or parked. Keeps the epoch, which the next claim must match.
     pub(super) fn leave_owner(&mut self, state: RoomState, now_ms: u64) {
         let registration = &mut self.registration;
         if let Some(owner) = registration.server_id.take() {

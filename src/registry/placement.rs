@@ -61,7 +61,7 @@ impl Registry {
             .unwrap_or_else(|| Err(Rejection::NoCapacity(room_type.clone()).into()))
     }
 
-    /// Uses a seat already held for the player, or else tries the tiers in order.
+    /// Reserves a seat, trying the nearest tier of servers first. Prefers a seat that is already held for the player.
     pub(super) fn reserve_nearest(
         &mut self,
         effects: &mut Effects,
@@ -91,7 +91,7 @@ impl Registry {
         }
     }
 
-    /// Takes a seat in a new room on the first server that can run one; `None` if none can.
+    /// Creates a room on the first server that can run it, and reserves a seat there. Returns `None` if no server can.
     fn reserve_in_new(
         &mut self,
         effects: &mut Effects,
@@ -107,13 +107,13 @@ impl Registry {
         Some(number.map_err(Into::into).and_then(|number| self.take_seat(effects, number, request, true)))
     }
 
-    /// Transfers a seat held for the player's IP address in a room of this type on the caller's
-    /// server. Returns whether one was found.
+    /// Gives the player a seat that is held for the player's IP address. Searches the calling server's rooms of
+    /// `room_type`, and returns whether a seat was found.
     fn adopt(&mut self, effects: &mut Effects, request: &SeatRequest, room_type: &RoomType) -> bool {
         self.held_room_of(request, room_type).is_some_and(|number| self.adopt_in(effects, request, number))
     }
 
-    /// The oldest open room of a type with these attributes.
+    /// Returns the oldest open room of `room_type` that has the attributes in `wanted`.
     pub(super) fn open_room(&self, room_type: &RoomType, wanted: &Metadata) -> Option<RoomNumber> {
         self.oldest_with(&self.types.get(room_type)?.open, Scope { room_type, owner: None }, wanted)
     }
@@ -134,7 +134,7 @@ impl Registry {
         self.attributes.oldest(scope, wanted, |number| open.contains(&number) && has_wanted(number))
     }
 
-    /// Finds a room of this type on the caller's server that holds a seat for the player's IP address.
+    /// Searches the calling server's rooms of `room_type` for one that holds a seat for the player's IP address.
     fn held_room_of(&self, request: &SeatRequest, room_type: &RoomType) -> Option<RoomNumber> {
         if !self.is_known_by_address(request.address_hash) {
             return None;
@@ -159,7 +159,7 @@ impl Registry {
     }
 }
 
-/// A new room with the server's settings for its type, and the attributes that the request adds.
+/// Builds a new room from the server's settings for the room type and the requested attributes.
 fn new_room(server: &Server, wanted_room: WantedRoom<'_>) -> NewRoom {
     let WantedRoom { room_type, metadata: wanted, options } = wanted_room;
     let mut spec = server.registration.room_types.get(room_type).cloned().unwrap_or_default();

@@ -14,17 +14,17 @@ impl Registry {
         self.now_ms
     }
 
-    /// The index of the last applied command; 0 before the first.
+    /// Returns the index of the last applied command; 0 before the first.
     pub fn last_index(&self) -> u64 {
         self.last_index
     }
 
-    /// The format in use.
+    /// Returns the format in use.
     pub fn format(&self) -> Format {
         self.format
     }
 
-    /// The longest lease of a server that a leader may grant, in milliseconds; 0 until the first leader has set it.
+    /// Returns the longest server lease that a leader may grant, in milliseconds; 0 until the first leader has set it.
     pub fn lease_max_ms(&self) -> u64 {
         self.lease_max_ms
     }
@@ -43,7 +43,7 @@ impl Registry {
         self.servers.get(server_id).map(|server| &server.registration)
     }
 
-    /// Every server, offline ones too, in order of their ids.
+    /// Iterates over all servers, including offline ones, sorted by id.
     pub fn servers(&self) -> impl Iterator<Item = &ServerRegistration> {
         self.servers.values().map(|server| &server.registration)
     }
@@ -90,24 +90,24 @@ impl Registry {
         numbers.iter().filter_map(|number| self.rooms.get(number).map(|room| &**room))
     }
 
-    /// The oldest open, unlocked room of a type on an online server.
+    /// Returns the oldest open, unlocked room of a type on an online server.
     pub fn find_available_room(&self, room_type: &RoomType) -> Option<&RoomRegistration> {
         let number = self.open_room(room_type, &Metadata::default())?;
         self.rooms.get(&number).map(|room| &room.registration)
     }
 
-    /// The seats of a room in order of their ids; empty if there is no such room.
+    /// Returns the seats of a room in order of their ids; empty if there is no such room.
     pub fn seats(&self, room_id: &RoomId) -> Vec<Seat> {
         let Some(room) = self.room_record(room_id) else { return Vec::new() };
         room.seats.values().map(|seat| Seat::clone(seat)).collect()
     }
 
-    /// The token of a lock's holder, and when the lock expires; `None` if it is free.
+    /// Returns the token of a lock's holder, and when the lock expires; `None` if it is free.
     pub fn lock(&self, key: &str) -> Option<LockRecord> {
         self.locks.get(key).copied()
     }
 
-    /// The metadata of a room's snapshot.
+    /// Returns the metadata of a room's snapshot.
     pub fn snapshot_meta(&self, room_id: &RoomId) -> Option<&SnapshotMeta> {
         self.room_record(room_id)?.snapshot.as_ref()
     }
@@ -118,18 +118,18 @@ impl Registry {
         self.rooms.values().filter_map(|room| Some((&room.registration.room_id, room.snapshot.as_ref()?)))
     }
 
-    /// The number of rooms, in any state.
+    /// Returns the number of rooms, in any state.
     pub fn room_count(&self) -> usize {
         self.rooms.len()
     }
 
-    /// The number of rooms that have used up their restore attempts and wait for a newer release or
-    /// an operator's retry.
+    /// Returns the number of rooms that have used up their restore attempts and wait for a newer release or an
+    /// operator's retry.
     pub fn failed_room_count(&self) -> usize {
         self.types.values().map(|of_type| of_type.failed.len()).sum()
     }
 
-    /// The number of players, joined and away.
+    /// Returns the number of players, joined and away.
     pub fn player_count(&self) -> u64 {
         self.players
     }

@@ -46,7 +46,7 @@ pub(super) struct Leaving {
 /// A server's registration and the indexes of its rooms.
 #[derive(Debug, Clone)]
 pub(super) struct Server {
-    /// The record; its counts are derived and not written to disk.
+    /// The public server record. Its room and player counts are derived and not written to disk.
     pub(super) registration: ServerRegistration,
     /// When the server went offline, in milliseconds of cluster time; 0 if it is not offline.
     pub(super) offline_at: u64,
@@ -91,7 +91,7 @@ impl Server {
 #[derive(Debug, Clone)]
 pub(super) struct Room {
     pub(super) number: RoomNumber,
-    /// The record; its counts are derived and not written to disk.
+    /// The public room record. Its seat and player counts are derived and not written to disk.
     pub(super) registration: RoomRegistration,
     /// How long a seat is kept when its player's connection, or the room's server, is lost.
     pub(super) grace_ms: u64,
@@ -105,7 +105,7 @@ pub(super) struct Room {
     pub(super) seats: OrdMap<SeatId, Arc<Seat>>,
 }
 
-/// The index in which a room is listed. It depends only on the room and on its owner's status.
+/// Selects the index in which a room is listed. Depends only on the room and on its owner's status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Standing {
     /// Owned, but not accepting new players.
@@ -118,9 +118,9 @@ pub(super) enum Standing {
     Lost(u64),
     /// Parked since this time, and to be claimed when a server has capacity left.
     Parked(u64),
-    /// Asleep, with a timer that is due at this wall-clock time; [`u64::MAX`] without one.
+    /// Asleep. Holds the wall-clock time of the room's next timer, or [`u64::MAX`] if there is no timer.
     Asleep(u64),
-    /// Out of restore attempts. Only a release newer than this one may retry.
+    /// All restore attempts have failed. Holds the game release that failed; only a newer release may retry.
     Failed(u64),
 }
 
@@ -155,14 +155,14 @@ pub(super) struct RoomsOfType {
     pub(super) all: OrdSet<RoomNumber>,
     /// Rooms that are not asleep.
     pub(super) awake: OrdSet<RoomNumber>,
-    /// Sorted by the time of the room's next timer.
+    /// Sleeping rooms, sorted by the time of their next timer.
     pub(super) asleep: OrdSet<(u64, RoomNumber)>,
     pub(super) open: OrdSet<RoomNumber>,
-    /// Sorted by the time at which the room was orphaned.
+    /// Orphaned rooms that can be claimed, sorted by the time at which they lost their owner.
     pub(super) orphaned: OrdSet<(u64, RoomNumber)>,
     pub(super) lost: OrdSet<(u64, RoomNumber)>,
     pub(super) parked: OrdSet<(u64, RoomNumber)>,
-    /// Sorted by the release that failed to restore the room.
+    /// Rooms with no restore attempts left, sorted by the game release that failed.
     pub(super) failed: OrdSet<(u64, RoomNumber)>,
 }
 

@@ -28,7 +28,7 @@ pub enum Rejection {
     /// The server moves its rooms to others and takes no new ones.
     #[error("server {0} is draining: register the room on another server")]
     ServerDraining(ServerId),
-    /// No candidate is online, has capacity left and serves the type.
+    /// None of the candidate servers can run the room: each is not online, is full, or does not serve the room type.
     #[error("no server has capacity left for a room of type {0}: add a server or raise the capacity")]
     NoCapacity(RoomType),
     /// No such room.
@@ -63,7 +63,7 @@ pub enum Rejection {
     SnapshotOutdated {
         /// The room.
         room_id: RoomId,
-        /// The version offered.
+        /// The version of the rejected snapshot.
         offered: u64,
         /// The stored version.
         kept: u64,

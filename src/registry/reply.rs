@@ -13,7 +13,7 @@ use crate::model::{DistributedEvent, Epoch, LockToken, RoomId, RoomRegistration,
 pub enum Reply {
     /// The operation succeeded and has no result.
     Done,
-    /// A registration was granted.
+    /// A server was registered with this epoch.
     Epoch(Epoch),
     /// A room was registered or claimed.
     Room(Box<RoomRegistration>),
@@ -28,7 +28,7 @@ pub enum Reply {
         /// The current epoch; 0 if the server or the ownership no longer exists.
         present: Epoch,
     },
-    /// Refused by the rules. Nothing was changed.
+    /// The command violates a rule of the registry. Nothing was changed.
     Rejected(Rejection),
 }
 

@@ -122,7 +122,7 @@ impl Registry {
         Ok(number)
     }
 
-    /// Generates a unique room id that ends in the command's index. Appends `_` if a server-chosen id collides with it.
+    /// Generates a unique room id that ends in the command's index. Appends `_` if a server has already chosen that id.
     fn room_name(&self, room_type: &RoomType, number: RoomNumber) -> Result<RoomId, Rejection> {
         let mut end = room_type.as_str().len().min(TYPE_IN_NAME_BYTES_MAX);
         while !room_type.as_str().is_char_boundary(end) {
@@ -151,7 +151,7 @@ impl Registry {
         effects.room_event(EventKind::RoomDisposed, owner, &room.registration.room_id, payload);
     }
 
-    /// Returns the room's number if the given epoch still owns the room.
+    /// Returns the room's number if the given epoch is that of the room's current owner.
     pub(super) fn owned_room(&self, room: &RoomEpoch) -> Result<RoomNumber, Refusal> {
         let Some(record) = self.room_record(&room.room_id) else {
             return Err(Rejection::RoomUnknown(room.room_id.clone()).into());
@@ -205,7 +205,7 @@ fn announce_update(effects: &mut Effects, before: &RoomRegistration, update: &Ro
     }
 }
 
-/// A number in base 36, as in the names of rooms.
+/// Formats a number in base 36, for use in room ids.
 pub(super) fn base36(mut number: u64) -> String {
     const DIGITS: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
     let mut reversed = Vec::new();

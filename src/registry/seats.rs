@@ -70,7 +70,7 @@ impl Registry {
         }
     }
 
-    /// Takes a seat in a room that has one free.
+    /// Takes a seat in a room, which must not be full.
     pub(super) fn take_seat(
         &mut self,
         effects: &mut Effects,
@@ -79,7 +79,8 @@ impl Registry {
         created: bool,
     ) -> Outcome {
         let owner = self.rooms.get(&number).and_then(|room| room.registration.server_id.as_ref());
-        // A matched player may be on any gateway: the caller only runs the matchmaking queue.
+        // A player from matchmaking may be connected to any gateway, not only to the calling server, which runs the
+        // queue.
         let is_in_match = self.format >= Format::Sixth && request.seat_id.team().is_some();
         let local = owner == Some(&request.caller.server_id) && !is_in_match;
         if !local && !created && self.holds_too_many(request.address_hash) {
@@ -101,8 +102,8 @@ impl Registry {
         Ok(Reply::Seat(Box::new(SeatGrant { seat, room: room.registration.clone(), created })))
     }
 
-    /// Transfers a seat held for the player's IP address in this room, if the caller owns the room.
-    /// Returns whether one was found.
+    /// Gives the player a seat that this room holds for the player's IP address. Returns `false` if there is no such
+    /// seat or the calling server does not own the room.
     pub(super) fn adopt_in(&mut self, effects: &mut Effects, request: &SeatRequest, number: RoomNumber) -> bool {
         let owner = self.rooms.get(&number).and_then(|room| room.registration.server_id.as_ref());
         if owner != Some(&request.caller.server_id) || !self.is_known_by_address(request.address_hash) {
@@ -116,8 +117,8 @@ impl Registry {
         self.take_seat(effects, number, request, false).is_ok()
     }
 
-    /// Whether a held seat may be matched to a player by IP address. Clients that present reservation ids do not need
-    /// this. Their hash is odd, and is only used for [`HELD_BY_ADDRESS_MAX`].
+    /// Whether a held seat may be matched to this player by IP address. An odd `address_hash` marks a client that
+    /// presents a reservation id instead, and is used only to enforce [`HELD_BY_ADDRESS_MAX`].
     pub(super) fn is_known_by_address(&self, address_hash: u64) -> bool {
         address_hash != 0 && (self.format < Format::Second || address_hash.is_multiple_of(2))
     }

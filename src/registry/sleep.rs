@@ -34,7 +34,7 @@ impl Registry {
         Ok(Reply::Done)
     }
 
-    /// Wakes a sleeping room on the server that requests a seat in it, if that server can run the room.
+    /// Wakes a sleeping room for a join. The calling server becomes the owner, provided that it can run the room.
     pub(super) fn wake_for_seat(&mut self, effects: &mut Effects, number: RoomNumber, caller: &ServerEpoch) {
         let record = self.rooms.get(&number).map(|room| &room.registration);
         let Some(record) = record.filter(|record| record.is_asleep() && !record.is_locked) else { return };
@@ -53,7 +53,7 @@ impl Registry {
         due.filter_map(|(_, number)| Some(self.rooms.get(number)?.registration.room_epoch()))
     }
 
-    /// The number of rooms that sleep.
+    /// Returns the number of rooms that sleep.
     pub fn sleeping_room_count(&self) -> usize {
         self.types.values().map(|of_type| of_type.asleep.len()).sum()
     }

@@ -20,7 +20,8 @@ impl<M> Backlog<M> {
         Self { before: 0, kept: VecDeque::new(), is_over: false }
     }
 
-    /// Stores a message. Returns the number to send it with, or `None` if the session has ended and it must wait.
+    /// Stores a message and returns its sequence number. Returns `None` if the session has ended, in which case the
+    /// message waits for the room's next owner.
     pub(super) fn say(&mut self, message: M) -> Option<u64> {
         self.kept.push_back(message);
         (!self.is_over).then(|| self.before + self.kept.len() as u64)

@@ -33,12 +33,12 @@ use crate::{
 
 /// Name of the server attribute that holds the relay address. Older releases do not set it.
 const ATTRIBUTE: &str = "relay";
-/// The idle timeout is about one lease, so that relayed players fail over as fast as direct ones. If the server was
-/// only slow, its players reconnect to it.
+/// Limits of relay connections. The idle timeout is about one lease, so that relayed players fail over as fast as
+/// direct ones. If a server that timed out was only slow, its players reconnect to it.
 const LIMITS: LinkLimits = LinkLimits { silence_max: Duration::from_secs(1), streams_max: 16_384 };
 /// How long shutdown waits for in-flight messages in both directions.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Idle connections stay open up to this many peers: a handshake with a distant server delays a join.
+/// Number of peers above which idle connections are closed. Keeping a connection saves a handshake at the next join.
 const PEERS_KEPT: usize = 8;
 /// Interval between checks for idle connections.
 const IDLE_CHECK: Duration = Duration::from_secs(15);
@@ -68,7 +68,7 @@ impl RelayOptions {
 /// Why a relay could not be started. Nothing stays open.
 #[derive(Debug, thiserror::Error)]
 pub struct RelayError {
-    /// The address.
+    /// The address on which the relay was to listen.
     pub listen: SocketAddr,
     /// The underlying error.
     pub source: Box<EndpointError>,
@@ -97,7 +97,7 @@ pub(crate) struct RelayHost {
 }
 
 impl RelayHost {
-    /// Returns `None` if the server accepts no relayed players.
+    /// Reads the relay endpoint from a server's record. Returns `None` if the server accepts no relayed players.
     pub(crate) fn of(server: &ServerRegistration) -> Option<Self> {
         let attribute: Attribute = serde_json::from_value(server.metadata.value(ATTRIBUTE)?.clone()).ok()?;
         Some(Self { server_id: server.server_id.clone(), attribute })
@@ -108,7 +108,7 @@ impl RelayHost {
         self.attribute.rejoins
     }
 
-    /// The newest frame version that both servers support.
+    /// Returns the newest frame version that both servers support.
     pub(super) fn version(&self) -> u32 {
         self.attribute.version.min(VERSION)
     }
@@ -134,13 +134,13 @@ struct Inner {
     room_streams: Mutex<HashMap<(ServerId, RoomId), Arc<RoomStream>>>,
     /// The tasks of all streams, in both directions.
     streams: TaskTracker,
-    /// Partner connections share the relay's socket.
+    /// The connections to this server's partners, which share the relay's socket.
     partners: OnceLock<Partners>,
 }
 
 #[derive(Clone)]
 struct KnownPeer {
-    /// Each stream to the peer holds a clone of this `Arc`.
+    /// The connection to the peer. Each open stream holds a clone of this `Arc`.
     peer: Arc<Peer>,
     /// Whether the peer was used since the last idle check.
     was_used: bool,
@@ -187,8 +187,8 @@ impl Relay {
         self.inner.public
     }
 
-    /// Starts accepting relayed players. If a player is already in a room here on another connection, a join leaves
-    /// that room if `leaves_first` is set, and is rejected otherwise.
+    /// Starts accepting relayed players. `leaves_first` applies when a joining player is already in a local room
+    /// through another connection: if true, the player leaves that room; if false, the join is rejected.
     pub(crate) fn serve(&self, manager: DistributedRoomManager, leaves_first: bool) {
         spawn(follow_deaths(Arc::downgrade(&self.inner), manager.server_events()));
         let partners = Partners::start(self.inner.endpoint.clone(), manager.clone());
@@ -197,7 +197,7 @@ impl Relay {
         self.inner.endpoint.serve(Arc::new(host));
     }
 
-    /// `None` before [`serve`](Self::serve).
+    /// Returns the partner connections, or `None` before [`serve`](Self::serve) is called.
     pub(crate) fn partners(&self) -> Option<&Partners> {
         self.inner.partners.get()
     }
@@ -231,7 +231,7 @@ impl Relay {
         }
     }
 
-    /// How many players of this server's gateway are in rooms of other servers.
+    /// Returns how many players of this server's gateway are in rooms of other servers.
     pub fn players(&self) -> usize {
         self.inner.room_streams.lock().values().map(|stream| stream.players()).sum()
     }
@@ -288,7 +288,7 @@ impl Inner {
         if !known.peer.is_connected()
             && let Some(open) = self.partners.get().and_then(|partners| partners.connection_to(address))
         {
-            // Reuse the partner connection, which saves a handshake after a room has moved there.
+            // Reuse the open connection to a partner, which saves a handshake when a room moves to that partner.
             known.peer = Arc::new(open);
         }
         known.was_used = true;
@@ -303,8 +303,8 @@ impl Inner {
         }
     }
 
-    /// Closes unused connections. Each sends three keep-alives a second, and in time there would be one to every
-    /// server.
+    /// Closes idle connections. Otherwise this server would end up connected to every other server, at a cost of three
+    /// keep-alives per second each.
     fn forget_idle_peers(&self) {
         let mut peers = self.peers.lock();
         if peers.len() > PEERS_KEPT {
@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn witnessed_death_closes_streams_immediately() {
+    async fn streams_close_at_once_when_a_witness_reports_the_peer_dead() {
         let relay = relay();
         let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let (host, (connection, _queue)) = (host_at(silent.local_addr().unwrap().to_string()), Connection::new(8));

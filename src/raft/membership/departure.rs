@@ -26,7 +26,7 @@ use crate::{
     util::threads,
 };
 
-/// How long a node tries to leave.
+/// Total time for which a node keeps trying to leave the cluster.
 const LEAVE_MAX: Duration = Duration::from_secs(10);
 /// Timeout for one leave request to the leader.
 const ANSWER_MAX: Duration = Duration::from_secs(6);
@@ -46,7 +46,8 @@ pub(in crate::raft) struct Departure {
 }
 
 impl Departure {
-    /// Leaves the cluster and saves that on disk. Retries the request, since the leader may change or be this node.
+    /// Leaves the cluster and records the departure on disk. Retries the request, since the leader may change or be
+    /// this node.
     ///
     /// # Errors
     /// A description of why the node could not leave.

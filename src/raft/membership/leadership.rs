@@ -1,4 +1,4 @@
-//! Transfers leadership: to the voter that is nearest to a majority, and away from a node that stops or leaves.
+//! Transfers leadership when the leader stops or leaves, or when another voter has a much lower latency to a majority.
 
 use std::time::Duration;
 
@@ -24,10 +24,10 @@ use crate::{
     util::task::join_all,
 };
 
-/// How long a leader waits for its successor on a local network.
+/// Timeout for a leadership transfer on a local network.
 const HANDOVER_MAX: Duration = Duration::from_secs(1);
-/// Number of sequential flushes in a transfer: the successor's log, its vote, the other votes, then the result on the
-/// successor and on this node.
+/// Number of sequential disk flushes in a leadership transfer. The successor flushes its log and its vote, the other
+/// voters flush their votes, and then the successor and this node each flush the result.
 const HANDOVER_FLUSHES: u32 = 5;
 /// Cap on the extra wait for a slow disk, so that a hung disk cannot delay shutdown for long.
 const HANDOVER_DISK_MAX: Duration = Duration::from_secs(7);
@@ -52,10 +52,10 @@ impl Leadership {
         }
     }
 
-    /// Hands over leadership when two comparisons in a row find a voter that is much nearer to a majority. Never
-    /// returns.
+    /// Compares the voters' latencies to a majority periodically. Transfers leadership if two comparisons in a row find
+    /// a much faster voter. Never returns.
     pub(in crate::raft) async fn keep_near_majority(self) {
-        // The last log index at the first comparison. A successor must reach it by the second.
+        // The log index that a successor must have replicated: this node's last index at the previous comparison.
         let mut required = None;
         loop {
             sleep(COMPARE_EVERY).await;
@@ -87,8 +87,8 @@ impl Leadership {
         }
     }
 
-    /// This node's round-trip time to a majority, for ranking possible leaders. `None` if unknown or if the disk is
-    /// slow.
+    /// Returns this node's round-trip time to a majority, for ranking possible leaders. `None` if unknown or if the
+    /// disk is slow.
     pub(in crate::raft) fn offer(&self) -> Option<Duration> {
         self.majority_round_trip().filter(|_| !is_slow(self.log.flush_time(), &self.timing.current().raft))
     }
@@ -106,7 +106,8 @@ impl Leadership {
         is_much_nearer(offer, own).then_some(node)
     }
 
-    /// Queries a voter's round-trip time to a majority. An older release rejects the request, so it is never chosen.
+    /// Queries a voter's round-trip time to a majority. A voter on an older release rejects the request, and so is
+    /// never chosen as a faster leader.
     async fn offer_of(&self, node: NodeNumber) -> Option<(Duration, NodeNumber)> {
         let (address, timeout) = (self.links.address_of(node, ""), self.timing.current().raft.request);
         match self.links.ask(&address, Some(node), PeerRequest::MajorityRoundTrip, timeout).await {
@@ -115,7 +116,7 @@ impl Leadership {
         }
     }
 
-    /// The other reachable voters, each with its last replicated index.
+    /// Returns the other reachable voters, each with its last replicated index.
     fn successors(&self) -> Vec<(NodeNumber, Option<u64>)> {
         let silence_max = self.timing.current().raft.quorum_silence() / 2;
         let answers =
@@ -130,7 +131,7 @@ impl Leadership {
         HANDOVER_MAX + self.timing.current().round_trip * 3 + disk
     }
 
-    /// The term of this node's leadership, if it is being transferred.
+    /// Returns the current term if this node is the leader and a leadership transfer is in progress.
     async fn term_in_transfer(&self) -> Option<u64> {
         let term = self.raft.is_leader().then(|| self.raft.metrics().borrow_watched().current_term)?;
         // openraft exposes a transfer in progress only through its errors.
@@ -139,7 +140,8 @@ impl Leadership {
         (refusal.forward_to_leader()?.reason == ForwardReason::LeadershipTransfer).then_some(term)
     }
 
-    /// Votes for no node in the next term. Node 0 is the lowest vote, so any candidate of that term can replace it.
+    /// Steps down by voting for the nonexistent node 0 in the next term. This vote ranks lowest, so any real candidate
+    /// of that term can replace it.
     async fn step_down(&self, term: u64) {
         let Ok(last) = self.raft.with_raft_state(|state| state.log_ids.last().copied()).await else { return };
         let vote = Vote { leader_id: LeaderId { term: term + 1, node_id: 0 }, committed: false };
@@ -162,7 +164,7 @@ impl Leadership {
     }
 }
 
-/// A transfer delays writes for some round trips, so a small gain is not worth one.
+/// Whether the round-trip time `offer` is enough below `own` to justify a leadership transfer, which delays writes.
 fn is_much_nearer(offer: Duration, own: Duration) -> bool {
     own.saturating_sub(offer) > LOCAL_MAX.max(own / 4)
 }
@@ -172,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leadership_moves_only_for_a_large_gain() {
+    fn leadership_moves_only_to_a_voter_with_much_lower_latency() {
         let moves = |offer, own| is_much_nearer(Duration::from_millis(offer), Duration::from_millis(own));
         assert!(moves(1, 40) && moves(80, 150));
         assert!(!moves(10, 30) && !moves(240, 300) && !moves(300, 150));

@@ -1,10 +1,10 @@
-//! Reports missing voters, and how many more failures the cluster tolerates. Pure; the leader polls it.
+//! Reports missing voters, and how many more failures the cluster tolerates. Called periodically by the leader.
 
 use std::{collections::BTreeSet, fmt, time::Duration};
 
 use super::plan::{DEAD_AFTER, MemberView};
 
-/// A voter that was silent for this long is missing; until then it may only be restarting.
+/// Time without a response after which a voter is reported as missing. A shorter silence may be just a restart.
 const MISSING_AFTER: Duration = Duration::from_secs(10);
 
 /// The voters that were missing at the last check.

@@ -39,7 +39,7 @@ use super::{
 
 /// Interval between checks of the membership.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
-/// Timeout for one change. After a timeout, the next check plans again.
+/// Timeout for one membership change. After a timeout, the leader plans the change again.
 const CHANGE_MAX: Duration = Duration::from_secs(5);
 
 /// Changes the membership if this node leads; otherwise redirects to the leader. Cheap to clone.
@@ -47,12 +47,12 @@ const CHANGE_MAX: Duration = Duration::from_secs(5);
 pub(in crate::raft) struct Membership {
     raft: RaftHandle,
     settings: VoterSettings,
-    /// Held during a change, so that there is only one at a time.
+    /// Lock that allows only one membership change at a time.
     changing: Arc<tokio::sync::Mutex<()>>,
     first_seen: Arc<Mutex<FirstSeen>>,
 }
 
-/// The time at which this leader first saw each member. A member that has never responded counts as silent since then.
+/// The time at which this leader first saw each member. Used as the last contact of a member that has never responded.
 #[derive(Default)]
 struct FirstSeen {
     term: u64,
@@ -210,7 +210,7 @@ impl Membership {
         }
     }
 
-    /// Changes the membership if `last` is still its log id.
+    /// Applies `changes`, unless the membership has changed since the log entry `last`.
     async fn change(&self, changes: Changes, retain: bool, last: Option<LogId>) -> Result<(), ChangeError> {
         let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: last };
         let outcome = timeout(CHANGE_MAX, self.raft.change_membership_if(changes, retain, [unchanged])).await;
@@ -241,7 +241,7 @@ impl FirstSeen {
     }
 }
 
-/// The error message for a voter whose departure would break the quorum.
+/// Returns the error message for a voter whose departure would break the quorum.
 pub(crate) fn no_quorum_without(silent: &str) -> String {
     format!(
         "{silent} does not answer, and without this node too the others would be no majority: start {silent} again first, \

@@ -53,9 +53,9 @@ const ANSWER_MAX: Duration = Duration::from_millis(900);
 #[derive(Clone)]
 pub(in crate::raft) struct MemberMonitor {
     pub(in crate::raft) own: Own,
-    /// The other configured peers: members whose address has changed may be found there.
+    /// Source of the configured peer addresses, which are searched for members whose address has changed.
     pub(in crate::raft) discovery: Arc<Discovery>,
-    /// Further addresses that the bootstrapper dials: their connections are kept.
+    /// Extra addresses that the bootstrapper connects to. The monitor keeps these connections open.
     pub(in crate::raft) former_peers: Vec<String>,
     pub(in crate::raft) links: Links,
     pub(in crate::raft) record: Arc<RecordFile>,
@@ -64,7 +64,7 @@ pub(in crate::raft) struct MemberMonitor {
     pub(in crate::raft) timing: Timing,
     /// Whether this node is about to leave its cluster.
     pub(in crate::raft) leaving: Arc<AtomicBool>,
-    /// The members that answered this node or its leader in the last round, with the last log index that they applied.
+    /// Last applied log index of each member that responded to this node or to the leader in the last polling round.
     pub(in crate::raft) applied: Arc<Mutex<BTreeMap<NodeNumber, u64>>>,
 }
 
@@ -75,7 +75,7 @@ struct Round {
     applied: BTreeMap<NodeNumber, u64>,
     /// The addresses at which other members answered.
     answered: Vec<String>,
-    /// The address of a leader of this cluster whose membership does not include this node.
+    /// The leader's address, if the leader has reported that this node is not a member.
     disowned_by: Option<String>,
 }
 
@@ -119,7 +119,8 @@ impl MemberMonitor {
         (members.gather(), metrics.current_leader)
     }
 
-    /// The members to poll in this round. Latency-based routing needs a sample for each reachable member.
+    /// Returns the members to poll in this round. Includes reachable members whose latency must be measured for
+    /// routing.
     fn polled(&self, members: &BTreeMap<NodeNumber, Member>, polling: &Polling) -> BTreeMap<NodeNumber, Member> {
         let (answered, now) = (self.applied.lock().clone(), Instant::now());
         let needs_sample = |node| answered.contains_key(&node) && self.timing.latencies().needs_sample(node, now);
@@ -137,7 +138,8 @@ impl MemberMonitor {
         }
     }
 
-    /// The addresses to poll. If `seeks` is set, includes the configured peers, to find members that have moved.
+    /// Returns the addresses to poll. If `seeks` is set, includes the configured peers, to find members that have
+    /// moved.
     async fn addresses_of(&self, members: &BTreeMap<NodeNumber, Member>, seeks: bool) -> Vec<String> {
         let mut addresses = Vec::new();
         for (node, member) in members {
@@ -193,7 +195,7 @@ impl MemberMonitor {
         round
     }
 
-    /// The node ids that are in use at two addresses. Each pair of addresses is logged once.
+    /// Returns the node ids that are in use at two addresses. Each pair of addresses is logged once.
     fn duplicated(
         &self,
         answers: &[Result<PeerResponse, LinkError>],

@@ -1,4 +1,4 @@
-//! Plans the next membership change. Pure: the caller passes in the members' state.
+//! Plans the next membership change. The caller passes in the members' state.
 //!
 //! A node joins as a learner. Learners that have caught up are promoted, up to the voter limit. Promotions and removals
 //! keep the number of voters odd, because an even number needs a larger quorum without tolerating more failures.
@@ -29,8 +29,8 @@ pub(in crate::raft) struct MemberView {
 }
 
 impl MemberView {
-    /// Whether the member counts as alive. A new leader initially assumes that all are; `lag` is set only for members
-    /// that have responded.
+    /// Whether the member counts as alive. A new leader assumes that all members are alive, so check `lag` to know
+    /// whether one has actually responded.
     pub(in crate::raft) fn lives(&self) -> bool {
         self.silent < DEAD_AFTER
     }
@@ -44,7 +44,7 @@ impl MemberView {
     }
 }
 
-/// The operators' settings for voters.
+/// Configured limit on the number of voters, and timeouts for replacing and removing dead members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::raft) struct VoterSettings {
     pub(in crate::raft) voters_max: usize,
@@ -59,11 +59,11 @@ pub(in crate::raft) struct VoterSettings {
 pub(in crate::raft) enum Change {
     /// Finish a change that was left half done, for example by a dead leader.
     FinishJoint(BTreeSet<NodeNumber>),
-    /// Make these learners voters.
+    /// Promote these learners to voters.
     Promote(BTreeSet<NodeNumber>),
-    /// Make a learner a voter in place of the dead one with the same server id, and remove the dead one.
+    /// Promote the learner `by`, and remove the voter `dead`, which has the same server id.
     Replace { dead: NodeNumber, by: NodeNumber },
-    /// Make a learner a voter in place of a dead one, which stays a member without a vote.
+    /// Promote the learner `by`, and demote the voter `dead` to a learner.
     Relieve { dead: NodeNumber, by: NodeNumber },
     /// Remove a dead learner: a new node has its server id, or it was dead for too long.
     Forget(NodeNumber),
@@ -71,7 +71,7 @@ pub(in crate::raft) enum Change {
     Retire(BTreeSet<NodeNumber>),
 }
 
-/// The next change, if one is needed.
+/// Returns the next change, if one is needed.
 pub(in crate::raft) fn next_change(
     joint: Option<BTreeSet<NodeNumber>>,
     members: &[MemberView],
@@ -117,8 +117,8 @@ fn promote_learners(members: &[MemberView], voters_max: usize) -> Option<Change>
     (more > 0).then(|| Change::Promote(fit.iter().take(more).map(|member| member.node).collect()))
 }
 
-/// Replaces the longest-dead voter with the learner that has the least lag. The live voters must be a quorum, before
-/// and after: otherwise nothing can be committed, and it is unclear which voters are really dead.
+/// Replaces the voter that has been dead longest with the most up-to-date learner. Requires a quorum of live voters
+/// before and after the change. Without a quorum nothing commits, and it is unclear which voters are really dead.
 fn relieve_dead_voter(members: &[MemberView], settings: VoterSettings) -> Option<Change> {
     if !quorum_lives(members) {
         return None;
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn voters_stay_odd_and_below_the_limit() {
+    fn voter_count_stays_odd_and_within_the_limit() {
         let with = |count, learners: &[u64]| {
             let mut members = voters(count);
             members.extend(learners.iter().map(|node| member(*node, false, 3, 0)));
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn least_lagging_learner_replaces_dead_voter() {
+    fn dead_voter_is_replaced_by_the_learner_with_least_lag() {
         let mut members = [voters(2), vec![member(3, true, 900, 29)]].concat();
         members.extend([member(4, false, 800, 0), member(5, false, 7, 0), member(6, false, 0, 40)]);
         assert_eq!(next_change(None, &members, settings(3)), None, "it may come back");
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn long_dead_members_are_removed_given_a_quorum() {
+    fn members_dead_for_too_long_are_removed_only_if_a_quorum_is_alive() {
         let mut members = [voters(3), vec![member(4, true, 0, 49), member(5, true, 0, 50)]].concat();
         assert_eq!(next_change(None, &members, settings(5)), None, "of four voters no more may be lost than of five");
         let even = [voters(3), vec![member(5, true, 0, 50)]].concat();

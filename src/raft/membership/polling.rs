@@ -1,4 +1,4 @@
-//! Decides which members a node asks for their status. Pure.
+//! Decides which members a node asks for their status. Does no I/O.
 //!
 //! If every node polled every other, an idle node's load would grow with the cluster. So in a large cluster only the leader
 //! polls all members, and the others get its report.
@@ -7,9 +7,9 @@ use std::{collections::BTreeSet, time::Duration};
 
 use crate::raft::types::NodeNumber;
 
-/// In a cluster of up to this many members, each polls all others.
+/// Largest cluster size at which every member polls all other members.
 const SMALL_CLUSTER: usize = 5;
-/// Time without a report after which a node polls all members. Longer than an election.
+/// Time without a status report from the leader after which a node polls all members itself. Longer than an election.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// One node's view of the cluster before a round of requests.
@@ -24,7 +24,7 @@ pub(super) struct Polling {
 }
 
 impl Polling {
-    /// Whether this node relies on the leader's report.
+    /// Whether this node gets the members' status from the leader instead of polling them all.
     pub(super) fn wants_report(&self) -> bool {
         self.members > SMALL_CLUSTER && self.leader != Some(self.own)
     }
@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn learner_polls_more_nodes_without_a_report() {
+    fn learner_polls_more_nodes_when_the_leader_sends_no_report() {
         assert_eq!(polled(4, 30, Some(Duration::ZERO)), [1, 2, 3]);
         assert_eq!(polled(4, 30, Some(REPORT_TIMEOUT)).len(), 29);
     }

@@ -30,7 +30,8 @@ type Request = AppendEntriesRequest<TypeConfig>;
 pub(super) struct Acknowledged(Arc<Mutex<BTreeMap<NodeNumber, (Vote, u64)>>>);
 
 impl Acknowledged {
-    /// Runs `replicate` on `requests`, and turns a conflict at an acknowledged entry into an error.
+    /// Runs `replicate` on `requests`. If the follower reports a conflict for an entry that it has already
+    /// acknowledged, the response is replaced with an error.
     pub(super) fn guard(
         &self,
         node: NodeNumber,
@@ -80,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn acks_are_tracked_per_follower_and_vote() {
+    fn acknowledged_index_is_tracked_per_follower_and_per_term() {
         let (first, second) = (Vote::new_committed(1, 1), Vote::new_committed(3, 1));
         let id = |index| LogId::new(first.leader_id, index);
         let acknowledged = Acknowledged::default();

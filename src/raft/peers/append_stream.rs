@@ -56,7 +56,7 @@ struct Written {
     frames: AtomicU64,
     all: AtomicBool,
     answered: AtomicU64,
-    /// Notified at each answer.
+    /// Notified whenever the follower responds to a frame.
     answer: Notify,
 }
 
@@ -69,7 +69,7 @@ impl Written {
     }
 }
 
-/// The reading end. Dropping it stops the writer.
+/// Reads the follower's responses from a replication stream. Dropping this value stops the task that sends frames.
 struct Answers {
     receive: RecvStream,
     writer: JoinHandle<()>,
@@ -83,7 +83,7 @@ impl Drop for Answers {
     }
 }
 
-/// Sends all of `input` to the follower `target`, and returns the answers; ends after the last one.
+/// Sends the requests in `input` to the follower `target`, and returns a stream of the responses.
 pub(in crate::raft) fn replicate(
     (send, receive): (SendStream, RecvStream),
     input: Requests,
@@ -104,7 +104,7 @@ pub(in crate::raft) fn replicate(
 
 async fn write_all(mut send: SendStream, mut input: Requests, written: Arc<Written>, is_remote: impl Fn() -> bool) {
     while let Some(request) = input.next().await {
-        // Count the frame before sending it: its answer must not be counted first.
+        // Count the frame before sending it, so that the response count never exceeds the frame count.
         let frames = written.frames.fetch_add(1, Ordering::SeqCst) + 1;
         let carries_entries = !request.entries.is_empty();
         if write_message(&mut send, &AppendFrame::from(request)).await.is_err() {

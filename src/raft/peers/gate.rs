@@ -10,7 +10,7 @@ use crate::{
     registry::{Rejection, Reply},
 };
 
-/// The admission state of this process. Each field is set at most once.
+/// The Raft gate: tracks whether this process may vote, replicate and propose. Each field is set at most once.
 #[derive(Debug, Default)]
 pub(in crate::raft) struct Gate {
     contacted: SetOnce<()>,
@@ -38,19 +38,18 @@ impl Gate {
         self.contacted.wait().await;
     }
 
-    /// Has no effect after a rejection.
+    /// Opens the gate, unless the data directory has already been rejected.
     pub(in crate::raft) fn open(&self) {
         let _ = self.checked.set(());
     }
 
-    /// Waits for the check, and returns whether the gate is open.
+    /// Waits until the data directory has been verified or rejected, and returns whether the gate is open.
     pub(in crate::raft) async fn opens(&self) -> bool {
         self.checked.wait().await;
         !self.rejected.initialized()
     }
 
-    /// Closes the gate if a pending command was rejected as superseded. Only another process with this node id can
-    /// cause that.
+    /// Closes the gate if `reply` is a `Superseded` rejection, which proves that another process uses this node id.
     pub(in crate::raft) fn check_reply(&self, reply: &Reply) -> Result<(), Cause> {
         if !matches!(reply, Reply::Rejected(Rejection::Superseded)) {
             let _ = self.accepted.set(());
@@ -80,7 +79,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn superseded_reply_closes_gate_with_right_cause() {
+    async fn gate_closes_and_reports_why_when_a_command_is_superseded() {
         let superseded = Reply::Rejected(Rejection::Superseded);
         assert_eq!(Gate::default().check_reply(&superseded), Err(Cause::Superseded));
         let gate = Gate::new(&Binding::Fresh);

@@ -1,4 +1,4 @@
-//! Shortens a new leader's search for the end of a remote follower's log. Pure.
+//! Shortens a new leader's search for the end of a remote follower's log. Does no I/O.
 //!
 //! openraft bisects the whole log, with a round trip and a frame of entries for each step, and commits nothing meanwhile.
 //! But a follower nearly always has the leader's last committed entry, and so all before it. One request verifies that; the
@@ -14,13 +14,14 @@ type Request = AppendEntriesRequest<TypeConfig>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum KnownPrefix {
     Unchecked,
-    /// The follower lags, so the search has to run.
+    /// The follower lacks the probed entry, so openraft must search for the end of the follower's log.
     Nothing,
     UpTo(LogId),
 }
 
 impl KnownPrefix {
-    /// Returns the committed entry to probe the follower for, if a match would let `trim` shorten this request.
+    /// Returns a committed entry to look for in the follower's log. Returns `None` if finding the entry would not let
+    /// `trim` shorten `request`.
     pub(super) fn entry_to_check(self, request: &Request) -> Option<LogId> {
         let first = request.entries.first()?.log_id;
         request.leader_commit.filter(|committed| self == Self::Unchecked && first <= *committed)
@@ -46,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn trim_removes_only_the_known_prefix() {
+    fn trim_removes_only_entries_that_the_follower_already_has() {
         let trimmed = |known: KnownPrefix| {
             let entries = (5..=8).map(|index| Entry { log_id: id(index), payload: EntryPayload::Blank }).collect();
             let mut request = Request { vote: Vote::new(2, 1), prev_log_id: Some(id(4)), entries, leader_commit: None };

@@ -38,12 +38,12 @@ pub(in crate::raft) struct Links {
 
 #[derive(Debug)]
 struct Shared {
-    /// `None` once the node has stopped, so that handles that still exist do not keep the port in use.
+    /// The QUIC endpoint. Set to `None` when the node stops, so that remaining clones do not keep the port in use.
     endpoint: RwLock<Option<Endpoint>>,
     record: Arc<RecordFile>,
     gate: Gate,
     peers: Mutex<BTreeMap<String, Peer>>,
-    /// When each address was last sent an application request.
+    /// Time of the last application request to each address.
     used: Mutex<BTreeMap<String, Instant>>,
     places: Mutex<Places>,
     log_required: AtomicU64,
@@ -54,7 +54,7 @@ struct Shared {
 struct Places {
     /// The addresses in the membership.
     listed: BTreeMap<NodeNumber, String>,
-    /// For each node that has moved: its membership address at that time, and its new address.
+    /// Nodes found at a new address, as (address in the membership at the time of discovery, new address).
     found: BTreeMap<NodeNumber, (String, String)>,
 }
 
@@ -84,7 +84,7 @@ pub(in crate::raft) enum LinkError {
 }
 
 impl LinkError {
-    /// Whether the other node answered, and one of the two refused the other's identity.
+    /// Whether the connection failed because either node rejected the other's identity.
     pub(in crate::raft) fn is_refusal(&self) -> bool {
         matches!(self, Self::Quic(error) if error.is_refusal())
     }
@@ -138,7 +138,7 @@ impl Links {
         found.retain(|node, (then, _)| listed.get(node) == Some(then));
     }
 
-    /// Records that a node was found at `address`, while the membership has `listed`.
+    /// Records that `node` was found at `address`. `listed` is the node's address according to the membership.
     pub(in crate::raft) fn found(&self, node: NodeNumber, listed: &str, address: String) {
         self.shared.places.lock().found.insert(node, (listed.to_owned(), address));
     }
@@ -158,12 +158,12 @@ impl Links {
         self.shared.peers.lock().retain(|address, _| wanted(address) || used.contains_key(address));
     }
 
-    /// The round-trip time to an address; `None` without a connection.
+    /// Returns the round-trip time to an address; `None` without a connection.
     pub(in crate::raft) fn round_trip(&self, address: &str) -> Option<Duration> {
         self.shared.peers.lock().get(address)?.round_trip()
     }
 
-    /// The newest command format that the node at `address` supports, or `None` if it is unreachable.
+    /// Returns the newest command format that the node at `address` supports, or `None` if it is unreachable.
     pub(in crate::raft) async fn format_of(&self, address: &str) -> Option<u32> {
         let peer = self.peer(address).ok()?;
         Some(peer.hello().await.ok()?.version_max)
@@ -181,7 +181,7 @@ impl Links {
         self.shared.log_required.store(index, Ordering::Relaxed);
     }
 
-    /// The index of the log that followers must have reached.
+    /// Returns the index of the log that followers must have reached.
     pub(in crate::raft) fn log_required(&self) -> u64 {
         self.shared.log_required.load(Ordering::Relaxed)
     }

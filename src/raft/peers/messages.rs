@@ -30,11 +30,11 @@ pub(in crate::raft) struct StreamHead {
 /// The purpose of a stream.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(in crate::raft) enum StreamKind {
-    /// Frames of entries follow, each answered in order.
+    /// Log replication: the sender streams frames of entries, and the receiver responds to each in order.
     Append,
-    /// The bytes of a Raft snapshot follow, then comes one answer.
+    /// Snapshot transfer: the sender streams a Raft snapshot, and the receiver responds once.
     Snapshot(Box<SnapshotFrame>),
-    /// Nothing follows; there is one answer.
+    /// A single request with a single response.
     Request(PeerRequest),
 }
 
@@ -53,9 +53,9 @@ pub(in crate::raft) enum PeerRequest {
     Application(ApplicationRequest),
     /// Ask a voter for its round trip to a majority. Older releases refuse this and all later variants as malformed.
     MajorityRoundTrip,
-    /// Ask the leader which members answer it.
+    /// Ask the leader which members are reachable.
     MemberReport,
-    /// Ask a member what it knows of other processes with the sender's node id.
+    /// Ask a member whether another process has used the sender's node id.
     Introduce(Introduction),
     /// Ask a node for the random id of its process.
     Process,
@@ -77,15 +77,15 @@ pub(in crate::raft) enum PeerResponse {
     Pledge(PledgeAnswer),
     Membership(JoinAnswer),
     Application(ApplicationResponse),
-    /// In milliseconds; `None` if the voter should not lead.
+    /// The voter's round-trip time to a majority in milliseconds; `None` if the voter should not become leader.
     MajorityRoundTrip(Option<u64>),
-    /// Each member that answers, with the last log index that it has applied.
+    /// The members that the leader can reach, each with its last applied log index.
     MemberReport(Vec<(NodeNumber, u64)>),
     Introduced(KnownProcesses),
     Process(u64),
 }
 
-/// A process that has started with a member's data directory.
+/// Identifies a restarted process to the other members, so that they can detect a copied or outdated data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) struct Introduction {
     /// A random id of the process.
@@ -99,7 +99,7 @@ pub(in crate::raft) struct Introduction {
 pub(in crate::raft) struct KnownProcesses {
     /// The address of another process that answers with the same node id.
     pub(in crate::raft) running_at: Option<String>,
-    /// The highest incarnation with which the node has written to the registry; 0 = none.
+    /// The highest incarnation (start count) of the node that the registry has seen, or 0 if none.
     pub(in crate::raft) incarnation: u64,
 }
 
@@ -113,11 +113,12 @@ pub enum ApplicationRequest {
     /// A server's heartbeat. Answered by `Lease` once leadership is confirmed. Answered by `Replies` with one reply if
     /// the registration is no longer valid, or if a member does not support `Lease`.
     Heartbeat(ServerEpoch),
-    /// Messages for the subscribers of this node, encoded. Answered by `Done`.
+    /// Deliver these encoded messages to the receiving node's subscribers. Answered by `Done`.
     Publish(Vec<Vec<u8>>),
     /// Query the time of each server's last heartbeat. Answered by `LastHeartbeats`.
     LastHeartbeats,
-    /// The sender saw this server's process die. Answered by `ReportReceipt`. Older releases refuse it as malformed.
+    /// Report that a server's process has exited. Answered by `ReportReceipt`. Older releases reject this request as
+    /// malformed.
     ReportDeath(ServerEpoch),
 }
 
@@ -140,7 +141,7 @@ pub enum ApplicationResponse {
     ReportReceipt(ReportReceipt),
 }
 
-/// A voter's answer to a witness.
+/// A voter's response to a witness's report that a server has died.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportReceipt {
     /// Whether enough witnesses have confirmed the death.
@@ -165,7 +166,7 @@ impl ReadIndex {
         Self(log_id.into())
     }
 
-    /// The log id.
+    /// Returns the log id.
     pub fn log_id(self) -> LogId {
         self.0.into()
     }
@@ -193,7 +194,7 @@ pub enum ApplicationRefusal {
 pub(in crate::raft) struct Presence {
     pub(in crate::raft) node: NodeNumber,
     pub(in crate::raft) member: Member,
-    /// The number of fresh nodes that the responder requires to bootstrap.
+    /// How many new nodes must be present before the responder bootstraps a cluster.
     pub(in crate::raft) expect: usize,
     /// The responder's cluster binding.
     pub(in crate::raft) standing: Standing,
@@ -236,7 +237,7 @@ impl Standing {
     }
 }
 
-/// A request for a pledge, from a node that wants to found a cluster.
+/// Asks a node to pledge (promise) that it will join the cluster that the sender is creating.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) struct PledgeRequest {
     /// The id of the proposed cluster.
@@ -245,7 +246,7 @@ pub(in crate::raft) struct PledgeRequest {
     pub(in crate::raft) founder: NodeNumber,
     /// The sender's address and server id.
     pub(in crate::raft) member: Member,
-    /// The number of nodes that the sender requires to bootstrap.
+    /// How many nodes must be present before the sender bootstraps a cluster.
     pub(in crate::raft) expect: usize,
 }
 
@@ -270,9 +271,9 @@ pub(in crate::raft) struct JoinRequest {
 /// The answer to a request to join or to leave.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) enum JoinAnswer {
-    /// The membership is as requested.
+    /// The join or leave has taken effect.
     Done,
-    /// Ask the leader instead, at this address, if one is known.
+    /// The receiver is not the leader. Holds the leader's address, if known.
     NotLeader(Option<String>),
     /// A temporary failure; the caller should retry.
     NotNow(String),

@@ -74,7 +74,7 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
     }
 }
 
-/// openraft's client for one other node. Each call has its own stream, so that none waits for another.
+/// openraft's client for one peer. Each call uses its own stream, so that calls do not block each other.
 #[derive(Debug)]
 pub(in crate::raft) struct NodeClient {
     links: Links,
@@ -223,7 +223,7 @@ pub(in crate::raft) async fn append_once(
     timeout(deadline, exchange).await.ok()?
 }
 
-/// A heartbeat that carries only the vote, with no log ids.
+/// Returns a heartbeat that carries only the vote, with no log ids.
 pub(in crate::raft) fn empty_append(vote: Vote) -> AppendEntriesRequest<TypeConfig> {
     AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None }
 }
@@ -297,6 +297,6 @@ async fn look_for_damage(file: SnapshotFile) {
             file.note_damage();
         }
     });
-    // If the check panicked, it runs again after the next refusal.
+    // Ignore a panic: the file is verified again the next time a follower rejects it.
     let _ = looked.await;
 }

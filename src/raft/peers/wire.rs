@@ -76,7 +76,7 @@ impl From<&Membership<NodeNumber, Member>> for WireMembership {
 }
 
 impl WireMembership {
-    /// `None` if a voter has no address, or there are nodes but no voters.
+    /// Converts to openraft's membership. Returns `None` if a voter has no address, or there are nodes but no voters.
     fn into_membership(self) -> Option<Membership<NodeNumber, Member>> {
         if self.voters.is_empty() && self.nodes.is_empty() {
             return Some(Membership::<NodeNumber, Member>::default());
@@ -122,7 +122,7 @@ impl WireEntry {
     }
 }
 
-/// Entries for a follower. Without entries it is a heartbeat.
+/// A request to append entries to a follower's log. A frame without entries is a heartbeat.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(in crate::raft) struct AppendFrame {
     vote: WireVote,
@@ -143,7 +143,7 @@ impl From<AppendEntriesRequest<TypeConfig>> for AppendFrame {
 }
 
 impl AppendFrame {
-    /// `None` if an entry holds an invalid membership.
+    /// Converts to openraft's request. Returns `None` if an entry holds an invalid membership.
     pub(in crate::raft) fn into_request(self) -> Option<AppendEntriesRequest<TypeConfig>> {
         Some(AppendEntriesRequest {
             vote: self.vote.into(),
@@ -185,7 +185,7 @@ impl From<AppendAnswer> for StreamAppendResult<TypeConfig> {
     }
 }
 
-/// A request for a vote from a candidate, or for a pre-vote from a node that wants to become one.
+/// A Raft vote or pre-vote request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) struct VoteFrame {
     vote: WireVote,
@@ -315,7 +315,7 @@ impl SnapshotFrame {
         }
     }
 
-    /// `None` if the membership is invalid.
+    /// Converts to openraft's vote and snapshot metadata. Returns `None` if the membership is invalid.
     pub(in crate::raft) fn into_parts(self) -> Option<(Vote, SnapshotMeta)> {
         let membership = self.membership.into_membership()?;
         let last_membership = StoredMembership::new(self.membership_id.map(Into::into), membership);

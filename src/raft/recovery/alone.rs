@@ -54,7 +54,8 @@ pub struct RecoveryPlan {
     pub given_up: Vec<String>,
 }
 
-/// A plan plus the leader id of the last log entry. Logs are ordered by term, then leader, then index.
+/// A [`RecoveryPlan`] with the id of the leader that wrote the last log entry. The id is needed to find the newest log:
+/// logs are compared by term, then leader, then index.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RecoveryReport {
@@ -79,8 +80,8 @@ pub async fn recovery_plan(data_dir: &Path) -> Result<RecoveryPlan, RecoveryErro
     Ok(RecoveryReport::check(data_dir).await?.plan)
 }
 
-/// Makes this data directory's node the only member of a new cluster, keeping all its data. The node must be stopped.
-/// The other nodes of the old cluster are then rejected, but can join with empty data directories.
+/// Turns the node stored in `data_dir` into a new single-node cluster, keeping all its data. The node must be stopped.
+/// The new cluster rejects the old cluster's other nodes, unless they join with empty data directories.
 ///
 /// # Errors
 /// [`RecoveryError::Refused`] if the node is not a member of a cluster, or is already the only member;
@@ -91,7 +92,7 @@ pub async fn recover(data_dir: &Path) -> Result<RecoveryPlan, RecoveryError> {
 }
 
 impl RecoveryReport {
-    /// See [`recovery_plan`].
+    /// Reports what a recovery would keep and remove. Implements [`recovery_plan`].
     pub(crate) async fn check(data_dir: &Path) -> Result<Self, RecoveryError> {
         let storage = Storage::open(data_dir, EventHub::default()).await?;
         let end = end(&storage).await;
@@ -99,7 +100,7 @@ impl RecoveryReport {
         end.map(|(node, end)| report(node, &end))
     }
 
-    /// See [`recover`].
+    /// Recovers the node as a single-node cluster. Implements [`recover`].
     pub(crate) async fn recover(data_dir: &Path) -> Result<Self, RecoveryError> {
         let storage = Storage::open(data_dir, EventHub::default()).await?;
         let recovered = take_over(&storage, data_dir).await;
@@ -138,7 +139,8 @@ async fn apply_whole_log(storage: &Storage) -> io::Result<()> {
     }
 }
 
-/// Takes effect when the snapshot is on disk: after a crash, the next start installs it and purges the log.
+/// Replaces the log with a Raft snapshot. If the process crashes once the snapshot is on disk, the next start installs
+/// the snapshot and purges the log.
 async fn replace_log(storage: &Storage, log_id: LogId, last_membership: StoredMembership) -> io::Result<()> {
     let mut view = StateView::new(storage.registry());
     view.registry.skip_lost_commands(Clock::system().wall_ms());

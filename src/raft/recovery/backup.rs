@@ -81,7 +81,7 @@ impl Write for Pieces {
     }
 }
 
-/// Verifies a whole backup and returns a summary of its contents. Changes nothing. Blocks.
+/// Verifies a whole backup and returns a summary of its contents. Changes nothing. Blocks on I/O.
 ///
 /// # Errors
 /// [`RecoveryError::Backup`] if the file is damaged, incomplete or not a backup.
@@ -94,7 +94,7 @@ pub(super) fn read(path: &Path) -> Result<Registry, RecoveryError> {
     File::open(path).and_then(registry_in).map_err(|source| RecoveryError::Backup { path: path.to_owned(), source })
 }
 
-/// Like `read`, from any reader.
+/// Verifies a whole backup from any reader, and returns the registry that it contains.
 pub(super) fn registry_in(backup: impl Read) -> io::Result<Registry> {
     let mut collected = Collected::default();
     read_items(&mut BufReader::new(backup), &mut |item| {

@@ -82,7 +82,7 @@ fn is_of_the_file_system(file: &DirEntry) -> bool {
     file.file_name() == "lost+found"
 }
 
-/// Snapshot metadata with `node` as the only member. The node fills in its address and server id at startup.
+/// Returns snapshot metadata with `node` as the only member. The node fills in its address and server id at startup.
 fn only(node: NodeNumber) -> SnapshotMeta {
     let log_id = LogId { leader_id: LeaderId { term: 0, node_id: node }, index: 1 };
     let nodes = BTreeMap::from([(node, Member::default())]);

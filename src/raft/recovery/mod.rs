@@ -2,9 +2,9 @@
 //!
 //! | to | read |
 //! |---|---|
-//! | copy all that a running cluster knows, as of one moment | `backup` |
-//! | found a new cluster from a backup, in an empty data directory | `found` |
-//! | make one node the whole of its cluster, after a majority was lost for good | `alone` |
+//! | take a point-in-time backup of a running cluster | `backup` |
+//! | create a new cluster from a backup, in an empty data directory | `found` |
+//! | turn one node into a single-node cluster after a majority is permanently lost | `alone` |
 //!
 //! A backup has the form of a Raft snapshot, with a checksum over all its bytes; later releases can read it. A restored
 //! or recovered cluster gets a new id and rejects nodes of the old one, to avoid a split brain over the same rooms.
@@ -34,15 +34,15 @@ use crate::registry::Registry;
 pub struct Contents {
     /// When the newest change was made, in milliseconds since 1970.
     pub as_of: u64,
-    /// Servers that were online.
+    /// Number of servers that were online.
     pub servers: usize,
-    /// Rooms, in any state.
+    /// Number of rooms, in any state.
     pub rooms: usize,
-    /// Rooms with a saved state. A room without one is recreated if it never ran, and is lost otherwise.
+    /// Number of rooms with a snapshot. A room without a snapshot is recreated if it never ran, and is lost otherwise.
     pub saved_rooms: usize,
     /// Total size of the saved room states, in bytes.
     pub state_bytes: u64,
-    /// Players in the rooms.
+    /// Number of players in all rooms.
     pub players: u64,
 }
 

@@ -15,7 +15,7 @@ use crate::{
     util::private_files::create_file,
 };
 
-/// The record's name in the data directory.
+/// Name of the file in the data directory that stores the binding.
 const FILE: &str = "binding.json";
 
 /// Maximum size of the record file, in bytes.
@@ -24,10 +24,10 @@ const RECORD_BYTES_MAX: u64 = 64 * 1024;
 /// A node's cluster, and its progress in founding or joining it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::raft) enum Binding {
-    /// No cluster.
+    /// This node does not belong to a cluster yet.
     #[default]
     Fresh,
-    /// This node is collecting pledges to found a cluster.
+    /// This node wants to create a cluster, and is collecting pledges (promises to join) from its peers.
     Collecting { cluster_id: ClusterId },
     /// This node has all pledges and is initialising the cluster.
     Founding {
@@ -43,16 +43,16 @@ pub(in crate::raft) enum Binding {
         /// The founder's advertised address.
         founder_address: String,
     },
-    /// An existing cluster that this node has not joined yet.
+    /// This node is joining an existing cluster.
     Joining { cluster_id: ClusterId },
-    /// The cluster of which this node is a member.
+    /// This node is a member of the cluster.
     Member { cluster_id: ClusterId },
     /// This node has left its cluster permanently, and cannot join another.
     Left { cluster_id: ClusterId },
 }
 
 impl Binding {
-    /// The cluster from which this node accepts log entries.
+    /// Returns the cluster from which this node accepts log entries.
     pub(in crate::raft) fn cluster_id(&self) -> Option<ClusterId> {
         match self {
             Self::Fresh | Self::Left { .. } => None,
@@ -64,7 +64,7 @@ impl Binding {
         }
     }
 
-    /// The cluster id, once the cluster is known to exist. The node announces this id to its peers.
+    /// Returns the cluster id, once the cluster is known to exist. The node announces this id to its peers.
     pub(in crate::raft) fn firm_cluster_id(&self) -> Option<ClusterId> {
         match self {
             Self::Joining { cluster_id } | Self::Member { cluster_id } => Some(*cluster_id),
@@ -80,17 +80,18 @@ pub(in crate::raft) struct NodeRecord {
     pub(in crate::raft) binding: Binding,
 }
 
-/// The file of a [`NodeRecord`]. A change is on disk before readers see it.
+/// Stores a [`NodeRecord`] in a file. A change is on disk before readers see it.
 #[derive(Debug)]
 pub(in crate::raft) struct RecordFile {
     path: PathBuf,
     record: RwLock<NodeRecord>,
-    /// Held while a change is written.
+    /// Lock that serializes writes to the file.
     writing: Mutex<()>,
 }
 
 impl RecordFile {
-    /// Reads the record of `node` in its data directory. Without a file the binding is [`Binding::Fresh`]. Blocks.
+    /// Reads the record of `node` in its data directory. Without a file the binding is [`Binding::Fresh`]. Blocks on
+    /// I/O.
     ///
     /// # Errors
     /// File system errors; `InvalidData` if the file is not a valid record, or is another node's.
@@ -102,7 +103,8 @@ impl RecordFile {
             Err(error) => return Err(error),
         };
         if record.node != node {
-            // Do not overwrite it: the record may hold a pledge, and losing that could allow a second cluster.
+            // Do not overwrite the file: it may hold a pledge to join a cluster, and losing a pledge could let a second
+            // cluster form.
             return Err(invalid(format!(
                 "it belongs to node {:016x}: empty the whole data directory, not a part of it",
                 record.node
@@ -115,8 +117,8 @@ impl RecordFile {
         self.record.read().binding.clone()
     }
 
-    /// Replaces the binding with what `change` returns for the current one; `None` keeps it. Returns the
-    /// resulting binding. Blocks.
+    /// Calls `change` with the current binding and saves the result, unless it is `None`. Returns the binding now in
+    /// effect. Blocks on I/O.
     ///
     /// # Errors
     /// File system errors; the binding is then unchanged.
@@ -158,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn binding_persists_and_rejects_other_node_ids() {
+    fn binding_file_persists_and_cannot_be_opened_by_another_node() {
         let folder = tempfile::tempdir().expect("a folder");
         let first = RecordFile::open(folder.path(), 5).expect("made");
         assert_eq!(first.binding(), Binding::Fresh);

@@ -8,20 +8,20 @@ use std::{
 
 use crate::util::private_files::{create_file, create_folder};
 
-/// Creates a directory and any missing parents, and syncs their directory entries. Blocks.
+/// Creates a directory and any missing parents, and syncs their directory entries. Blocks on I/O.
 pub(in crate::raft) fn create_folder_durably(path: &Path) -> io::Result<()> {
     let missing = path.ancestors().take_while(|folder| !folder.exists()).count();
     create_folder(path)?;
     path.ancestors().take(missing).try_for_each(sync_parent)?;
     if missing == 0 {
-        // An earlier process may have died between creating and syncing. Ignore errors: this user may lack permission
-        // to sync the parent.
+        // Sync even if the directory exists: an earlier process may have died just after creating it. Ignore errors,
+        // because this user may lack permission to sync the parent.
         let _ = sync_parent(path);
     }
     Ok(())
 }
 
-/// Replaces the content of `path` with `bytes`, atomically. Durable when it returns. Blocks.
+/// Replaces the content of `path` with `bytes`, atomically. The change is durable on return. Blocks on I/O.
 pub(in crate::raft) fn replace_durably(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = path.with_extension("tmp");
     let mut file = create_file(&temporary)?;
@@ -30,13 +30,13 @@ pub(in crate::raft) fn replace_durably(path: &Path, bytes: &[u8]) -> io::Result<
     rename_durably(&temporary, path)
 }
 
-/// Renames a synced file. Durable when it returns. Blocks.
+/// Renames a synced file. The change is durable on return. Blocks on I/O.
 pub(in crate::raft) fn rename_durably(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)?;
     sync_parent(to)
 }
 
-/// Removes a file if it exists. Durable when it returns. Blocks.
+/// Removes a file if it exists. The change is durable on return. Blocks on I/O.
 pub(in crate::raft) fn remove_durably(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Ok(()) => sync_parent(path),
@@ -45,7 +45,8 @@ pub(in crate::raft) fn remove_durably(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Syncs `folder` and every file and directory in it, except for the directories with the name `skipped`. Blocks.
+/// Syncs `folder` and every file and directory in it, except for the directories with the name `skipped`. Blocks on
+/// I/O.
 pub(in crate::raft) fn sync_tree(folder: &Path, skipped: &str) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
@@ -58,7 +59,7 @@ pub(in crate::raft) fn sync_tree(folder: &Path, skipped: &str) -> io::Result<()>
     sync_folder(folder)
 }
 
-/// Makes the file names in a directory durable. Blocks.
+/// Makes the file names in a directory durable. Blocks on I/O.
 pub(in crate::raft) fn sync_folder(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }

@@ -37,12 +37,12 @@ struct IdentityFile {
 }
 
 impl Identity {
-    /// The id under which this process proposes commands.
+    /// Returns the id under which this process proposes commands.
     pub fn proposer(&self) -> ProposerId {
         ProposerId { node: self.node_id, incarnation: self.incarnation }
     }
 
-    /// Reads the identity in `data_dir`, if there is one. Blocks.
+    /// Reads the identity in `data_dir`, if there is one. Blocks on I/O.
     pub(in crate::raft) fn load(data_dir: &Path) -> Result<Option<Self>, StorageError> {
         let path = data_dir.join(FILE);
         let text = match fs::read(&path) {
@@ -62,13 +62,13 @@ impl Identity {
         Ok(file.identity)
     }
 
-    /// A new identity for an empty data directory.
+    /// Returns a new identity for an empty data directory.
     pub(in crate::raft) fn fresh() -> Self {
         // Limited to 53 bits, which every JSON parser represents exactly. Other backends use id 0.
         Self { node_id: rand::random_range(1..1 << 53), incarnation: 0, cluster_id: None, log_started: false }
     }
 
-    /// Saves the identity durably. Blocks.
+    /// Saves the identity durably. Blocks on I/O.
     pub(in crate::raft) fn save(&self, data_dir: &Path) -> Result<(), StorageError> {
         let path = data_dir.join(FILE);
         let saved = self.text().and_then(|text| replace_durably(&path, &text));

@@ -55,7 +55,7 @@ use crate::{
     },
 };
 
-/// The names of the node's own entries in a data directory.
+/// Names of the files and subdirectories that a node creates in its data directory.
 const OWN_FILES: [&str; 12] = [
     "lock",
     "identity.json",
@@ -71,7 +71,7 @@ const OWN_FILES: [&str; 12] = [
     "rejected.tmp",
 ];
 
-/// openraft's handle, running on this storage.
+/// A handle to an openraft instance that uses this module's state machine.
 pub type RaftHandle = openraft::Raft<TypeConfig, StateMachine>;
 
 /// A node's data directory. Dropping it without [`close`](Self::close) is like a crash: nothing that was acknowledged
@@ -79,7 +79,7 @@ pub type RaftHandle = openraft::Raft<TypeConfig, StateMachine>;
 #[derive(Debug)]
 pub struct Storage {
     data_dir: PathBuf,
-    /// Held as long as the directory is used.
+    /// The lock file, which keeps other processes out of the data directory until dropped.
     _lock: File,
     identity: Mutex<Identity>,
     log: LogStore,
@@ -97,7 +97,7 @@ impl Storage {
         Self::open_with_log_files_of(data_dir, events, log::FILE_BYTES).await
     }
 
-    /// Like [`open`](Self::open), with log files of `log_file_bytes` bytes, for tests that need many.
+    /// Like [`open`](Self::open), but rotates log files at `log_file_bytes` bytes. For tests that need many log files.
     ///
     /// # Errors
     /// Any [`StorageError`].
@@ -146,12 +146,12 @@ impl Storage {
         Ok(Self { data_dir, _lock: lock, identity, log, state_machine, registry, snapshots })
     }
 
-    /// The node's identity.
+    /// Returns the node's identity.
     pub fn identity(&self) -> Identity {
         self.identity.lock().clone()
     }
 
-    /// Saves the id of this node's cluster durably. Blocks.
+    /// Saves the id of this node's cluster durably. Blocks on I/O.
     ///
     /// # Errors
     /// File system errors.
@@ -166,36 +166,37 @@ impl Storage {
         Ok(())
     }
 
-    /// Advances the incarnation, so that the next start exceeds the one used by a copy of this directory. Blocks.
+    /// Raises the stored incarnation (start count), so that the next start uses a higher one than any process that ran
+    /// from a copy of this directory. Blocks on I/O.
     pub(in crate::raft) fn skip_used_incarnations(&self) -> Result<(), StorageError> {
         let mut identity = self.identity.lock();
         let used = self.registry.read(|registry| registry.incarnation_of(identity.node_id));
-        // The copy's command may not be applied here yet.
+        // Advance by at least one: the local registry may not have applied the other process's command yet.
         identity.incarnation = used.max(identity.incarnation + 1);
         identity.save(&self.data_dir)
     }
 
-    /// The data directory.
+    /// Returns the data directory.
     pub fn data_dir(&self) -> &Path {
         &self.data_dir
     }
 
-    /// The log, for openraft.
+    /// Returns the log, for openraft.
     pub fn log(&self) -> LogStore {
         self.log.clone()
     }
 
-    /// The state machine, for openraft.
+    /// Returns the state machine, for openraft.
     pub fn state_machine(&self) -> StateMachine {
         self.state_machine.clone()
     }
 
-    /// The registry, for all readers.
+    /// Returns this node's copy of the registry.
     pub fn registry(&self) -> &SharedRegistry {
         &self.registry
     }
 
-    /// The directory that receives snapshots from peers.
+    /// Returns the directory that receives snapshots from peers.
     pub fn snapshots(&self) -> &SnapshotFolder {
         &self.snapshots
     }
@@ -237,7 +238,7 @@ impl Storage {
     }
 }
 
-/// Locks a data directory against other processes, as long as the returned file is open. Blocks.
+/// Locks a data directory against other processes, as long as the returned file is open. Blocks on I/O.
 pub(in crate::raft) fn lock(data_dir: &Path) -> Result<File, StorageError> {
     let path = data_dir.join("lock");
     let file = open_lock(&path).map_err(|error| StorageError::io("open", &path, &error))?;
@@ -248,7 +249,7 @@ pub(in crate::raft) fn lock(data_dir: &Path) -> Result<File, StorageError> {
     }
 }
 
-/// The identity for this start. Refuses a directory from which the identity or the log was removed.
+/// Returns the identity that the node starts with. Fails if the identity file or the log has been deleted.
 fn check_identity(data_dir: &Path, known: Option<Identity>, log: &LogStore) -> Result<Identity, StorageError> {
     let pristine = log.is_pristine();
     let garbled = |path: &str, detail: &str| {

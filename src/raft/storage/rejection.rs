@@ -19,10 +19,11 @@ use super::{
 use crate::{quic::ClusterId, raft::types::NodeNumber};
 
 const FILE: &str = "rejected.json";
-/// The identity is moved last, so that the next start completes an interrupted move.
+/// The files to move aside when a node is outdated. The identity is last, so that the next start completes an
+/// interrupted move.
 const NODE_FILES: [&str; 6] = ["sled.clean", "sled", "log", "snapshots", "binding.json", "identity.json"];
 
-/// Why a process must not act as the member that its data directory names.
+/// Why a data directory was rejected as outdated or as a copy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub(in crate::raft) enum Cause {
     #[error("the processes at {first} and {second} have the same node id, because a data directory was copied")]
@@ -33,7 +34,8 @@ pub(in crate::raft) enum Cause {
     LostEntries { acknowledged: u64 },
     #[error("the cluster has newer commands from another process with this node's id")]
     Superseded,
-    /// Superseded after a command was accepted, which rules out a rollback. Never saved.
+    /// Another process took over this node id after the cluster had accepted a command from this process. The local
+    /// data directory is therefore not outdated. This cause is never saved to disk.
     #[error("a process with a copy of this node's data directory has written to the cluster")]
     Displaced,
 }
@@ -55,7 +57,7 @@ pub(in crate::raft) struct Rejection {
 }
 
 impl Rejection {
-    /// Reads the record, if there is one. Blocks.
+    /// Reads the record, if there is one. Blocks on I/O.
     pub(in crate::raft) fn load(data_dir: &Path) -> Result<Option<Self>, StorageError> {
         let path = data_dir.join(FILE);
         if !path.exists() {
@@ -67,12 +69,13 @@ impl Rejection {
             .map_err(|error| StorageError::Damaged { path, detail: error.to_string() })
     }
 
-    /// Saves the record durably. Blocks.
+    /// Saves the record durably. Blocks on I/O.
     pub(in crate::raft) fn save(&self, data_dir: &Path) -> io::Result<()> {
         replace_durably(&data_dir.join(FILE), &serde_json::to_vec_pretty(self)?)
     }
 
-    /// Whether the rejected node is still in the directory, and `recover` has not given it a new cluster. Blocks.
+    /// Whether `data_dir` still belongs to the rejected node and has not been recovered into a new cluster. Blocks on
+    /// I/O.
     pub(in crate::raft) fn applies_to(&self, data_dir: &Path) -> Result<bool, StorageError> {
         if Identity::load(data_dir)?.is_none_or(|identity| identity.node_id != self.node) {
             return Ok(false);
@@ -82,11 +85,12 @@ impl Rejection {
         Ok(record.binding().cluster_id().is_none_or(|cluster_id| cluster_id == self.cluster_id))
     }
 
-    /// Moves the node's files to a subdirectory, since `data_dir` may be a mount point. The caller holds the lock. Blocks.
+    /// Moves the node's files to a subdirectory. `data_dir` itself is not renamed, since it may be a mount point. The
+    /// caller must hold the directory's lock. Blocks on I/O.
     pub(in crate::raft) fn set_aside(&self, data_dir: &Path) -> io::Result<PathBuf> {
         let name = format!("outdated-{:016x}", self.node);
         let (mut target, mut number) = (data_dir.join(&name), 1);
-        // The same copy may have been restored before.
+        // Pick an unused directory name: files of the same node may have been set aside before.
         while NODE_FILES.iter().any(|file| target.join(file).exists() && data_dir.join(file).exists()) {
             number += 1;
             target = data_dir.join(format!("{name}-{number}"));
@@ -99,7 +103,7 @@ impl Rejection {
         Ok(target)
     }
 
-    /// The cause and the remedy, for operators.
+    /// Returns the cause and the remedy, for operators.
     pub(in crate::raft) fn message(&self, data_dir: &Path) -> String {
         let (path, cause) = (data_dir.display(), &self.cause);
         if cause.is_copy() {
@@ -131,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn set_aside_resumes_and_never_overwrites() {
+    fn moving_outdated_files_is_resumable_and_never_overwrites() {
         let directory = tempfile::tempdir().unwrap();
         let (data_dir, rejection) = (directory.path(), rejection());
         fill(data_dir, rejection.cluster_id, "first");

@@ -1,4 +1,4 @@
-//! The measured round trips to other nodes. Pure: the caller passes in the time.
+//! The measured round trips to other nodes. The caller passes in the time.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -13,9 +13,9 @@ use crate::raft::types::NodeNumber;
 const SAMPLES: usize = 3;
 /// A voter that has not answered for this long does not count towards a majority.
 const ALIVE_FOR: Duration = Duration::from_secs(3);
-/// How long the round trip to an unreachable node is kept. It must outlast the failover that follows.
+/// How long the latency samples of an unreachable node are kept. Must be longer than a failover.
 const KEEP_FOR: Duration = Duration::from_secs(30);
-/// How often a node that is not polled regularly is measured again.
+/// Interval between latency measurements for nodes that are not polled regularly.
 const MEASURE_EVERY: Duration = Duration::from_mins(10);
 
 /// The latest samples for each node, oldest first.
@@ -39,7 +39,7 @@ impl Latencies {
             .retain(|node, samples| is_reachable(*node) || samples.back().is_some_and(|(at, _)| now - *at < KEEP_FOR));
     }
 
-    /// `None` until there are enough samples.
+    /// Returns the round-trip time to `node`, or `None` until there are enough samples.
     pub(in crate::raft) fn round_trip(&self, node: NodeNumber) -> Option<Duration> {
         let samples = self.samples.get(&node).filter(|samples| samples.len() == SAMPLES)?;
         samples.iter().map(|(_, round_trip)| *round_trip).min()
@@ -55,7 +55,8 @@ impl Latencies {
         nodes.filter_map(|node| self.round_trip(node)).max().unwrap_or_default()
     }
 
-    /// The round-trip time from `own` to a majority of the voters, which is its commit latency as a leader.
+    /// Returns the round-trip time from the node `own` to a majority of the voters: its commit latency if it were
+    /// leader.
     pub(in crate::raft) fn to_majority(
         &self,
         own: NodeNumber,
@@ -82,7 +83,7 @@ mod tests {
     const MS: fn(u64) -> Duration = Duration::from_millis;
 
     #[test]
-    fn round_trip_ignores_latency_spikes() {
+    fn round_trip_estimate_ignores_latency_spikes() {
         let (mut latencies, now) = (Latencies::default(), Instant::now());
         let seen = [450, 1, 800, 150, 160, 2].map(|sample| {
             latencies.record(2, MS(sample), now);
@@ -92,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn silent_voter_is_excluded_and_later_pruned() {
+    fn silent_voter_is_excluded_from_the_majority_and_later_forgotten() {
         let (mut latencies, now, voters) = (Latencies::default(), Instant::now(), [1, 2, 3].into());
         for _ in 0..SAMPLES {
             latencies.record(2, MS(1), now);

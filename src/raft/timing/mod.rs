@@ -39,13 +39,13 @@ impl Timing {
         Self { state: Arc::new(Mutex::new(state)) }
     }
 
-    /// The timeouts in effect.
+    /// Returns the timeouts in effect.
     pub(in crate::raft) fn current(&self) -> Timeouts {
         let state = self.state.lock();
         state.settings.timeouts(state.distance)
     }
 
-    /// Names the settings that are too short for the network, if there are any.
+    /// Returns a warning if any configured timeout is too short for the measured latency.
     pub(in crate::raft) fn warning(&self) -> Option<String> {
         let state = self.state.lock();
         state.settings.warning(state.distance)

@@ -1,10 +1,10 @@
-//! Derives timeouts from settings and round trips. Pure.
+//! Derives timeouts from settings and round trips. Does no I/O.
 
 use std::time::Duration;
 
 use crate::raft::config::{DEFAULT_LEASE, RaftTiming};
 
-/// The longest round trip of a local network. Up to here the settings apply unchanged.
+/// Longest round-trip time that counts as a local network, where the configured timeouts apply unchanged.
 pub(in crate::raft) const LOCAL_MAX: Duration = Duration::from_millis(25);
 /// Round trips added to the lease so that it outlasts a leader failover. Detection, the election and two renewals take
 /// two round trips each.
@@ -12,7 +12,7 @@ const LEASE_ROUND_TRIPS: u32 = 8;
 /// Minimum usable lease, in round trips. A server relies on 90 % of its lease, which must cover two renewals.
 const LEASE_ROUND_TRIPS_MIN: u32 = 5;
 
-/// The timeouts that the operator has set. They do not adapt to the network.
+/// Flags for the timeouts that the operator has set explicitly. These timeouts do not adapt to the network.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct FixedTimeouts {
     pub(crate) election_min: bool,
@@ -38,7 +38,8 @@ pub(super) struct Distance {
 }
 
 impl Distance {
-    /// Ignores changes of up to a fifth, since each new lease length costs an entry in the log.
+    /// Returns the round-trip times updated from `measured`. Ignores changes of up to 20 %, since each new lease length
+    /// costs a log entry.
     pub(super) fn follow(self, measured: Self) -> Self {
         let follow = |current: Duration, measured: Duration| match measured {
             _ if current.abs_diff(measured) <= current / 5 => current,
@@ -59,7 +60,8 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// A value that differs from its default is fixed too.
+    /// Creates the settings. A timeout does not adapt to the network if it is flagged in `fixed` or differs from its
+    /// default.
     pub(super) fn new(raft: RaftTiming, lease: Duration, fixed: FixedTimeouts) -> Self {
         let default = RaftTiming::default();
         let fixed = FixedTimeouts {
@@ -115,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_local_network_keeps_the_defaults() {
+    fn default_timeouts_are_unchanged_on_a_local_network() {
         let timeouts = settings(1200, FixedTimeouts::default()).timeouts(distance(20, 25));
         assert_eq!(timeouts, Timeouts { raft: RaftTiming::default(), lease: DEFAULT_LEASE, round_trip: MS(0) });
     }
@@ -129,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn explicit_lease_is_kept_and_warns_if_too_short() {
+    fn configured_lease_is_kept_with_a_warning_if_too_short() {
         let explicit = settings(1200, FixedTimeouts { lease: true, ..FixedTimeouts::default() });
         assert_eq!(explicit.timeouts(distance(300, 300)).lease, MS(1200));
         assert_eq!(explicit.warning(distance(150, 150)), None);

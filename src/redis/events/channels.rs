@@ -2,11 +2,11 @@
 //!
 //! | channel | carries | subscribers |
 //! |---|---|---|
-//! | `C` | every event | handles whose program asks for events of all rooms or players; all handles while the fleet has one of format 5 |
-//! | `C:fleet` | events of servers and of the application | every handle |
+//! | `C` | every event | adapters with subscribers to all room or player events; every adapter while a format 5 adapter is running |
+//! | `C:fleet` | events of servers and of the application | every adapter |
 //! | `C:NODE` | messages to the node's rooms | that node |
 //! | `C:NODE:rooms` | events of the node's rooms, requests to claim rooms or to send a heartbeat, answers to its requests and tickets | that node |
-//! | `C:NODE:{SHARD}` | the last two, from one shard | that node, on a Redis Cluster |
+//! | `C:NODE:{SHARD}` | one shard's traffic for `C:NODE` and `C:NODE:rooms` | that node, on a Redis Cluster |
 //!
 //! A Redis Cluster broadcasts a plain `PUBLISH` to all its nodes. On a cluster, scripts therefore prefer the sharded
 //! channel, and publish room and player events on `C` only while it has subscribers.

@@ -33,16 +33,18 @@ use crate::{
     util::{backoff::Backoff, task::spawn},
 };
 
-/// How long to stay subscribed to the `all` channel after its last subscriber leaves, so that subscribers can resume.
+/// How long to stay subscribed to the `all` channel after the last local subscriber leaves, so that a returning
+/// subscriber can resume.
 const ALL_LINGER: Duration = Duration::from_mins(1);
 /// Backoff for resubscribing.
 const RETRY: Backoff = Backoff { first: Duration::from_millis(50), max: Duration::from_secs(1) };
-/// Maximum consecutive resubscriptions to find the master. A proxy may always report zero subscribers.
+/// Maximum consecutive resubscriptions to find the master. Needed because behind a proxy the subscription may always
+/// appear to be on the wrong server.
 const MOVES_MAX: usize = 30;
 
 /// Prefix of a marker: a message that an adapter publishes to itself to detect when it has caught up.
 const MARKER: &str = "here:";
-/// Timeout for a new subscriber to wait until earlier events have arrived.
+/// Maximum time that a new subscriber waits for previously published events to arrive.
 const CATCH_UP: Duration = Duration::from_secs(1);
 
 /// An adapter's subscription to events in Redis. Unsubscribes on drop.
@@ -54,7 +56,7 @@ pub(super) struct Bus {
     _task: AbortOnDropHandle<()>,
 }
 
-/// Calls that wait for a marker, keyed by the marker's text.
+/// Pending `catch_up` calls, keyed by the marker message that each is waiting for.
 type MarkerWaiters = Arc<Mutex<BTreeMap<String, oneshot::Sender<()>>>>;
 
 impl Bus {
@@ -91,7 +93,8 @@ impl Bus {
         Ok(Self { own_channel, waiting, requests_for_all, _task: task })
     }
 
-    /// Subscribes to the `all` channel. After a timeout, subscribers receive `Lagged` once the subscription is active.
+    /// Subscribes to the `all` channel. If this call times out, the attempt continues, and local subscribers receive
+    /// `Lagged` when it succeeds.
     pub(super) async fn receive_all(&self, link: &Link) {
         let (done, subscribed) = oneshot::channel();
         if self.requests_for_all.send(done).is_ok() {
@@ -106,7 +109,7 @@ impl Bus {
         let (came, coming) = oneshot::channel();
         self.waiting.lock().insert(name.clone(), came);
         if link.publish(&[&self.own_channel], &name).await.is_ok() {
-            // A timeout does no harm.
+            // Ignore a timeout: the new subscriber may just receive some older events.
             let _ = timeout(CATCH_UP, coming).await;
         }
         self.waiting.lock().remove(&name);
@@ -125,7 +128,7 @@ struct Listener {
     needs_check: bool,
     /// Consecutive checks that found the subscription on the wrong server.
     moves: usize,
-    /// When the program last had a subscription that needs all events.
+    /// The last time at which a local subscriber needed the `all` channel.
     all_wanted_at: Option<Instant>,
     has_legacy: bool,
 }

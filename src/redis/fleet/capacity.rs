@@ -28,7 +28,7 @@ use crate::{
 };
 
 impl Core {
-    /// Adds the caller's cached room count in other shards, if known, to a call that may wake a room.
+    /// If `call` may wake a room, adds the cached number of rooms that the calling server has in other shards.
     pub(in crate::redis) fn add_recent_count(&self, shard: &ShardName, call: &mut Arguments) {
         let caller = call.get("caller").and_then(Value::as_str).filter(|_| call.contains_key("room"));
         if let Some(rooms) = caller.and_then(|caller| self.cache.recent_rooms_outside(shard, caller)) {
@@ -36,7 +36,7 @@ impl Core {
         }
     }
 
-    /// Adds the room counts in other shards to `call`, for `server_id` and for all candidate servers.
+    /// Counts the rooms that `server_id` and each candidate server have in other shards, and adds the counts to `call`.
     pub(in crate::redis) async fn add_room_counts(
         &self,
         shard: &ShardName,
@@ -68,7 +68,8 @@ impl Core {
         Ok(())
     }
 
-    /// Rechecks the capacity after `call` created `room`. Returns `false` if the room exceeded it and was removed.
+    /// Rechecks the server's capacity after `call` created `room`. Returns `false` if the room did not fit and was
+    /// removed.
     pub(in crate::redis) async fn keeps_capacity(
         &self,
         shard: &ShardName,

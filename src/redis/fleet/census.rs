@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Largest fleet that can afford work involving every server: dividing orphaned rooms exactly, and
-/// broadcasting each migration.
+/// Largest fleet in which orphaned rooms are divided exactly and each migration is broadcast. Both involve every
+/// server, so they cost too much in larger fleets.
 pub(in crate::redis) const SMALL_FLEET_MAX: u32 = 16;
 /// Average number of servers that check for expired deadlines in each tick interval.
 const TICKING_SERVERS: f64 = 3.0;
 /// Maximum interval between reconciliations of a server's rooms with the registry.
 const COMPARISON_MAX: Duration = Duration::from_secs(30);
-/// How long the fleet counts as mixed after a format 5 adapter was last seen. Long enough for every server to reconcile
-/// its rooms, which repairs the shards' load index.
+/// How long to stay compatible with older (format 5) adapters after one was last seen. Long enough for every server to
+/// reconcile its rooms, which repairs the shards' load index.
 const LEGACY_LINGER: Duration = COMPARISON_MAX.saturating_add(Duration::from_secs(5));
 /// Maximum age of a cached server list for local reads.
 pub(super) const LOCAL_AGE: Duration = Duration::from_millis(250);
@@ -24,7 +24,8 @@ pub(super) const LOCAL_AGE: Duration = Duration::from_millis(250);
 pub(in crate::redis) struct Census {
     /// How many servers have a lease.
     pub(in crate::redis) servers: u32,
-    /// When a format 5 adapter was last seen. Its scripts publish only on the `all` channel and keep no change index.
+    /// When an older (format 5) adapter was last seen. Such adapters publish only on the `all` channel and do not index
+    /// their changes.
     pub(in crate::redis) legacy_at: Option<Instant>,
     /// Time of this adapter's last heartbeat.
     pub(super) heartbeat_at: Option<Instant>,
@@ -45,13 +46,14 @@ impl Census {
         is_within(self.legacy_at, LEGACY_LINGER)
     }
 
-    /// Returns the probability that this adapter runs a given tick. Without a heartbeat within `patience` it is 1,
-    /// because the server count may be stale and no other server may be left.
+    /// Returns the probability that this adapter runs a given maintenance tick. Returns 1 if the adapter's last
+    /// heartbeat is older than `patience`, because the server count may be stale and no other server may be left.
     pub(super) fn tick_probability(&self, patience: Duration) -> f64 {
         if is_within(self.heartbeat_at, patience) { (TICKING_SERVERS / f64::from(self.servers)).min(1.0) } else { 1.0 }
     }
 
-    /// Scales the interval so that the whole fleet reconciles three times per second, up to 90 servers.
+    /// Returns the interval at which a server reconciles its rooms with the registry. A fleet of up to 90 servers runs
+    /// three reconciliations per second in total.
     pub(in crate::redis) fn comparison_interval(&self) -> Duration {
         (Duration::from_secs(1) * self.servers / 3).min(COMPARISON_MAX)
     }
@@ -66,7 +68,8 @@ impl Census {
         if self.is_large() { Duration::from_millis(100) * self.servers } else { Duration::ZERO }
     }
 
-    /// Maximum age of server loads for routing. Limits each adapter to reading 100 loads per second from a shard.
+    /// Returns how long routing may use cached server load figures. Chosen so that an adapter reads at most 100 figures
+    /// per second from a shard.
     pub(super) fn routing_age(&self) -> Duration {
         (Duration::from_millis(10) * self.servers).max(LOCAL_AGE)
     }
@@ -79,7 +82,7 @@ mod tests {
     const LEASE: Duration = Duration::from_secs(2);
 
     #[tokio::test(start_paused = true)]
-    async fn adapter_always_ticks_without_recent_heartbeat() {
+    async fn adapter_runs_every_tick_if_it_has_no_recent_heartbeat() {
         let census = Census { servers: 300, heartbeat_at: Some(Instant::now()), ..Census::default() };
         assert!(census.tick_probability(LEASE) < 0.02);
         assert!(Census { servers: 0, ..census }.tick_probability(LEASE) >= 1.0);

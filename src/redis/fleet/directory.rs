@@ -60,18 +60,18 @@ pub(super) struct Records {
 #[derive(Debug, Default)]
 pub(super) struct List {
     pub(super) reload_at: Duration,
-    /// The inbox's counters at the last read.
+    /// The inbox's count of gaps in the event stream when this list was last read.
     pub(super) gaps: u64,
     pub(super) server_changes: u64,
     pub(super) last: Option<Cached<ServerRegistration>>,
-    /// Change cursor of the servers' slot at the last read.
+    /// Cursor from which the next read fetches changed server records.
     pub(super) since: Option<String>,
     /// The servers that are online, in order of their ids.
     pub(super) servers: ServerList,
     pub(super) shards: BTreeMap<ShardName, Loads>,
 }
 
-/// The loads of the servers in one shard.
+/// Cached load figures (rooms, seats, players, offers) of each server in one shard.
 #[derive(Debug, Default)]
 pub(super) struct Loads {
     pub(super) since: u64,
@@ -83,7 +83,7 @@ impl List {
         self.servers.binary_search_by(|server| server.server_id.cmp(server_id))
     }
 
-    /// Applies the reply of the `changes` operation.
+    /// Updates the cached server records from the reply to the script operation `changes`.
     pub(super) fn apply_records(&mut self, answer: &mut Answer) -> AdapterResult<()> {
         let since = answer.text()?;
         for server_id in answer.texts()? {
@@ -137,7 +137,7 @@ impl List {
     }
 }
 
-/// Reads `ROOMS SEATS PLAYERS OFFERS SERVER@EPOCH`.
+/// Parses a server's load from a line of the form `ROOMS SEATS PLAYERS OFFERS SERVER@EPOCH`.
 fn parse_load(line: &str) -> Option<(ServerId, Epoch, Counts)> {
     let mut words = line.splitn(5, ' ');
     let mut number = || words.next()?.parse().ok();

@@ -1,4 +1,4 @@
-//! Completes server changes that span several slots.
+//! Completes changes to a server that affect several Redis hash slots.
 //!
 //! Such a change runs in idempotent steps. The first writes the server's record and a pending-work entry. The next
 //! steps update the shards. The last removes the entry and publishes the event. Any adapter that finds an entry
@@ -25,14 +25,14 @@ use crate::{
     util::task::join_all,
 };
 
-/// A pending-work entry, stored in the servers' slot.
+/// A change to a server that has not reached all shards yet. Stored with the server records.
 #[derive(Debug, Clone, Deserialize)]
 pub(in crate::redis) struct Pending {
     pub(in crate::redis) server: ServerId,
     epoch: String,
     version: String,
-    /// Set if a registration has ended: `true` to dispose of its rooms, `false` to orphan them. `None` if the server's
-    /// record is to be copied into the shards.
+    /// The remaining work. `Some(true)` disposes of an ended registration's rooms, `Some(false)` orphans them, and
+    /// `None` copies the server's record into the shards.
     dispose: Option<bool>,
 }
 
@@ -52,7 +52,8 @@ impl Core {
         all_of(join_all(of_servers.values().map(|work| self.finish_one_server(work, of_servers.len()))).await)
     }
 
-    /// Sweeps ended registrations first, so that a server's offline event precedes its next online event.
+    /// Completes one server's pending work. Handles ended registrations first, so that the server's offline event
+    /// precedes its next online event.
     async fn finish_one_server(&self, work: &[&Pending], together: usize) -> AdapterResult<()> {
         let (ended, changed): (Vec<&Pending>, Vec<&Pending>) = work.iter().partition(|one| one.dispose.is_some());
         let swept = all_of(join_all(ended.into_iter().map(|one| self.sweep(one, together))).await);
@@ -67,13 +68,14 @@ impl Core {
         self.finish(&of_server).await
     }
 
-    /// A server's record and the shards that have, or had, a copy of it.
+    /// Returns a server's record and the shards that have, or had, a copy of it.
     pub(super) async fn record_of(&self, server_id: &ServerId) -> AdapterResult<(Fields, Vec<ShardName>)> {
         let mut answer = self.servers_call(&arguments!({ "op": "pending", "caller": server_id })).await?;
         Ok((answer.fields()?, stored(&answer.texts()?)))
     }
 
-    /// Orphans or disposes of an ended registration's rooms. `together` is the number of servers swept concurrently.
+    /// Orphans or disposes of the rooms of a server whose registration has ended. `together` is the number of servers
+    /// being processed concurrently.
     async fn sweep(&self, work: &Pending, together: usize) -> AdapterResult<()> {
         let (_, shards) = self.record_of(&work.server).await?;
         let call = || {
@@ -91,8 +93,8 @@ impl Core {
         self.servers_call(&done).await.map(|_| ())
     }
 
-    /// Copies a server's record into its shards. If `announces`, also publishes the event and
-    /// removes the pending entry.
+    /// Copies a server's record into its shards. If `announces` is set, also publishes the server's event and removes
+    /// the pending-work entry.
     async fn copy_to_shards(&self, work: &Pending, announces: bool) -> AdapterResult<()> {
         let (record, shards) = self.record_of(&work.server).await?;
         if record.is_empty() {

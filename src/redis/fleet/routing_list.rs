@@ -27,11 +27,11 @@ use crate::{
 
 /// Maximum interval between full reloads. Must stay below the hour for which Redis keeps the ids of deleted servers.
 const RELOAD_AFTER: Duration = Duration::from_mins(30);
-/// TTL of a cached record. Events alone are not enough, since an unresponsive shard delays registration events.
+/// TTL of a cached server record. Invalidation by events is not enough, since an unresponsive shard delays them.
 const RECORD_AGE: Duration = Duration::from_secs(5);
 
 impl Core {
-    /// The servers that are online.
+    /// Returns the servers that are online.
     pub(in crate::redis) async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
         let (census, clock) = (self.census(), Clock::system());
         if census.has_legacy() {
@@ -82,7 +82,7 @@ impl Core {
         Ok(())
     }
 
-    /// One server's record, without its counts.
+    /// Returns a server's record, from the cache if possible. Room and player counts are not filled in.
     pub(in crate::redis) async fn cached_record(
         &self,
         server_id: &ServerId,

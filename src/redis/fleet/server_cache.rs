@@ -1,4 +1,4 @@
-//! Caches the last server list and the last counts of each shard.
+//! Caches the last server list, and each server's room and player counts per shard.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -12,7 +12,7 @@ use crate::{
     redis::{keys::ShardName, scripts::answer::Answer},
 };
 
-/// Maximum entries in the cache of counts.
+/// Maximum number of (shard, server registration) pairs whose room and player counts are cached.
 const COUNTS_KEPT: usize = 65_536;
 
 /// A server, and how many rooms are offered to it.
@@ -29,7 +29,7 @@ impl ServerView {
     }
 }
 
-/// Rooms, seats, players and offers of one registration in one shard, or in all.
+/// A server's numbers of rooms, seats, players and offers, in one shard or summed over all shards.
 #[derive(Debug, Clone, Copy, Default)]
 pub(in crate::redis) struct Counts {
     pub(in crate::redis) rooms: u32,
@@ -61,9 +61,9 @@ impl Counts {
 pub(in crate::redis) struct ServerCache {
     /// The most recently read server list.
     pub(in crate::redis) newest: tokio::sync::Mutex<Option<Cached<ServerView>>>,
-    /// Last known counts, keyed by shard and registration.
+    /// Last known room and player counts, keyed by shard and server registration.
     counts: Mutex<HashMap<(ShardName, String), Counts>>,
-    /// A server's room count outside a shard, with the time it was read.
+    /// For each shard and server, the number of rooms that the server has in other shards, and when that was read.
     outside: Mutex<HashMap<(ShardName, String), (u32, Instant)>>,
 }
 
@@ -79,18 +79,18 @@ impl ServerCache {
         (counted_at.elapsed() < LOCAL_AGE).then_some(rooms)
     }
 
-    /// Caches and returns the counts of `registrations` in `shard`.
+    /// Caches and returns `counts`, which holds the load in `shard` of each server in `registrations`.
     pub(super) fn remember(&self, shard: &ShardName, registrations: &[String], counts: Vec<Counts>) -> Vec<Counts> {
         let mut kept = self.counts.lock();
         if kept.len() > COUNTS_KEPT {
-            // At this size, most entries belong to ended registrations.
+            // Clear the full cache: most entries belong to server registrations that have ended.
             kept.clear();
         }
         kept.extend(registrations.iter().map(|name| (shard.clone(), name.clone())).zip(counts.iter().copied()));
         counts
     }
 
-    /// The last known counts of these registrations in a shard; zero where none are known.
+    /// Returns the cached load in `shard` of each server in `registrations`, or zeros if none is cached.
     pub(super) fn recall(&self, shard: &ShardName, registrations: &[String]) -> Vec<Counts> {
         let kept = self.counts.lock();
         let last = |name: &String| kept.get(&(shard.clone(), name.clone())).copied().unwrap_or_default();
@@ -98,7 +98,7 @@ impl ServerCache {
     }
 }
 
-/// The outcome of reading a list.
+/// The cached result of reading a list from Redis.
 #[derive(Debug)]
 pub(in crate::redis) struct Cached<T> {
     /// When the read began.

@@ -56,7 +56,8 @@ impl Core {
             }
             outcome => outcome?,
         }
-        // Local reads must include this server, and Redis may have lost its data since the last registration.
+        // Invalidate the caches: local reads must include this server, and Redis may have lost its data since the last
+        // registration.
         self.inbox.invalidate();
         *self.cache.newest.lock().await = None;
         Ok(epoch)
@@ -103,8 +104,8 @@ impl Core {
         self.finish_of(&server.server_id).await
     }
 
-    /// Sweeps rooms whose owner has no record, as after a Redis Cluster lost the servers' slot. No lease expiry would
-    /// release these rooms. Failures are ignored, since every server re-registers and repeats this after such a loss.
+    /// Releases rooms whose owner has no record and thus no lease that could expire. This happens if a Redis Cluster
+    /// loses the server records. Failures are ignored, since every server then registers again and repeats this step.
     async fn sweep_unknown(&self, room_types: &BTreeMap<RoomType, RoomTypeSpec>) {
         let shards = room_types.keys().flat_map(|room_type| ShardName::of_type(room_type, self.options.shards));
         let checks = shards.map(|shard| async move {

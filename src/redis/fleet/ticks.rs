@@ -38,9 +38,10 @@ use crate::{
 const TICK_MAX: Duration = Duration::from_secs(1);
 /// Maximum concurrent ticks.
 const TICKS_MAX: usize = 8;
-/// Renewal interval of the request for all events: a third of its TTL in a shard.
+/// Interval at which the shards are asked again to publish all events. A third of the request's TTL.
 const REQUEST_PERIOD: Duration = Duration::from_secs(5);
-/// Maximum servers whose pending work one tick completes, so that a mass failure does not starve heartbeats.
+/// Maximum number of servers to process pending work for in one tick, so that a mass failure does not starve
+/// heartbeats.
 const FINISHED_SERVERS_MAX: usize = 32;
 
 /// Runs ticks forever; the next tick retries failed work. Ticks run concurrently, so that an unresponsive shard does
@@ -63,8 +64,8 @@ pub(in crate::redis) async fn keep_ticking(core: Arc<Core>) {
     }
 }
 
-/// Renews the request for all events while the program subscribes to them. Needed because the subscriber count in ticks
-/// misses Redis Cluster nodes without slots.
+/// Periodically asks the shards to publish all events, while this process has subscribers for them. Ticks also count
+/// subscribers, but miss those connected to Redis Cluster nodes without slots.
 pub(in crate::redis) async fn keep_requesting_events(core: Arc<Core>) {
     loop {
         sleep(REQUEST_PERIOD).await;
@@ -91,7 +92,7 @@ impl Core {
                 return Ok(());
             }
             self.finish(&work).await?;
-            // Tick again to request claims for the newly orphaned rooms immediately.
+            // Tick again, so that servers are asked immediately to claim the newly orphaned rooms.
             self.tick_shards(&listing.shards, None).await
         };
         let tick = async { self.tick_shards(&listing.shards, self.audience().await).await };
@@ -104,7 +105,8 @@ impl Core {
         join_all(ticks).await.into_iter().collect()
     }
 
-    /// Ticks one shard and frees the ids of ended rooms. A leaked id costs about 100 bytes.
+    /// Runs maintenance on one shard, and frees the ids of ended rooms. An id that is never freed wastes about 100
+    /// bytes.
     async fn tick_shard(&self, shard: &ShardName, audience: Option<&str>) -> AdapterResult<()> {
         let call = arguments!({ "op": "tick", "audience": audience, "naming_ms": NAMING_MS });
         let mut answer = self.shard_plain(&scripts::READS, shard, call).await?;

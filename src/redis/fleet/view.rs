@@ -1,4 +1,4 @@
-//! Reads server records and sums their counts over all shards.
+//! Reads server records, and sums each server's room and player counts over all shards.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,7 +34,7 @@ use crate::{
 /// Timeout for reading one shard or completing pending work, so that an unresponsive shard does not block reads.
 pub(in crate::redis) const PART_MAX: Duration = Duration::from_secs(1);
 
-/// Contents of the servers' slot: records, pending work, and the names of all shards.
+/// The fleet-wide data in Redis: server records, pending work, and the names of all shards.
 #[derive(Debug, Default)]
 pub(in crate::redis) struct Listing {
     pub(in crate::redis) servers: Vec<ServerRecord>,
@@ -61,8 +61,8 @@ impl Core {
         self.servers_call(&arguments!({ "op": "records", "servers": servers })).await?.list()?.each(ServerRecord::read)
     }
 
-    /// All servers in any status, in order of their ids. A linearizable read first finishes pending work, so that no
-    /// server looks offline while its rooms look owned.
+    /// Returns all servers in any status, in order of their ids. A linearizable read first finishes pending work, so
+    /// that no server looks offline while its rooms look owned.
     pub(in crate::redis) async fn server_views(&self, consistency: Consistency) -> AdapterResult<Arc<Vec<ServerView>>> {
         let clock = Clock::system();
         let asked_at = clock.boot();
@@ -96,7 +96,7 @@ impl Core {
         Ok(self.with_counts(listing.servers).await?.pop())
     }
 
-    /// Completes pending work, then lists the records. Returns them even if the work fails or times out.
+    /// Completes pending work, then returns the server records, even if the work failed or timed out.
     async fn settled_list(&self, servers: Option<&[&ServerId]>) -> AdapterResult<Listing> {
         let mut listing = self.list(servers).await?;
         listing.pending.retain(|work| servers.is_none_or(|servers| servers.contains(&&work.server)));
@@ -122,8 +122,8 @@ impl Core {
         views.collect()
     }
 
-    /// Sums each server's counts over all shards but `except`. Uses the cached counts of an unresponsive shard, whose
-    /// rooms cannot change while it is down.
+    /// Sums each server's room and player counts over all shards, skipping the shard `except`. For an unresponsive
+    /// shard, uses cached counts, since rooms cannot change while their shard is down.
     pub(super) async fn counts(
         &self,
         servers: &[ServerRecord],

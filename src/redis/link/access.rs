@@ -123,13 +123,13 @@ impl Access {
         self.is_cluster.load(Ordering::Relaxed)
     }
 
-    /// One of the nodes, chosen round-robin by `turn`.
+    /// Returns one of the nodes, chosen round-robin by `turn`.
     pub(in crate::redis) fn node(&self, turn: usize) -> ConnectionInfo {
         let mut nodes = self.nodes();
         nodes.swap_remove(turn % nodes.len())
     }
 
-    /// Returns the target of a `MOVED` error from the node `asked`.
+    /// Returns the node to which a `MOVED` error redirects. `asked` is the node that sent the error.
     pub(in crate::redis) fn moved_to(&self, asked: &ConnectionInfo, error: &RedisError) -> Option<ConnectionInfo> {
         let (address, _) =
             error.redirect_node().filter(|_| error.kind() == ErrorKind::Server(ServerErrorKind::Moved))?;
@@ -187,7 +187,7 @@ impl Access {
             .connection_timeout(self.opening * 3 / 4)
             .response_timeout(self.attempt)
             .tcp_settings(tcp_settings())
-            // Redirections count as retries here. When these are used up, the link retries the command.
+            // The cluster client counts redirections as retries. When it gives up, `Link` retries the command.
             .retries(4)
             .min_retry_wait(20)
             .max_retry_wait(100);
@@ -224,7 +224,7 @@ fn tcp_settings() -> TcpSettings {
     TcpSettings::default().set_nodelay(true)
 }
 
-/// Cached results of `announced::check`.
+/// Caches how to reach the nodes that Redis announces: directly or through a host name.
 #[derive(Debug, Default)]
 pub(in crate::redis) struct AnnouncedNodes {
     /// Nodes that are reachable at their announced address.
@@ -233,14 +233,14 @@ pub(in crate::redis) struct AnnouncedNodes {
 }
 
 impl AnnouncedNodes {
-    /// Maps announced addresses to the host names to connect to instead.
+    /// Returns the host name to use in place of each announced address.
     pub(in crate::redis) fn names(&self) -> HashMap<NodeAddress, NodeAddress> {
         self.names.lock().clone()
     }
 }
 
-/// Resolves an address announced by the node `asked`. As in the client library, an empty or
-/// wildcard host means that node's own host.
+/// Builds a node address from the `host` and `port` in a reply. As in the client library, an empty or wildcard host
+/// means the host of `asked`, the node that replied.
 pub(in crate::redis) fn announced_address(asked: &ConnectionInfo, host: &str, port: u16) -> Option<NodeAddress> {
     match host {
         "?" => None,
@@ -249,7 +249,7 @@ pub(in crate::redis) fn announced_address(asked: &ConnectionInfo, host: &str, po
     }
 }
 
-/// The error for a response that did not come in time.
+/// Returns the error for a response that did not come in time.
 pub(super) fn no_response() -> RedisError {
     std::io::Error::new(std::io::ErrorKind::TimedOut, "no response in time").into()
 }

@@ -15,7 +15,7 @@ use crate::util::task::join_all;
 const NAME_ADVICE: &str = "Give a URL with each node's own host name, or make Redis announce host names \
     (cluster-announce-hostname and cluster-preferred-endpoint-type; on Sentinels, announce-hostnames)";
 
-/// Tests the connection to a new node, and records a host name for it if its certificate requires one.
+/// Tests the connection to a newly announced node. Records a host name to use if the node's certificate requires one.
 pub(in crate::redis) async fn check(access: &Access, address: &NodeAddress) -> Result<(), Failure> {
     let known = &access.announced;
     if known.direct.lock().contains(address) {
@@ -58,7 +58,8 @@ async fn name_of(access: &Access, address: &NodeAddress) -> Option<NodeAddress> 
     Some(NodeAddress::new(url.host(), address.port()))
 }
 
-/// Whether `ip` is the only resolved address of its family. Otherwise the name could connect to a different node.
+/// Whether `ip` is the only address of its IP version in `resolved`. A host name with several addresses could lead to a
+/// different node.
 fn is_only(ip: IpAddr, resolved: impl Iterator<Item = IpAddr>) -> bool {
     let mut family = resolved.filter(|other| other.is_ipv4() == ip.is_ipv4());
     family.next() == Some(ip) && family.all(|other| other == ip)

@@ -65,7 +65,7 @@ async fn check(access: &Access, members: &Members) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Parses the `CLUSTER SLOTS` reply of the node `asked`. Skips nodes with an unknown host.
+/// Parses a `CLUSTER SLOTS` reply. `asked` is the node that sent it. Skips nodes with an unknown host.
 fn members_in(slots: &[Vec<Value>], asked: &ConnectionInfo) -> Members {
     let nodes = slots.iter().flat_map(|range| range.iter().skip(2).enumerate());
     let members = nodes.filter_map(|(position, node)| {

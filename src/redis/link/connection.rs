@@ -99,7 +99,7 @@ impl Connection {
     }
 }
 
-/// The command that runs a script, given by its hash or its code.
+/// Returns the command that runs a script, given by its hash or its code.
 ///
 /// The command declares two keys that never exist, so that a Redis Cluster rejects it with `TRYAGAIN` during a slot
 /// migration. With one key, the script would run on the target node before all data has arrived.
@@ -125,7 +125,7 @@ struct State {
     present: Option<OpenConnection>,
     /// The outcome of the current attempt to connect.
     opening: Option<watch::Receiver<Option<Result<OpenConnection, Failure>>>>,
-    /// With Sentinels, the master that `present` and `opening` connect to.
+    /// The master that the current connection or connection attempt goes to; `None` without Sentinels.
     master: Option<NodeAddress>,
     /// Number of connection attempts so far.
     turn: usize,

@@ -7,11 +7,11 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::adapter::{AdapterError, AdapterResult};
 
-/// Stops the thread and closes its connections on drop.
+/// The thread that drives the Redis connections. Dropping this value stops the thread and closes the connections.
 #[derive(Debug)]
 pub(in crate::redis) struct ConnectionThread {
     handle: Handle,
-    /// `None` only during the drop.
+    /// The thread's runtime; `None` only during `drop`.
     runtime: Option<Runtime>,
 }
 

@@ -26,7 +26,8 @@ pub(in crate::redis) enum FailureKind {
     Broken,
 }
 
-/// A cause that is recognised by the error's text: scripts and the cluster client wrap errors, which loses their kind.
+/// A known cause of failure, recognised by the error message. The error kind cannot be used, because it is lost when
+/// scripts or the cluster client wrap an error.
 struct Cause {
     patterns: &'static [&'static str],
     kind: FailureKind,
@@ -162,7 +163,8 @@ impl Failure {
         Self { kind, ..failure }
     }
 
-    /// Classifies an error of the first connect and adds a TLS hint: a TLS mismatch shows only as a close or a timeout.
+    /// Classifies an error from the first connection attempt. Adds a hint about TLS, because mismatched TLS settings
+    /// appear only as a closed connection or a timeout.
     pub(super) fn of_handshake(error: &RedisError, tls: bool) -> Self {
         let failure = Self::of_connecting(error);
         let is_closed = error.is_connection_dropped() && !error.is_connection_refusal();
@@ -178,7 +180,7 @@ impl Failure {
         failure.reworded(|problem| format!("{problem}; {hint}"))
     }
 
-    /// The failure for a connect timeout. No request was sent.
+    /// Returns the failure for a connect timeout. No request was sent.
     pub(super) fn no_connection() -> Self {
         Self::new(FailureKind::Temporary, "no connection to Redis in time".to_owned())
     }

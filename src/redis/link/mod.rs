@@ -46,7 +46,7 @@ const RETRY: Backoff = Backoff { first: Duration::from_millis(10), max: Duration
 /// If nothing was published for this long, the connection is tested with a ping before the next event.
 const TRUSTED: Duration = Duration::from_secs(1);
 
-/// An adapter's request connections to Redis. Cheap to clone.
+/// The connections on which an adapter sends requests to Redis. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(super) struct Link {
     inner: Arc<Inner>,
@@ -57,7 +57,7 @@ struct Inner {
     call_max: Duration,
     access: Arc<Access>,
     calls: SharedConnection,
-    /// On a cluster, publishes through a single node to keep this adapter's events in order.
+    /// The connection for publishing events. On a cluster it uses a single node, to keep the events in order.
     publishing: SharedConnection,
     /// A dummy key for the publish script, since some hosted services reject scripts without keys.
     publishing_key: String,
@@ -124,7 +124,8 @@ impl Link {
         self.inner.access.in_time(open.connection.send(Request::Command(command))).await.ok()
     }
 
-    /// Publishes on channels, at most once; in order if the caller awaits each call before the next.
+    /// Publishes `payload` at most once on each channel. Messages stay in order if each call is awaited before the
+    /// next.
     pub(super) async fn publish(&self, channels: &[&str], payload: &str) -> AdapterResult<()> {
         let is_cluster = self.inner.access.is_cluster();
         let shared = if is_cluster { &self.inner.publishing } else { &self.inner.calls };

@@ -32,7 +32,7 @@ pub(super) async fn reject_sentinel(access: &Access) -> Result<(), Failure> {
     is_cluster_node(&mut connection).await.err().filter(Failure::is_denied).map_or(Ok(()), Err)
 }
 
-/// The reply, or an empty one if the server refuses the command.
+/// Sends `command` and returns the reply, or `T::default()` if the server rejects the command.
 async fn ask<T: FromRedisValue + Default>(connection: &mut MultiplexedConnection, command: &Cmd) -> Result<T, Failure> {
     match command.query_async(connection).await {
         Err(error) if error.is_io_error() => Err(Failure::of_connecting(&error)),

@@ -36,7 +36,7 @@ pub(in crate::redis) struct Sentinels {
 }
 
 impl Sentinels {
-    /// Returns `None` unless a URL has the `sentinel_master` parameter.
+    /// Creates the Sentinel clients. Returns `None` unless a URL has the `sentinel_master` parameter.
     pub(in crate::redis) fn new(options: &RedisOptions, access: &Arc<Access>) -> Option<Self> {
         let master_name = sentinel_masters(&options.urls).pop_first()?;
         let members = options
@@ -47,7 +47,7 @@ impl Sentinels {
         Some(Self { access: Arc::clone(access), master_name, members: members.collect() })
     }
 
-    /// Finds the master, then keeps `calls` connected to it until the runtime ends.
+    /// Finds the master, and keeps the connection `calls` pointed at the current master until the runtime ends.
     pub(in crate::redis) async fn start(mut self, calls: SharedConnection, runtime: &Handle) -> Result<(), Failure> {
         let start = async move {
             let (access, name) = (&*self.access, &self.master_name);
@@ -96,7 +96,7 @@ impl Sentinels {
 /// The master according to one Sentinel.
 #[derive(Clone, PartialEq, Eq)]
 struct Report {
-    /// Grows with each failover.
+    /// The Sentinel's configuration version, which increases with each failover.
     config_epoch: u64,
     master: NodeAddress,
 }
@@ -138,13 +138,14 @@ fn newest(replies: Vec<Result<Report, Failure>>) -> Result<Report, Failure> {
 
 struct Sentinel {
     endpoint: ConnectionInfo,
-    /// Sent only if the Sentinel rejects an anonymous request, since often only the master has a password.
+    /// Credentials to send if the Sentinel rejects an anonymous request. Often only the master has a password.
     credentials: RedisConnectionInfo,
     connection: Option<MultiplexedConnection>,
 }
 
 impl Sentinel {
-    /// Uses the URL's credentials, or else the master's. Selects database 0, since Sentinels have no databases.
+    /// Creates a client for one Sentinel, with the credentials in `url` or else those of the master. Selects database
+    /// 0, since Sentinels have no databases.
     fn new(url: &str, endpoint: &ConnectionInfo, master: &ConnectionInfo) -> Self {
         let own = url.into_connection_info().ok().filter(|own| own.redis_settings().password().is_some());
         let credentials = own.as_ref().unwrap_or(master).redis_settings().clone().set_db(0);
@@ -211,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn lower_epoch_needs_an_unopposed_majority() {
+    fn lower_epoch_wins_only_if_most_sentinels_agree_and_none_disagrees() {
         let report = |config_epoch, host| Report { config_epoch, master: NodeAddress::new(host, 6379) };
         let mut reports = Reports { adopted: report(1, "old"), latest: vec![None; 3] };
         assert_eq!(reports.record(0, Some(report(0, "new"))), None);

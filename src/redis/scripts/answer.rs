@@ -30,7 +30,7 @@ fn damaged<T>(problem: &str) -> AdapterResult<T> {
     Err(AdapterError::Damaged(format!("a reply of Redis {problem}")))
 }
 
-/// Reads a script's reply; refusals are errors.
+/// Parses a script's reply. Returns an error if the script rejected the call.
 pub(in crate::redis) fn outcome(reply: Value) -> AdapterResult<Outcome> {
     let mut answer = Answer::new(reply)?;
     match answer.text()?.as_str() {
@@ -69,7 +69,7 @@ impl Answer {
         self.0.next().map_or_else(|| damaged("is too short"), Ok)
     }
 
-    /// The next part as bytes; `None` if it is nil.
+    /// Reads the next element of the reply as bytes; `None` if it is nil.
     pub(in crate::redis) fn bytes(&mut self) -> AdapterResult<Option<Vec<u8>>> {
         // If the last part of a list is nil, Redis leaves it out.
         match self.0.next() {
@@ -102,7 +102,7 @@ impl Answer {
         self.list()?.each(Self::text)
     }
 
-    /// The next part as a record's fields; empty if there is no record.
+    /// Reads the next element of the reply as a record's fields; empty if there is no record.
     pub(in crate::redis) fn fields(&mut self) -> AdapterResult<Fields> {
         let texts = self.texts()?;
         Ok(texts.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect())
@@ -118,18 +118,18 @@ impl Answer {
     }
 }
 
-/// A required field.
+/// Returns the field `name`, or an error if it is missing.
 pub(in crate::redis) fn field<'a>(fields: &'a Fields, name: &str) -> AdapterResult<&'a str> {
     fields.get(name).map_or_else(|| damaged(&format!("lacks the field {name}")), |text| Ok(text.as_str()))
 }
 
-/// A required field, parsed.
+/// Parses the field `name`. Fails if it is missing.
 pub(in crate::redis) fn parsed<T: FromStr>(fields: &Fields, name: &str) -> AdapterResult<T> {
     let text = field(fields, name)?;
     text.parse().or_else(|_| damaged(&format!("has a bad field {name}: {text:?}")))
 }
 
-/// An optional field, parsed.
+/// Parses the field `name`. Returns `None` if it is missing.
 pub(super) fn optional<T: FromStr>(fields: &Fields, name: &str) -> AdapterResult<Option<T>> {
     fields.contains_key(name).then(|| parsed(fields, name)).transpose()
 }

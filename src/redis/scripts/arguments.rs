@@ -24,7 +24,7 @@ pub(in crate::redis) fn time(ms: u64) -> u64 {
     ms.min(TIME_MAX)
 }
 
-/// An epoch or another large number as an argument. It is sent as text, since Lua's numbers have only 53 bits.
+/// Formats a large number, such as an epoch, as a text argument, since Lua's numbers have only 53 bits of precision.
 pub(in crate::redis) fn number(number: u64) -> String {
     number.to_string()
 }

@@ -155,7 +155,7 @@ pub(in crate::redis) fn grant(answer: &mut Answer) -> AdapterResult<SeatGrant> {
     Ok(SeatGrant { seat: seat(seat_id, &text)?, room: room(&answer.fields()?)?, created })
 }
 
-/// Parses a server record. The counts are left at 0, since they are stored in the shards.
+/// Parses a server record. Room and player counts are left at 0, since they are stored in the shards.
 pub(in crate::redis) fn server(server_id: &str, fields: &Fields) -> AdapterResult<ServerRegistration> {
     Ok(ServerRegistration {
         server_id: server_id.parse()?,
@@ -180,7 +180,7 @@ pub(in crate::redis) fn release(fields: &Fields) -> AdapterResult<String> {
     Ok(number(attributes.entries().get("release").and_then(Value::as_u64).unwrap_or(0)))
 }
 
-/// The room types that a server serves, from its fields.
+/// Parses the supported room types from a server record.
 pub(in crate::redis) fn room_types(fields: &Fields) -> AdapterResult<BTreeMap<RoomType, RoomTypeSpec>> {
     serde_json::from_str(field(fields, "types")?).map_err(|error| damaged("a server's room types", error))
 }

@@ -164,7 +164,7 @@ impl World {
         }
     }
 
-    /// Changes the binding. Answers and pledges from before no longer count.
+    /// Sets a node's binding, and discards the responses and pledges that the node has collected.
     fn bind(&mut self, node: usize, binding: Binding) {
         self.bindings[node] = binding;
         self.rounds[node] = Round::default();
@@ -186,7 +186,8 @@ impl World {
     }
 }
 
-/// Generates each node's `expect`. Every value is at least a majority, as validation requires.
+/// Generates the number of nodes that each node requires to bootstrap. Every value is at least a majority, as
+/// validation requires.
 fn expects() -> impl Strategy<Value = Vec<usize>> {
     prop_oneof![
         5 => Just(vec![3; 5]),
@@ -212,7 +213,7 @@ fn moves() -> impl Strategy<Value = Move> {
 }
 
 proptest! {
-    // Each move seeds its own RNG, which is slow with the default algorithm.
+    // Use a fast RNG: proptest seeds a new one for each simulation step, which is slow with the default algorithm.
     #![proptest_config(ProptestConfig { cases: 3000, rng_algorithm: RngAlgorithm::XorShift, ..ProptestConfig::default() })]
 
     #[test]
@@ -246,7 +247,7 @@ proptest! {
 }
 
 #[test]
-fn mismatched_bootstrap_expect_blocks_bootstrap() {
+fn no_cluster_forms_if_nodes_expect_different_sizes() {
     let mut world = World::new(vec![3, 3, 4, 4]);
     world.settle();
     assert!(world.initialised.is_empty());

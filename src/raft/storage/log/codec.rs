@@ -33,7 +33,7 @@ pub(in crate::raft) struct StoredPayload {
     pub(in crate::raft) size: u64,
 }
 
-/// User data that identifies a checkpoint as a flush mark; see [`super::torn_tail`].
+/// Stored as the user data of a raft-log checkpoint to mark the start of a flush; see [`super::torn_tail`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::raft) struct StoredNote;
 

@@ -34,7 +34,7 @@ use crate::{
 
 const LEADER: LeaderId<u64, u64> = LeaderId { term: 1, node_id: 2 };
 
-/// Entry 0 holds no command, as in a cluster.
+/// Builds the test entry for `index`. Entry 0 holds no command, as in a real cluster.
 fn entry(index: u64) -> Entry {
     if index == 0 {
         return Entry { log_id: LogId { leader_id: LEADER, index }, payload: EntryPayload::Blank };
@@ -42,12 +42,12 @@ fn entry(index: u64) -> Entry {
     saving(LEADER.term, index, 5 + usize::try_from(index % 40).expect("small"))
 }
 
-/// An entry of 1 MiB, written by the leader of `term`.
+/// Returns an entry of 1 MiB, written by the leader of `term`.
 fn large(term: u64, index: u64) -> Entry {
     saving(term, index, 1024 * 1024)
 }
 
-/// An entry that saves a room of `size` bytes.
+/// Returns an entry that saves a room of `size` bytes.
 fn saving(term: u64, index: u64, size: usize) -> Entry {
     let room = RoomEpoch { room_id: RoomId::new("arena-1").expect("an id"), epoch: Epoch(3) };
     let operation = Operation::SaveSnapshot { room, version: index, bytes: Bytes::from(vec![b'x'; size]), ttl_ms: 0 };
@@ -73,17 +73,17 @@ async fn write_log(folder: &Path, last: u64) -> PathBuf {
     file(folder)
 }
 
-/// The log's files, the newest last.
+/// Returns the log's files, the newest last.
 fn files(folder: &Path) -> Vec<PathBuf> {
     log_files(folder).expect("listed")
 }
 
-/// The oldest file.
+/// Returns the oldest file.
 fn file(folder: &Path) -> PathBuf {
     files(folder).swap_remove(0)
 }
 
-/// Opens a copy of a log whose file holds `bytes`; returns its entries.
+/// Writes `bytes` as a log file in a temporary directory, opens that log, and returns its entries.
 async fn open_copy(name: &Path, bytes: &[u8]) -> Result<Vec<Entry>, StorageError> {
     let folder = tempfile::tempdir().expect("a folder");
     fs::write(folder.path().join(name.file_name().expect("a name")), bytes).expect("written");
@@ -95,7 +95,7 @@ async fn open_copy(name: &Path, bytes: &[u8]) -> Result<Vec<Entry>, StorageError
 }
 
 #[tokio::test]
-async fn torn_tail_keeps_all_acknowledged_entries() {
+async fn acknowledged_entries_survive_a_torn_final_write() {
     let folder = tempfile::tempdir().expect("a folder");
     let name = write_log(folder.path(), 10).await;
     let acknowledged = fs::read(&name).expect("read").len();
@@ -132,7 +132,7 @@ async fn corruption_error_names_the_file() {
 }
 
 #[tokio::test]
-async fn checksum_ending_in_zero_hides_no_corruption() {
+async fn corruption_is_detected_even_if_the_checksum_ends_in_zero() {
     let record = |Entry { log_id, payload }| {
         let payload = StoredPayload::new(payload).expect("plain data");
         Record::Action(RaftLogAction::Append(StoredLogId(log_id), payload)).encode_to_vec().expect("plain data")
@@ -202,7 +202,7 @@ async fn concurrent_appends_all_complete() {
     assert!(durable.await.is_err(), "nobody is told that it is durable");
 }
 
-/// A log file whose last flush has 60 entries; everything before `synced` was synced earlier.
+/// A log file for simulating power failures. The last flush wrote 60 entries, starting at the offset `synced`.
 struct Cut {
     name: PathBuf,
     whole: Vec<u8>,
@@ -264,7 +264,7 @@ async fn log_opens_after_partial_loss_of_last_flush() {
 }
 
 #[tokio::test]
-async fn lost_synced_sector_is_reported_as_damage() {
+async fn losing_an_already_synced_sector_is_reported_as_damage() {
     let cut = cut().await;
     for from in (0..cut.synced - 64).step_by(61) {
         let mut damaged = cut.whole.clone();
@@ -275,7 +275,7 @@ async fn lost_synced_sector_is_reported_as_damage() {
 }
 
 #[tokio::test]
-async fn legacy_log_is_truncated_only_at_its_tail() {
+async fn legacy_log_opens_with_a_torn_tail_but_not_with_earlier_damage() {
     let folder = tempfile::tempdir().expect("a folder");
     let config = raft_log::Config::new(folder.path().to_str().expect("plain text"));
     let mut log = raft_log::RaftLog::<LogTypes>::open(config.into()).expect("opened");
@@ -327,7 +327,7 @@ async fn log_opens_after_losing_start_of_newest_file() {
 }
 
 #[tokio::test]
-async fn prepare_syncs_the_newest_file() {
+async fn newest_log_file_is_synced_at_startup() {
     let cut = cut().await;
     let folder = cut.name.parent().expect("a folder");
     let newest = fs::metadata(&cut.name).expect("there").ino();
@@ -344,14 +344,14 @@ async fn prepare_syncs_the_newest_file() {
 }
 
 #[tokio::test]
-async fn entries_stay_readable_after_term_goes_back() {
+async fn entries_that_replace_those_of_a_later_term_stay_readable() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut log = LogStore::open(folder.path(), false, 1_000).expect("opened");
     append(&mut log, (0..=2).map(|index| large(1, index)).collect()).await;
     append(&mut log, (3..=6).map(|index| large(5, index)).collect()).await;
     log.close().expect("closed");
 
-    // The leader of term 5 was partitioned. Its successor has entries from an earlier partitioned leader, of term 4.
+    // Replace entries of term 5 with entries of term 4, as happens after two leaders in a row were partitioned.
     let mut log = LogStore::open(folder.path(), true, FILE_BYTES).expect("opened");
     log.truncate_after(Some(large(1, 2).log_id)).await.expect("truncated");
     append(&mut log, (3..=14).map(|index| large(4, index)).collect()).await;

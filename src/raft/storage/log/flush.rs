@@ -50,10 +50,10 @@ impl raft_log::Types for LogTypes {
     }
 }
 
-/// The log, and the callbacks that wait for a flush. It is used under a lock.
+/// Batches log writes into shared flushes, and holds the callbacks that wait for them. Used under a lock.
 #[derive(Debug)]
 pub(in crate::raft) struct GroupCommit {
-    /// `None` once it is closed.
+    /// The underlying log; `None` after `close`.
     log: Option<raft_log::RaftLog<LogTypes>>,
     /// Size in bytes of the files when the log was opened, plus the entries appended since.
     pub(in crate::raft) bytes_written: u64,
@@ -85,7 +85,7 @@ impl std::fmt::Debug for Waiting {
 pub(in crate::raft) type FlushOutcome = Result<(), String>;
 
 impl GroupCommit {
-    /// All files of `log` must already be synced.
+    /// Wraps `log` for group commit. All files of `log` must already be synced.
     pub(in crate::raft) fn new(
         log: raft_log::RaftLog<LogTypes>,
         kept: KeptTail,
@@ -142,7 +142,7 @@ impl GroupCommit {
         Ok(entries)
     }
 
-    /// Whether entries are kept because raft-log may be unable to read them.
+    /// Whether the newest entries are held in a [`KeptTail`], because raft-log may be unable to read them.
     #[cfg(test)]
     pub(in crate::raft) fn keeps_tail(&self) -> bool {
         self.kept.is_active()
@@ -204,7 +204,7 @@ impl GroupCommit {
         self.fail_waiting(reason);
     }
 
-    /// The write failure that stopped the log, if any.
+    /// Returns the write failure that stopped the log, if any.
     pub(in crate::raft) fn failure(&self) -> Option<String> {
         self.failure.get().cloned()
     }
@@ -254,7 +254,7 @@ impl Callback for FlushReport {
         // Tests of slow disks make each flush take longer here.
         fail::fail_point!("log::flush");
         let outcome = result.map_err(|error| error.to_string());
-        // Set before the callbacks run: their receivers may ask for the reason at once.
+        // Record the failure before the callbacks run, because a woken task may read it immediately.
         if let Err(reason) = &outcome {
             self.failure.get_or_init(|| reason.clone());
         }

@@ -11,12 +11,12 @@ use raft_log::{ChunkId, RaftLog, Types};
 
 use super::codec::{StoredLogId, StoredPayload};
 
-/// The entries since the last truncation, until raft-log can read all of them from its older files.
+/// Caches the entries appended since the last truncation, until raft-log can read them from disk.
 #[derive(Debug, Default)]
 pub(in crate::raft) struct KeptTail {
-    /// Whether the log was truncated, so that entries are kept.
+    /// Whether appended entries are being cached. Set when the log is truncated.
     active: bool,
-    /// The file that was open at the truncation, once known.
+    /// The log file that was being written when the log was truncated; `None` until determined.
     file: Option<ChunkId>,
     entries: BTreeMap<u64, (StoredLogId, StoredPayload)>,
 }
@@ -29,7 +29,7 @@ impl KeptTail {
         self.entries.split_off(&index);
     }
 
-    /// Whether entries are kept at the moment.
+    /// Whether appended entries are currently being cached.
     pub(in crate::raft) fn is_active(&self) -> bool {
         self.active
     }
@@ -47,7 +47,7 @@ impl KeptTail {
         self.entries = self.entries.split_off(&(last.0.index + 1));
     }
 
-    /// The index of the first kept entry; `u64::MAX` if there is none.
+    /// Returns the index of the first kept entry; `u64::MAX` if there is none.
     pub(in crate::raft) fn first_index(&self) -> u64 {
         self.entries.first_key_value().map_or(u64::MAX, |(index, _)| *index)
     }
@@ -57,15 +57,15 @@ impl KeptTail {
         self.entries.range(from..to).map(|(_, entry)| entry.clone())
     }
 
-    /// Drops the entries once raft-log can read them, which is after it has closed and synced a file since the
-    /// truncation.
+    /// Drops the cached entries if raft-log has closed and synced a file since the truncation, and so can read them.
     pub(in crate::raft) fn release_if_readable(&mut self, log: &RaftLog<impl Types>) {
         if !self.active {
             return;
         }
         let stat = log.stat();
         let truncated_in = *self.file.get_or_insert(stat.open_chunk.chunk_id);
-        // Eviction is safe once its bound comes from a file closed after the truncation: later log ids only increase.
+        // raft-log evicts entries up to the last log id of a closed file. This is safe if the file was closed after the
+        // truncation, because log ids only increase from there.
         let droppable = stat.payload_cache_last_evictable.as_ref();
         let mut ended = stat.closed_chunks.iter().filter(|file| file.chunk_id >= truncated_in);
         if ended.any(|file| file.log_state.last() == droppable) {

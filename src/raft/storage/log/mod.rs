@@ -65,8 +65,8 @@ pub struct LogStore {
 }
 
 impl LogStore {
-    /// Opens the log in `folder`, which must exist; its files have about `file_bytes` bytes. Blocks on the disk, and must
-    /// be called within a tokio runtime.
+    /// Opens the log in `folder`, which must exist. Log files are rotated at about `file_bytes` bytes. Blocks on the
+    /// disk, and must be called within a tokio runtime.
     ///
     /// # Errors
     /// [`StorageError::Damaged`] if a file is damaged, or if there is no log although it `must_exist`; otherwise file
@@ -80,7 +80,7 @@ impl LogStore {
         let removed = std::panic::catch_unwind(|| remove_purged(folder)).map_err(panicked)?;
         removed.map_err(|error| StorageError::io("read", folder, &error))?;
         if is_empty && must_exist {
-            // Check before creating any file, so that the next start fails too.
+            // Fail before creating any file, or the next start would not notice that the log is missing.
             return Err(garbled(folder, "the log is gone"));
         }
         let opened = std::panic::catch_unwind(|| raft_log::RaftLog::<LogTypes>::open(config)).map_err(panicked)?;
@@ -107,28 +107,28 @@ impl LogStore {
         group.log().is_ok_and(|log| log.log_state().vote().is_none() && log.log_state().last().is_none())
     }
 
-    /// The last entry that was purged.
+    /// Returns the last entry that was purged.
     pub(in crate::raft) fn last_purged(&self) -> Option<LogId> {
         let group = self.shared.lock();
         group.log().ok().and_then(|log| log.log_state().purged().map(|log_id| log_id.0))
     }
 
-    /// Size in bytes of the files when the log was opened, plus the entries appended since.
+    /// Returns the size in bytes of the files when the log was opened, plus the entries appended since.
     pub(in crate::raft) fn bytes_written(&self) -> u64 {
         self.shared.lock().bytes_written
     }
 
-    /// The current flush latency.
+    /// Returns the current flush latency.
     pub(in crate::raft) fn flush_time(&self) -> Duration {
         self.shared.lock().pace.flush_time(Instant::now())
     }
 
-    /// The write failure that stopped the log, if any.
+    /// Returns the write failure that stopped the log, if any.
     pub(in crate::raft) fn failure(&self) -> Option<String> {
         self.shared.lock().failure()
     }
 
-    /// Makes everything durable and releases the files. Later reads and writes are errors. Blocks.
+    /// Makes everything durable and releases the files. Later reads and writes are errors. Blocks on I/O.
     pub(in crate::raft) fn close(&self) -> io::Result<()> {
         let Some(mut log) = self.shared.lock().close() else { return Ok(()) };
         log.flush(true, None)?;
@@ -259,12 +259,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         durable.await.map_err(|_| io::Error::other("the log was closed before it was flushed"))?
     }
 
-    /// Not flushed at once: the next append flushes it too.
+    /// Writes the committed log id without flushing. The next append flushes it.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let mut group = self.shared.lock();
         let state = group.log()?.log_state();
         let Some(committed) = committed.map(StoredLogId) else { return Ok(()) };
-        // A snapshot may be ahead of the log, which is then about to be purged up to it.
+        // Skip a log id beyond the log's end. It comes from a Raft snapshot that is about to replace the log.
         if Some(&committed) > state.last() || Some(&committed) <= state.committed() {
             return Ok(());
         }
@@ -287,8 +287,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         group.complete_when_durable(callback)
     }
 
-    /// Durable when it returns: a snapshot may be saved next, and the disk must never hold it together with entries
-    /// that contradict it.
+    /// Removes the entries after `last_log_id` and waits for the flush. A Raft snapshot may be saved next, and must
+    /// never be on disk together with conflicting entries.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         let index = last_log_id.map_or(0, |log_id| log_id.index + 1);
         let (callback, durable) = TypeConfig::oneshot();
@@ -303,7 +303,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         durable.await.map_err(|_| io::Error::other("the log was closed before it was flushed"))?
     }
 
-    /// raft-log removes files only after it has flushed the purge record.
+    /// Removes the entries up to `log_id`. raft-log deletes files only after it has flushed the purge record.
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         self.shared.lock().purge(&StoredLogId(log_id))
     }

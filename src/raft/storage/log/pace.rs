@@ -1,4 +1,4 @@
-//! Measures how long the disk takes to make the log durable. Pure: the caller passes in the time.
+//! Measures how long the disk takes to make the log durable. The caller passes in the time.
 
 use std::time::Duration;
 
@@ -32,8 +32,8 @@ impl DiskPace {
         Some(took)
     }
 
-    /// The duration of the slowest recent flush, or of the running flush if that is longer. The value does not decay
-    /// while the log is idle.
+    /// Returns the duration of the slowest recent flush, or of the running flush if that is longer. The value does not
+    /// decay while the log is idle.
     pub(in crate::raft) fn flush_time(&self, now: Instant) -> Duration {
         let running = self.begun.map(|begun| now.saturating_duration_since(begun));
         running.max(self.slowest.map(|(slowest, _)| slowest)).unwrap_or_default()

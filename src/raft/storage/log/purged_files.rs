@@ -15,7 +15,7 @@ use super::{
 };
 use crate::raft::storage::files::sync_folder;
 
-/// Deletes the files before a gap, if all entries up to the end of the gap were purged. Blocks.
+/// Deletes the files before a gap, if all entries up to the end of the gap were purged. Blocks on I/O.
 ///
 /// A gap can also precede the last file, which may be created before its predecessor is fully written.
 /// [`torn_tail`](super::torn_tail) handles that case. If there is any other gap, nothing is deleted.
@@ -48,7 +48,7 @@ fn follows(file: &Path, next: &Path) -> bool {
     end == first_byte(next)
 }
 
-/// The file's byte offset in the whole log, parsed from its name.
+/// Returns the file's byte offset in the whole log, parsed from its name.
 fn first_byte(file: &Path) -> Option<u64> {
     raft_log::chunked_wal::Config::parse_chunk_file_name(file.file_name()?.to_str()?).ok()
 }

@@ -39,11 +39,12 @@ use crate::raft::storage::{error::StorageError, files::sync_folder};
 /// A record of the log.
 pub(super) type Record = RaftLogRecord<LogTypes>;
 
-/// The bytes with which a mark begins: the type of the record and its version.
+/// The first bytes of a flush mark: the record type and version.
 const MARK_START: [u8; 5] = [0, 0, 0, 5, 1];
 /// The unit in which a disk writes, in bytes.
 const SECTOR: usize = 512;
-/// A run of zeros this long cannot occur in a valid record: an all-zero log id has 24, and a checksum starts with 4.
+/// Minimum number of consecutive zero bytes that indicates lost data. Valid records have fewer: an all-zero log id has
+/// 24 zero bytes, and a checksum starts with 4.
 const LOST_ZEROS_MIN: usize = 32;
 
 /// The result of scanning the log files.
@@ -55,7 +56,7 @@ pub(in crate::raft) struct Prepared {
     pub(in crate::raft) kept: KeptTail,
 }
 
-/// Prepares the log in `folder` for raft-log. `sync` makes a file durable. Blocks.
+/// Prepares the log in `folder` for raft-log. `sync` makes a file durable. Blocks on I/O.
 ///
 /// # Errors
 /// [`StorageError::Damaged`] if acknowledged records are damaged; otherwise file system errors.
@@ -64,7 +65,8 @@ pub(in crate::raft) fn prepare(
     sync: impl Fn(&File) -> io::Result<()>,
 ) -> Result<Prepared, StorageError> {
     let mut files = log_files(folder).map_err(|error| StorageError::io("read", folder, &error))?;
-    // A newer file whose first flush never completed. Its content proves that all older files were synced.
+    // Set if the first flush of a newer file never completed. Any content in such a file proves that all older files
+    // were synced.
     let mut unfinished: Option<PathBuf> = None;
     while let Some(path) = files.pop() {
         let io = |error| StorageError::io("prepare", &path, &error);
@@ -98,7 +100,7 @@ pub(in crate::raft) fn prepare(
     Ok(Prepared { is_empty: true, kept: KeptTail::default() })
 }
 
-/// Returns the newest file's bytes without any torn tail, or `None` if the file is corrupt. Pure.
+/// Returns the newest file's bytes without any torn tail, or `None` if the file is corrupt. Does no I/O.
 pub(in crate::raft) fn remains(bytes: &[u8]) -> Option<&[u8]> {
     let found = Scan::of(bytes);
     let is_damaged = found.broken.is_some_and(|broken| !is_torn(bytes, found.end, &broken, found.marked));
@@ -113,7 +115,7 @@ fn empty(file: Option<&Path>, sync: impl Fn(&File) -> io::Result<()>) -> Result<
     emptied.map_err(|error| StorageError::io("empty", path, &error))
 }
 
-/// The log's files, the newest last.
+/// Returns the log's files, the newest last.
 pub(super) fn log_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -217,8 +219,8 @@ fn has_lost_bytes(bytes: &[u8], start: usize, read_to: usize) -> bool {
     let mut from = start;
     while from < read_to {
         let zeros = bytes[from..].iter().take_while(|byte| **byte == 0).count();
-        // If the flush's first sector was lost, zeros run to its end. Require over three: every record starts with
-        // three.
+        // If the flush's first sector was lost, the zeros extend to the sector boundary. Require more than three zero
+        // bytes, because every valid record starts with three.
         let to_next_sector = SECTOR - start % SECTOR;
         let lost_sector = from == start && zeros >= to_next_sector && to_next_sector > 3;
         let lost_end = zeros > 0 && from + zeros == bytes.len() && !contradicts_checksum(&bytes[start..]);

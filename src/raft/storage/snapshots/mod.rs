@@ -48,11 +48,11 @@ pub(in crate::raft) enum SnapshotItem {
     /// The snapshot of a room.
     RoomBytes {
         room_id: RoomId,
-        /// The index of the command that wrote it.
+        /// The index of the command that saved the room's snapshot.
         index: u64,
         bytes: Bytes,
     },
-    /// The last item: the number of items before it.
+    /// Marks the end of the snapshot. `items` is the number of preceding items.
     End { items: u64 },
 }
 
@@ -67,7 +67,7 @@ pub struct SnapshotFolder {
 }
 
 impl SnapshotFolder {
-    /// Creates the directory if it is missing, and removes unfinished files that a crash left. Blocks.
+    /// Creates the directory if it is missing, and removes unfinished files that a crash left. Blocks on I/O.
     pub(in crate::raft) fn open(path: PathBuf) -> io::Result<Self> {
         create_folder_durably(&path)?;
         for entry in fs::read_dir(&path)? {
@@ -89,7 +89,7 @@ impl SnapshotFolder {
         IncomingSnapshot::create(self.temporary(), length)
     }
 
-    /// The newest intact snapshot. Damaged ones are reported in a warning and skipped. Blocks.
+    /// Returns the newest intact snapshot. Damaged ones are reported in a warning and skipped. Blocks on I/O.
     pub(in crate::raft) fn newest(&self) -> io::Result<Option<(SnapshotMeta, SnapshotFile)>> {
         let mut files = self.files()?;
         while let Some(path) = files.pop() {
@@ -106,7 +106,7 @@ impl SnapshotFolder {
         Ok(None)
     }
 
-    /// Writes a snapshot; `fill` writes the items between meta and end. Blocks.
+    /// Writes a Raft snapshot. `fill` writes the items between `Meta` and `End`. Blocks on I/O.
     pub(in crate::raft) fn write(
         &self,
         meta: &SnapshotMeta,
@@ -128,7 +128,7 @@ impl SnapshotFolder {
         }
     }
 
-    /// The first disk error from writing a snapshot, if any. openraft stops the node after such an error.
+    /// Returns the first disk error from writing a snapshot, if any. openraft stops the node after such an error.
     pub(in crate::raft) fn failure(&self) -> Option<String> {
         self.failure.get().cloned()
     }
@@ -141,7 +141,7 @@ impl SnapshotFolder {
         error
     }
 
-    /// Gives a synced file its final name and removes older snapshots. Blocks.
+    /// Gives a synced file its final name and removes older snapshots. Blocks on I/O.
     pub(in crate::raft) fn keep(&self, temporary: &Path, last: Option<LogId>) -> io::Result<SnapshotFile> {
         self.rename(temporary, last).map_err(|error| self.note_failure(error))
     }
@@ -158,7 +158,7 @@ impl SnapshotFolder {
         Ok(kept)
     }
 
-    /// The snapshots' files, the newest last.
+    /// Returns the snapshots' files, the newest last.
     fn files(&self) -> io::Result<Vec<PathBuf>> {
         let files = fs::read_dir(&self.path)?.map(|entry| entry.map(|entry| entry.path()));
         let mut files = files.collect::<io::Result<Vec<_>>>()?;
@@ -216,7 +216,7 @@ impl<W: Write> SnapshotWriter<W> {
 pub(in crate::raft) type TakeItem<'a> = &'a mut dyn FnMut(SnapshotItem) -> io::Result<()>;
 
 /// Reads a snapshot from start to end, passes its records and room snapshots to `take`, and returns its metadata. Use
-/// the items only if this succeeds: the checksum is checked last. Blocks.
+/// the items only if this succeeds: the checksum is checked last. Blocks on I/O.
 pub(in crate::raft) fn read_snapshot(file: &SnapshotFile, take: TakeItem<'_>) -> io::Result<SnapshotMeta> {
     read_items(&mut BufReader::new(file.reader()), take)
 }
@@ -252,7 +252,7 @@ pub(in crate::raft) fn read_items(file: &mut dyn Read, take: TakeItem<'_>) -> io
     }
 }
 
-/// Checks that a snapshot sent by a leader is intact and is the one that was announced. Blocks.
+/// Checks that a snapshot sent by a leader is intact and is the one that was announced. Blocks on I/O.
 pub(in crate::raft) fn check_snapshot(file: &SnapshotFile, announced: &SnapshotMeta) -> io::Result<()> {
     let found = read_snapshot(file, &mut |_| Ok(()))?;
     if found == *announced { Ok(()) } else { Err(invalid("it is not the one that was announced")) }

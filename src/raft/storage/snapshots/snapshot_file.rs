@@ -40,7 +40,7 @@ struct Shared {
 impl Drop for Shared {
     fn drop(&mut self) {
         if self.temporary {
-            // If this fails, the file was renamed, or the next start removes it.
+            // Ignore errors: either the file has been renamed, or the next start removes it.
             let _ = std::fs::remove_file(&self.path);
         }
     }
@@ -61,12 +61,12 @@ impl SnapshotFile {
         Ok(Self { shared: Arc::new(Shared { path, file, length, temporary, damaged: AtomicBool::new(false) }) })
     }
 
-    /// The file's path. The file may have been deleted, because only the newest snapshot is kept.
+    /// Returns the file's path. The file may have been deleted, because only the newest snapshot is kept.
     pub fn path(&self) -> &Path {
         &self.shared.path
     }
 
-    /// The file size in bytes.
+    /// Returns the file size in bytes.
     pub fn length(&self) -> u64 {
         self.shared.length
     }
@@ -80,7 +80,7 @@ impl SnapshotFile {
         self.shared.damaged.load(Ordering::Relaxed)
     }
 
-    /// The bytes from `offset` on, at most [`SNAPSHOT_CHUNK_BYTES`]; empty at the end. Blocks.
+    /// Returns the bytes from `offset` on, at most [`SNAPSHOT_CHUNK_BYTES`]; empty at the end. Blocks on I/O.
     ///
     /// # Errors
     /// File system errors.
@@ -91,7 +91,7 @@ impl SnapshotFile {
         Ok(chunk)
     }
 
-    /// A reader of the whole file, with its own position.
+    /// Returns a reader of the whole file, with its own position.
     pub fn reader(&self) -> SnapshotReader {
         SnapshotReader { file: self.clone(), position: 0 }
     }
@@ -132,12 +132,12 @@ impl IncomingSnapshot {
         Ok(Self { path, file, expected, received: 0, finished: false })
     }
 
-    /// How many bytes have arrived.
+    /// Returns how many bytes have arrived.
     pub fn received(&self) -> u64 {
         self.received
     }
 
-    /// Appends the next bytes. Blocks.
+    /// Appends the next bytes. Blocks on I/O.
     ///
     /// # Errors
     /// `InvalidData` if there are more bytes than announced; otherwise file system errors.
@@ -151,8 +151,8 @@ impl IncomingSnapshot {
         Ok(())
     }
 
-    /// Returns the complete file, ready to be installed. Installing makes it durable; otherwise dropping its last
-    /// clone removes it. Blocks.
+    /// Returns the complete snapshot file. The file is temporary until the snapshot is installed: dropping the last
+    /// clone deletes it. Blocks on I/O.
     ///
     /// # Errors
     /// `InvalidData` if bytes are missing; otherwise file system errors.

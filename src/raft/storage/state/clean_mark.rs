@@ -30,7 +30,7 @@ pub(in crate::raft) struct CleanMark {
 }
 
 impl CleanMark {
-    /// The marker for this state.
+    /// Computes the clean-shutdown marker for `registry`.
     pub(in crate::raft) fn of(last_applied: Option<LogId>, registry: &Registry) -> Self {
         let mut hasher = crc32fast::Hasher::new();
         for record in registry.records() {
@@ -43,12 +43,12 @@ impl CleanMark {
     }
 }
 
-/// Whether there is a marker. Blocks.
+/// Whether `data_dir` contains a clean-shutdown marker. Blocks on I/O.
 pub(in crate::raft) fn is_present(data_dir: &Path) -> bool {
     data_dir.join(FILE).exists()
 }
 
-/// Removes the marker and returns its content; `None` if it is missing or damaged. Blocks.
+/// Removes the marker and returns its content; `None` if it is missing or damaged. Blocks on I/O.
 pub(in crate::raft) fn take(data_dir: &Path) -> io::Result<Option<CleanMark>> {
     let path = data_dir.join(FILE);
     let bytes = match fs::read(&path) {
@@ -60,7 +60,7 @@ pub(in crate::raft) fn take(data_dir: &Path) -> io::Result<Option<CleanMark>> {
     Ok(parse(&bytes))
 }
 
-/// Saves the marker durably. Blocks.
+/// Saves the marker durably. Blocks on I/O.
 pub(in crate::raft) fn save(data_dir: &Path, mark: &CleanMark) -> io::Result<()> {
     replace_durably(&data_dir.join(FILE), &encode(mark)?)
 }
@@ -86,7 +86,7 @@ mod tests {
     use crate::registry::{Command, Operation, RecordKind};
 
     #[test]
-    fn marker_is_single_use_and_ignored_if_corrupt() {
+    fn shutdown_marker_is_removed_when_read_and_ignored_if_corrupt() {
         let folder = tempfile::tempdir().expect("a folder");
         let leader_id = openraft::vote::leader_id_adv::LeaderId { term: 1, node_id: 2 };
         let mark = CleanMark::of(Some(LogId { leader_id, index: 5 }), &Registry::default());
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_record_changes_the_marker() {
+    fn shutdown_marker_differs_if_a_registry_record_is_missing() {
         let mut registry = Registry::default();
         let operation = Operation::AcquireLock { key: "key".to_owned(), ttl_ms: 1000 };
         registry.apply(&Command { time_ms: 5, id: None, operation });

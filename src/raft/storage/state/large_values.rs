@@ -1,4 +1,4 @@
-//! The values of a store that are too large for sled, each in a file of its own.
+//! Stores values that are too large for sled, one per file.
 //!
 //! sled rewrites a page of 16 values after every ten changes. It stores a page above 128 KiB in its own file, and
 //! deletes the file of the old page only after another megabyte of small writes, or never if the process ends first.
@@ -21,7 +21,7 @@ use crate::util::private_files::{create_file, create_folder};
 /// The name of the subdirectory within a store.
 pub(super) const FOLDER: &str = "values";
 
-/// A directory of files, named by the hashes of their keys. Every method blocks on the disk.
+/// A directory with one file per value, named by the hash of the value's key. Every method blocks on the disk.
 pub(super) struct LargeValues {
     folder: PathBuf,
     /// Serializes reads, so that restoring many rooms at once needs only one file descriptor.
@@ -36,7 +36,7 @@ impl LargeValues {
         Ok(Self { folder, reading: Mutex::default() })
     }
 
-    /// Writes a value. The key must not have one yet.
+    /// Writes the value for `key`, which must not exist yet.
     pub(super) fn write(&self, key: &[u8], value: &[u8]) -> io::Result<()> {
         create_file(&self.path(key))?.write_all(value)
     }

@@ -63,7 +63,7 @@ impl StateMachine {
         Self { data_dir: Arc::new(data_dir.to_owned()), registry, snapshots, current }
     }
 
-    /// Size in bytes of the newest Raft snapshot, 0 if there is none.
+    /// Returns the size in bytes of the newest Raft snapshot, 0 if there is none.
     pub(in crate::raft) fn snapshot_bytes(&self) -> u64 {
         self.current.lock().as_ref().map_or(0, |(_, file)| file.length())
     }

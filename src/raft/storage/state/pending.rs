@@ -25,10 +25,10 @@ pub(in crate::raft) struct Pending {
     touched: bool,
     dirty: BTreeSet<Change>,
     fresh: BTreeMap<RoomBytesKey, Bytes>,
-    /// Room snapshots that are being written: they are still read from here.
+    /// Room snapshots that are being written to the store. Reads use this map until the write completes.
     flushing: RoomBytesMap,
     dropped: BTreeSet<RoomBytesKey>,
-    /// How many Raft snapshots are being built from the store. Until they end, no room snapshot is deleted.
+    /// Number of Raft snapshots being built from the store. Room snapshots are not deleted while this is above zero.
     builds: usize,
     dropped_later: BTreeSet<RoomBytesKey>,
 }
@@ -69,7 +69,7 @@ impl Pending {
         }
     }
 
-    /// The bytes of a room's snapshot, if they are not in the store yet.
+    /// Returns the bytes of a room's snapshot, if they are not in the store yet.
     pub(in crate::raft) fn room_bytes(&self, key: &RoomBytesKey) -> Option<Bytes> {
         self.fresh.get(key).or_else(|| self.flushing.get(key)).cloned()
     }
@@ -87,7 +87,7 @@ impl Pending {
         })
     }
 
-    /// Records that the batch that was taken last is in the store.
+    /// Records that the last batch from `take` has been written to the store.
     pub(in crate::raft) fn mark_written(&mut self) {
         self.flushing = RoomBytesMap::default();
     }
@@ -98,7 +98,7 @@ impl Pending {
         [Arc::new(self.fresh.clone()), Arc::clone(&self.flushing)]
     }
 
-    /// Ends a build; returns whether the writer must be woken.
+    /// Records that a Raft snapshot build has ended. Returns whether the store's writer task must be woken.
     pub(in crate::raft) fn end_build(&mut self) -> bool {
         self.builds = self.builds.saturating_sub(1);
         if self.builds > 0 || self.dropped_later.is_empty() {
@@ -108,7 +108,8 @@ impl Pending {
         !std::mem::replace(&mut self.touched, true)
     }
 
-    /// Drops all pending changes, because state and store were replaced. Builds from the older store continue.
+    /// Drops all pending changes after the registry and the store were replaced. Raft snapshot builds that read the old
+    /// store continue.
     pub(in crate::raft) fn reset(&mut self) {
         *self = Self { builds: self.builds, ..Self::default() };
     }

@@ -34,7 +34,7 @@ use crate::{
 const FOLDER: &str = "sled";
 /// The timeout for opening and scanning a database: with a damaged one sled may never finish.
 const OPEN_DEADLINE: Duration = Duration::from_mins(1);
-/// The size of a batch that fills a new store, in bytes.
+/// Batch size in bytes for loading a Raft snapshot into a new store.
 const FILL_BYTES: usize = 4 * 1024 * 1024;
 
 /// A state machine with its store.
@@ -45,7 +45,7 @@ pub(in crate::raft) struct Restored {
     pub(in crate::raft) store: Store,
 }
 
-/// Removes the databases that [`restore`] cannot use, since the last shutdown was not clean. Blocks.
+/// Removes the databases if the last shutdown was not clean, because [`restore`] cannot use them. Blocks on I/O.
 pub(in crate::raft) fn remove_unclean(data_dir: &Path) -> io::Result<()> {
     let folder = data_dir.join(FOLDER);
     if clean_mark::is_present(data_dir) || !folder.exists() {
@@ -54,7 +54,7 @@ pub(in crate::raft) fn remove_unclean(data_dir: &Path) -> io::Result<()> {
     generations(&folder)?.into_iter().try_for_each(|(_, database)| fs::remove_dir_all(database))
 }
 
-/// Restores the state machine in `data_dir`. Blocks.
+/// Restores the state machine in `data_dir`. Blocks on I/O.
 pub(in crate::raft) fn restore(
     data_dir: &Path,
     snapshot: Option<&(SnapshotMeta, SnapshotFile)>,
@@ -74,7 +74,7 @@ pub(in crate::raft) fn restore(
     rebuild(&folder, snapshot).map_err(|error| StorageError::io("rebuild", &folder, &error))
 }
 
-/// Creates an empty, temporary store next to the existing ones. Blocks.
+/// Creates an empty, temporary store next to the existing ones. Blocks on I/O.
 pub(in crate::raft) fn new_store(data_dir: &Path) -> io::Result<Store> {
     // A snapshot install and a compaction may run concurrently, and must get different numbers.
     static NUMBERING: Mutex<()> = Mutex::new(());
@@ -92,7 +92,7 @@ pub(in crate::raft) fn new_store(data_dir: &Path) -> io::Result<Store> {
     Ok(store)
 }
 
-/// Fills an empty store from a Raft snapshot. After an error the store is incomplete and not used. Blocks.
+/// Fills an empty store from a Raft snapshot. After an error the store is incomplete and not used. Blocks on I/O.
 pub(in crate::raft) fn fill(store: Store, file: &SnapshotFile) -> io::Result<Restored> {
     let (mut batch, mut batch_bytes, mut contents) = (StoreBatch::default(), 0, Collected::default());
     let meta = read_snapshot(file, &mut |item| {
@@ -159,7 +159,7 @@ fn load_with_deadline(folder: PathBuf, deadline: Duration) -> Result<Restored, S
     let work = move || {
         let loaded = std::panic::catch_unwind(|| load(&folder));
         let loaded = loaded.unwrap_or_else(|_| Err(io::Error::other("sled panicked")));
-        // The receiver is gone after the deadline.
+        // Sending fails only if the caller has timed out.
         let _ = done.send(loaded.map_err(|error| error.to_string()));
     };
     std::thread::Builder::new().name("sled-open".to_owned()).spawn(work).map_err(|error| error.to_string())?;
@@ -191,7 +191,7 @@ fn generations(folder: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     Ok(generations)
 }
 
-/// Records, and checksums of the room snapshots that came with them.
+/// Collects registry records and the checksums of room snapshots, to rebuild and verify a registry.
 #[derive(Debug, Default)]
 pub(in crate::raft) struct Collected {
     records: Vec<Record>,
@@ -212,7 +212,7 @@ impl Collected {
         self.room_bytes.insert((room_id, index), crc32fast::hash(bytes));
     }
 
-    /// The registry that the records describe, if no snapshot of a room is missing or damaged.
+    /// Builds the registry from the collected records. Fails if a room's snapshot is missing or damaged.
     pub(in crate::raft) fn into_registry(self) -> io::Result<Registry> {
         let invalid = |problem: String| io::Error::new(io::ErrorKind::InvalidData, problem);
         let registry = Registry::restore(self.records).map_err(|error| invalid(error.to_string()))?;

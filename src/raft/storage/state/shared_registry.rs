@@ -51,7 +51,7 @@ pub(in crate::raft) enum Order {
     Stop(oneshot::Sender<()>),
 }
 
-/// One write to the store: what has changed, and the registry to read it from.
+/// The input for one write to the store: the changed keys, and the registry that holds their new values.
 #[derive(Debug)]
 pub(in crate::raft) struct Unwritten {
     pub(in crate::raft) batch: PendingBatch,
@@ -74,8 +74,8 @@ impl Core {
         Self { registry, applied, pending: Pending::default(), store: Arc::new(store), failure: None, closed: false }
     }
 
-    /// Switches to a new store. A Raft snapshot build may still be reading the old one, so it is deleted on its last
-    /// drop.
+    /// Switches to a new store. The old store is deleted when its last reference is dropped, since a Raft snapshot
+    /// build may still be reading it.
     pub(in crate::raft) fn replace_store(&mut self, store: Store) {
         store.set_temporary(false);
         self.store.set_temporary(true);
@@ -108,27 +108,27 @@ impl SharedRegistry {
         read(&self.core.read().registry)
     }
 
-    /// The log id of the last applied entry.
+    /// Returns the log id of the last applied entry.
     pub fn last_applied(&self) -> Option<LogId> {
         self.core.read().applied.last_applied
     }
 
-    /// The store's write failure, if any.
+    /// Returns the store's write failure, if any.
     pub(in crate::raft) fn failure(&self) -> Option<String> {
         self.core.read().failure.clone()
     }
 
-    /// Size in bytes of the records and room snapshots in the store: about that of a Raft snapshot made now.
+    /// Returns the size in bytes of the stored records and room snapshots, which approximates a Raft snapshot's size.
     pub(in crate::raft) fn live_bytes(&self) -> u64 {
         self.core.read().store.live_bytes()
     }
 
-    /// The encoded snapshot of a room, with its metadata.
+    /// Returns the encoded snapshot of a room, with its metadata.
     ///
     /// # Errors
     /// Disk errors; `InvalidData` if the snapshot is missing or damaged.
     pub async fn load_snapshot(&self, room_id: &RoomId) -> io::Result<Option<(SnapshotMeta, Bytes)>> {
-        // A newer snapshot may replace this one while it is being read: then read the newer one.
+        // Retry, because a newer snapshot may replace the one being read.
         for _ in 0..8 {
             let (meta, in_memory, store) = {
                 let core = self.core.read();
@@ -181,7 +181,7 @@ impl SharedRegistry {
         self.core.read().applied.clone()
     }
 
-    /// Everything that a Raft snapshot is built from. Call [`end_build`](Self::end_build) afterwards.
+    /// Returns the data needed to build a Raft snapshot. Call [`end_build`](Self::end_build) afterwards.
     pub(in crate::raft) fn begin_build(&self) -> (Registry, AppliedState, [RoomBytesMap; 2], Arc<Store>) {
         let mut core = self.core.write();
         let in_memory = core.pending.begin_build();
@@ -207,7 +207,7 @@ impl SharedRegistry {
         self.events.lag(revision);
     }
 
-    /// Writes all pending changes and ends the writer; returns the store and the marker for it.
+    /// Writes all pending changes and stops the writer task. Returns the store and its clean-shutdown marker.
     pub(in crate::raft) async fn stop_writer(&self) -> io::Result<(Arc<Store>, CleanMark)> {
         let (done, ended) = oneshot::channel();
         let stopped = || io::Error::other("the store's writer has ended");

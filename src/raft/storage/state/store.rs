@@ -39,14 +39,14 @@ use crate::{
 const DATABASE_FILE: &str = "db";
 const APPLIED_KEY: &[u8] = b"a";
 const ROOM_BYTES: u8 = b'b';
-/// sled's page cache in bytes: the registry itself is in memory, so little is read.
+/// Size of sled's page cache in bytes. Small, because the registry is read from memory.
 const CACHE_BYTES: u64 = 16 * 1024 * 1024;
-/// The number of changes after which sled's old pages are freed: each change leaves kilobytes of them.
+/// Number of changes after which sled's replaced pages are freed. Each change leaves kilobytes of garbage.
 const CHANGES_PER_CLEANUP: usize = 64;
 /// Maximum size of a value stored in sled, in bytes. Keeps a full page below 128 KiB, above which sled moves the page
 /// to its own file.
 const SMALL_BYTES_MAX: usize = 6 * 1024;
-/// Fixed allowance for sled's disk use, in bytes, before a store counts as wasteful.
+/// Extra disk space in bytes that sled may use, beyond a multiple of the live data, before the store is compacted.
 const SPARE_BYTES: u64 = 32 * 1024 * 1024;
 
 /// The last applied entry, and the cluster's membership at that entry.
@@ -56,11 +56,11 @@ pub(in crate::raft) struct AppliedState {
     pub(in crate::raft) membership: StoredMembership,
 }
 
-/// Changes that are written together. The database is opened again only after a clean shutdown, so they need not be
-/// atomic.
+/// A set of changes to write to the store. The write need not be atomic, because the database is reopened only after a
+/// clean shutdown.
 #[derive(Default)]
 pub(in crate::raft) struct StoreBatch {
-    /// Keys with their new values; `None` removes one.
+    /// Pairs of key and new value. A value of `None` deletes the key.
     changes: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
@@ -97,7 +97,7 @@ impl StoreBatch {
     }
 }
 
-/// One item of a scan.
+/// An item read from the store while it is being opened.
 #[derive(Debug)]
 pub(in crate::raft) enum StoredItem {
     Applied(AppliedState),
@@ -108,7 +108,7 @@ pub(in crate::raft) enum StoredItem {
 /// An open database. Every method blocks on the disk. Many threads may read, but only one at a time may write.
 pub(in crate::raft) struct Store {
     folder: PathBuf,
-    /// `None` once it is closed.
+    /// The sled database; `None` after `close`.
     database: RwLock<Option<sled::Db>>,
     large_values: LargeValues,
     /// The size of the keys and values in sled.
@@ -167,7 +167,7 @@ impl Store {
         Ok(())
     }
 
-    /// The snapshot of a room that the command at `index` saved.
+    /// Reads the room snapshot that was saved by the command at `index`.
     pub(in crate::raft) fn room_bytes(&self, room_id: &RoomId, index: u64) -> io::Result<Option<Bytes>> {
         let key = room_bytes_key(room_id, index);
         let content = |value: &[u8]| checked(&key, value).map(Bytes::copy_from_slice);
@@ -177,7 +177,7 @@ impl Store {
         }
     }
 
-    /// Total size of the keys and values in bytes. Does not block.
+    /// Returns the total size of the keys and values in bytes. Does not block.
     pub(in crate::raft) fn live_bytes(&self) -> u64 {
         self.small_bytes.load(Ordering::Relaxed) + self.large_bytes.load(Ordering::Relaxed)
     }
@@ -213,7 +213,7 @@ impl Store {
         sync_tree(&self.folder, large_values::FOLDER)
     }
 
-    /// The directory of a temporary store is removed when its last user drops it.
+    /// Sets whether the store's directory is deleted when the store is dropped.
     pub(in crate::raft) fn set_temporary(&self, is_temporary: bool) {
         self.is_temporary.store(is_temporary, Ordering::Relaxed);
     }
@@ -260,7 +260,7 @@ impl Drop for Store {
                 tracing::warn!(folder = %folder.display(), %error, "a replaced store is removed at the next start");
             }
         };
-        // The last user may be a worker thread of tokio, which must not wait for the disk.
+        // Delete on a new thread: the store may be dropped on a tokio worker, which must not block on the disk.
         let _ = std::thread::Builder::new().name("store-removal".to_owned()).spawn(remove);
     }
 }
@@ -323,7 +323,7 @@ fn record_key(kind: RecordKind, key: &[u8]) -> Vec<u8> {
     [&[byte], key].concat()
 }
 
-/// A room id contains no control characters, so a zero byte can mark its end.
+/// Builds the key of a room snapshot. A zero byte ends the room id, which contains no control characters.
 fn room_bytes_key(room_id: &RoomId, index: u64) -> Vec<u8> {
     [&[ROOM_BYTES], room_id.as_str().as_bytes(), &[0], &index.to_be_bytes()].concat()
 }

@@ -28,7 +28,7 @@ pub(in crate::raft) struct StateView {
     _build: BuildGuard,
 }
 
-/// Prevents room snapshots from being deleted from the store until dropped.
+/// While this guard exists, no room snapshot is deleted from the store.
 #[derive(Debug)]
 struct BuildGuard(SharedRegistry);
 
@@ -45,7 +45,7 @@ impl StateView {
         Self { registry, applied, in_memory, store, _build: BuildGuard(shared.clone()) }
     }
 
-    /// The Raft snapshot metadata for this view.
+    /// Returns the Raft snapshot metadata for this view.
     pub(in crate::raft) fn meta(&self) -> SnapshotMeta {
         SnapshotMeta { last_log_id: self.applied.last_applied, last_membership: self.applied.membership.clone() }
     }

@@ -4,7 +4,7 @@
 //! batch for each entry would compete with the log for the disk. A crash loses nothing, because the
 //! store is then rebuilt from the newest Raft snapshot and the log.
 //!
-//! The same task replaces a store that wastes space with a copy, so that nothing is written to it meanwhile.
+//! The same task replaces a bloated store with a compact copy, so that no write can happen during the copy.
 
 use std::{io, path::Path, sync::Arc, time::Duration};
 
@@ -65,7 +65,7 @@ fn write_pending(core: &RwLock<Core>) -> io::Result<()> {
     Ok(())
 }
 
-/// Replaces the store with a copy, if it is wasteful.
+/// Compacts the store by replacing it with a fresh copy, if it wastes too much disk space.
 fn compact(core: &RwLock<Core>, data_dir: &Path) -> io::Result<()> {
     let store = Arc::clone(&core.read().store);
     if !store.is_wasteful()? {
